@@ -15,8 +15,9 @@ from pathlib import Path
 from harness.analysis.crash_log import telling_line
 from harness.core.outcome import RunOutcome
 from harness.core.run import RunRecord
+from harness.core.units import show_ms
 from harness.core.user_code import TRACEBACK
-from harness.core.verdict import IDLE, Verdict
+from harness.core.verdict import IDLE, TAKEN_OVER, Verdict
 from harness.privacy.public import public, redactor_for
 from harness.reports import crashes, findings, sequence, story
 from harness.reports.counterexample import Counterexample
@@ -106,6 +107,7 @@ def _findings(report: Report, room: int = sys.maxsize) -> list[str]:
         texts = []
     if report.defect and (status := findings.status(report.defect)):
         texts.append(status)
+    texts += _take_over(report)
     texts += report.further
     texts += report.absent
     shown = texts if len(texts) <= room else texts[: max(1, room - 1)]
@@ -116,6 +118,17 @@ def _findings(report: Report, room: int = sys.maxsize) -> list[str]:
         sizes[sizes.index(max(sizes))] -= 1
     cut = (wrapped(text, most=size) for text, size in zip(shown, sizes, strict=True))
     return [*chain(*cut), *rest]
+
+
+def _take_over(report: Report) -> list[str]:
+    """Fresh clients lack the objects of the old ones, which can look like wrong data."""
+    others = (result for result in report.record.results if result is not report.failed_check)
+    return [
+        f"Fresh clients took over {show_ms(at_ns)} into the run. Check that your client finds its "
+        "data in a new process."
+        for result in others
+        if report.anomaly and isinstance(at_ns := result.figures.get(TAKEN_OVER), int)
+    ]
 
 
 def _evidence(report: Report) -> list[str]:

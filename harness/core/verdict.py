@@ -168,6 +168,8 @@ UNJUDGED = "unjudged"
 """A figure that says what a check saw but could not judge. It makes the run inconclusive."""
 REMARK = "remark"
 """A figure with a sentence that the verdict shows, although it is about no violation."""
+TAKEN_OVER = "taken_over_ns"
+"""A figure with the time at which fresh clients first replaced the usual ones."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -8,7 +8,7 @@ from harness.analysis.service import Outage
 from harness.core import findings
 from harness.core.client_watch import Blockage, ClientWatch, Stuck
 from harness.core.units import SECOND, show_ms
-from harness.core.verdict import REMARK, UNJUDGED, CheckResult, Verdict
+from harness.core.verdict import REMARK, TAKEN_OVER, UNJUDGED, CheckResult, Verdict
 from harness.engine.journal import Journal
 from harness.engine.stalls import Scope, Stalls
 
@@ -117,6 +117,9 @@ class ClientEvidence:
         for blockage in self._telling():
             first_of_kind.setdefault(blockage.how, blockage)
         stacks = [*map(_sentence, first_of_kind.values())]
+        if self.taken_over_ns:
+            figures = {**liveness.figures, TAKEN_OVER: self.taken_over_ns[0]}
+            liveness = replace(liveness, figures=figures)
         if UNJUDGED in liveness.figures:
             return liveness
         if liveness.verdict is Verdict.INVALID and self.obstacle:

@@ -2,7 +2,8 @@
 
 A client may keep the name of its table in a class or module variable, and may choose it by chance
 or in ``set_up_cluster()``. With another name, the copy would report all data as lost. Flags,
-counters and objects are left out, because they may describe the connections of this process.
+objects and the numbers that other methods change are left out, because they may describe the
+connections of this process.
 """
 
 from __future__ import annotations
@@ -22,14 +23,20 @@ _TEXTS = (str, bytes, UUID)
 _PLAIN = (*_TEXTS, int, float, type(None))
 
 
-def variables_in(kind: object) -> Variables:
-    """The texts and numbers in the user's modules that define a class, and in their classes."""
+def variables_in(*kinds: object) -> Variables:
+    """The texts and numbers in the user's modules of these classes, and in all their classes."""
     return {
         (file, owner, name): value
+        for kind in kinds
         for (file, owner), holder in _holders(kind).items()
         for name, value in [*vars(holder).items()]
         if type(value) in _PLAIN and not name.startswith("__")
     }
+
+
+def changes(before: Variables, after: Variables) -> Variables:
+    """The variables that are new or have another value."""
+    return {place: value for place, value in after.items() if before.get(place) != value}
 
 
 def after_set_up(imported: Variables, now: Variables) -> Variables:

@@ -38,6 +38,7 @@ from harness.target.adapters.custom.client_variables import (
     Variables,
     after_set_up,
     assign,
+    changes,
     variables_in,
 )
 from harness.target.adapters.custom.command_line import (
@@ -180,10 +181,10 @@ class CustomTarget:
         self._exits = 0
         self._shards = Shards()
         self._settings_answer: Completion | None = None
-        self._variables: Variables = {}
+        self._classes = self._client, options.application and options.application.kind
+        self._variables = variables_in(*self._classes)
         if isinstance(self._client, type):
             add_user_class(self._client)
-            self._variables = variables_in(self._client)
             watch_libraries()
             # Without a workload, the client may have only methods of its own.
             needed = options.workload or has_operations(self._client)
@@ -282,12 +283,13 @@ class CustomTarget:
 
     def progress(self) -> Progress:
         """What a copy of this target needs to take over. Call it before the first fault."""
-        variables = after_set_up(self._variables, variables_in(self._client))
+        variables = after_set_up(self._variables, variables_in(*self._classes))
         return Progress(variables, self._shards.count)
 
     async def resume(self, cluster: Cluster, progress: Progress) -> None:
         """Lets this copy continue with a cluster that the original has set up."""
-        assign(self._client, progress.variables)
+        for kind in self._classes:
+            assign(kind, progress.variables)
         self._shards.count = progress.shards
         self._needs_set_up = False
         self._errors.has_started = True
@@ -410,15 +412,23 @@ class CustomTarget:
         """
         assert isinstance(self._client, type)
         node = node or called_nodes(cluster)[0]
+        changed: Variables = {}
         try:
             async with Instance(self._client, self._node(cluster, node)) as client:
                 await client.make()
-                await client.ask("set_up_cluster")
+                before = variables_in(*self._classes)
+                try:
+                    await client.ask("set_up_cluster")
+                finally:  # The next attempt may keep what a failed one has chosen.
+                    changed = changes(before, variables_in(*self._classes))
         except Exception as error:  # the servers may still be starting
             if isinstance(error, MISTAKES):
                 raise mistake(error, HAS_A_MISTAKE) from None
             self._errors.add(error, cluster, node)
             return f"set_up_cluster() raised {with_place(error)}{log_tail(cluster, node)}"
+        finally:
+            # A number that close() has changed again counts connections.
+            self._variables |= changed.items() & variables_in(*self._classes).items()
         self._needs_set_up = False
         return ""
 

@@ -21,6 +21,7 @@ from harness.core.operations import Call
 from harness.core.protocols import TargetOptions
 from harness.core.services import called_nodes
 from harness.core.values import Value, thaw
+from harness.target.adapters.custom.client_variables import changes, variables_in
 from harness.target.adapters.custom.steps import Pauses
 from harness.target.adapters.custom.user_client import MISTAKES
 from harness.target.adapters.sql.client import SqlClient
@@ -188,7 +189,9 @@ class ApplicationTarget(SqlTarget):
                 session = await client.primary()
             except Failed as error:
                 return str(error)
+            before = variables_in(self._app.kind)
             await session.run(partial(_set_up, self._app, session))
+            self._variables |= changes(before, variables_in(self._app.kind))
         self._needs_tables = False
         return ""
 

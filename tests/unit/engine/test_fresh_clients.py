@@ -200,6 +200,7 @@ def test_a_system_is_judged_after_fresh_clients_have_taken_over():
     done = run(Store(FAILURES["all calls"], FAILURES["the recovery"]))
     assert done.liveness.verdict is Verdict.INVALID
     assert "took over" in done.liveness.figures[REMARK]
+    assert done.liveness.figures["taken_over_ns"] > 0
 
 
 @pytest.mark.parametrize("hangs", [False, True])

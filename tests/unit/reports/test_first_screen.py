@@ -221,3 +221,13 @@ def test_a_run_that_passes_a_later_check_shows_no_explanation():
     assert (
         build(replace(records.valid(), explanation=explanations.flat().explanation)).curve is None
     )
+
+
+def test_the_last_screen_names_a_take_over_beside_a_violation():
+    def last_screen(record):
+        liveness = replace(records.GOOD[0], figures={"taken_over_ns": 5_000_000_000})
+        report = build(replace(record, results=(*record.results, liveness)))
+        return " ".join(final.details(report)).rpartition("as shown above")[2]
+
+    assert "Fresh clients took over" in last_screen(records.stale_read())
+    assert "Fresh clients" not in last_screen(records.valid())
