@@ -5,8 +5,8 @@ all of them down, and later runs too. A thread is only interrupted when no calle
 more, so an interruption never changes the outcome of a call.
 
 An event loop counts as blocked if it does not respond for 2 s, and its stack is then shown. After
-the run, the driver's own threads that spin are interrupted too. Only Python code can be
-interrupted, and only on Linux.
+a run in which a client was stuck, the driver's own threads that never sleep are interrupted too.
+Only Python code can be interrupted, and only on Linux.
 """
 
 from __future__ import annotations
@@ -22,13 +22,14 @@ from contextlib import contextmanager, suppress
 from contextvars import ContextVar
 from dataclasses import dataclass, field
 from enum import Enum
-from functools import cache, wraps
+from functools import wraps
 from typing import Any
 from weakref import WeakKeyDictionary
 
 from harness.core.live_threads import (
     Frame,
     Interrupted,
+    awake_s,
     cpu_s,
     interrupt,
     show_stack,
@@ -56,6 +57,8 @@ INTERRUPTIONS = 3
 """After this number of interruptions without an effect, a thread sleeps forever."""
 BUSY_S = 0.005
 """A thread that spins uses at least this much processor time in a tick, even on a busy machine."""
+AWAKE_SHARE = 0.8
+"""While a thread spins, the threads of its process are awake for at least this share of a tick."""
 
 
 class Stuck(Enum):
@@ -126,6 +129,7 @@ class ClientWatch:
         self._stop_own_loop: concurrent.futures.Future[None] = concurrent.futures.Future()
         self._suspects: dict[threading.Thread, _Suspect] = {}
         self._ended = threading.Event()
+        self._was_stuck = False
         self._process_s = 0.0
         self._dominant_s = 0.0
         """The processor time of the suspects, for as long as it is most of that of the process."""
@@ -138,12 +142,13 @@ class ClientWatch:
     @contextmanager
     def watching(self) -> Iterator[None]:
         """Watches the clients that the block creates."""
-        _follow_new_threads()
         token = _current.set(self)
         threading.Thread(target=self._watch, name="client watch", daemon=True).start()
+        _new_threads.follow()
         try:
             yield
         finally:
+            _new_threads.release()
             _current.reset(token)
             self._stop_own_loop.set_result(None)
             self._ended.set()
@@ -256,6 +261,7 @@ class ClientWatch:
             how = Stuck.SPINS
         else:
             how = Stuck.READS if waits_for_input(thread) else Stuck.WAITS
+        self._was_stuck |= how is not Stuck.READS
         if not suspect.interruptions or suspect.has_loop:
             self.report(Blockage(how, stack, suspect.since_ns, time.monotonic_ns()))
         is_awaited = suspect.has_loop and suspect.ticks * TICK_S < self.timeout_s
@@ -265,20 +271,41 @@ class ClientWatch:
             suspect.used_s = 0.0
 
     def _stop_busy_threads(self) -> None:
-        """Interrupts the threads that stay busy after the run, which include a driver's own."""
-        busy = {thread: cpu_s(thread) for thread in self._threads()}
-        ticks = Counter[threading.Thread]()
-        while busy:
-            time.sleep(TICK_S)
-            busy = {
-                thread: used_s
-                for thread, before_s in busy.items()
-                if (used_s := cpu_s(thread)) - before_s >= BUSY_S
-            }
-            ticks.update(busy.keys())
-            for thread in busy:
+        """Interrupts the threads that never sleep after the run, which include a driver's own."""
+        busy = self._threads() if self._was_stuck else []
+        ticks, calm_ticks = Counter[threading.Thread](), 0
+        while busy and calm_ticks < BLOCKED_TICKS:
+            shares = _awake_shares()
+            busy = [thread for thread in busy if shares.get(thread, 0) * TICK_S >= BUSY_S]
+            spinning = _never_sleeping(shares).intersection(busy)
+            calm_ticks = 0 if spinning else calm_ticks + 1
+            ticks.update(spinning)
+            for thread in spinning:
                 if ticks[thread] >= OVERDUE_TICKS and not _is_importing(stack_of(thread)):
                     interrupt(thread, for_good=ticks[thread] >= OVERDUE_TICKS + INTERRUPTIONS)
+
+
+def _awake_shares() -> dict[threading.Thread, float]:
+    """Waits for a tick. Returns the share of it in which each other thread was awake."""
+    others = {*threading.enumerate()} - {threading.current_thread()}
+    before = {thread: (time.monotonic(), awake_s(thread)) for thread in others}
+    time.sleep(TICK_S)
+    return {
+        thread: max(0.0, awake_s(thread) - before_s) / (time.monotonic() - since)
+        for thread, (since, before_s) in before.items()
+    }
+
+
+def _never_sleeping(shares: dict[threading.Thread, float]) -> set[threading.Thread]:
+    """The threads that have waited only for Python's interpreter lock.
+
+    Linux counts this wait as sleep. But such a thread leaves the process no idle time, and gets the
+    lock about as often as any other.
+    """
+    if sum(shares.values()) < AWAKE_SHARE:
+        return set()
+    most = max(shares.values())
+    return {thread for thread, share in shares.items() if share >= most / 2}
 
 
 def _is_importing(stack: tuple[Frame, ...]) -> bool:
@@ -291,11 +318,32 @@ def _unless_interrupted(loop: asyncio.AbstractEventLoop, context: dict[str, Any]
         loop.default_exception_handler(context)
 
 
-@cache
-def _follow_new_threads() -> None:
+class _NewThreads:
     """Makes daemons of the threads that clients start, so that Python can always exit."""
-    start = threading.Thread.start
 
+    def __init__(self) -> None:
+        self._lock = threading.Lock()
+        self._watches = 0
+        self._original = self._patched = threading.Thread.start
+
+    def follow(self) -> None:
+        """Patches ``Thread.start`` for a watch. Watches can overlap, and end in any order."""
+        with self._lock:
+            self._watches += 1
+            if self._watches == 1:
+                self._original = threading.Thread.start
+                self._patched = _as_daemon(self._original)
+                threading.Thread.start = self._patched  # type: ignore[method-assign]
+
+    def release(self) -> None:
+        """Restores ``Thread.start`` after the last watch, unless a library has patched it since."""
+        with self._lock:
+            self._watches -= 1
+            if not self._watches and threading.Thread.start is self._patched:
+                threading.Thread.start = self._original  # type: ignore[method-assign]
+
+
+def _as_daemon(start: Callable[[threading.Thread], None]) -> Callable[..., None]:
     @wraps(start)
     def start_as_daemon(thread: threading.Thread) -> None:
         owner = _owners.get(threading.current_thread())
@@ -304,4 +352,7 @@ def _follow_new_threads() -> None:
             thread.daemon = True
         start(thread)
 
-    threading.Thread.start = start_as_daemon  # type: ignore[method-assign, assignment]
+    return start_as_daemon
+
+
+_new_threads = _NewThreads()

@@ -76,6 +76,15 @@ def cpu_s(thread: threading.Thread) -> float:
     return 0.0
 
 
+def awake_s(thread: threading.Thread) -> float:
+    """Like :func:`cpu_s`, but with the time in which the thread has waited for a processor."""
+    waited_ns = 0
+    with suppress(OSError, IndexError):
+        stats = Path(f"/proc/self/task/{thread.native_id}/schedstat").read_bytes()
+        waited_ns = int(stats.split()[1])
+    return cpu_s(thread) + waited_ns / 1e9
+
+
 def waits_for_input(thread: threading.Thread) -> bool:
     """Whether Linux shows that a thread waits, and neither for a lock nor for a timer."""
     try:

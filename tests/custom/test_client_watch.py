@@ -164,13 +164,47 @@ def test_a_spinning_thread_of_a_driver_does_not_outlive_its_run(watch, monkeypat
             spin()
 
     driver = threading.Thread(target=read_loop, daemon=False)
-    client = threading.Thread(target=driver.start)
     with watch.watching():
+        client = threading.Thread(target=driver.start)
         watch.add_thread(client)
         client.start()
         client.join()
+        overdue(watch, lambda begin: (begin(), driver.join()))
+        watch.reports.get(timeout=LIMIT_S)
     driver.join(LIMIT_S)
     assert not driver.is_alive()
+
+
+@pytest.mark.parametrize(
+    ("was_stuck", "own", "other", "is_interrupted"),
+    [
+        (False, 1.0, 0.0, False),
+        (True, 0.1, 0.0, False),
+        (True, 0.1, 0.9, False),
+        (True, 1.0, 0.0, True),
+        (True, 0.5, 0.5, True),
+    ],
+)
+def test_a_thread_is_stopped_only_after_a_blockage_and_if_it_never_sleeps(
+    watch, monkeypatch, was_stuck, own, other, is_interrupted
+):
+    worker = threading.current_thread()
+    shares = {worker: own, threading.Thread(): other}
+    monkeypatch.setattr(client_watch, "_owners", {worker: watch})
+    monkeypatch.setattr(client_watch, "_awake_shares", shares.copy)
+    monkeypatch.setattr(client_watch, "interrupt", lambda thread, **_: shares.pop(thread))
+    watch._was_stuck = was_stuck
+    watch._stop_busy_threads()
+    assert (worker not in shares) == is_interrupted
+
+
+def test_the_last_watch_restores_the_start_of_threads():
+    start = threading.Thread.start
+    with ClientWatch(1).watching():
+        with ClientWatch(1).watching():
+            pass
+        assert threading.Thread.start is not start
+    assert threading.Thread.start is start
 
 
 def test_a_blocked_pool_of_a_driver_lets_python_exit():
