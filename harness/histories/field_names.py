@@ -12,6 +12,7 @@ from functools import lru_cache
 from typing import Any
 
 from harness.core.values import Value, freeze
+from harness.histories.statuses import Status, status_of
 
 _UNIT = re.compile(r"[num]?s|sec|(nano|milli)?seconds|nanos|micros|millis")
 _MOMENT = frozenset(["time", "at", "ts", "timestamp", "t"])
@@ -24,7 +25,7 @@ _FUNCTION = "f op operation func function fn method command cmd action"
 _VALUE = "value val v argument arg args input request params arg1 delta amount by data body payload"
 _RESULT = (
     "result output response returned return returnvalue ret reply answer out readvalue got "
-    "observed actual"
+    "gotvalue returnedvalue resultvalue outputvalue observed observedvalue actual"
 )
 _COMMON = {
     "key": "key k",
@@ -81,6 +82,8 @@ _ABSENT = ("ifnonematch", "ifabsent", "ifnotexists", "nx")
 _UNIMPORTANT = re.compile(r"(latency|duration|elapsed|took|time|timestamp|ts|level|logger|of)@?")
 _CLOCK = _MOMENT | {"stamp", "when", "now", "date", "clock", "wall", "mono", "monotonic", "event"}
 """Words in the names of fields with the time of an event."""
+_FOUND, _NOT_FOUND = ("value", "some"), ("nil", "null", "none")
+"""The tags of answers that have a value, or say that there is none."""
 
 
 class Fields:
@@ -88,6 +91,14 @@ class Fields:
 
     def __init__(self, data: Mapping[str, Any]) -> None:
         self._data, self._names = data, operation_fields([*data])
+        self._numbering: tuple[tuple[str, Value], ...] = ()
+        if type(number := self.get("f")) is int and dict in map(type, data.values()):
+            # If a request names the function, a field like `op` only numbers the records.
+            name = self._names["f"]
+            rest = Fields({other: value for other, value in data.items() if other != name})
+            if isinstance(rest.within("f").get("f"), str):
+                self._data, self._names = rest._data, rest._names
+                self._numbering = ((name, number),)
 
     def __contains__(self, field: str) -> bool:
         return field in self._names
@@ -101,6 +112,28 @@ class Fields:
         inner = self.get(field)
         return Fields(inner if isinstance(inner, dict) else {})
 
+    def answer(self, *, of_read: bool) -> Fields:
+        """The fields within the result. It may be a tagged union, as Rust and TypeScript write it.
+
+        The tag is a field, as in ``{"type": "nil"}``, or wraps the rest, as in ``{"ok": {…}}``.
+        """
+        inner = self.within("result")
+        if len(inner._data) == 1 and isinstance(content := inner.get("ok"), dict):
+            is_plain = not content or "value" in Fields(content)
+            return Fields({"ok": True, **content}) if is_plain else inner
+        tag = inner.get("f")
+        if not isinstance(tag, str) or "status" in inner:
+            return inner
+        status = "ok" if tag.lower() in _FOUND else tag
+        if tag.lower() in _NOT_FOUND:
+            status = "ok" if of_read else "unknown"  # Redis refuses a conditional write with nil.
+        # The tag may only repeat the function. And an unknown field may have the value.
+        if status_of(status) in (None, Status.OTHER) or (
+            status_of(status) is Status.SUCCESS and inner.others() and "value" not in inner
+        ):
+            return inner
+        return Fields({**inner._data, "status": status})
+
     def versions(self) -> tuple[Any, Any]:
         """The version in these fields, and the version that the operation requires."""
         return version_fields(self._data)
@@ -111,7 +144,7 @@ class Fields:
 
     def others(self) -> tuple[tuple[str, Value], ...]:
         """The fields without a usual name, with their values."""
-        return other_fields(self._data, event=False)
+        return self._numbering + other_fields(self._data, event=False)
 
 
 def other_fields(data: Mapping[str, Any], *, event: bool) -> tuple[tuple[str, Value], ...]:

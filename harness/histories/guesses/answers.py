@@ -167,7 +167,7 @@ def _answer(answer: Answer, documents: Set[frozenset[str]], written: Set[Value])
     f, result = usual_name(call.f), fields.get("result")
     reads = f in WITHOUT_ARGUMENT
     stored = isinstance(result, dict) and any(names <= result.keys() for names in documents)
-    inner = Fields({}) if stored else fields.within("result")
+    inner = Fields({}) if stored else fields.answer(of_read=reads)
     result, signs = _result(f, fields, inner, written)
     if reads and not (inner.get("exists", True) and fields.get("exists") is not False):
         result = None

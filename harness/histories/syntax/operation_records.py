@@ -56,8 +56,9 @@ def read_operations(reading: Reading, objects: Iterable[tuple[int, Mapping[str, 
 
 
 def _call(at: int, fields: Fields) -> Entry | Stray:
-    request, node = fields.request(), fields.get("node")
-    given = fields.get("process")
+    request = fields.request()
+    node = fields.get("node", request.get("node"))
+    given = fields.get("process", request.get("process"))
     process = process_of(given) if isinstance(given, int | float | str) else None
     f = request.get("f")
     if isinstance(f, int):

@@ -31,7 +31,7 @@ from harness.core.protocols import Checker, Evidence
 from harness.core.run import Adequacy, Ending
 from harness.core.steps import READING, as_steps, steps_of
 from harness.core.transactions import INIT, RW_REGISTER, TRANSACTION_MODELS, TXN
-from harness.core.values import Record, Value
+from harness.core.values import Record, Value, show
 from harness.core.verdict import LINEARIZABLE, OBJECT_PROMISES, CheckResult, Verdict, gravest
 from harness.core.watches import LISTEN, REQUEST_PROGRESS, WATCH
 from harness.histories.guesses.kafka import KAFKA
@@ -432,6 +432,8 @@ def _judge_as(
                 raise UsageError(
                     f"{path}: event {index} is a {f!r}, but model {model} has only: {names}"
                 )
+    if name == "multi-register":
+        _require_same_writes(history)
     evidence = Evidence(history=history, nodes=recorded.header.nodes, model=model)
     promise = choices.promise or LINEARIZABLE
     levels: When = "never" if choices.verdict_only else "unless lost"
@@ -448,6 +450,24 @@ def _judge_as(
     timed = run_timed(checkers, evidence, choices)
     recorded = recorded.assuming(*_not_judged(history, timed[0], promise, sum(map(len, counters))))
     return judged_history(path, recorded, model, timed, model_given=choices.model is not None)
+
+
+def _require_same_writes(history: History) -> None:
+    """Raises UsageError unless answers repeat the writes. The model sees only the answers."""
+
+    def writes(steps: Value) -> dict[Value, Value]:
+        return {key: value for f, key, value in as_steps(steps) if str(f).startswith("w")}
+
+    for op in history.operations:
+        if op.outcome is Outcome.OK and as_steps(op.result) and steps_of(op.call):
+            asked, got = writes(op.call.value), writes(op.result)
+            # A call may leave a value open, because it depends on a read.
+            is_changed = any(value not in (None, got.get(key)) for key, value in asked.items())
+            if is_changed or asked.keys() - got.keys():
+                raise UsageError(
+                    f"event {op.index} has other writes in its answer than in its call: "
+                    f"{show(op.result):.60}. Record all steps of the call in its answer."
+                )
 
 
 def _not_judged(

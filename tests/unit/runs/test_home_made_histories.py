@@ -371,3 +371,42 @@ def test_listed_models_and_levels_are_accepted(tmp_path):
     assert {
         check(tmp_path, text, "--promise", level)["exit_code"] for level in ISOLATION_LEVELS
     } == {0}
+
+
+def tagged(client, f, value):
+    result = {"type": "value", "value": value} if value else {"type": "nil"}
+    own = {"result": result} if f == "get" else {"value": value, "result": {"type": "ok"}}
+    return {"client": client, "op": f, **own}
+
+
+def wrapped(client, f, value):
+    sent, got = ({}, {"value": value}) if f == "get" else ({"value": value}, {})
+    return {"op": 7, "client": client, "call": {"type": f, **sent}, "result": {"ok": got}}
+
+
+def with_got_value(client, f, value):
+    return {"client": client, "op": f, "got_value" if f == "get" else "value": value}
+
+
+def with_client_in_input(client, f, value):
+    sent, got = (None, value) if f == "get" else (value, None)
+    return {"input": {"client_id": client, "kind": f, "value": sent}, "output": {"value": got}}
+
+
+@pytest.mark.parametrize("record", [tagged, wrapped, with_got_value, with_client_in_input])
+def test_a_client_that_lags_is_found_in_each_layout(tmp_path, record):
+    calls = (1, "get", None), (1, "put", "a"), (1, "put", "b"), (2, "get", "a"), (2, "get", "b")
+    text = as_json(
+        {**record(*made), "key": "x", "start": 10 * place, "end": 10 * place + 5}
+        for place, made in enumerate(calls)
+    )
+    assert "process 2 read a from" in check(tmp_path, text)["sentence"]
+    assert check(tmp_path, text, "--promise", "sequential")["exit_code"] == 0
+
+
+@pytest.mark.parametrize("write", [as_edn, as_own_format])
+@pytest.mark.parametrize("rest", [[], [["w", 2, 7]]], ids=["lacks", "changes"])
+def test_an_answer_cannot_hide_a_write_of_its_transaction(tmp_path, write, rest):
+    events = call(1, "txn", [["w", 1, 7], ["w", 2, 8]], result=[["w", 1, 7], *rest])
+    events += call(2, "txn", [["r", 2, None]], result=[["r", 2, 7 if rest else None]])
+    assert "other writes in its answer" in check(tmp_path, write(events))["error"]
