@@ -166,6 +166,8 @@ def _check_again(record: RunRecord, folder: Path) -> Command:
         minutes = max(10, round(10 * record.limits.time_s / 60))
         options["--timeout"], words = str(60 * minutes), f"Allows {minutes} minutes."
     flags = "".join(f" {flag} {shlex.quote(value)}" for flag, value in options.items())
+    if record.merged:
+        flags = f" {shlex.join(map(path_words, record.merged))} --merge{flags}"
     label = f"Check the {'saved run' if record.plan else 'history'} again"
     return Command(label, folder_command("check", folder) + clean(flags), words)
 

@@ -202,6 +202,7 @@ class RunRecord:
         origin_ns: the time in the traces at run time zero.
         settings: what the clients asked of the system. None if the harness did not ask.
         check_options: the flags and values that ``harness check`` was given, except defaults.
+        merged: the further files of ``harness check --merge``.
         limits: the user's limits, which also apply to :attr:`extras`.
         missing: the extras that were left out so far. Copies of the record share them.
         transcripts: finds the SQL statements of transactions.
@@ -242,6 +243,7 @@ class RunRecord:
     transcripts: Transcripts | None = field(default=None, compare=False, repr=False)
     setup: Setup | None = field(default=None, kw_only=True, repr=False)
     secrets: tuple[str, ...] = field(default=(), kw_only=True, repr=False)
+    merged: tuple[Path, ...] = field(default=(), kw_only=True, repr=False)
     repeats: Repeats = field(default_factory=Repeats, kw_only=True)
     crash: CrashFinding | None = field(default=None, kw_only=True, repr=False)
     unused_disks: bool = field(default=False, kw_only=True, compare=False, repr=False)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from codecs import BOM_UTF8
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, suppress
 from dataclasses import replace
 from functools import partial
@@ -24,6 +24,7 @@ from harness.histories.guesses.order import interpret
 from harness.histories.jsonl import Header
 from harness.histories.jsonl_reader import read_jsonl
 from harness.histories.memory_cap import within_memory
+from harness.histories.merging import MERGEABLE, JoinedText, read_parts
 from harness.histories.reading import Assumption, Doubt, Doubted, Reading, Recorded
 from harness.histories.source import (
     Text,
@@ -108,6 +109,34 @@ def read_history(path: Path, format: str = "auto") -> Recorded:
             return read_in_python(read_whole(file, _COPIES), path, format)
 
 
+def read_merged(paths: Sequence[Path], format: str = "auto") -> Recorded:
+    """Reads the files of one test's clients as one history.
+
+    Raises:
+        UsageError: see :func:`read_history`, or the files differ in format or lack times.
+    """
+    texts, names, assumed = list[Text](), set[str](), list[Assumption]()
+    with within_memory(paths[0]):
+        for path in paths:
+            raw, composed = with_composed_letters(as_utf8(read_bytes(path)))
+            assumed += composed
+            texts.append(text := Text(_decoded(raw, str(path)), str(path)))
+            known = recognise(text) if format == "auto" else format
+            name = "jsonl" if _OWN_HEADER.match(raw) else known.partition(":")[0]
+            names.add(name)
+            if names == {"edn", "porcupine-kv"}:  # One client may have used fewer functions.
+                known = "edn"
+            elif len(names) > 1 or name not in MERGEABLE:
+                raise UsageError(
+                    f"{path}: --merge needs files of one format, which is json, csv or edn. "
+                    f"This one is {name}."
+                )
+        recorded = read_text(JoinedText.of(texts), known).assuming(*assumed)
+    if not recorded.history.timed:
+        raise UsageError("--merge needs a time in each event, to order those of different files.")
+    return recorded
+
+
 def _with_printed_answers(path: Path, printed_path: Path) -> Recorded:
     """Reads a ``history.edn`` with the answers of polls that only its ``history.txt`` has."""
     text, printed_text = (
@@ -159,7 +188,7 @@ def _doubts(source: Text | bytes | Path, recorded: Recorded) -> Iterator[Doubt]:
     def read(changed: str) -> History:
         raw = BytesIO(changed.encode())
         plain = None if isinstance(source, Text) else _read_compiled(raw, Path(), recorded.format)
-        return (plain or read_text(Text(changed, ""), recorded.format)).history
+        return (plain or read_text(replace(text, content=changed), recorded.format)).history
 
     content = read_bytes(source) if isinstance(source, Path) else source
     text = content if isinstance(content, Text) else Text(as_utf8(content).decode(), "")
@@ -197,8 +226,11 @@ def read_text(text: Text, format: str) -> Recorded:
     """
     name, colon, how = format.partition(":")
     reading = Reading(name, text, keyed=_KEYED[colon + how])
+    syntax = _READERS[name]
+    if isinstance(text, JoinedText):
+        syntax = partial(read_parts, text, syntax)
     try:
-        _read(reading, _READERS[name])
+        _read(reading, syntax)
     except FormatError:
         if not reading.assumes(OPEN_END):
             raise

@@ -12,15 +12,15 @@ from pathlib import Path
 
 from harness.core.errors import OutOfTime, UsageError
 from harness.core.protocols import Limits
-from harness.histories.formats import read_history
+from harness.histories.formats import read_history, read_merged
 from harness.runs.judge.history import judge_history
 from harness.runs.judge.run_checks import Choices, Judged
 
 LONGEST_TIMER_S = 1e8
 
 
-def judge(path: Path, choices: Choices) -> Judged:
-    """Reads and checks a stored run or a recorded history.
+def judge(path: Path, choices: Choices, merged: tuple[Path, ...] = ()) -> Judged:
+    """Reads and checks a stored run or a recorded history, whose further files are ``merged``.
 
     The time limit is for all checks together, and includes the time for reading.
 
@@ -31,14 +31,14 @@ def judge(path: Path, choices: Choices) -> Judged:
         KeyboardInterrupt: the user interrupted a check.
     """
     choices = replace(choices, limits=choices.limits.from_now())
-    judged = _judge(path, choices)
+    judged = _judge(path, choices, merged)
     record = replace(judged.record, limits=choices.limits, check_options=choices.flags())
-    return replace(judged, record=record)
+    return replace(judged, record=replace(record, merged=merged))
 
 
-def _judge(path: Path, choices: Choices) -> Judged:
+def _judge(path: Path, choices: Choices, merged: tuple[Path, ...]) -> Judged:
     try:
-        if path.is_dir():
+        if path.is_dir() and not merged:
             # A file needs none of these modules, which load slowly.
             from harness.runs.judge.stored_run import judge_run
             from harness.store import is_run_folder, load_run
@@ -48,10 +48,13 @@ def _judge(path: Path, choices: Choices) -> Judged:
                     record = load_run(path)
                 return judge_run(path, record, choices)
         with _in_time(path, choices.limits):
-            recorded = read_history(path, choices.format)
+            if merged:
+                recorded = read_merged((path, *merged), choices.format)
+            else:
+                recorded = read_history(path, choices.format)
         return judge_history(path, recorded, choices)
     except UsageError as error:
-        if str(error).startswith(str(path)):
+        if str(error).startswith((str(path), *map(str, merged))):
             raise
         raise UsageError(f"{path}: {error}") from error
 
