@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import secrets
 import tempfile
+import warnings
 from collections.abc import (
     AsyncIterator,
     Awaitable,
@@ -60,6 +61,7 @@ class Cluster:
         self._recovery_timeout_s = recovery_timeout_s
         self._target = target
         self._clients: list[Client] = []
+        self._drops: Mapping[str, frozenset[str]] = {}
         self._faults: ScriptedFaults | None = None
         """Only a cluster that :func:`started` has made knows enough to plan faults."""
         self._calls: CheckedCalls | None = None
@@ -138,11 +140,12 @@ class Cluster:
             self._calls = CheckedCalls(self._cluster, faults.system, faults.spec, faults.journal)
         return self._calls
 
-    async def partition(self, *groups: Sequence[str]) -> None:
+    async def partition(self, *groups: Sequence[str], keep: bool = False) -> None:
         """Cuts the links between these groups of nodes. This replaces the previous partition.
 
         Nodes in the same group can reach each other. A node that is in no group can reach all
-        nodes.
+        nodes, so a single group cuts nothing and gets a warning. With ``keep=True``, the links of
+        the previous partition stay cut.
         """
         drops = {
             self._known(node): frozenset(
@@ -151,6 +154,15 @@ class Cluster:
             for group in groups
             for node in group
         }
+        rest = [node for node in self.nodes if node not in drops]
+        if drops and rest and not any(drops.values()):
+            warnings.warn(
+                "A partition with one group cuts nothing. To cut these nodes off, call "
+                f"partition({[*drops]}, {rest}).",
+                stacklevel=2,
+            )
+        for node, senders in self._drops.items() if keep else ():
+            drops[node] = senders.union(drops.get(node, ()))
         await self._cut(drops)
 
     async def _cut(self, drops: Mapping[str, frozenset[str]]) -> None:
@@ -159,10 +171,23 @@ class Cluster:
             cuts.release("story")
             cuts.take("story", [(sender, node) for node in drops for sender in drops[node]])
         await self._cluster.network.cut("story", drops)
+        self._drops = drops
 
-    async def isolate(self, name: str) -> None:
-        """Cuts a node off from all other nodes. Clients still reach it."""
-        await self.partition([name], [node for node in self.nodes if node != name])
+    async def isolate(self, name: str, *, keep: bool | None = None) -> None:
+        """Cuts a node off from all other nodes. Clients still reach it.
+
+        This replaces the previous partition, unless you pass ``keep=True``. If that heals a link,
+        the method warns, unless you pass ``keep=False``.
+        """
+        others = [node for node in self.nodes if node != self._known(name)]
+        heals = any(senders - {name} for node, senders in self._drops.items() if node != name)
+        if heals and keep is None:
+            warnings.warn(
+                f"isolate({name!r}) heals the previous partition. Pass keep=True to keep its "
+                "links cut, or keep=False if you want to heal them.",
+                stacklevel=2,
+            )
+        await self.partition([name], others, keep=bool(keep))
 
     async def heal(self) -> None:
         """Undoes all faults, and waits until the cluster serves requests again."""
