@@ -32,6 +32,12 @@ def with_services(spec: RunSpec, services: Sequence[Service]) -> RunSpec:
         UsageError: one of these options has an unknown service.
     """
     known = [service.name for service in services]
+    # Up to 0.5.0, a service of a Compose file could have the name of its first node.
+    renamed = {one.nodes[0]: one.name for one in services if spec.compose}
+    entry, trusted = (
+        tuple(renamed.get(name, name) for name in names) for names in (spec.entry, spec.trusted)
+    )
+    spec = replace(spec, entry=entry, trusted=trusted)
     for option in ("entry", "trusted"):
         for name in (name for name in getattr(spec, option) if name not in known):
             raise UsageError(f"{FLAGS[option]}: {unknown('service', name, known)}")
@@ -125,5 +131,14 @@ def service_notes(spec: RunSpec, nodes: Sequence[str]) -> Iterator[str]:
     named = (parse_fault(fault) for fault in spec.asked_nemeses if fault != "all")
     if len(in_turn(spec)) > 1 and not all(name.aim for name in named):
         yield "a named fault hits each service in turn (narrow it with FAULT@SERVICE or --trusted)"
+    aims = {name for fault in spec.asked_nemeses for name in names_in(parse_fault(fault).aim)}
+    for service in (service for service in services if spec.compose and service.nodes[1:]):
+        if service.name in aims and service.name in service.nodes:
+            yield (
+                f"@{service.name} is the whole service (to hit only the node with this name, "
+                f"pass --nodes {','.join(nodes)})"
+            )
+        elif service.nodes[0] in aims:
+            yield f"@{service.nodes[0]} is one node (its whole service is @{service.name})"
     if diskless := [one.name for one in services if one.trusted and one.name not in spec.trusted]:
         yield f"no data folder, and so no disk faults: {', '.join(diskless)} (see --data)"

@@ -68,9 +68,7 @@ def group_services(services: Services, wanted: Sequence[str]) -> tuple[Service, 
             members |= dict.fromkeys(joined, joined)
     found: dict[str, Service] = {}
     for names in dict.fromkeys(map(tuple, members.values())):
-        name = commonprefix(names).rstrip("-_.0123456789")  # noqa: RUF071 (no paths)
-        if len(names) == 1 or not words_in(name) or name in (*owners, *found):
-            name = names[0]
+        name = _group_name(names, {*owners, *found})
         own = tuple(node for member in names for node in nodes[member])
         first = services[names[0]]
         found[name] = Service(
@@ -81,6 +79,17 @@ def group_services(services: Services, wanted: Sequence[str]) -> tuple[Service, 
             runs_like=next(other for other in services if _runs_same(services[other], first)),
         )
     return tuple(found.values())
+
+
+def _group_name(names: Sequence[str], taken: Collection[str]) -> str:
+    """A name that hides no node, except in a group like ``db`` and ``db-replica``."""
+    stem = commonprefix(names).rstrip("-_.0123456789")  # noqa: RUF071 (no paths)
+    if len(names) == 1 or stem == names[0]:
+        return names[0]
+    name = stem or names[0]
+    while name in taken:
+        name += "-group"
+    return name
 
 
 def _nodes_of(name: str, services: Services) -> tuple[str, ...]:

@@ -7,12 +7,16 @@ import shlex
 
 import pytest
 
+from harness.core.aims import sides_of
 from harness.core.cluster import Place
 from harness.core.errors import UsageError
 from harness.core.operations import Completion, Outcome
+from harness.core.plan import RunSpec
 from harness.core.protocols import NodeStatus, TargetOptions
+from harness.nemesis.kill import Kill
 from harness.reports.words import spec_command
 from harness.runs.plan.options import spec_from
+from harness.runs.plan.services import service_notes, with_services
 from harness.runtime.docker.compose_nodes import Services
 from harness.runtime.docker.compose_services import group_services, with_replicas
 from harness.store.roles import roles_from_samples
@@ -76,6 +80,30 @@ def test_a_compose_file_has_a_group_for_each_cluster_and_each_program():
     split = with_replicas({"name": "shop", "services": services}, ["worker1"])["services"]
     assert split["api"]["depends_on"] == ["worker1", "worker2"]
     assert split["worker2"]["networks"] == {"default": {"aliases": ["worker"]}}
+
+
+def aimed_at_first(*names):
+    services = group_services({name: {"image": "db"} for name in names}, ())
+    spec = RunSpec(compose="compose.yaml", nemeses=(f"kill@{names[0]}",), entry=names[:1])
+    return with_services(spec, services)
+
+
+@pytest.mark.parametrize(
+    ("names", "group"),
+    [(("n1", "n2", "n3"), "n"), (("a", "b"), "a-group"), (("db-replica", "db"), "db-group")],
+)
+def test_the_name_of_a_group_hides_no_node(names, group):
+    spec = aimed_at_first(*names)
+    assert sides_of(names[0], Kill(), spec) == (names[:1],)
+    assert sides_of(group, Kill(), spec) == (names,)
+    assert spec.entry == (group,)
+    assert f"its whole service is @{group}" in " ".join(service_notes(spec, names))
+
+
+def test_an_aim_that_is_a_service_and_a_node_gets_a_note():
+    spec = aimed_at_first("db", "db-replica")
+    assert sides_of("db", Kill(), spec) == (spec.names,)
+    assert "--nodes db,db-replica" in " ".join(service_notes(spec, spec.names))
 
 
 def test_containers_without_ports_may_be_jobs_whatever_their_names():
