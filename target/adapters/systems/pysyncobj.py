@@ -1,4 +1,4 @@
-"""Registers in PySyncObj, a library that replicates Python objects by Raft."""
+"""Registers and lists in PySyncObj, a library that replicates Python objects by Raft."""
 
 from __future__ import annotations
 
@@ -25,12 +25,16 @@ class Replicated:
         self.lines = self.connection.makefile("rwb")
 
     def read(self, key: str) -> Any:
-        """The value of a key. The read goes through the replicated log, so it is up to date."""
+        """The value or the list of a key. The read goes through the log, so it is up to date."""
         return self.ask("read", key)
 
     def write(self, key: str, value: int) -> None:
         """Writes a key. Returns when a majority has the write."""
         self.ask("write", key, value)
+
+    def append(self, key: str, element: str) -> None:
+        """Appends to a list. Returns when a majority has the element."""
+        self.ask("append", key, element)
 
     def cas(self, key: str, old: int | None, new: int) -> Any:
         """Writes a key if it has the expected value. Returns whether it did."""
@@ -67,7 +71,7 @@ class Local(Replicated):
 
 
 class PySyncObj(CustomTarget):
-    """PySyncObj, a Python library that replicates objects by Raft. Here, these are registers."""
+    """PySyncObj, a Python library that replicates objects by Raft, here registers and lists."""
 
     name = "pysyncobj"
     promise = "linearizable writes, and reads that go through the log"

@@ -1,4 +1,4 @@
-"""A server with registers that PySyncObj replicates.
+"""A server with registers and lists that PySyncObj replicates.
 
 A client sends one JSON object per line, ``{"f": "write", "key": …, "value": …}``, and gets one JSON
 object as the answer. The answer has ``ok`` with the result, ``fail`` with a reason if the request
@@ -30,7 +30,7 @@ REFUSED = (
 
 
 class Registers(SyncObj):  # type: ignore[misc]  # it has no types
-    """The replicated registers."""
+    """The replicated registers and lists."""
 
     def __init__(self, me: str, others: list[str], journal: str | None) -> None:
         often = {"connectionRetryTime": 0.3, "raftMinTimeout": 0.4, "raftMaxTimeout": 1.0}
@@ -41,6 +41,11 @@ class Registers(SyncObj):  # type: ignore[misc]  # it has no types
     def write(self, key: str, value: Any) -> None:
         """Sets a register."""
         self.held[key] = value
+
+    @replicated  # type: ignore[untyped-decorator]
+    def append(self, key: str, element: Any) -> None:
+        """Appends to a list. It makes a copy, because another thread may be sending the list."""
+        self.held[key] = (*self.held.get(key, ()), element)
 
     @replicated  # type: ignore[untyped-decorator]
     def cas(self, key: str, change: tuple[Any, Any]) -> bool:
@@ -56,7 +61,7 @@ class Registers(SyncObj):  # type: ignore[misc]  # it has no types
 
     @replicated  # type: ignore[untyped-decorator]
     def read(self, key: str, _: None) -> Any:
-        """The value of a register, after all earlier writes were applied."""
+        """The value of a register or a list, after all earlier writes were applied."""
         return self.held.get(key)
 
 

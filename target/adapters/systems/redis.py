@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from contextlib import suppress
 from typing import Any
 
@@ -11,6 +11,9 @@ from harness.core.errors import Failed
 from harness.core.programs import Program
 from harness.target.adapters.custom.client_node import Node
 from harness.target.adapters.custom.target import CustomTarget
+
+LIST = "list:"
+"""Begins the keys of lists, so that a read can ask for both types without an error."""
 
 
 class Store:
@@ -28,24 +31,32 @@ class Store:
         self.redis = Redis(host, port, socket_timeout=4, retry=Retry(NoBackoff(), 0))
 
     def read(self, key: str) -> Any:
-        """The value of a key. The same transaction checks that this is a master."""
-        both = self.redis.pipeline()
-        both.role()
-        both.get(key)
-        (role, *_), value = both.execute()
+        """The value or the list of a key. The same transaction checks that this is a master."""
+        transaction = self.redis.pipeline()
+        transaction.role()
+        transaction.get(key)
+        transaction.lrange(f"{LIST}{key}", 0, -1)
+        (role, *_), value, elements = transaction.execute()
         if role != b"master":
             raise Failed("a replica")
-        return value
+        return elements or value
 
     def write(self, key: str, value: int | str) -> None:
         """Writes a key. Returns when the master has the write."""
+        self._change(self.redis.set, key, value)
+
+    def append(self, key: str, element: str) -> None:
+        """Appends to a list. Returns when the master has the element."""
+        self._change(self.redis.rpush, f"{LIST}{key}", element)
+
+    def _change(self, command: Callable[..., object], key: str, value: int | str) -> None:
         from redis.exceptions import BusyLoadingError, ResponseError
 
         try:
-            self.redis.set(key, value)
+            command(key, value)
         except (ResponseError, BusyLoadingError) as error:
-            # Redis checks whether it can carry out a SET before it changes anything. For example, a
-            # replica refuses it, and so does a server that is still loading its data.
+            # Redis checks whether it can carry out a write before it changes anything. For example,
+            # a replica refuses it, and so does a server that is still loading its data.
             raise Failed(str(error)) from None
 
     def leader(self) -> bool | str:
