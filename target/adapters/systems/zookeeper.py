@@ -21,6 +21,10 @@ WAIT_S = 0.05
 """How long a call waits for a notification."""
 READER = "/reader"
 """The node that clients write before a read."""
+LIST = b"list"
+"""The data of a node whose sequential children are the elements of a list."""
+SHORT = re.compile(r"[a-z0-9-]{1,256}")
+"""Matches the elements that fit into the name of a node."""
 JARS = "/usr/share/java"
 SETTINGS = """\
 dataDir=data
@@ -52,9 +56,10 @@ class Plain:
         # kazoo forgets its watches when it loses the connection.
         self.zookeeper.add_listener(lambda _: self._changed.set())
 
-    def read(self, key: str) -> bytes | None:
-        """The value of a key. None if there is none."""
-        return self._found(key)[0]
+    def read(self, key: str) -> bytes | list[bytes] | None:
+        """The value or the list of a key. None if there is none."""
+        held, _ = self._found(key)
+        return self._elements(key) if held == LIST else held
 
     def write(self, key: str, value: int) -> None:
         """Writes a key, and creates it if it does not exist."""
@@ -67,6 +72,33 @@ class Plain:
                 self._create(key, value)
             except NodeExistsError:
                 self.write(key, value)
+
+    def append(self, key: str, element: str) -> None:
+        """Creates a sequential child of the key, and the key if it does not exist.
+
+        A short element is also in the child's name, so that a read needs no request for its data.
+        """
+        from kazoo.exceptions import NodeExistsError, NoNodeError
+
+        child = f"{key}/{element if SHORT.fullmatch(element) else ''}_"
+        try:
+            self._create(child, element, sequence=True)
+        except NoNodeError:
+            with suppress(NodeExistsError):
+                self._connected().create(f"/{key}", LIST)
+            self._create(child, element, sequence=True)
+
+    def _elements(self, key: str) -> list[bytes]:
+        """Children never change, so their names decide the state of the list."""
+        session = self._connected()
+        children, about = session.get_children(f"/{key}", include_data=True)
+        children.sort(key=lambda name: name.partition("_")[2])
+        asked = {name: session.get_async(f"/{key}/{name}") for name in children if name[0] == "_"}
+        self.position = about.pzxid
+        return [
+            name.partition("_")[0].encode() or asked[name].get(timeout=LIMIT_S)[0] or b""
+            for name in children
+        ]
 
     def delete(self, key: str) -> None:
         """Deletes a key, if it exists."""
@@ -118,8 +150,9 @@ class Plain:
     def _set(self, key: str, value: int, version: int = -1) -> None:
         self.position = self._connected().set(f"/{key}", str(value).encode(), version).mzxid
 
-    def _create(self, key: str, value: int) -> None:
-        _, about = self._connected().create(f"/{key}", str(value).encode(), include_data=True)
+    def _create(self, key: str, value: int | str, *, sequence: bool = False) -> None:
+        data = str(value).encode()
+        _, about = self._connected().create(f"/{key}", data, sequence=sequence, include_data=True)
         self.position = about.mzxid
 
     def _connected(self) -> Any:
