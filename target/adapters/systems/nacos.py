@@ -6,6 +6,9 @@ The server is ``rnacos``, a rewrite in Rust with the same interface. To test Nac
 The client needs the HTTP interface v1, which Nacos 2 has. Nacos 3.0 and 3.1 have it only with the
 setting ``nacos.core.api.compatibility.admin.enabled=true``, and later versions lack it.
 
+A set is a group with one configuration for each element. There are no lists, because rnacos has no
+conditional write.
+
 The error ``did not find the Leader node`` can follow a write that was done.
 """
 
@@ -32,9 +35,14 @@ from harness.target.adapters.readiness import POLL_S, log_tail
 
 RNACOS = Program("bin/rnacos", origin="crate:rnacos@0.8.8")
 GROUP = "DEFAULT_GROUP"
+SET = "set-"
+"""Begins the names of the groups that are sets."""
+PAGE_SIZE = 100_000
+"""A set must fit on one page of a search, because it can change between two requests."""
 WAIT_S = 0.05
 """How long a call waits for a notification."""
-LONG_POLL = {"Long-Pulling-Timeout": "30000", "Content-Type": "application/x-www-form-urlencoded"}
+FORM = {"Content-Type": "application/x-www-form-urlencoded"}
+LONG_POLL = {"Long-Pulling-Timeout": "30000", **FORM}
 NO_LEADER = "unknown the raft leader addr"
 """The answer of rnacos to a write if the node knows no leader. Then no node carries out the write.
 
@@ -59,8 +67,22 @@ class AnyNode:
         self._held: tuple[str, str | None] | None = None
         """The key and the value for which a long poll is open."""
 
-    def read(self, key: str) -> str | None:
-        """The value of a key. None if there is none."""
+    def read(self, key: str) -> str | list[str] | None:
+        """The value or the set of a key. None if there is none."""
+        if (value := self._value(key)) is not None:
+            return value
+        return self._elements(key) or None
+
+    def _elements(self, key: str) -> list[str]:
+        status, text = self._ask(
+            "GET", "", group=f"{SET}{key}", search="accurate", pageNo=1, pageSize=PAGE_SIZE
+        )
+        match json.loads(text) if status == 200 else None:
+            case {"totalCount": int(total), "pageItems": [*items]} if len(items) >= total:
+                return [item["content"].removeprefix("=") for item in items]
+        raise Failed(f"no complete search result: {status} {text[:200]}")
+
+    def _value(self, key: str) -> str | None:
         status, text = self._ask("GET", key)
         if status == 404 and NO_VALUE in text:
             return None
@@ -71,6 +93,10 @@ class AnyNode:
     def write(self, key: str, value: int) -> None:
         """Writes a key. Returns when the write is acknowledged."""
         self._change("POST", key, content=value)
+
+    def add(self, key: str, element: str) -> None:
+        """Adds to a set. The content has a prefix, because Nacos refuses an empty one."""
+        self._change("POST", _digest(element), group=f"{SET}{key}", content=f"={element}")
 
     def delete(self, key: str) -> None:
         """Deletes a key, if it exists."""
@@ -91,12 +117,12 @@ class AnyNode:
         else:
             self._listener.close()
         self._held = None
-        value = self.read(key)
+        value = self._value(key)
         self._poll(key, value)
         return [value]
 
     def _poll(self, key: str, value: str | None) -> None:
-        digest = "" if value is None else md5(value.encode(), usedforsecurity=False).hexdigest()
+        digest = "" if value is None else _digest(value)
         body = urlencode({"Listening-Configs": f"{key}\x02{GROUP}\x02{digest}\x01"})
         self._listener.request("POST", "/nacos/v1/cs/configs/listener", body, LONG_POLL)
         keep_alive(self._listener.sock)
@@ -125,10 +151,12 @@ class AnyNode:
 
     def _ask(self, method: str, key: str, **more: object) -> tuple[int, str]:
         query = urlencode({"dataId": key, "group": GROUP, **more})
+        if method == "POST":  # A large value does not fit into a URL.
+            return self._fetch(method, "/nacos/v1/cs/configs", query)
         return self._fetch(method, f"/nacos/v1/cs/configs?{query}")
 
-    def _fetch(self, method: str, path: str) -> tuple[int, str]:
-        self.http.request(method, path)
+    def _fetch(self, method: str, path: str, form: str | None = None) -> tuple[int, str]:
+        self.http.request(method, path, form, FORM if form else {})
         answer = self.http.getresponse()
         return answer.status, answer.read().decode()
 
@@ -138,13 +166,17 @@ class AnyNode:
         self._listener.close()
 
 
+def _digest(text: str) -> str:
+    return md5(text.encode(), usedforsecurity=False).hexdigest()
+
+
 class AtLeader(AnyNode):
     """A client that reads only if the node says that it leads."""
 
-    def read(self, key: str) -> str | None:
+    def _value(self, key: str) -> str | None:
         if not self.leader():
             raise Failed("not the leader")
-        return super().read(key)
+        return super()._value(key)
 
 
 class Nacos(CustomTarget):

@@ -1,5 +1,8 @@
 """Key-value buckets of NATS JetStream, with the library nats-py.
 
+Each element of a list has its own key in the bucket, because a key keeps only its last writes. The
+bucket's stream orders the elements. So a replica that lacks one message returns a list with a gap.
+
 The target needs NATS 2.11 or newer.
 """
 
@@ -27,12 +30,19 @@ from harness.target.adapters.systems.builds import installed_or
 BUCKET = "registers"
 STREAM, SUBJECT = f"KV_{BUCKET}", f"$KV.{BUCKET}."
 """The bucket's stream, and the start of the subjects of its messages."""
+DIRECT_GET = f"$JS.API.DIRECT.GET.{STREAM}"
 HISTORY = 64
 """How many writes to each key the bucket keeps. This is the maximum."""
+PARTS = 8
+"""The keys of a list have this number of prefixes, because a request can match only 1,024 keys."""
+MARK = "0.read"
+"""The end of the key that a client writes among the elements before it reads a list."""
 LIMIT_S = 4
 SETTLE_S = 1.0
 """How long a client waits for the write that was the reason for a refusal."""
 NO_LEADER = "no server leads the bucket"
+NO_MESSAGE = 10037
+"""The error code for a missing message. A missing stream has the same status, but another code."""
 FROM_2_11 = r"2\.(1[1-9]|[2-9]\d)"
 """Matches the versions of NATS that :class:`Quorum` can read from."""
 
@@ -79,12 +89,23 @@ class Bucket:
             self.bucket = KeyValue(BUCKET, STREAM, SUBJECT, self.jetstream, self.direct)
         return self.bucket
 
-    async def read(self, key: str) -> bytes | None:
-        """The value of a key. None if there is none."""
-        found = await self._found(key)
-        return None if found is None else bytes(found.value or b"")
+    async def read(self, key: str) -> bytes | list[bytes] | None:
+        """The value or the list of a key. None if there is none."""
+        if (found := await self._found(key)) is not None:
+            return bytes(found.value or b"")
+        messages = await self._messages(f"{SUBJECT}list.{key}")
+        elements = [message for message in messages if not message.subject.endswith(f".{MARK}")]
+        if not elements:
+            return None
+        self.position = elements[-1].sequence
+        return [element.data for element in elements]
 
-    async def write(self, key: str, value: int) -> None:
+    async def append(self, key: str, element: str) -> None:
+        """Appends to a list. Returns when a majority has the element."""
+        unique = uuid4()
+        await self.write(f"list.{key}.{unique.int % PARTS}.{unique.hex}", element)
+
+    async def write(self, key: str, value: int | str) -> None:
         """Writes a key. Returns when a majority has the write.
 
         The write has an id, because a replaced leader can get it as well, and store it again when
@@ -140,6 +161,28 @@ class Bucket:
             return None
         self.position = found.revision
         return found
+
+    async def _messages(self, prefix: str) -> list[Message]:
+        """All messages of a list, in the order of the stream.
+
+        Different servers may answer the requests, because each has a prefix of the same stream.
+        """
+        messages: list[Message] = []
+        while more := await self._next(prefix, _last_sequence(messages)):
+            messages += more
+        return messages
+
+    async def _next(self, prefix: str, last: int) -> list[Message]:
+        """The first messages after the sequence number ``last``. The leader sends at most one."""
+        from nats.js.errors import NotFoundError
+
+        try:
+            found = await self.jetstream.get_msg(STREAM, last + 1, f"{prefix}.>", next=True)
+        except NotFoundError as error:
+            if error.err_code != NO_MESSAGE:
+                raise
+            return []
+        return [Message(found.subject, found.seq, found.data or b"")]
 
     async def _after(self, key: str, last: int) -> Any:
         """The first write to a key after the revision ``last``. Waits until there is one.
@@ -197,6 +240,18 @@ class Found(NamedTuple):
     revision: int
 
 
+class Message(NamedTuple):
+    """A message of the bucket's stream."""
+
+    subject: str
+    sequence: int
+    data: bytes
+
+
+def _last_sequence(messages: list[Message]) -> int:
+    return messages[-1].sequence if messages else 0
+
+
 def _words(error: Exception) -> str:
     return str(error) or type(error).__name__
 
@@ -206,6 +261,56 @@ class Direct(Bucket):
 
     direct = True
     reads = "at any replica"
+
+    async def _next(self, prefix: str, last: int) -> list[Message]:
+        """Gets as much of a list as possible at first, and later one message at a time.
+
+        The option ``batch`` would be simpler, but it deadlocks NATS 2.12.1
+        (https://github.com/nats-io/nats-server/pull/7458).
+        """
+        from nats.js.errors import NotFoundError
+
+        subjects = f"{prefix}.>"
+        if not last:
+            if (messages := await self._all(subjects)) is not None:
+                return messages
+            if messages := await self._in_parts(prefix):
+                return messages
+        try:
+            found = await self.jetstream.get_msg(STREAM, last + 1, subjects, direct=True, next=True)
+        except NotFoundError:
+            return []
+        return [Message(found.subject, found.seq, found.data or b"")]
+
+    async def _in_parts(self, prefix: str) -> list[Message]:
+        """The start of a long list. Each part is complete only up to its own last message."""
+        parts = [await self._all(f"{prefix}.{part}.*") or [] for part in range(PARTS)]
+        end = min(map(_last_sequence, parts))
+        complete = (message for part in parts for message in part if message.sequence <= end)
+        return sorted(complete, key=lambda message: message.sequence)
+
+    async def _all(self, subjects: str) -> list[Message] | None:
+        """The last message of each subject. None if the server cannot send them at once.
+
+        Raises:
+            Failed: the network has lost an answer. The gap must not look like lost data.
+        """
+        messages: list[Message] = []
+        wanted = json.dumps({"multi_last": [subjects]}).encode()
+        answers: asyncio.Queue[Any] = asyncio.Queue()  # Faster than the library's next_msg.
+        inbox = await self.connection.subscribe(self.connection.new_inbox(), cb=answers.put)
+        try:
+            await self.connection.publish(DIRECT_GET, wanted, reply=inbox.subject)
+            async with asyncio.timeout(LIMIT_S):
+                while "Status" not in (headers := (answer := await answers.get()).headers):
+                    if int(headers["Nats-Last-Sequence"]) != _last_sequence(messages):
+                        raise Failed("a part of the answer was lost")
+                    sequence = int(headers["Nats-Sequence"])
+                    messages.append(Message(headers["Nats-Subject"], sequence, answer.data))
+        finally:
+            await inbox.unsubscribe()
+        # Servers refuse more than 1,024 subjects, and those before 2.11 do not know the request.
+        return messages if messages or headers["Status"] == "404" else None
 
 
 class Quorum(Direct):
@@ -225,9 +330,7 @@ class Quorum(Direct):
             wanted = json.dumps({"multi_last": [f"{SUBJECT}{key}", mark]}).encode()
             # The server sends the key and the mark, the older one first. The library returns only
             # the first message, which says how many others follow.
-            first = await self.connection.request(
-                f"$JS.API.DIRECT.GET.{STREAM}", wanted, timeout=LIMIT_S
-            )
+            first = await self.connection.request(DIRECT_GET, wanted, timeout=LIMIT_S)
             match first.headers:
                 case {"Nats-Subject": subject, "Nats-Num-Pending": "0"} if subject == mark:
                     return None
@@ -235,6 +338,15 @@ class Quorum(Direct):
                     self.position = int(first.headers["Nats-Sequence"])
                     return Found(first.data, self.position)
             # The server does not have the mark yet, or the key was written after it.
+
+    async def _messages(self, prefix: str) -> list[Message]:
+        """Writes a mark among the elements, and reads until it has reached the mark."""
+        mark = await self.jetstream.publish(f"{prefix}.{MARK}")
+        messages: list[Message] = []
+        async with asyncio.timeout(LIMIT_S):
+            while (last := _last_sequence(messages)) < mark.seq:
+                messages += await self._next(prefix, last)
+        return messages
 
 
 class Nats(CustomTarget):

@@ -13,6 +13,8 @@ import sys
 from collections.abc import Callable
 from types import ModuleType, SimpleNamespace
 from typing import Any, cast
+from unittest.mock import AsyncMock, Mock
+from urllib.parse import parse_qsl
 
 import kazoo.client
 import kazoo.exceptions
@@ -29,14 +31,15 @@ from harness.core.operations import MISMATCH, Call, Completion, Outcome
 from harness.target.adapters.custom.client_node import Node
 from harness.target.adapters.custom.user_client import UserClient
 from harness.target.adapters.systems import nats as nats_adapter
-from harness.target.adapters.systems.nacos import AnyNode
-from harness.target.adapters.systems.nats import Bucket, Quorum
+from harness.target.adapters.systems.nacos import AnyNode, AtLeader
+from harness.target.adapters.systems.nats import Bucket, Direct, Quorum
 from harness.target.adapters.systems.postgresql import Table
 from harness.target.adapters.systems.redis import Store
-from harness.target.adapters.systems.zookeeper import Plain
+from harness.target.adapters.systems.zookeeper import LIST, Plain
 
 CLUSTER = cast(Cluster, SimpleNamespace(address=lambda node, port: ("127.0.0.1", port)))
 WRITE, CAS, READ = Call("write", "x", 2), Call("cas", "x", (1, 2)), Call("read", "x")
+APPEND, ADD = Call("append", "x", 2), Call("add", "x", 2)
 OK, FAIL, INFO = Outcome.OK, Outcome.FAIL, Outcome.INFO
 
 
@@ -77,6 +80,17 @@ class Stream:
         self.answers: list[dict[str, str]] = []
         """The headers of the next answers to direct reads."""
         self.mark = ""
+        self.inbox: list[Any] = []
+        """The next answers to reads of whole lists. A status ends each read."""
+
+    def new_inbox(self) -> str:
+        return "inbox"
+
+    async def subscribe(self, _: str, cb: Any) -> Any:
+        while True:
+            await cb(answer := self.inbox.pop(0))
+            if "Status" in answer.headers:
+                return AsyncMock()
 
     async def connect(self, *_: object, **__: object) -> Stream:
         self.connections += 1
@@ -110,6 +124,17 @@ class Stream:
         return SimpleNamespace(data=str(self.after[0]).encode(), seq=7)
 
 
+def message(seq: int, previous: int = 0, name: str = "id") -> Any:
+    """A message of a list. Its element is its sequence number."""
+    subject = f"$KV.registers.list.x.0.{name}"
+    headers = {"Nats-Subject": subject, "Nats-Sequence": seq, "Nats-Last-Sequence": previous}
+    return SimpleNamespace(subject=subject, seq=seq, data=b"%d" % seq, headers=headers)
+
+
+def end(status: str) -> Any:
+    return SimpleNamespace(headers={"Status": status})
+
+
 @pytest.fixture
 def stream(monkeypatch: pytest.MonkeyPatch) -> Stream:
     stream = Stream()
@@ -128,7 +153,7 @@ def stream(monkeypatch: pytest.MonkeyPatch) -> Stream:
 )
 def test_errors_of_nats(stream: Stream, error: Exception, outcome: Outcome) -> None:
     stream.refusal = error
-    assert [it.outcome for it in results(Bucket, WRITE, CAS)] == [outcome, outcome]
+    assert [it.outcome for it in results(Bucket, WRITE, CAS, APPEND)] == [outcome] * 3
 
 
 @pytest.mark.parametrize(
@@ -159,9 +184,45 @@ def test_nats_reads_only_from_a_server_that_has_the_latest_writes(stream: Stream
     written_since = {"Nats-Num-Pending": "1"}
     stream.answers = [behind, written_since, {**value, "Nats-Num-Pending": "1"}]
     stream.answers.append({"Nats-Num-Pending": "0"})
+    stream.inbox = [message(6, 0, "read"), end("204")]
     found, missing = results(Quorum, READ, READ)
     assert (found.outcome, found.value, found.position) == (OK, 1, 5)
     assert (missing.outcome, missing.value) == (OK, None)
+
+
+NO_MESSAGE = jetstream.NotFoundError(404, "no message found", 10037)
+NO_STREAM = jetstream.NotFoundError(404, "stream not found", 10059)
+MARK = message(6, 2, "read")
+IN_PARTS = [end("413"), message(6, 0, "read"), end("204"), message(1), end("204")]
+
+
+@pytest.mark.parametrize(
+    ("kind", "at_once", "singly", "outcome"),
+    [
+        pytest.param(Quorum, [message(1), message(2, 1), MARK, end("204")], [], OK, id="current"),
+        pytest.param(
+            Quorum, [message(1), end("204")], [NO_MESSAGE, message(2), MARK], OK, id="behind"
+        ),
+        pytest.param(Quorum, [message(1), MARK, end("204")], [], FAIL, id="lost answer"),
+        pytest.param(Direct, [end("408")] * 3, [message(1), message(2), NO_MESSAGE], OK, id="old"),
+        pytest.param(Quorum, IN_PARTS, [message(2), MARK], OK, id="a part is behind"),
+        pytest.param(Bucket, [], [message(1), message(2), NO_MESSAGE], OK, id="leader"),
+        pytest.param(Bucket, [], [message(1), NO_STREAM], FAIL, id="no stream"),
+    ],
+)
+def test_nats_returns_a_whole_list_or_fails(
+    stream, monkeypatch, kind, at_once, singly, outcome
+) -> None:
+    async def no_register(client: Bucket, _: str) -> None:
+        await client.opened()
+
+    monkeypatch.setattr(kind, "_found", no_register)
+    monkeypatch.setattr(nats_adapter, "PARTS", 2)
+    stream.inbox = [*at_once]
+    stream.get_msg = AsyncMock(side_effect=singly)
+    (done,) = results(kind, READ)
+    assert (done.outcome, done.value) == (outcome, (1, 2) if outcome is OK else None)
+    assert stream.get_msg.call_count == len(singly)
 
 
 def test_the_client_of_nats_connects_again(stream: Stream) -> None:
@@ -184,7 +245,19 @@ def test_errors_of_redis(
     monkeypatch: pytest.MonkeyPatch, error: Exception, outcome: Outcome
 ) -> None:
     monkeypatch.setattr(redis.Redis, "execute_command", raising(error))
-    assert results(Store, WRITE)[0].outcome is outcome
+    assert [it.outcome for it in results(Store, WRITE, APPEND)] == [outcome, outcome]
+
+
+def test_redis_reads_values_and_lists_only_at_a_master(monkeypatch: pytest.MonkeyPatch) -> None:
+    answers = [
+        [[b"master"], b"1", []],
+        [[b"master"], None, [b"2", b"1"]],
+        [[b"master"], None, []],
+        [[b"slave"], None, [b"2"]],
+    ]
+    monkeypatch.setattr(redis.client.Pipeline, "execute", Mock(side_effect=answers))
+    done = [(it.outcome, it.value) for it in results(Store, *[READ] * 4)]
+    assert done == [(OK, 1), (OK, (2, 1)), (OK, None), (FAIL, None)]
 
 
 class FromServer(psycopg.Error):
@@ -256,6 +329,40 @@ def test_errors_of_zookeeper(
     assert MISMATCH not in {it.error for it in done}
 
 
+CREATED = "/x/2_0000000000", SimpleNamespace(mzxid=6)
+
+
+@pytest.mark.parametrize(
+    ("answers", "outcome"),
+    [
+        ([CREATED], OK),
+        ([kazoo.exceptions.NoNodeError, "/x", CREATED], OK),
+        ([kazoo.exceptions.NoNodeError, kazoo.exceptions.NodeExistsError, CREATED], OK),
+        ([kazoo.exceptions.ConnectionLoss], INFO),
+    ],
+)
+def test_zookeeper_repeats_an_append_only_if_the_list_was_missing(
+    monkeypatch, answers, outcome
+) -> None:
+    create = Mock(side_effect=answers)
+    monkeypatch.setattr(kazoo.client, "KazooClient", lambda *_, **__: Mock(create=create))
+    assert results(Plain, APPEND)[0].outcome is outcome
+    assert create.call_count == len(answers)
+    create.assert_called_with("/x/2_", b"2", sequence=True, include_data=True)
+
+
+def test_zookeeper_orders_a_list_by_sequence_numbers(monkeypatch: pytest.MonkeyPatch) -> None:
+    session = Mock()
+    children = ["1_0000000002", "_0000000001", "7_0000000000"]
+    session.get_children.return_value = children, SimpleNamespace(pzxid=9)
+    session.get_async.return_value.get.return_value = b"a-text", None
+    monkeypatch.setattr(kazoo.client, "KazooClient", lambda *_, **__: session)
+    monkeypatch.setattr(Plain, "_found", lambda *_: (LIST, 0))
+    (done,) = results(Plain, READ)
+    assert (done.value, done.position) == ((7, "a-text", 1), 9)
+    session.get_async.assert_called_once_with("/x/_0000000001")
+
+
 @pytest.mark.parametrize(
     ("status", "text", "read", "write"),
     [
@@ -272,7 +379,30 @@ def test_answers_of_nacos(
     monkeypatch: pytest.MonkeyPatch, status: int, text: str, read: Outcome, write: Outcome
 ) -> None:
     monkeypatch.setattr(AnyNode, "_fetch", lambda *_: (status, text))
-    assert [it.outcome for it in results(AnyNode, READ, WRITE)] == [read, write]
+    monkeypatch.setattr(AnyNode, "_elements", lambda *_: [])
+    assert [it.outcome for it in results(AnyNode, READ, WRITE, ADD)] == [read, write, write]
+
+
+@pytest.mark.parametrize(
+    ("leads", "left_out", "outcome"), [(True, 0, OK), (True, 1, FAIL), (False, 0, FAIL)]
+)
+def test_nacos_returns_a_whole_set_or_fails(monkeypatch, leads, left_out, outcome) -> None:
+    stored = {}
+
+    def fetch(_: object, method: str, path: str, form: str = "") -> tuple[int, str]:
+        asked = dict(parse_qsl(form or path.partition("?")[2]))
+        if method == "POST":
+            stored[asked["group"], asked["dataId"]] = asked
+            return 200, "true"
+        if "search" not in asked:
+            return 404, "config data not exist"
+        items = [item for item in stored.values() if item["group"] == asked["group"]]
+        return 200, json.dumps({"totalCount": len(items), "pageItems": items[left_out:]})
+
+    monkeypatch.setattr(AnyNode, "_fetch", fetch)
+    monkeypatch.setattr(AnyNode, "leader", lambda _: leads)
+    *_, done = results(AtLeader, ADD, ADD, Call("add", "x", ""), Call("add", "y", 3), READ)
+    assert (done.outcome, done.value) == (outcome, (2, "") if outcome is OK else None)
 
 
 def test_nacos_reads_only_after_a_notification(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -303,7 +433,9 @@ def test_nacos_without_the_interface(monkeypatch: pytest.MonkeyPatch) -> None:
 REASONS = ("QUEUE_FULL", "MISSING_LEADER", "DISCARDED", "NOT_LEADER", "LEADER_CHANGED")
 
 
-def test_errors_of_pysyncobj(monkeypatch: pytest.MonkeyPatch) -> None:
+@pytest.fixture
+def pysyncobj_node(monkeypatch: pytest.MonkeyPatch) -> Any:
+    """The server's module, with a library that replicates nothing."""
     library: Any = ModuleType("pysyncobj")
     library.SyncObj, library.SyncObjConf = object, dict
     library.replicated = lambda act: act
@@ -313,11 +445,25 @@ def test_errors_of_pysyncobj(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setitem(sys.modules, "pysyncobj", library)
     name = "harness.target.adapters.systems.pysyncobj_node"
     monkeypatch.delitem(sys.modules, name, raising=False)
-    handler = importlib.import_module(name).Handler
+    module = importlib.import_module(name)
     monkeypatch.delitem(sys.modules, name)
+    return module
+
+
+def test_an_append_in_pysyncobj_does_not_change_an_earlier_answer(pysyncobj_node: Any) -> None:
+    registers = object.__new__(pysyncobj_node.Registers)
+    registers.held = {}
+    registers.append("x", 2)
+    earlier = registers.read("x", None)
+    registers.append("x", 1)
+    assert (earlier, registers.read("x", None)) == ((2,), (2, 1))
+
+
+def test_errors_of_pysyncobj(pysyncobj_node: Any) -> None:
+    handler, reasons = pysyncobj_node.Handler, vars(pysyncobj_node.FAIL_REASON)
 
     def answer(code: object) -> str:
-        error = library.SyncObjException()
+        error = pysyncobj_node.SyncObjException()
         error.errorCode = code
         server = SimpleNamespace(registers=SimpleNamespace(write=raising(error)))
         return " ".join(json.loads(json.dumps(handler.answer(server, "write", "x", 1))))
