@@ -13,7 +13,9 @@ import json
 import re
 from collections import Counter, defaultdict
 from collections.abc import Mapping
+from contextlib import suppress
 from dataclasses import dataclass
+from pathlib import Path
 from typing import Any, TypeAlias
 
 Services: TypeAlias = Mapping[str, Mapping[str, Any]]
@@ -25,9 +27,11 @@ _TASKS = {
     "it monitors the cluster": "exporter",
 }
 """A reason → the subcommands that show it."""
-_CLIENT_PROGRAM = re.compile(r".*[-_](cli|benchmark)|mongosh?|mongo|psql|pgbench|etcdctl|cqlsh")
+_CLIENT_PROGRAM = re.compile(r".*[-_](cli|benchmark)|mongosh|mongo|psql|pgbench|etcdctl|cqlsh")
 _SENTINEL_SOURCE = re.compile(r'sentinel/?([:@][^"]*)?"')
 """Matches an image such as ``redis-sentinel:7``, and the folder or the Dockerfile of a build."""
+_SENTINEL_RECIPE = re.compile(r"(?im)^[^#\n]*(-sentinel\b|sentinel[\w-]*\.(conf|sh)\b)")
+"""Matches a line of a Dockerfile with a Sentinel's program, configuration or script."""
 _WRAPPER = re.compile(r"(ba|da|a)?sh|env|exec|tini|python[\d.]*|node|java|ruby|.*entrypoint.*")
 """Programs that only start the program which the next word names."""
 
@@ -101,7 +105,8 @@ def other_task(name: str, services: Services) -> str:
     for reason, subcommands in _TASKS.items():
         if {*words} & {*subcommands.split()}:
             return reason
-    return "it is a client" if _CLIENT_PROGRAM.fullmatch(program) else ""
+    has_port = service.get("ports") or service.get("expose")
+    return "it is a client" if _CLIENT_PROGRAM.fullmatch(program) and not has_port else ""
 
 
 def _runs_sentinel(service: Mapping[str, Any]) -> bool:
@@ -111,7 +116,23 @@ def _runs_sentinel(service: Mapping[str, Any]) -> bool:
     has_script = any(word.endswith(".sh") and "sentinel" in word for word in words)
     if program.endswith("-sentinel") or "--sentinel" in words or has_script:
         return True
-    return not program and bool(_SENTINEL_SOURCE.search(source_of(service)))
+    if program or not _SENTINEL_SOURCE.search(source_of(service)):
+        return False
+    recipe = _dockerfile_of_project(service)
+    return recipe is None or bool(_SENTINEL_RECIPE.search(recipe))
+
+
+def _dockerfile_of_project(service: Mapping[str, Any]) -> str | None:
+    """The Dockerfile if a service builds the whole project, whose folder may have any name."""
+    build = service.get("build") or {}
+    build = {"context": build} if isinstance(build, str) else build
+    folder = Path(build.get("context", ""))
+    others = {**service, "build": {**build, "context": ""}}
+    with suppress(OSError):
+        if not _SENTINEL_SOURCE.search(source_of(others)) and any(folder.glob("*compose*.y*ml")):
+            file = folder / build.get("dockerfile", "Dockerfile")
+            return str(build.get("dockerfile_inline") or file.read_text("utf-8", "replace"))
+    return None
 
 
 def _is_peer(name: str, services: Services) -> bool:

@@ -9,8 +9,8 @@ it runs the same program on the same port, and exchanges packets with it. Once t
 a container without an open port has a tenth of ``--ready-timeout`` to exit as a job.
 
 A container is a one-off job if it exits with code 0, if another container waits for its end, or if
-it runs a tool such as ``psql``. If the nodes share no network, the harness connects them all to
-one.
+it runs a tool such as ``psql`` and declares no port. If the nodes share no network, the harness
+connects them all to one.
 
 With a built-in client or ``--runtime vm``, the harness tests only the largest group of containers
 that share an image. With ``--nodes a,b,c``, or in a file with Redis Sentinels, all nodes form one

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from harness.runtime.docker.compose_nodes import choose
+from harness.runtime.docker.compose_nodes import choose, other_task, sentinels
 
 
 def three(stem, command=None, image="db", **more):
@@ -76,3 +76,16 @@ def test_nodes_may_have_different_commands(services):
 def test_a_name_decides_nothing(name):
     services = {**three("n", "agent -server"), name: one("agent -server -expect 4")}
     assert choose(services).nodes == tuple(services)
+
+
+@pytest.mark.parametrize("router", [one("mongos --port 1"), one("store-cli serve", expose=[1])])
+def test_a_server_is_no_client_because_of_the_name_of_its_program(router):
+    assert not other_task("router", {"router": router, **MONGOS})
+
+
+@pytest.mark.parametrize(("program", "found"), [("./api", []), ("redis-sentinel /a", ["built"])])
+def test_the_folder_of_a_project_makes_no_sentinel(tmp_path, program, found):
+    (folder := tmp_path / "shop-with-sentinel").mkdir()
+    (folder / "compose.yaml").touch()
+    (folder / "Dockerfile").write_text(f"FROM base\nCMD {program}\n")
+    assert sentinels({"built": {"build": {"context": str(folder)}}}) == found
