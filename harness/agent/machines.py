@@ -50,6 +50,7 @@ class Behaviour:
         awkward, awkward_share, turn_ns: on a link from :data:`CLIENTS`, what which share of the
             connections does, and for how long (:mod:`harness.agent.network.awkward`).
         cuts: whether all packets are dropped.
+        gated: whether the packets pass a gate (:mod:`harness.agent.network.gates`).
     """
 
     delay_ns: int = 0
@@ -69,6 +70,7 @@ class Behaviour:
     awkward_share: float = 0.0
     turn_ns: int = 0
     cuts: bool = False
+    gated: bool = False
 
 
 def node_of(end: str) -> str:

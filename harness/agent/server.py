@@ -338,6 +338,12 @@ class Agent:
         """Forwards the oldest packets that wait because of ``holds``."""
         self._link_controls().shaper.release(self._link(*link), packets)
 
+    def _do_gates(self, links: list[tuple[str, str, list[object]]]) -> Answer:
+        """Gives ``gated`` links an order. Returns ``links`` [[from, to, waiting messages], …]."""
+        orders = {self._link(source, to): order for source, to, order in links}
+        waiting = self._link_controls().shaper.set_gates(orders)
+        return {"links": [[*link, count] for link, count in waiting.items()]}
+
     def _do_trap(self, services: dict[str, str], traps: dict[str, object]) -> Answer:
         """Sets the traps for calls. Returns the calls that were ``seen`` and ``caught``."""
         return self._link_controls().shaper.calls("obey", services, traps)

@@ -35,7 +35,7 @@ from harness.core.cluster import (
     ResourceControl,
     ServerSpec,
 )
-from harness.core.cluster.network import PORTS, node_of
+from harness.core.cluster.network import PORTS, GateOrder, node_of
 from harness.core.errors import EnvironmentFailure
 from harness.core.operators import COMMAND, extended
 from harness.core.process_clocks import PROCESS_CLOCKS, ClockErrors
@@ -108,6 +108,7 @@ def _combined(behaviours: Sequence[LinkBehaviour]) -> LinkBehaviour:
         awkward_share=max(behaviour.awkward_share for behaviour in behaviours),
         turn_ns=max(behaviour.turn_ns for behaviour in behaviours),
         cuts=any(behaviour.cuts for behaviour in behaviours),
+        gated=any(behaviour.gated for behaviour in behaviours),
     )
 
 
@@ -245,6 +246,12 @@ class Network(Paths):
 
     async def let_go(self, link: Link, packets: int | None = None) -> None:
         await self._agent.request("let_go", link=link, packets=packets)
+
+    async def set_gates(self, orders: Mapping[Link, GateOrder]) -> Mapping[Link, int]:
+        """Implements :class:`~harness.core.cluster.network.HasGates`."""
+        links = [[*link, [*order]] for link, order in orders.items()]
+        answer = await self._agent.request("gates", links=links)
+        return {(source, to): waiting for source, to, waiting in answer["links"]}
 
     async def shaped(self) -> Mapping[Link, LinkCounts]:
         answer = await self._agent.request("shaped")

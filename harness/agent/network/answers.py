@@ -11,38 +11,18 @@ import socket
 import struct
 from collections import Counter
 from collections.abc import Callable
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 
 from harness.agent.helper import Timers
 from harness.agent.machines import Behaviour
 from harness.agent.network.interim import unfinished_http
 from harness.agent.network.nfqueue import Packet, verdict
-from harness.agent.network.packet_corruption import ip_header, ones_complement_sum, with_checksum
+from harness.agent.network.packet_corruption import ip_header
+from harness.agent.network.segments import SYN, as_reset
 
 _TCP = struct.Struct(">HH8xBB6x")
 """A TCP header without options: both ports, the length and the flags."""
-_SYN, _RST, _ACK = 0x02, 0x04, 0x10
 _COUNTERS = {"late": "delayed", "lost": "lost", "reset": "reset"}
-
-
-def as_reset(packet: Packet) -> bytes:
-    """A reset with the sequence number of a segment, which the receiver therefore accepts."""
-    at, _, _ = ip_header(packet)
-    tcp = packet.payload[at : at + 12] + struct.pack(">BB6x", _TCP.size << 2, _RST | _ACK)
-    return with_segment(packet, tcp)
-
-
-def with_segment(packet: Packet, tcp: bytes) -> bytes:
-    """A packet with another TCP segment, and with the lengths and checksums that fit it."""
-    at, _, _ = ip_header(packet)
-    head = bytearray(packet.payload[:at])
-    if packet.family == socket.AF_INET6:
-        struct.pack_into(">H", head, 4, len(tcp))
-    else:
-        struct.pack_into(">H", head, 2, at + len(tcp))
-        struct.pack_into(">H", head, 10, 0)
-        struct.pack_into(">H", head, 10, -ones_complement_sum(bytes(head)) % 0xFFFF)
-    return with_checksum(replace(packet, payload=bytes(head) + tcp, partial_checksum=True))
 
 
 @dataclass
@@ -100,7 +80,7 @@ class Answers:
             return b""
         port, _, length, flags = _TCP.unpack_from(segment)
         connection = addresses + segment[:4]
-        if flags & _SYN:  # A new connection has the ports of an earlier one.
+        if flags & SYN:  # A new connection has the ports of an earlier one.
             self._release(connection)
         data = segment[4 * (length >> 4) :]
         if not data or port not in self._behaviour.ports:

@@ -11,17 +11,14 @@ client has sent. TCP itself does the rest:
 
 from __future__ import annotations
 
-import socket
-import struct
 from collections import Counter
 from collections.abc import Callable
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 
 from harness.agent.helper import Timers
 from harness.agent.machines import Behaviour
-from harness.agent.network.answers import as_reset, with_segment
 from harness.agent.network.nfqueue import Packet, verdict
-from harness.agent.network.packet_corruption import ip_header
+from harness.agent.network.segments import FIN, RST, SYN, Segment, segment_of
 
 GRACE = 8
 """A new connection has fewer healthy segments than this, so that a stream has time to begin."""
@@ -31,33 +28,6 @@ SIP_NS, SIP_BYTES = 200_000_000, 32_000
 """A slow reader takes about this number of bytes in each such period."""
 REDRAW_NS = 500_000_000
 """The longest turn while all connections are healthy, so that few clients also get a hit."""
-
-_TCP = struct.Struct(">HHIIBBH4x")
-_FIN, _SYN, _RST = 0x01, 0x02, 0x04
-
-
-class _Segment:
-    """A TCP segment. ``ends`` has its addresses and ports."""
-
-    def __init__(self, packet: Packet, at: int, addresses: bytes) -> None:
-        self.packet, tcp = packet, packet.payload[at:]
-        _, self.port, self.number, self.ack, length, self.flags, self.window = _TCP.unpack_from(tcp)
-        self.head, self.data = tcp[: 4 * (length >> 4)], tcp[4 * (length >> 4) :]
-        self.ends, self._at, self._addresses = addresses + tcp[:4], at, addresses
-
-    def changed(self, size: int, flags: int, window: int, skipped: int = 0) -> bytes:
-        """The packet with ``size`` bytes of its data, which follow the ``skipped`` ones."""
-        head = bytearray(self.head)
-        struct.pack_into(">I", head, 4, (self.number + skipped) % 2**32)
-        struct.pack_into(">BH", head, 13, flags, window)
-        return with_segment(self.packet, bytes(head) + self.data[skipped : skipped + size])
-
-    def reset_for_sender(self) -> bytes:
-        size, head = len(self._addresses) // 2, self.head
-        ip = self.packet.payload[: self._at]
-        ip = ip.replace(self._addresses, self._addresses[size:] + self._addresses[:size])
-        tcp = head[2:4] + head[:2] + head[8:12] + head[4:8]
-        return as_reset(replace(self.packet, payload=ip + tcp))
 
 
 @dataclass
@@ -72,8 +42,8 @@ class _Connection:
 
     how: str
     grace: int = 0
-    waiting: list[_Segment] = field(default_factory=list)
-    last: _Segment | None = None
+    waiting: list[Segment] = field(default_factory=list)
+    last: Segment | None = None
     read_from: int | None = None
 
 
@@ -102,14 +72,11 @@ class Awkward:
 
     def takes(self, packet: Packet, now_ns: int, counts: Counter[str]) -> bool:
         """Returns True if it gives the verdict for this packet. Adds each hit to ``counts``."""
-        at, protocol, addresses = ip_header(packet)
-        is_tcp = protocol == socket.IPPROTO_TCP and len(packet.payload) >= at + _TCP.size
-        if not (self._behaviour.awkward and is_tcp):
+        if not (self._behaviour.awkward and (segment := segment_of(packet))):
             return False
-        segment = _Segment(packet, at, addresses)
-        if segment.flags & _RST or segment.port not in self._behaviour.ports:
+        if segment.flags & RST or segment.port not in self._behaviour.ports:
             return False
-        if segment.flags & _SYN:
+        if segment.flags & SYN:
             self._begin_turn(segment.ends, now_ns).grace = int(self.uniform() * GRACE)
             return False
         connection = self._connections.get(segment.ends) or self._begin_turn(segment.ends, now_ns)
@@ -154,7 +121,7 @@ class Awkward:
             del self._connections[ends]
 
     def _close_window(
-        self, connection: _Connection, segment: _Segment, counts: Counter[str]
+        self, connection: _Connection, segment: Segment, counts: Counter[str]
     ) -> bool:
         last, read_from = connection.last, connection.read_from
         counts["stalled"] += last is None
@@ -170,7 +137,7 @@ class Awkward:
         """Announces the true window, because the server may ask for it only after many seconds."""
         if (last := connection.last) and self._connections.get(ends) is connection:
             connection.read_from = last.ack
-            update = last.changed(0, last.flags & ~_FIN, last.window, len(last.data))
+            update = last.changed(0, last.flags & ~FIN, last.window, len(last.data))
             self.inject(last.packet.family, update)
 
     def _deliver(self, connection: _Connection, counts: Counter[str]) -> None:
@@ -178,16 +145,16 @@ class Awkward:
         while connection.waiting:
             self.send(verdict(connection.waiting.pop().packet, True))
 
-    def _disconnect(self, segment: _Segment) -> None:
+    def _disconnect(self, segment: Segment) -> None:
         # The client comes first, because it must not read the answer to half a request.
         self.inject(segment.packet.family, segment.reset_for_sender())
         size = self._inside(segment) if self.uniform() < 2 / 3 else len(segment.data)
-        self._send_beginning(segment, size, _FIN if self.uniform() < 2 / 3 else 0)
+        self._send_beginning(segment, size, FIN if self.uniform() < 2 / 3 else 0)
 
-    def _inside(self, segment: _Segment) -> int:
+    def _inside(self, segment: Segment) -> int:
         """A place within the data. It is often near the end, because values follow headers."""
         return max(1, len(segment.data) - int(len(segment.data) ** self.uniform()))
 
-    def _send_beginning(self, segment: _Segment, size: int, fin: int = 0) -> None:
-        beginning = segment.changed(size, segment.flags & ~_FIN | fin, segment.window)
+    def _send_beginning(self, segment: Segment, size: int, fin: int = 0) -> None:
+        beginning = segment.changed(size, segment.flags & ~FIN | fin, segment.window)
         self.send(verdict(segment.packet, True, beginning))

@@ -14,10 +14,10 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
-from harness.agent.network.answers import as_reset
 from harness.agent.network.call_names import Reader, Request
 from harness.agent.network.nfqueue import Packet, verdict
 from harness.agent.network.packet_corruption import ip_header
+from harness.agent.network.segments import as_reset
 
 POSITIONS = 8
 """Calls in an unknown protocol count up to this number, and then from 1 again."""

@@ -9,6 +9,8 @@ The agent sends requests as JSON. There are these kinds:
   name of the sender, and the number of packets. Null as the number means all packets.
 - A number is the index of a node whose new sockets come with the request.
 - A list that begins with the name of a method of :class:`Calls` calls it, and gets its result.
+- The list ``["gates", orders]`` has an object for each receiving node. It maps a sender's name to
+  the arguments of :meth:`Gate.obey`. In the answer, it maps to the number of waiting messages.
 - Null changes nothing. It only asks for the counts.
 
 Each other answer is a list with one object for each receiving node. The object maps a sender's
@@ -40,6 +42,7 @@ from harness.agent.machines import CLIENTS, Behaviour
 from harness.agent.network.answers import Answers
 from harness.agent.network.awkward import Awkward
 from harness.agent.network.calls import Calls
+from harness.agent.network.gates import Gate
 from harness.agent.network.nfqueue import Packet, addresses, packets, verdict
 from harness.agent.network.packet_corruption import ip_header, with_checksum, with_flipped_bit
 from harness.agent.network.probes import probed_port
@@ -80,6 +83,7 @@ class Fate:
 
 PASSES = Fate()
 LOST = Fate(None)
+_ONLY_GATED = Behaviour(gated=True)
 
 
 class IncomingLinks:
@@ -157,6 +161,8 @@ class IncomingLinks:
         if behaviour.cuts:
             counts["dropped"] += 1
             return LOST
+        if behaviour == _ONLY_GATED:  # All packets of a walk come here, so this must be fast.
+            return PASSES
         if behaviour.loss and uniform() < behaviour.loss:
             counts["lost"] += 1
             return LOST
@@ -224,9 +230,21 @@ class _NodeQueue(IncomingLinks):
         self._timers, self._calls = timers, calls
         self._answers = Answers(self._send_verdict, timers, random.random)
         self._awkward = Awkward(self._send_verdict, self._send_copy, timers, random.random)
+        self.gates: defaultdict[str, Gate] = defaultdict(
+            partial(Gate, self._send_verdict, self._send_copy)
+        )
+
+    def set_gates(self, orders: Mapping[str, Sequence[Any]]) -> dict[str, int]:
+        """Gives the gates of some senders an order. Returns how many messages wait at each gate."""
+        for source, order in orders.items():
+            self.gates[source].obey(*order)
+        return {source: gate.waiting for source, gate in self.gates.items()}
 
     def set_behaviours(self, behaviours: Mapping[str, Behaviour], now_ns: int) -> None:
         super().set_behaviours(behaviours, now_ns)
+        for source in [*self.gates]:
+            if not behaviours.get(source, Behaviour()).gated:
+                self.gates.pop(source).obey(is_open=True)
         self._answers.obey(behaviours.get(CLIENTS, Behaviour()))
         self._awkward.obey(behaviours.get(CLIENTS, Behaviour()))
 
@@ -264,8 +282,10 @@ class _NodeQueue(IncomingLinks):
         changed = with_flipped_bit(packet, random.random) if fate.corrupt else None
         message = verdict(packet, accept=True, payload=changed)
         forward = partial(self._send_verdict, message)
+        if gate := self.gates.get(source):
+            forward = partial(gate.arrive, packet, forward)
         self._forward_later(source, forward, now_ns, fate.delay_ns)
-        if fate.copy_delay_ns is not None:
+        if fate.copy_delay_ns is not None and (gate is None or gate.is_open):
             copy = changed or with_checksum(packet)
             forward = partial(self._send_copy, packet.family, copy)
             self._forward_later(source, forward, now_ns, fate.copy_delay_ns)
@@ -316,11 +336,14 @@ def main(descriptors: Sequence[int]) -> None:
     receive = {queue: node.receive for queue, node in zip(others[::3], nodes)}
 
     def handle(request: Any) -> object:
+        if isinstance(request, list) and request[:1] == ["gates"]:
+            return [node.set_gates(orders) for node, orders in zip(nodes, request[1])]
         if isinstance(request, list) and request and isinstance(request[0], str):
             return getattr(calls, request[0])(*request[1:])
         if isinstance(request, int):
             old, (queue, raw4, raw6) = nodes[request], passed[-3:]
             new = nodes[request] = _NodeQueue(queue, raw4, raw6, timers, calls)
+            new.set_gates({source: [gate.is_open] for source, gate in old.gates.items()})
             del receive[old.close()]
             new.counts, receive[queue], request = old.counts, new.receive, None
         return answer(nodes, request)

@@ -135,6 +135,21 @@ class Shaper:
             index = list(self._machines).index(link[1])
             self._ask([index, link[0], packets])
 
+    def set_gates(self, orders: Mapping[Link, Sequence[object]]) -> dict[Link, int]:
+        """Gives gates an order. Returns how many messages wait at each gate afterwards.
+
+        Raises:
+            ToolFailed: messages may have passed a closed gate.
+        """
+        if self._helper is None or self._rules is None:
+            raise ToolFailed("the helper that holds messages does not run")
+        self._rules.check_lease()
+        wanted: dict[str, dict[str, object]] = {node: {} for node in self._machines}
+        for (source, to), order in orders.items():
+            wanted[to][source] = order
+        answers = zip(self._machines, self._helper.ask(["gates", [*wanted.values()]]))
+        return {(source, to): waiting[source] for to, waiting in answers for source in waiting}
+
     def calls(self, method: str, *arguments: object) -> dict[str, Any]:
         """Calls a method of :class:`harness.agent.network.calls.Calls`."""
         if self._helper is None:

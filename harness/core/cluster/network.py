@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Protocol, runtime_checkable
+from typing import Literal, NamedTuple, Protocol, runtime_checkable
 
 Link = tuple[str, str]
 """A directed link: (from node, to node)."""
@@ -47,6 +47,7 @@ class LinkBehaviour:
             does for ``turn_ns``: ``stop-reading``, ``slow-requests`` or ``disconnect``. It needs
             the capability ``answers``.
         cuts: whether the link drops all packets. Only a link of :func:`at_port` can do this.
+        gated: whether the link has a gate of :class:`HasGates`, which is open at first.
     """
 
     delay_ns: int = 0
@@ -66,6 +67,7 @@ class LinkBehaviour:
     awkward_share: float = 0.0
     turn_ns: int = 0
     cuts: bool = False
+    gated: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -190,6 +192,29 @@ class HoldsPackets(Protocol):
 
     async def let_go(self, link: Link, packets: int | None = None) -> None:
         """Delivers the first ``packets`` packets that a link holds, in order. None means all."""
+
+
+class GateOrder(NamedTuple):
+    """What the gate of a link does now.
+
+    Attributes:
+        is_open: whether it then lets all messages pass, beginning with those that it has kept.
+        delivers: how many of the waiting messages it delivers first.
+        rest: what becomes of the other waiting messages. Unless they are ``kept``, their sender's
+            connection is reset. Those that are ``overtaken`` arrive with the next order to open.
+    """
+
+    is_open: bool
+    delivers: int = 0
+    rest: Literal["kept", "lost", "overtaken"] = "kept"
+
+
+@runtime_checkable
+class HasGates(Protocol):
+    """A :class:`NetworkControl` that controls single messages."""
+
+    async def set_gates(self, orders: Mapping[Link, GateOrder]) -> Mapping[Link, int]:
+        """Gives ``gated`` links an order. Returns how many messages then wait on each link."""
 
 
 @runtime_checkable

@@ -20,7 +20,7 @@ T = TypeVar("T")
 _SENDER, _RECEIVER = 0, 1
 _END_OF_LINK = {
     **dict.fromkeys(("send_probes", "round_trip"), _SENDER),
-    **dict.fromkeys(("cut", "shape", "let_go", "await_probes"), _RECEIVER),
+    **dict.fromkeys(("cut", "shape", "let_go", "gates", "await_probes"), _RECEIVER),
 }
 """Requests that name links → the end of a link whose agent gets the request."""
 _AFTER_LOSS_S = 2.0

@@ -85,6 +85,9 @@ class Channel:
     """The messages that the link holds."""
     receivers: int = 0
     """How many servers at the end of this link have ended."""
+    is_closed: bool = False
+    """Whether the link's gate holds its messages."""
+    overtaken: list[LateMessage] = field(default_factory=list)
 
     def end(self) -> None:
         """Ends the connection. Messages under way are lost."""

@@ -28,6 +28,7 @@ from functools import partial
 from typing import Any
 
 from harness.core.cluster import CLIENTS, Link, LinkBehaviour, LinkCounts
+from harness.core.cluster.network import GateOrder
 from harness.core.units import MILLISECOND
 from harness.runtime.controls import LinkFaults, check_nodes
 from harness.runtime.sim.channel import UNORDERED, Channel, Endpoint, Held, LateMessage, PendingCut
@@ -464,9 +465,40 @@ class SimNetwork:
         behaviours = self._faults.shape(owner, links)
         for link, channel in self.channels.items():
             channel.behaviour = behaviours.get(link)
-            channel.holds = channel.behaviour is not None and channel.behaviour.holds
-            if not channel.holds:
-                self._let_go(channel, len(channel.waiting))
+            channel.is_closed &= channel.behaviour is not None and channel.behaviour.gated
+            self._update_hold(channel)
+
+    def _update_hold(self, channel: Channel) -> None:
+        channel.holds = channel.is_closed or bool(channel.behaviour and channel.behaviour.holds)
+        if not channel.holds:
+            self._let_go(channel, len(channel.waiting))
+
+    async def set_gates(self, orders: Mapping[Link, GateOrder]) -> Mapping[Link, int]:
+        """Implements :class:`~harness.core.cluster.network.HasGates`."""
+        for link, order in orders.items():
+            channel = self.channels[link]
+            while order.is_open and channel.overtaken:
+                channel.overtaken.pop(0)()
+            self._let_go(channel, order.delivers)
+            if order.rest != "kept":
+                self._break_held(channel, loses=order.rest == "lost")
+            channel.is_closed = not order.is_open
+            self._update_hold(channel)
+        return {link: len(channel.waiting) for link, channel in self.channels.items()}
+
+    def _break_held(self, channel: Channel, *, loses: bool) -> None:
+        """Resets a connection that has held messages. Only its own receiver can still get them."""
+        current = [held for held in channel.waiting if held.epoch == channel.epoch]
+        channel.waiting.clear()
+        if not (loses or channel.orphaned):
+            endpoint = self._endpoints[channel.target]
+            channel.overtaken += [
+                LateMessage(channel, endpoint, held.message, channel.receivers)
+                for held in current
+                if held.number != UNORDERED
+            ]
+        if current:
+            self._break(channel, channel.epoch)
 
     async def let_go(self, link: Link, packets: int | None = None) -> None:
         """Delivers messages that a link holds, the oldest first.

@@ -12,8 +12,9 @@ from hypothesis import strategies as st
 
 from harness.agent.helper import Timers
 from harness.agent.machines import Behaviour
-from harness.agent.network.answers import Answers, as_reset
+from harness.agent.network.answers import Answers
 from harness.agent.network.nfqueue import Packet, verdict
+from harness.agent.network.segments import as_reset
 
 PORT, SYN_ACK = 80, 0x12
 

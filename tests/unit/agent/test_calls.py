@@ -9,10 +9,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from harness.agent.network.answers import as_reset
 from harness.agent.network.call_names import Reader
 from harness.agent.network.calls import IDLE_NS, MOST_NAMES, POSITIONS, Calls
 from harness.agent.network.nfqueue import Packet, verdict
+from harness.agent.network.segments import as_reset
 
 SERVICES = {"api1": "api", "db": "db"}
 EXPECTING = b"PUT /a HTTP/1.1\r\nExpect: 100-continue\r\n"
