@@ -14,8 +14,10 @@ read have the same form if they have the same kinds of steps, answers and keys.
 
 from __future__ import annotations
 
+from bisect import bisect_left, bisect_right
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from itertools import accumulate
 from operator import attrgetter
 from typing import TYPE_CHECKING, Literal, TypeAlias, TypeGuard, overload
 
@@ -223,7 +225,25 @@ def called_within(
     periods = [(since, FOREVER if until is None else until) for since, until in spans]
     if isinstance(operations, Columns):
         return operations.view(operations.rows.called_within(periods))
-    return [it for it in operations if any(since <= it.start < until for since, until in periods)]
+    periods.sort()
+    starts = [since for since, _ in periods]
+    latest_ends = [-FOREVER, *accumulate((until for _, until in periods), max)]
+    return [it for it in operations if it.start < latest_ends[bisect_right(starts, it.start)]]
+
+
+def called_in_each(
+    operations: Sequence[Operation], spans: Iterable[tuple[int, int | None]]
+) -> Iterator[Sequence[Operation]]:
+    """Like :func:`called_within` for each period alone. It stays fast with many periods."""
+    if isinstance(operations, Columns):
+        yield from (called_within(operations, [span]) for span in spans)
+        return
+    ordered = sorted(operations, key=lambda call: call.start)
+    starts = [call.start for call in ordered]
+    for since, until in spans:
+        yield ordered[
+            bisect_left(starts, since) : None if until is None else bisect_left(starts, until)
+        ]
 
 
 def having(

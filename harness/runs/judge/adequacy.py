@@ -21,7 +21,15 @@ from harness.analysis.reachability import cut_links
 from harness.checker.anomalies.losses import successful
 from harness.checker.anomalies.results import counted
 from harness.core.aims import EACH, takes_turns
-from harness.core.columns import FOREVER, between, called_within, distinct, having, of_form
+from harness.core.columns import (
+    FOREVER,
+    between,
+    called_in_each,
+    called_within,
+    distinct,
+    having,
+    of_form,
+)
 from harness.core.fault_names import parse_fault
 from harness.core.faults import AIM, PART_OF, SPARES_DATA, Effect, FaultRecord
 from harness.core.operations import History, Operation, Outcome, is_answer
@@ -269,11 +277,13 @@ def _silenced(fault: FaultRecord) -> frozenset[str]:
 def _is_overshadowed(fault: FaultRecord, faults: Sequence[FaultRecord]) -> bool:
     """Whether a fault had no effect while another one kept servers from sending or writing.
 
-    This is no reason to doubt the run, if another fault of the same nemesis took effect.
+    This is no reason to doubt the run, if another fault of the same nemesis took effect. The
+    parts of a fault never excuse it.
     """
     if fault.took_effect.holds or fault.began_ns is None or not fault.healed.holds:
         return False
-    effective = [it for it in faults if it.took_effect.holds]
+    others = (it for it in faults if it.resolved.get(PART_OF) != fault.id)
+    effective = [it for it in others if it.took_effect.holds]
     return any(it.kind == fault.kind for it in effective) and any(
         _silenced(it) and (it.in_force(fault.began_ns) or fault.in_force(it.began_ns or 0))
         for it in effective
@@ -354,9 +364,10 @@ def _number_within(operations: Sequence[Operation], spans: Sequence[tuple[int, i
     count = latest = 0
     ordered = sorted(spans, key=lambda it: it[0])
     # Of the periods that had begun at the call of an operation, only the longest one matters.
-    for (since, until), following in zip_longest(ordered, (it[0] for it in ordered[1:])):
+    starts = [since for since, _ in ordered]
+    calls = called_in_each(operations, zip_longest(starts, starts[1:]))
+    for (_, until), called in zip(ordered, calls, strict=True):
         latest = max(latest, FOREVER if until is None else until)
-        called = called_within(operations, [(since, following)])
         count += len(between(called, "end", high=latest - 1))
     return count
 
@@ -372,8 +383,9 @@ def _figures(record: RunRecord) -> dict[str, int]:
         for fault in faults
         if fault.began_ns is not None
     ]
-    for fault, span in spans:
-        figures |= _outcomes(called_within(operations, [span]), f"{fault.id}.")
+    calls = called_in_each(operations, (span for _, span in spans))
+    for (fault, _), called in zip(spans, calls, strict=True):
+        figures |= _outcomes(called, f"{fault.id}.")
     proven = [span for fault, span in spans if fault.took_effect.holds]
     figures["during_faults"] = len(called_within(operations, proven))
     # A client can find no news without asking a node.
