@@ -1,30 +1,53 @@
-"""Measures how many steps a walk takes in a minute.
+"""Measures how many hops a minute one walk makes, or a whole suite.
 
-    python -m benchmarks.walk [OPTIONS OF harness run]
+    python -m benchmarks.walk [run|suite] [OPTIONS OF THAT COMMAND]
 
-The default system is etcd on three nodes. Keep the machine otherwise idle.
+The default is one walk on three etcd nodes, or a suite of the reference Raft. Keep the machine
+otherwise idle.
 """
 
 from __future__ import annotations
 
 import subprocess
 import sys
+import time
+from contextlib import closing
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from harness.core.units import SECOND
-from harness.core.walks import story_of
+from harness.core.walks import tallies_of
 from harness.store import load_run
+from harness.store.results import Results
 
-USUAL = ("--target", "etcd", "--runtime", "netns", "--nodes", "3")
+FIXED = {
+    "run": "--nemesis walk --workload append --time-limit 60",
+    "suite": "--budget 2m",
+}
+USUAL = {
+    "run": "--target etcd --runtime netns --nodes 3 --election-timeout 300,600",
+    "suite": "--target raft --runtime netns",
+}
+
+
+def main(arguments: list[str]) -> None:
+    mode = arguments.pop(0) if arguments and arguments[0] in FIXED else "run"
+    options = *FIXED[mode].split(), "--seed", "1", *(arguments or USUAL[mode].split())
+    with TemporaryDirectory() as out:
+        began = time.monotonic()
+        command = [sys.executable, "-m", "harness", mode, *options, "--out", out]
+        code = subprocess.run(command, stdout=subprocess.DEVNULL, check=False).returncode
+        seconds = time.monotonic() - began
+        if mode == "suite":
+            with closing(Results(Path(out))) as results:
+                tallies = [turn.tally for turn in results.turns(1) if turn.tally]
+        else:
+            tallies = tallies_of(load_run(Path(out, "latest")).faults)
+            seconds = sum(tally.duration_ns for tally in tallies) / SECOND
+    if not (hops := sum(tally.hops for tally in tallies)):
+        sys.exit(f"The {mode} made no hop, and ended with exit code {code}.")
+    print(f"{60 * hops / seconds:.0f} hops a minute ({hops} hops, exit code {code})")
+
 
 if __name__ == "__main__":
-    with TemporaryDirectory() as out:
-        walk = "--nemesis", "walk", "--seed", "1", "--time-limit", "60", "--out", out
-        command = [sys.executable, "-m", "harness", "run", *walk, *(sys.argv[1:] or USUAL)]
-        code = subprocess.run(command, stdout=subprocess.DEVNULL, check=False).returncode
-        story = story_of(load_run(Path(out, "latest")).faults)
-    if not story:
-        sys.exit(f"The run took no step, and ended with exit code {code}.")
-    minutes = (story[-1].ended_ns - story[0].began_ns) / SECOND / 60
-    print(f"{len(story) / minutes:.0f} steps a minute ({len(story)} steps, exit code {code})")
+    main(sys.argv[1:])

@@ -159,6 +159,7 @@ class MembersFault(ServerFault):
             EnvironmentFailure: no server was available, or no leader made the change in time.
         """
         membership = membership_of(context)
+        interrupt, self.interrupt = self.interrupt, None
         await _await_turn(context, self.how)
         if self.how in ALONE and not member_operator(context.target):
             await _note_voters(context)
@@ -178,10 +179,8 @@ class MembersFault(ServerFault):
                 context.release(DOWN)
             # All requests are sent at once. The system has to make one change after the other.
             self.changed = dict.fromkeys(nodes, "being removed")
-            if self.interrupt:
-                await self.interrupt(
-                    partial(membership.remove_member, context.cluster, nodes[0], ASK_S)
-                )
+            if interrupt:
+                await interrupt(partial(membership.remove_member, context.cluster, nodes[0], ASK_S))
             remove = partial(_insist, membership.remove_member, context, deadline)
             # No request may still be repeated when the fault is undone.
             for error in (await on_all(remove, nodes)).values():
@@ -244,11 +243,12 @@ class MembersFault(ServerFault):
         A node that lost its disk becomes a new member.
         """
         await self._start(context)
-        if self.interrupt:
+        interrupt, self.interrupt = self.interrupt, None
+        if interrupt:
             with suppress(*REFUSED):
                 if operator := member_operator(context.target):
                     await prepare_return(context, operator)
-                await self.interrupt(partial(_add_once, context, self.nodes[0]))
+                await interrupt(partial(_add_once, context, self.nodes[0]))
         if not member_operator(context.target):
             context.release(DOWN)
             return await all_vote(context)

@@ -1,25 +1,32 @@
 """Runs with a walk whose steps are given."""
 
-from dataclasses import asdict, replace
+from dataclasses import replace
 
 from harness.core.values import freeze
-from harness.nemesis.walk.steps import Step
+from harness.nemesis.walk.steps import Hop, stored_steps
 from harness.runs.execute import run_quietly
 from harness.runs.plan.options import spec_from
 from harness.runs.plan.prepare import prepare, prepare_again
 
 
-def away(way, number, *, at_leader=False, **more):
-    """A leave with this number, and its return."""
-    return [Step("leave", way, at_leader, **more), Step("return", way, node_of=number)]
+def hop(*nodes, **more):
+    return Hop(nodes=nodes, **more)
+
+
+def numbered(steps):
+    return [step.but(number=number) for number, step in enumerate(steps, 1)]
 
 
 def with_steps(plan, steps):
-    """The plan with these steps. Their numbers count from 1."""
+    """The plan with these steps, which count from 1. Dicts are steps of version 0.5.0."""
     (walk,) = plan.schedule
-    numbered = [asdict(replace(step, number=number)) for number, step in enumerate(steps, 1)]
-    fault = replace(walk.fault, params={**walk.fault.params, "steps": freeze(numbered)})
-    return replace(plan, schedule=(replace(walk, fault=fault),))
+    params = dict(walk.fault.params)
+    if isinstance(steps[0], dict):
+        params["steps"] = freeze([{**old, "number": number} for number, old in enumerate(steps, 1)])
+        params["ways"] = ("bridge", *(way for way in params["ways"] if way != "hold"))
+    else:
+        params["steps"] = stored_steps(numbered(steps))
+    return replace(plan, schedule=(replace(walk, fault=replace(walk.fault, params=params)),))
 
 
 def planned(**options):

@@ -17,6 +17,8 @@ SEEN = 4
 """How many of the last seen values of a key are remembered. A cas expects one of them."""
 DELETES = 0.5
 """The share of deletes among the changes of old keys. The history has them as writes of nil."""
+OVERWRITTEN_KEYS, OVERWRITES = 3, 4
+"""How many keys a fault overwrites at a time, and how many changes each of them gets."""
 
 
 class Registers(Keyed):
@@ -86,6 +88,7 @@ class Register(Registers):
     def __init__(self, rng: random.Random, options: WorkloadOptions) -> None:
         super().__init__(rng, options)
         self._writes_only, self._deletes = "cas" in options.lacking, options.can_delete
+        self._overwritten: deque[Key] = deque()
 
     def next(self, thread: int) -> Call | None:
         """The next call of a thread. There always is one."""
@@ -103,6 +106,17 @@ class Register(Registers):
         if draw < (reads + 1) / 2 or self._writes_only or old:
             return self.change(key)
         return Call("cas", key.name, (self._expected(key.name, pick), key.fresh()))
+
+    def overwrite(self) -> Call:
+        """A few keys take turns. Each second change of a key deletes it, if the client can."""
+        if len(self._overwritten) < OVERWRITTEN_KEYS:
+            self._keys.take()  # A thread may still have an open cas of this first key.
+            self._overwritten.appendleft(self._keys.take())
+        key = self._overwritten.popleft()
+        call = self.change(key)
+        if key.last < OVERWRITES:
+            self._overwritten.append(key)
+        return Call("write", key.name, None) if self._deletes and key.last % 2 == 0 else call
 
     def change(self, key: Key) -> Call:
         return Call("write", key.name, key.fresh())

@@ -45,8 +45,8 @@ class OwnCalls(Protocol):
     def can_read(self) -> bool:
         """Whether a write has succeeded that a read can show. Not every workload has both."""
 
-    def write(self, node: str) -> Future[None]:
-        """Makes one write at a node."""
+    def write(self, node: str, *, overwrites: bool = False) -> Future[None]:
+        """Makes one write at a node. With ``overwrites``, it may replace or delete another one."""
 
     def read(self, node: str, since_ns: int | None = None) -> Future[None]:
         """Reads at a node what :meth:`write` has written since this time, or its last write."""

@@ -71,6 +71,8 @@ class WorkloadTraits(_Traits):
 
     A workload needs it if a write can hide the loss of another one.
     """
+    overwrite: Callable[[], Call] | None = None
+    """Returns a write or a delete of one of a few keys, which the client threads do not use."""
 
     has_payloads = False
     """Whether its values are only labels, which ``--dataset large`` may replace by long texts."""

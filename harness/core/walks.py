@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, fields, replace
 from typing import Any
 
 from harness.core.faults import PART_OF, FaultRecord
@@ -15,6 +15,8 @@ SITUATION = "situation"
 """The noun for what a walk visits, as a kind of point."""
 STORY = "story"
 """A figure of a walk: a :class:`Scene` for each step."""
+TALLY = "tally"
+"""A figure of a walk: its :class:`Tally`."""
 AS_CHOSEN = "as_chosen"
 """A parameter of a walk: its given steps must prove as much as steps that it has chosen."""
 LIKE = "like"
@@ -22,7 +24,6 @@ LIKE = "like"
 
 LEADER, FOLLOWER = "leader", "follower"
 AWAY = "away"
-CATCHING_UP = "catching up"
 MEMBER = "member"
 """The role of a node that is not away while no leader is known."""
 
@@ -33,7 +34,7 @@ class Scene:
 
     Attributes:
         step: the number of the step in the figure ``steps``.
-        words: whole sentences, such as ``n1 led, and was cut off. n4 became the leader.``
+        words: whole sentences, such as ``n2 restarted. n2 and n3 took a write.``
         roles: the role of each node at the end of the step.
         fault: the id of the fault that the step has begun or ended.
     """
@@ -44,6 +45,35 @@ class Scene:
     words: str
     roles: Mapping[str, str]
     fault: str = ""
+
+
+@dataclass(slots=True)
+class Tally:
+    """What a walk has learnt about its majorities.
+
+    Attributes:
+        elections, elections_ns: how often the walk has waited for an election, and for how long.
+        needed: the nodes without which the others never served, within ``patience_ns``.
+        lost: the node without which the others had served, but no longer did. The walk has waited
+            for them from ``lost_ns`` until ``gave_up_ns``.
+    """
+
+    hops: int = 0
+    duration_ns: int = 0
+    elections: int = 0
+    elections_ns: int = 0
+    needed: Sequence[str] = ()
+    patience_ns: int = 0
+    lost: str = ""
+    lost_ns: int = 0
+    gave_up_ns: int = 0
+
+
+def tallies_of(faults: Iterable[FaultRecord]) -> list[Tally]:
+    """The tally of each walk of a run. Walks of version 0.5.0 have none."""
+    stored: list[Any] = [thaw(fault.took_effect.figures.get(TALLY)) for fault in faults]
+    known = {field.name for field in fields(Tally)}
+    return [Tally(**{name: one[name] for name in known & {*one}}) for one in stored if one]
 
 
 def story_of(faults: Iterable[FaultRecord]) -> list[Scene]:

@@ -43,6 +43,7 @@ from harness.engine.final_reads import FinalReads
 from harness.engine.fresh_clients import FreshClients
 from harness.engine.injection import Injector
 from harness.engine.journal import Journal
+from harness.engine.majorities import with_majorities
 from harness.engine.outages import Outages
 from harness.engine.overload import Starvation
 from harness.engine.prepared import Load, PreparedRun
@@ -218,9 +219,10 @@ async def conduct(
         finally:
             recording.crashes = exits.result()
             recording.liveness = unless_refused(recording.liveness, injector)
-            if recording.liveness:
-                recording.liveness = starvation.with_figures(recording.liveness, unfinished_ns)
-                recording.liveness = fresh.evidence.with_remark(recording.liveness)
+            if liveness := recording.liveness:
+                liveness = with_majorities(liveness, injector.records.values(), starvation)
+                liveness = starvation.with_figures(liveness, unfinished_ns)
+                recording.liveness = fresh.evidence.with_remark(liveness)
             recording.outages = unless_refused(recording.outages, injector, plan.spec.max_outage_s)
             await _cancel_all(observers)
             recording.duration_ns = journal.now()

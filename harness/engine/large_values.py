@@ -5,8 +5,7 @@ list gets about 1,800 elements. A tenth of the later calls go to these keys, and
 delete as ``write nil``. This applies to ``register``, ``cas-register``, ``set`` and ``append``.
 Queues, watches and searches of crash states get large values, but do not fill the store first.
 
-Some values are empty. ``--sql`` and the built-in clients always get large values. Of the built-in
-clients, only those for etcd, Redis and ZooKeeper were tried with them.
+Some values are empty. ``--sql`` and the built-in clients always get large values.
 """
 
 from __future__ import annotations

@@ -19,7 +19,7 @@ from harness.core.steps import changed_keys, only_reads, read_of
 from harness.core.traits import WorkloadTraits
 from harness.engine.clients import Worker
 
-MOST_CLIENTS = 12
+MOST_CLIENTS = 32
 """How many of these clients a node has at most. Each makes one call at a time."""
 MOST_READS = 24
 POLL_S = 0.05
@@ -65,8 +65,8 @@ class SteadyClients:
     def can_read(self) -> bool:
         return bool(self._written)
 
-    def write(self, node: str) -> asyncio.Future[None]:
-        return self._start(node, self._write)
+    def write(self, node: str, *, overwrites: bool = False) -> asyncio.Future[None]:
+        return self._start(node, partial(self._write, overwrites))
 
     def read(self, node: str, since_ns: int | None = None) -> asyncio.Future[None]:
         written = self._written[-1:]
@@ -122,12 +122,14 @@ class SteadyClients:
             if not is_answer(done.outcome, done.error):
                 return
 
-    async def _write(self, send: Send) -> None:
-        """If the workload allows it, no later write can hide the loss of this one."""
+    async def _write(self, overwrites: bool, send: Send) -> None:
+        """Unless it ``overwrites``, it gets a key at which no later write can hide its loss."""
         workload = self.worker.workload
         take_key = WorkloadTraits.of(workload).last_writes
         calls = self._drawn()
-        if take_key:
+        if overwrites and (overwrite := WorkloadTraits.of(workload).overwrite):
+            calls, take_key = iter([overwrite()]), None
+        elif take_key:
             calls = self._unused_keys.pop() if self._unused_keys else take_key()
         call = next(calls, None)
         if call is None:

@@ -14,6 +14,7 @@ from harness.core.outcome import ACCEPTED
 from harness.core.plan import RunSpec
 from harness.core.run import Ending
 from harness.core.verdict import ExitCode
+from harness.core.walks import Tally
 from harness.suites.novelty import Novelty, Origin, Tested
 
 Z95 = 1.959963984540054
@@ -59,6 +60,7 @@ class RunSummary:
         folder: the folder of the run, if it stays.
         output, json: what such a run would print, without and with ``--json``.
         points: the visits to fault points, by their kind and name. Only suites determine them.
+        tally: what the run's walk has learnt, if it has one. Only suites determine it.
         checks: the name, the promise and the result of each check. Only suites determine them.
         defect: the run's own finding. Only suites determine it.
         further: the other findings of a run that continued after its first one, by their folders
@@ -96,6 +98,7 @@ class RunSummary:
     json: str = field(default="", kw_only=True)
     points: Mapping[str, Mapping[str, int]] = field(default_factory=dict, kw_only=True)
     checks: tuple[tuple[str, str, str], ...] = field(default=(), kw_only=True)
+    tally: Tally | None = field(default=None, kw_only=True)
     defect: Defect | None = field(default=None, kw_only=True)
     further: Mapping[str, RunSummary] = field(default_factory=dict, kw_only=True)
     judged: Ending | None = field(default=None, kw_only=True)

@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from harness.core.plan import RunSpec
 from harness.core.points import CRASH_POINT
 from harness.core.verdict import ExitCode
+from harness.core.walks import Tally
 from harness.suites.campaign import RunSummary
 
 
@@ -34,6 +35,7 @@ class Turn:
     states: int = 0
     diskless: bool = False
     is_accepted: bool = False
+    tally: Tally | None = None
 
     @classmethod
     def of(cls, group: str, theme: str, run: RunSummary) -> Turn:
@@ -53,6 +55,7 @@ class Turn:
             states=sum(run.points.get(CRASH_POINT, {}).values()),
             diskless=run.diskless,
             is_accepted=run.is_accepted,
+            tally=run.tally,
         )
 
     @property

@@ -1,22 +1,36 @@
 """Tests walks on the simulated reference Raft."""
 
 from dataclasses import replace
+from itertools import pairwise
 
 import pytest
 
-from harness.core.effects import Effect
 from harness.core.errors import UsageError
 from harness.core.faults import PART_OF, FaultSpec
 from harness.core.operations import Outcome
-from harness.core.units import MILLISECOND
 from harness.core.verdict import ExitCode
-from harness.core.walks import LIKE, story_of
-from harness.nemesis.walk import LEFT_OUT, Walk
-from harness.nemesis.walk.steps import WAYS, Step
+from harness.core.walks import LIKE, story_of, tallies_of
+from harness.nemesis.walk import LEFT_OUT, Walk, episodes
+from harness.nemesis.walk.steps import (
+    Add,
+    Compact,
+    Ending,
+    FailDisk,
+    Flood,
+    Heal,
+    Late,
+    Remove,
+    Stop,
+    Transfer,
+    Without,
+)
+from harness.nemesis.walk.ways import WAYS
 from harness.runs.execute import run_quietly
-from harness.runs.plan.prepare import prepare_again
+from harness.runs.plan.prepare import plan_of, prepare_again
+from harness.runs.shrink.walk_plans import steps_in
 from harness.target.adapters.raft import RaftTarget
-from tests.walks import away, planned, walked, with_steps
+from harness.target.raft.core import Raft
+from tests.walks import hop, planned, walked, with_steps
 
 
 def parts(record):
@@ -30,7 +44,19 @@ def changes_during(record, scenes):
 
 
 def test_the_correct_raft_passes_every_kind_of_step(tmp_path):
-    record = walked(tmp_path, time_limit=16, rate=50)
+    steps = [
+        Without(nodes=(0,), way="hold"),
+        Transfer(nodes=(1,)),
+        Remove(nodes=(2,), way="replace"),
+        Add(),
+        hop(1, 2, tail=3, way="reset"),
+        Flood(),
+        Compact(nodes=(1,)),
+        FailDisk(nodes=(1,), way="io-error"),
+    ]
+    for turn, way in enumerate(("kill", "pause", "stop", "power")):
+        steps += [Stop(nodes=(1,), way=way), hop(1, 2 * (turn % 2))]
+    record = walked(tmp_path, steps, rate=50)
     assert record.ending.exit_code is ExitCode.VALID, record.ending.sentence
     assert all(part.proven for part in parts(record))
     assert {part.resolved[LIKE] for part in parts(record)} == {
@@ -61,209 +87,213 @@ def test_other_faults_do_not_shorten_a_walk():
     assert len(schedule) > 1
 
 
+def present(scene):
+    return {node for node, role in scene.roles.items() if role != "away"}
+
+
+def seen_by_clients(out, bug, steps):
+    plan = with_steps(planned(**({"bug": bug} if bug else {})), steps)
+    record = run_quietly(prepare_again(replace(plan, checkers=("linearizable",))), out)
+    return record.ending.exit_code
+
+
+@pytest.mark.parametrize(("nodes", "led"), [(3, False), (4, True), (5, True)])
+def test_a_walk_hops_between_bare_majorities(tmp_path, monkeypatch, nodes, led):
+    monkeypatch.setattr("harness.core.protocols.FaultContext.led", led)
+    record = walked(tmp_path, nemesis="walk:network", nodes=nodes, time_limit=10, rate=30)
+    assert record.ending.exit_code is ExitCode.VALID, record.ending.sentence
+    steps = steps_in(plan_of(record), "WK1")
+    scenes = zip(steps, story_of(record.faults), strict=True)
+    majorities = [present(scene) for step, scene in scenes if step.kind == "hop"]
+    assert {*map(len, majorities)} == {nodes // 2 + 1}
+    assert min(len(one & other) for one, other in pairwise(majorities)) == 2 - nodes % 2
+    assert {step.kind for step in (*steps[:nodes], *steps[-nodes:])} == {"without"}
+
+
 def test_a_node_misses_as_much_as_its_step_says(tmp_path):
-    leave, back = away("cut", 5, quiet=True)
-    steps = [*away("cut", 1, quiet=True), *away("cut", 3), leave, Step("outrun"), back]
-    record = walked(tmp_path, steps, rate=200)
-    story = story_of(record.faults)
-    few, usual, many = (changes_during(record, part) for part in (story[:2], story[2:4], story[4:]))
-    assert 0 < few < 10 < usual < 100 < many
+    record = walked(tmp_path, [hop(0, 1), hop(0, 2, is_busy=True), Flood()], rate=200)
+    few, usual, many, _ = (changes_during(record, [scene]) for scene in story_of(record.faults))
+    assert 0 < few < 5 < usual < 50 < many
 
 
-@pytest.mark.parametrize("seed", [1, 2, 3])
-def test_the_heir_leads_next_and_the_returning_node_is_read(tmp_path, seed):
-    steps = [*away("kill", 1, quiet=True), *away("cut", 3, at_leader=True, heir=2, quiet=True)]
-    record = walked(tmp_path, steps, seed=seed)
-    left, returned, replaced, _ = story_of(record.faults)
-    (node,) = (name for name, role in left.roles.items() if role == "away")
-    assert replaced.roles[node] == "leader"
-    calls = [call for call in record.history.operations if call.outcome is Outcome.OK]
-    missed = {
-        call.call.key
-        for call in calls
-        if call.call.function.changes and parts(record)[0].began_ns <= call.start < left.ended_ns
-    }
-    own = (call for call in calls if call.node == node and call.call.f == "read")
-    read = {call.call.key for call in own if returned.began_ns <= call.start < returned.ended_ns}
-    assert missed and missed <= read
-
-
-@pytest.mark.parametrize("way", ["cut", "kill"])
-@pytest.mark.parametrize("tail", ["unsent", "unanswered"])
-def test_a_leader_leaves_with_writes_that_it_cannot_commit(tmp_path, way, tail):
-    record = walked(tmp_path, away(way, 1, at_leader=True, quiet=True, tail=tail))
-    (part,) = parts(record)
-    left, _ = story_of(record.faults)
-    (leader,) = (name for name, role in left.roles.items() if role == "away")
-    calls = record.history.operations
-    last = [
-        call
-        for call in calls
-        if call.node == leader
-        and call.call.function.changes
-        and part.asked_ns <= call.start < part.began_ns
-    ]
-    assert len(last) >= (8 if tail == "unsent" else 1)
-    assert not any(call.outcome is Outcome.OK and call.end < left.ended_ns for call in last)
+def test_a_leader_gets_a_tail_that_it_cannot_commit(tmp_path):
+    record = walked(tmp_path, [hop(1, 2, tail=8)])
     assert record.ending.exit_code is ExitCode.VALID, record.ending.sentence
+    left, healed = story_of(record.faults)
+    (node,) = {*record.plan.nodes} - present(left)
+    calls = [call for call in record.history.operations if call.node == node and not call.final]
+    during = (call for call in calls if left.began_ns <= call.start < left.ended_ns)
+    tail = [call for call in during if call.call.function.changes]
+    assert len(tail) == 8
+    assert not any(call.outcome is Outcome.OK and call.end < left.ended_ns for call in tail)
+    later = (call for call in calls if call.start >= healed.began_ns and call.call.f == "read")
+    assert {call.call.key for call in tail} <= {call.call.key for call in later}
 
 
-def test_a_paused_leader_gets_a_read_before_it_hears_of_its_successor(tmp_path):
-    steps = away("pause", 1, at_leader=True, quiet=True, tail="unanswered")
-    record = walked(tmp_path, steps)
-    assert record.ending.exit_code is ExitCode.VALID, record.ending.sentence
-    (part,) = parts(record)
-    (paused,) = part.lasting(Effect.PAUSED)
-    assert max(cut.end_ns for cut in part.lasting(Effect.CUT)) > paused.end_ns
-    plan = with_steps(planned(bug="local-read-leader"), steps)
-    flawed = run_quietly(prepare_again(replace(plan, checkers=("linearizable",))), tmp_path)
-    assert flawed.ending.exit_code is ExitCode.VIOLATION
+@pytest.mark.parametrize("centre", [1, 2, 3])
+def test_only_the_centre_of_a_star_can_win(tmp_path, centre):
+    steps = [hop(0, 1, 2, 3, 4), hop(0, 1, 2, 3, 4, writes=0), hop(1, 2, 3, centre=centre)]
+    star = story_of(walked(tmp_path, steps, nodes=5).faults)[2]
+    (leader,) = (node for node, role in star.roles.items() if role == "leader")
+    assert f"reached only {leader}." in star.words
 
 
-def test_a_leader_leaves_just_after_an_answer_and_the_election_is_read(tmp_path):
-    record = walked(tmp_path, away("pause", 1, at_leader=True, quiet=True, tail="acknowledged"))
-    (part,) = parts(record)
-    calls = [call for call in record.history.operations if call.start >= part.asked_ns]
-    write = next(call for call in calls if call.call.function.changes)
-    assert write.outcome is Outcome.OK
-    assert 0 <= part.began_ns - write.end < 5 * MILLISECOND
-    elected_ns = min(call.end for call in calls if call.outcome is Outcome.OK and call != write)
-    early = (call for call in calls if call.call.f == "read" and call.start < elected_ns)
-    assert {(call.node, call.call.key) for call in early} == {
-        (node, write.call.key) for node in record.plan.nodes if node != write.node
-    }
-
-
-def test_writes_do_not_pile_up_during_a_slow_election(tmp_path):
-    steps = away("kill", 1, at_leader=True, quiet=True)
-    record = walked(tmp_path, steps, election_timeout="2500,2800", time_limit=6)
-    left, _ = story_of(record.faults)
-    since_ns, until_ns = left.began_ns, left.began_ns + 2400 * MILLISECOND
-    assert until_ns < left.ended_ns
-    present = [node for node, role in left.roles.items() if role != "away"]
-    calls = (call for call in record.history.operations if since_ns <= call.start < until_ns)
-    written_at = [call.node for call in calls if call.call.function.changes]
-    assert [*map(written_at.count, present)] == [1, 1]
-
-
-def test_a_bridge_cuts_a_follower_only_from_the_leader(tmp_path):
-    record = walked(tmp_path, away("bridge", 1))
-    (part,) = parts(record)
-    roles = {role: name for name, role in story_of(record.faults)[0].roles.items()}
-    ends = roles["leader"], roles["away"]
-    assert {link for cut in part.lasting(Effect.CUT) for link in cut.links} == {ends, ends[::-1]}
-    assert record.ending.exit_code is ExitCode.VALID, record.ending.sentence
+def test_a_hop_that_ends_at_the_election_serves_no_call(tmp_path):
+    record = walked(tmp_path, [hop(0, 1), hop(1, 2, ending=Ending("election"))])
+    _, short, _ = story_of(record.faults)
+    assert "leader" in short.roles.values()
+    served = (call for call in record.history.operations if call.outcome is Outcome.OK)
+    assert not any(short.began_ns < call.start < call.end < short.ended_ns for call in served)
 
 
 @pytest.mark.parametrize("way", ["remove", "replace"])
-@pytest.mark.parametrize("tail", ["unsent", "unanswered"])
-def test_a_leader_is_deposed_during_a_change_of_the_members(tmp_path, way, tail):
-    leave, back = away(way, 1, tail=tail)
-    record = walked(tmp_path, [leave, replace(back, tail=tail)], nodes=5)
+def test_a_leader_is_deposed_during_a_change_of_the_members(tmp_path, way):
+    hops = (hop(1, 2, 3, limit_ms=2000),)
+    record = walked(tmp_path, [Remove(nodes=(4,), way=way, hops=hops), Add(hops=hops)], nodes=5)
     assert record.ending.exit_code is ExitCode.VALID, record.ending.sentence
     assert all(part.proven and part.undone for part in parts(record))
     (change,) = (part for part in parts(record) if part.resolved[LIKE] == "membership")
     cuts = [part for part in parts(record) if part is not change]
-    assert [cut.began_ns < change.began_ns for cut in cuts] == [True, False]
-    assert change.healing_ns <= cuts[1].began_ns < change.ended_ns
-    for cut, scene in zip(cuts, story_of(record.faults), strict=True):
-        (leader,) = cut.resolved["groups"][0]
-        senders = {sender for span in cut.lasting(Effect.CUT) for sender, _ in span.links}
-        assert (leader in senders) == (tail == "unsent")
-        assert scene.roles[leader] == "follower"
+    assert [cut.began_ns < change.began_ns for cut in cuts] == [True, True, False, False]
+    assert change.healing_ns <= cuts[2].began_ns < change.ended_ns
 
 
-def to_election(way, number, others, **more):
-    leave, back = away(way, number, **more)
-    return [leave, replace(back, others=others)]
-
-
-@pytest.mark.parametrize("way", ["cut", "kill"])
-@pytest.mark.parametrize(("others", "effect"), [("pause", "PAUSED"), ("power", "POWER_LOST")])
-def test_a_node_returns_to_an_election(tmp_path, way, others, effect):
-    record = walked(tmp_path, to_election(way, 1, others), nodes=5)
-    assert record.ending.exit_code is ExitCode.VALID, record.ending.sentence
-    assert all(part.proven and part.undone for part in parts(record))
-    absence, first_cut, *_, held = parts(record)
-    left, returned = story_of(record.faults)
-    (leader,) = first_cut.resolved["groups"][0]
-    assert (left.roles[leader], returned.roles[leader]) == ("leader", "follower")
-    assert first_cut.began_ns <= absence.healing_ns  # So the node cannot catch up.
-    followers = {node for node, role in left.roles.items() if role == "follower"}
-    assert {*held.nodes_with(Effect[effect])} == followers
-
-
-def test_a_return_is_ordinary_if_there_is_no_leader_to_replace(tmp_path):
-    leave, back = to_election("cut", 1, "pause")
-    second, last = away("cut", 2, at_leader=True)
-    record = walked(tmp_path, [leave, second, back, last])
-    assert record.ending.exit_code is ExitCode.VALID, record.ending.sentence
-    assert len(parts(record)) == 2
-
-
-def test_a_returning_node_shows_what_became_of_its_interrupted_writes(tmp_path):
-    record = walked(tmp_path, away("cut", 1, at_leader=True, quiet=True, tail="unsent"))
-    left, returned = story_of(record.faults)
-    (node,) = (name for name, role in left.roles.items() if role == "away")
-    calls = [call for call in record.history.operations if call.node == node and not call.final]
-    writes = (call for call in calls if call.call.function.changes)
-    interrupted = {call.call.key for call in writes if call.start < left.ended_ns < call.end}
-    later = (call for call in calls if call.start >= returned.began_ns)
-    assert len(interrupted) >= 8
-    assert interrupted <= {call.call.key for call in later if call.call.f == "read"}
-
-
-def test_an_early_step_hits_a_node_that_catches_up(tmp_path):
-    leave, back = away("kill", 1)
-    steps = [leave, replace(back, early=10), *away("power", 3, node_of=2)]
-    record = walked(tmp_path, steps)
-    first, second = parts(record)
-    assert first.hit == second.hit == second.nodes_with(Effect.POWER_LOST)
-    assert story_of(record.faults)[1].roles[first.hit[0]] == "catching up"
+LATE_ANSWER = [
+    hop(0, 1, ending=Ending("serving", 1)),
+    Stop(nodes=(0,), way="pause"),
+    hop(1, 2),
+    hop(0, 1, late=(Late(1, 0),)),
+]
 
 
 @pytest.mark.parametrize(
     ("bug", "steps"),
     [
-        ("local-read-leader", away("cut", 1, at_leader=True, quiet=True)),
-        ("log-not-fsynced", [Step("restart", "power")]),
-        ("early-ack", away("cut", 1, at_leader=True, quiet=True)),
-        ("vote-behind-log", to_election("cut", 1, "pause")),
+        ("local-read-leader", [hop(0, 1), Stop(nodes=(0,), way="pause"), hop(1, 2)]),
+        ("log-not-fsynced", [Stop(nodes=(0, 1, 2), way="power")]),
+        ("early-ack", [hop(1, 2, tail=1)]),
+        (
+            "vote-behind-log",
+            [hop(0, 1), Stop(nodes=(1,), way="pause"), hop(0, limit_ms=2000), hop(1, 2)],
+        ),
+        ("read-joins-round", LATE_ANSWER),
     ],
 )
 def test_few_steps_show_a_bug_in_the_history(tmp_path, bug, steps):
-    plan = with_steps(planned(bug=bug), steps)
-    record = run_quietly(prepare_again(replace(plan, checkers=("linearizable",))), tmp_path)
+    assert seen_by_clients(tmp_path, bug, steps) is ExitCode.VIOLATION
+    assert seen_by_clients(tmp_path, "", steps) is ExitCode.VALID
+
+
+def test_an_answer_that_is_lost_does_no_harm(tmp_path):
+    steps = [*LATE_ANSWER[:-1], hop(0, 1)]
+    assert seen_by_clients(tmp_path, "read-joins-round", steps) is ExitCode.VALID
+
+
+def allow_elections_until(monkeypatch, term):
+    campaign = Raft._campaign
+
+    def limited(raft, *, transfer):
+        if raft.term < term:
+            campaign(raft, transfer=transfer)
+        else:
+            raft._wait_for_election()
+
+    monkeypatch.setattr(Raft, "_campaign", limited)
+    monkeypatch.setattr(
+        Raft, "_check_quorum", lambda raft: setattr(raft, "_quorum_due_ms", 1 << 60)
+    )
+
+
+WITHOUT_EACH = [Without(nodes=(place,), way="hold") for place in (2, 1, 0)]
+
+
+def test_a_majority_that_no_longer_serves_is_a_violation(tmp_path, monkeypatch):
+    allow_elections_until(monkeypatch, 2)
+    record = walked(tmp_path, WITHOUT_EACH * 2, recovery_timeout=3, rate=30)
     assert record.ending.exit_code is ExitCode.VIOLATION
+    assert "had served without it" in record.ending.sentence
 
 
-def test_without_a_leader_all_nodes_take_turns(tmp_path, monkeypatch):
-    monkeypatch.setattr("harness.core.protocols.FaultContext.led", False)
-    record = walked(tmp_path, nemesis="walk:servers", time_limit=14, rate=30)
+def test_a_cluster_that_never_fails_over_passes_with_a_remark(tmp_path, monkeypatch):
+    allow_elections_until(monkeypatch, 1)
+    record = walked(tmp_path, WITHOUT_EACH * 2, recovery_timeout=2, rate=30)
     assert record.ending.exit_code is ExitCode.VALID, record.ending.sentence
-    story = story_of(record.faults)
-    assert {role for scene in story for role in scene.roles.values()} <= {
-        *("member", "away", "catching up")
-    }
-    assert {node for scene in story for node in scene.roles if scene.roles[node] == "away"} == {
-        *record.plan.nodes
-    }
+    assert "did not fail over" in record.ending.sentence
+
+
+@pytest.mark.parametrize(("timeouts", "advises"), [("100,300", False), ("1000,1400", True)])
+def test_slow_elections_get_advice(tmp_path, timeouts, advises):
+    steps = [hop(0, 1), hop(1, 2), hop(0, 2), hop(0, 1)]
+    record = walked(tmp_path, steps, election_timeout=timeouts, rate=30)
+    assert tallies_of(record.faults)[0].elections == 3
+    assert any("election time-out" in remark for remark in record.ending.remarks) == advises
+
+
+def test_some_hops_overwrite(tmp_path):
+    record = walked(tmp_path, [hop(0, 1, writes=6, overwrites=flag) for flag in (False, True)])
+    writes = [call for call in record.history.operations if call.call.f == "write"]
+    keys = [
+        {call.call.key for call in writes if scene.began_ns < call.start < scene.ended_ns}
+        for scene in story_of(record.faults)[:2]
+    ]
+    assert [*map(len, keys)] == [6, 3]
+
+
+def old_absence(way, number, back=(), **more):
+    leave = {"kind": "leave", "way": way, "quiet": True, **more}
+    return [leave, {"kind": "return", "way": way, "node_of": number, **dict(back)}]
+
+
+def test_each_kind_of_old_step_is_replayed(tmp_path):
+    steps = [
+        *old_absence("kill", 1, {"early": 10}),
+        *old_absence("reset", 3, at_leader=True, heir=2),
+        *old_absence("power", 5, {"others": "pause"}, at_leader=True, tail="unsent"),
+        *old_absence("remove", 7, {"tail": "unsent"}),
+        *old_absence("bridge", 9),
+        {"kind": "outrun", "way": "compact"},
+        {"kind": "transfer", "way": "transfer"},
+        {"kind": "act", "way": "compact", "action": "compact"},
+        {"kind": "fail disk", "way": "full"},
+        {"kind": "restart", "way": "stop"},
+    ]
+    record = walked(tmp_path, steps, rate=30)
+    assert record.ending.exit_code is ExitCode.VALID, record.ending.sentence
+    assert {scene.step for scene in story_of(record.faults)} >= {*range(1, len(steps) + 1)}
+
+
+@pytest.mark.parametrize(
+    ("bug", "steps"),
+    [
+        ("local-read-leader", old_absence("cut", 1, at_leader=True)),
+        ("log-not-fsynced", [{"kind": "restart", "way": "power"}]),
+        ("early-ack", old_absence("cut", 1, at_leader=True)),
+        ("vote-behind-log", old_absence("cut", 1, {"others": "pause"}, quiet=False)),
+    ],
+)
+def test_old_steps_still_show_their_bugs(tmp_path, bug, steps):
+    assert seen_by_clients(tmp_path, bug, steps) is ExitCode.VIOLATION
 
 
 def test_a_refused_action_is_left_out(tmp_path, monkeypatch):
     async def refuse(*_):
         raise OSError("not now")
 
-    monkeypatch.setattr(RaftTarget, "transfer", refuse)
-    monkeypatch.setitem(LEFT_OUT, "network", WAYS.keys() - {"transfer"})
+    monkeypatch.setattr(RaftTarget, "compact", refuse)
+    monkeypatch.setattr(episodes, "TIME_SHARE", 1)
+    monkeypatch.setattr(episodes, "SOMETIMES", 1)
+    monkeypatch.setitem(LEFT_OUT, "network", WAYS.keys() - {"hold", "compact"})
     record = walked(tmp_path, nemesis="walk:network", time_limit=20, rate=30)
-    assert [part.resolved[LIKE] for part in parts(record)] == ["transfer", "transfer"]
-    assert record.ending.exit_code is ExitCode.INADEQUATE
-    assert "2 of 2 steps had no effect" in record.ending.sentence
+    assert [part.resolved[LIKE] for part in parts(record)].count("snapshot") == 2
 
 
 def test_a_walk_without_an_effect_is_inconclusive(tmp_path):
-    record = walked(tmp_path, [Step("return", "cut", node_of=7)])
+    assert walked(tmp_path, [Add()]).ending.exit_code is ExitCode.INADEQUATE
+
+
+def test_its_own_kills_do_not_excuse_a_walk_that_proves_too_little(tmp_path, monkeypatch):
+    monkeypatch.setattr("harness.nemesis.walk.fault.WalkFault._doubt", lambda *_: "too few")
+    record = walked(tmp_path, [Stop(nodes=(1,), way="kill"), hop(0, 2), Heal()])
     assert record.ending.exit_code is ExitCode.INADEQUATE
 
 

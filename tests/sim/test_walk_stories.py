@@ -20,26 +20,27 @@ from harness.core.run import RunRecord
 from harness.core.walks import story_of
 from harness.engine.prepared import PreparedRun
 from harness.engine.style import Style
-from harness.nemesis.walk.steps import Step
+from harness.nemesis.walk.steps import Heal, Step, Stop
 from harness.runs.execute import run_quietly
 from harness.runs.plan.prepare import plan_of, prepare, prepare_again
 from harness.runs.shrink.needed_faults import with_needed_faults
 from harness.runs.shrink.walk_plans import steps_in, with_steps
 from harness.store import load_run
+from tests.walks import hop, numbered
 
 BUG = "log-not-fsynced"
-STEPS = (
-    Step("leave", "cut", number=1),
-    Step("leave", "pause", at_leader=True, number=2),
-    Step("return", "cut", node_of=1, number=3),
-    Step("return", "pause", node_of=2, number=4),
-    Step("restart", "power", number=5),
+STEPS = numbered(
+    [
+        hop(0, 1, 2),
+        Stop(nodes=(0,), way="pause"),
+        hop(2, 3, 4),
+        Heal(),
+        Stop(nodes=(0, 1, 2, 3, 4), way="power"),
+        Heal(),
+    ]
 )
-"""Only the last step shows the bug."""
-LEADER_CUT = (
-    Step("leave", "cut", at_leader=True, number=1),
-    Step("return", "cut", node_of=1, number=2),
-)
+"""Only the last two steps show the bug."""
+LEADER_CUT = numbered([hop(1, 2, 3, is_busy=True, tail=3), Heal()])
 
 
 @pytest.fixture(autouse=True)
@@ -75,7 +76,8 @@ def test_a_simulated_walk_and_any_part_of_it_repeat_exactly(
         repeated(with_steps(whole, "WK1", kept))
 
 
-def test_a_walk_that_proves_too_little_repeats_exactly() -> None:
+def test_a_walk_that_proves_too_little_repeats_exactly(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("harness.nemesis.walk.fault.FEWEST_STEPS", 1000)
     plan = planned(nodes=3)
     short = replace(plan, schedule=(replace(plan.schedule[0], duration_ns=1),))
     short = replace(short, spec=replace(short.spec, time_limit_s=1))
@@ -89,7 +91,7 @@ def test_a_passing_walk_has_a_line_for_each_step(capsys: pytest.CaptureFixture[s
     printed = capsys.readouterr().out
     assert printed.count("  step ") == len(STEPS)
     assert "WK1.1" not in printed
-    assert "during a walk of 5 steps. The walk tried" in " ".join(printed.split())
+    assert "during a walk of 6 steps. The walk tried" in " ".join(printed.split())
     assert "The run repeated exactly" in printed
 
 
@@ -101,14 +103,14 @@ def test_a_failing_walk_shrinks_to_its_needed_step(capsys: pytest.CaptureFixture
     assert main(["shrink", str(record.folder), "--trials", "1", "--time", "600", "--json"]) == 1
     printed = capsys.readouterr().out
     answer = json.loads(printed.splitlines()[-1])
-    assert (answer["steps"], answer["nodes"]) == (1, 3)
+    assert (answer["steps"], answer["nodes"]) == (2, 3)
     assert "step 5" in printed
     least = load_run(Path(answer["run"]))
     assert least.plan and least.plan.script is None
     assert main(["replay", answer["run"]]) == 1
     printed = " ".join(capsys.readouterr().out.split())
     assert "The run repeated exactly" in printed
-    assert "The step before the violation" in printed
+    assert "The 2 steps before the violation" in printed
     assert "followed power WK1.1" in printed
 
 
@@ -141,18 +143,18 @@ def test_a_replay_on_real_nodes_says_whether_the_violation_showed(
     assert words in capsys.readouterr().out
     again = load_run(Path("runs/latest"))
     assert again.plan and again.plan.script is None
-    assert [scene.step for scene in story_of(again.faults)] == [1, 2, 3, 4, 5]
+    assert [scene.step for scene in story_of(again.faults)] == [1, 2, 3, 4, 5, 6]
 
 
 def test_a_replay_without_some_steps_is_inconclusive(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     record = walk(STEPS, BUG)
-    as_on_real_nodes(monkeypatch, STEPS[:-1], {})
+    as_on_real_nodes(monkeypatch, STEPS[:-2], {})
     main(["replay", str(record.folder)])
     printed = " ".join(capsys.readouterr().out.split())
     assert "INCONCLUSIVE" in printed
-    assert "1 of 5 steps could not be repeated: 5" in printed
+    assert "2 of 6 steps could not be repeated: 5 and 6" in printed
 
 
 def as_on_real_nodes(

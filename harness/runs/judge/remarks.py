@@ -10,6 +10,7 @@ from math import inf
 from harness.analysis.crash_log import panics
 from harness.analysis.quorum_watch import watch_words
 from harness.analysis.replicas import difference_words, final_differences
+from harness.analysis.walk_remarks import slow_elections
 from harness.core import findings
 from harness.core.application import INVARIANTS, MODEL
 from harness.core.isolation import READ_COMMITTED, REPEATABLE_READ, SNAPSHOT_ISOLATION
@@ -17,6 +18,7 @@ from harness.core.operations import Outcome
 from harness.core.run import RunRecord
 from harness.core.units import SECOND
 from harness.core.verdict import REMARK, CheckResult, Verdict, gravest
+from harness.core.walks import tallies_of
 from harness.reports.words import counted
 from harness.runs.judge.lost_files import lost_files
 
@@ -36,6 +38,8 @@ def remarks(record: RunRecord, results: Sequence[CheckResult]) -> tuple[str, ...
     elif record.plan and record.plan.spec.client + record.plan.spec.embedded:
         found += _early_exception(record)
     found += _documented_weakness(record, results)
+    for tally in tallies_of(record.faults) if not anomalies else ():
+        found += [f"In the walk, {words}."] if (words := slow_elections(tally)) else []
     logged = [*_panics(record)]
     if len(logged) > MOST_PANICS:
         logged[MOST_PANICS:] = [f"The logs have {len(logged) - MOST_PANICS:,} more such lines."]

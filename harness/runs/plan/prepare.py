@@ -123,8 +123,11 @@ class SystemRun(PreparedRun):
 
     def _wrapped(self, make: MakeClient) -> MakeClient:
         wrapped, spec = self.system.wrapped(make, self._keys), self.plan.spec
-        if spec.dataset != LARGE or not WorkloadTraits.of(workload_kind(spec)).has_payloads:
-            return wrapped
+        traits = WorkloadTraits.of(workload_kind(spec))
+        if spec.dataset != LARGE or not traits.has_payloads:
+            asks = any(NemesisTraits.of(one).needs_probes for one in self.nemeses.values())
+            may_delete = asks and traits.overwrite
+            return (lambda *where: LargeValues(wrapped(*where), None)) if may_delete else wrapped
         # A client program names its type of values only after its start.
         return lambda *where: LargeValues(wrapped(*where), _payloads(spec, self.target))
 

@@ -29,7 +29,7 @@ from harness.core.steps import only_reads
 from harness.core.user_code import blamed
 from harness.core.values import Record
 from harness.core.verdict import ExitCode, Verdict, gravest
-from harness.core.walks import LIKE, STORY
+from harness.core.walks import LIKE, STORY, tallies_of
 from harness.engine import PreparedRun
 from harness.engine.overload import was_overloaded
 from harness.privacy.public import public, redactor_for
@@ -280,7 +280,8 @@ class SuiteJob(Job):
             (result.checker, result.description or describe_level(result.checker), result.word)
             for result in record.results
         )
-        tried = replace(tried, diskless=diskless, checks=checks)
+        tally = next(iter(tallies_of(record.faults)), None)
+        tried = replace(tried, diskless=diskless, checks=checks, tally=tally)
         if tried.exit_code in (ExitCode.VALID, ExitCode.VIOLATION):
             tried = replace(tried, points=visits_of(record.faults, record.results))
         if tried.exit_code is ExitCode.VALID:

@@ -8,6 +8,7 @@ from dataclasses import replace
 from math import inf
 from typing import Any
 
+from harness.analysis.walk_remarks import missing_failover, slow_elections
 from harness.core.causes import NEVER_SYNCS, NOT_ON_DISK
 from harness.core.defects import Harm
 from harness.core.fault_names import fault_name, parse_fault
@@ -51,6 +52,7 @@ class Lessons:
             faults = "power losses" if self._avoids_only_power else ", ".join(sorted(self.avoided))
             self._hints.append(f"{faults} outside crash:every: they would show accepted findings")
         self._retirement = Retirement()
+        self._of_walks: dict[str, str] = {}
         self._worked: set[object] = set()
         self._inconclusive: set[tuple[str, bool]] = set()
         """The themes of inconclusive runs, each with whether the suite had made it brutal."""
@@ -63,7 +65,11 @@ class Lessons:
     def hints(self) -> list[str]:
         """What is not tested, and why."""
         retired = self._retirement.reasons.items()
-        return [*(f"more runs of {choice}: {reason}" for choice, reason in retired), *self._hints]
+        return [
+            *(f"{subject}: {reason}" for subject, reason in self._of_walks.items() if reason),
+            *(f"more runs of {choice}: {reason}" for choice, reason in retired),
+            *self._hints,
+        ]
 
     @property
     def is_slow(self) -> bool:
@@ -107,6 +113,9 @@ class Lessons:
         spec = turn.spec
         is_inconclusive = turn.exit_code is ExitCode.INADEQUATE
         self._learn_disk(turn)
+        for subject, remark in ("failover", missing_failover), ("more hops", slow_elections):
+            if turn.tally and turn.exit_code is ExitCode.VALID:
+                self._of_walks[subject] = self._of_walks.get(subject) or remark(turn.tally)
         if turn.exit_code is ExitCode.VIOLATION:
             self._learn_violation(turn, spec.isolation or usual.isolation)
         if self._can.chooses_faults:

@@ -108,10 +108,18 @@ _FUNCTIONS = Theme("crash:function", 25, LOSSES, rate=300.0)
 _SWARM = Theme(None, 20)
 
 _WALK = Theme(
-    WALK, 40, LOSSES, shortest_s=25, milder=("walk:disks", "walk:servers"), stretches=True
+    WALK,
+    40,
+    LOSSES,
+    rate=100.0,
+    datasets=(SMALL, SMALL, SMALL, LARGE),
+    shortest_s=25,
+    milder=("walk:disks", "walk:servers"),
+    stretches=True,
 )
-_NETWORK_WALK = Theme(
-    "walk:network", 25, LOSSES, nodes=5, datasets=(SMALL,), shortest_s=25, stretches=True
+"""Large data is rare, because its filling takes time from the hops."""
+_NETWORK_WALK = replace(
+    _WALK, faults="walk:network", seconds=25, nodes=5, datasets=(SMALL,), milder=()
 )
 _CLUSTER_STATES = Theme("crash:every", 75, LOSSES, datasets=LARGE_FIRST, shortest_s=45)
 """Large data comes first, because only then are keys deleted, which a compaction can remove."""
@@ -132,12 +140,12 @@ _CLUSTER_THEMES = (
 )
 
 CLUSTER = (
-    Group("walk", 25, (_WALK,)),
-    Group("network walk", 27, (_NETWORK_WALK,)),
+    Group("walk", 33, (_WALK,)),
+    Group("network walk", 24, (_NETWORK_WALK,)),
     Group("cluster states", 23, (_CLUSTER_STATES,), least_budget_s=120),
-    Group("cluster", 13, _CLUSTER_THEMES),
-    Group("states", 6, (STATES,)),
-    Group("single node", 6, (_POWER, _RESTARTS, _LOST_SYNC, _SLOW_READERS, _IO_ERROR)),
+    Group("cluster", 11, _CLUSTER_THEMES),
+    Group("states", 5, (STATES,)),
+    Group("single node", 4, (_POWER, _RESTARTS, _LOST_SYNC, _SLOW_READERS, _IO_ERROR)),
 )
 """For a system that can walk. A suite begins with the first group."""
 BESIDE_CLUSTER = 33

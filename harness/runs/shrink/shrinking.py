@@ -30,7 +30,7 @@ from harness.core.steps import steps_of
 from harness.core.threads import THREADS
 from harness.core.units import MILLISECOND, SECOND, whole_ms
 from harness.core.values import Record, Value
-from harness.nemesis.walk.steps import WAYS
+from harness.nemesis.walk.ways import WAYS
 from harness.runs.plan.plugins import variant_of
 from harness.runs.shrink.walk_plans import steps_in
 

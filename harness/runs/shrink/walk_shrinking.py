@@ -11,15 +11,15 @@ with its last step.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass, field, replace
+from itertools import combinations
 
 from harness.analysis.delta_debugging import try_parts
 from harness.core.plan import Plan
 from harness.core.units import SECOND
 from harness.nemesis.walk import Walk
-from harness.nemesis.walk import steps as ways
-from harness.nemesis.walk.steps import Step
+from harness.nemesis.walk.steps import Heal, Step
 from harness.runs.shrink.shrinking import (
     Failure,
     Observer,
@@ -31,23 +31,10 @@ from harness.runs.shrink.shrinking import (
 from harness.runs.shrink.walk_plans import (
     planned_walk,
     steps_in,
-    with_referred,
     with_steps,
-    without_dangling,
 )
 
-MILDER: Mapping[str, str] = {
-    ways.RESET: ways.CUT,
-    ways.PAUSE: ways.CUT,
-    ways.STOP: ways.CUT,
-    ways.REMOVE: ways.CUT,
-    ways.KILL: ways.STOP,
-    ways.POWER: ways.KILL,
-    ways.EMPTY: ways.KILL,
-    ways.REPLACE: ways.REMOVE,
-}
-"""For a way to leave, the next one that does less to a node, or is easier to repeat by hand."""
-
+NODE_GUESSES = 3
 FEWEST_LAST = 8
 """If the likely steps are not enough, the last steps are tried: this many, twice as many, …"""
 
@@ -59,7 +46,7 @@ def shrink_walk(failure: Failure, trial: Trial, each: int, observer: Observer) -
     gets its second, because most plans that can fail do so at once.
     """
     search = _WalkSearch(failure, trial, observer)
-    if not search.steps:  # A run that was cut short has not stored them.
+    if not search.steps:  # A run that was cut short has none, and one of 0.5.0 has others.
         any(search.attempt("recorded steps", failure.plan, runs) for runs in range(1, each + 1))
     if failure.plan.simulated:
         search.no_walk()
@@ -101,7 +88,7 @@ class _WalkSearch:
         for number in range(self._tried.count(seedless), runs or self.runs):
             self._tried.append(seedless)
             found = self.trial(_with_seed(plan, plan.spec.seed + number))
-            # A walk adds the returns that its steps lack, so it can be longer than its plan.
+            # A walk adds a last step that heals, so it can be longer than its plan.
             if found and not 0 < len(steps) < len(steps_in(found.plan, found.walk)):
                 self.failure = found
                 self.observer(change, found)
@@ -123,18 +110,20 @@ class _WalkSearch:
         while count < len(before):
             last.append(before[-count:])
             count *= 2
-        guesses = [with_referred(self.steps, numbers) for numbers in (*self.failure.likely, *last)]
+        guesses = [
+            [step for step in self.steps if step.number in numbers]
+            for numbers in (*self.failure.likely, *last)
+        ]
         turns = [(steps, runs) for runs in range(1, each + 1) for steps in guesses]
         turns.sort(key=lambda turn: len(turn[0]) * turn[1])
         any(self._attempt_steps("the likely steps", steps, runs) for steps, runs in turns)
 
     def fewer_steps(self, keep: Collection[int] = ()) -> None:
-        """Removes steps, except those with the numbers in ``keep``.
-
-        A leave and its return count as one part, because the walk would add the return.
-        """
+        """Removes steps, except those with the numbers in ``keep``."""
         steps = self.steps
-        parts = [step for step in steps if step.kind != "return" and step.number not in keep]
+        if steps and isinstance(steps[-1], Heal):  # The walk would add it again.
+            steps.pop()
+        parts = [step for step in steps if step.number not in keep]
 
         def fails(kept: Sequence[Step]) -> bool:
             removed = {step.number for step in parts if step not in kept}
@@ -142,7 +131,7 @@ class _WalkSearch:
             if removed.isdisjoint(step.number for step in self.steps):
                 return True
             rest = [step for step in self.steps if step.number not in removed]
-            return self._attempt_steps("fewer steps", without_dangling(rest))
+            return self._attempt_steps("fewer steps", rest)
 
         try_parts(parts, fails)
 
@@ -161,7 +150,7 @@ class _WalkSearch:
     def no_walk(self) -> None:
         """Tries the load without the walk. On real nodes, only if little else is left to try."""
         plan, walk = self.failure.plan, self.failure.walk
-        is_short = sum(step.kind != "return" for step in self.steps) <= 1
+        is_short = sum(bool(step.ways) for step in self.steps) <= 1
         if walk and (is_short or plan.simulated or plan.schedule[1:]):
             schedule = tuple(planned for planned in plan.schedule if planned.id != walk)
             spec = replace(plan.spec, time_limit_s=float(self.failure.at_ns // SECOND + 1))
@@ -169,13 +158,16 @@ class _WalkSearch:
             self.attempt("no walk", without_idle_nemeses(rest))
 
     def fewer_nodes(self) -> None:
-        """Steps name no node, so it does not matter which nodes go."""
-        plans = [self.failure.plan]
-        if not (self.steps and has_equal_nodes(plans[0])):
+        """Tries three nodes. The first leader stays, with the two that keep the most steps."""
+        plan, steps = self.failure.plan, self.steps
+        if not (steps and has_equal_nodes(plan)) or len(plan.nodes) <= Walk.least_nodes:
             return
-        while len(plans[-1].nodes) > Walk.least_nodes:
-            plans.append(without_node(plans[-1], plans[-1].nodes[-1]))
-        any(self.attempt("fewer nodes", plan) for plan in reversed(plans[1:]))
+        others = combinations(range(1, len(plan.nodes)), Walk.least_nodes - 1)
+        guesses = sorted((_moved(steps, (0, *kept)) for kept in others), key=len, reverse=True)
+        while len(plan.nodes) > Walk.least_nodes:
+            plan = without_node(plan, plan.nodes[-1])
+        plans = (with_steps(plan, self.failure.walk, guess) for guess in guesses[:NODE_GUESSES])
+        any(self.attempt("fewer nodes", smaller) for smaller in plans)
 
     def simpler_steps(self) -> None:
         for number in [step.number for step in self.steps]:
@@ -187,35 +179,15 @@ class _WalkSearch:
         steps, walk = self.steps, planned_walk(self.failure.plan, self.failure.walk)
         allowed = walk.fault.params.get("ways") if walk else ()
         for step in (step for step in steps if step.number == number):
-            for simpler in _simpler_than(step, allowed if isinstance(allowed, tuple) else ()):
-                yield [_after_change(other, simpler) for other in steps]
+            for simpler in step.simpler():
+                if isinstance(allowed, tuple) and simpler.ways <= {*allowed}:
+                    yield [simpler if other is step else other for other in steps]
 
 
 def _with_seed(plan: Plan, seed: int) -> Plan:
     return replace(plan, spec=replace(plan.spec, seed=seed))
 
 
-def _simpler_than(step: Step, allowed: Sequence[object]) -> Iterator[Step]:
-    if step.early:
-        yield replace(step, early=0)
-    if step.heir:
-        yield replace(step, heir=0)
-    if step.tail:
-        yield replace(step, tail="")
-    if step.others:
-        yield replace(step, others="")
-    if step.others in ways.ENDS and ways.PAUSE in allowed:
-        yield replace(step, others=ways.PAUSE)
-    if step.kind == "outrun" and step.way:
-        yield replace(step, way="")
-    way = step.way
-    while step.kind in ("leave", "restart") and (way := MILDER.get(way, "")):
-        if way in allowed and (step.kind == "leave" or way in ways.ENDS):
-            yield replace(step, way=way)
-
-
-def _after_change(step: Step, changed: Step) -> Step:
-    """A step after one has changed. A return has the way in which its node has left."""
-    if step.kind == "return" and step.node_of == changed.number:
-        return replace(step, way=changed.way)
-    return changed if step.number == changed.number else step
+def _moved(steps: Sequence[Step], kept: Sequence[int]) -> list[Step]:
+    places = {old: new for new, old in enumerate(kept)}
+    return [*filter(None, (step.moved(places) for step in steps))]

@@ -108,8 +108,8 @@ def test_the_first_search_has_large_registers_if_the_client_can_delete(explorer)
 @pytest.mark.parametrize(("step", "following"), [("power", "walk:disks"), ("kill", "walk")])
 def test_a_failed_walk_gets_its_time_back_and_avoids_power_losses(explorer, step, following):
     chooser = explorer()
-    specs = specs_of(chooser, 4, fails("walk", "partition", step))
-    assert specs[3].nemeses == (following,)
+    specs = specs_of(chooser, 2, fails("walk", "partition", step))
+    assert specs[1].nemeses == (following,)
     assert any("more runs of walk" in hint for hint in chooser.hints) == (step == "power")
 
 

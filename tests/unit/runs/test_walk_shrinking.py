@@ -5,26 +5,20 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 
-import pytest
-
 from harness.core.faults import FaultSpec, FaultStep
 from harness.core.plan import Plan, RunSpec, Script
 from harness.core.units import SECOND
-from harness.nemesis.walk.steps import Step
+from harness.nemesis.walk.steps import Ending, Heal, Late, Step, Stop
 from harness.runs.plan.prepare import prepare
 from harness.runs.shrink.shrinking import Failure
-from harness.runs.shrink.walk_plans import steps_in, with_referred, with_steps
+from harness.runs.shrink.walk_plans import steps_in, with_steps
 from harness.runs.shrink.walk_shrinking import shrink_walk
+from tests.walks import hop, numbered
 
 
 def absences(*ways: str) -> list[Step]:
-    """A leave and a return for each way."""
-    steps = []
-    for way in ways:
-        number = len(steps) + 1
-        steps.append(Step("leave", way, number=number))
-        steps.append(Step("return", way, node_of=number, number=number + 1))
-    return steps
+    """For each way, a node stops, and the cluster heals."""
+    return numbered(step for way in ways for step in (Stop(nodes=(1,), way=way), Heal()))
 
 
 def shrunk(
@@ -58,10 +52,10 @@ def test_the_likely_steps_are_tried_first_and_no_plan_twice() -> None:
     def fails(steps: list[Step], _plan: Plan) -> bool:
         return {41, 45} <= {step.number for step in steps}
 
-    least, tried = shrunk(absences(*["cut"] * 23), fails, likely=(tuple(range(42, 47)),))
+    least, tried = shrunk(absences(*["pause"] * 23), fails, likely=(tuple(range(41, 47)),))
     assert numbers_of(tried[0]) == [41, 42, 43, 44, 45, 46]
-    assert numbers_of(least.plan) == [41, 42, 45, 46]
-    assert least.sizes() == {"step": 4, "node": 3}
+    assert numbers_of(least.plan) == [41, 45, 46]
+    assert least.sizes() == {"step": 3, "node": 3}
     assert all(tried.count(plan) == 1 for plan in tried)
     assert all(plan.script is None and plan.spec.time_limit_s <= 1 for plan in tried)
     assert min(len(plan.nodes) for plan in tried) == 3
@@ -71,8 +65,8 @@ def test_early_steps_are_found_although_the_guess_was_wrong() -> None:
     def fails(steps: list[Step], plan: Plan) -> bool:
         return {3, 39} <= {step.number for step in steps} and len(plan.nodes) == 5
 
-    least, _ = shrunk(absences(*["cut"] * 20), fails, likely=((39, 40),))
-    assert (numbers_of(least.plan), len(least.plan.nodes)) == ([3, 4, 39, 40], 5)
+    least, _ = shrunk(absences(*["pause"] * 20), fails, likely=((39, 40),))
+    assert (numbers_of(least.plan), len(least.plan.nodes)) == ([3, 39, 40], 5)
 
 
 def test_a_violation_that_shows_only_in_a_further_run_is_kept() -> None:
@@ -82,41 +76,36 @@ def test_a_violation_that_shows_only_in_a_further_run_is_kept() -> None:
         seen.append(steps)
         return seen.count(steps) == 3 and any(step.number == 3 for step in steps)
 
-    least, _ = shrunk(absences("cut", "cut", "cut"), fails, each=3)
-    assert numbers_of(least.plan) == [3, 4]
+    least, _ = shrunk(absences("pause", "pause", "pause"), fails, each=3)
+    assert numbers_of(least.plan) == [3, 6]
 
 
 def test_a_step_becomes_as_mild_as_the_violation_allows() -> None:
     leave, back = absences("power")
     least, _ = shrunk(
-        [leave, replace(back, early=50)],
+        [leave.but(writes=3), back],
         lambda steps, _: any(step.way in ("power", "kill") for step in steps),
     )
     assert steps_in(least.plan, "WK1") == absences("kill")
     assert least.fault_kinds() == {"kill"}
 
 
-@pytest.mark.parametrize(
-    ("enough", "left"), [(("power",), "power"), (("power", "pause"), "pause"), (("power", ""), "")]
-)
-def test_an_election_at_a_return_stays_only_as_far_as_it_is_needed(enough, left) -> None:
-    leave, back = absences("cut")
-    least, _ = shrunk(
-        [leave, replace(back, others="power")],
-        lambda steps, _: any(step.kind == "return" and step.others in enough for step in steps),
-    )
-    assert steps_in(least.plan, "WK1") == [leave, replace(back, others=left)]
-    assert least.fault_kinds() == {"partition", left} - {""}
+def test_a_hop_keeps_only_its_needed_ingredients() -> None:
+    late = Late(0, 3), Late(3, 0, 2, "lost")
+    whole = hop(0, 3, 4, tail=6, centre=3, late=late, ending=Ending("election"), number=1)
 
+    def fails(steps: list[Step], _plan: Plan) -> bool:
+        return any(late.delivers for step in steps for late in step.late)
 
-def test_a_step_brings_along_the_steps_that_name_its_nodes() -> None:
-    steps = [*absences("cut", "pause"), Step("leave", "cut", at_leader=True, heir=2, number=5)]
-    assert [step.number for step in with_referred(steps, [5])] == [1, 2, 5]
+    least, _ = shrunk([whole], fails)
+    assert steps_in(least.plan, "WK1") == [hop(0, 2, late=(Late(2, 0, 2, "lost"),), number=1)]
+    assert least.sizes() == {"step": 1, "node": 3}
+    assert least.fault_kinds() == {"partition"}
 
 
 def test_other_faults_or_the_walk_itself_can_go() -> None:
     clock = FaultStep("C1", SECOND, SECOND, FaultSpec("clock"))
-    least, _ = shrunk(absences("cut"), lambda steps, _: bool(steps), others=(clock,))
+    least, _ = shrunk(absences("pause"), lambda steps, _: bool(steps), others=(clock,))
     assert [planned.id for planned in least.plan.schedule] == ["WK1"]
-    least, _ = shrunk(absences("cut"), lambda _, plan: clock in plan.schedule, others=(clock,))
+    least, _ = shrunk(absences("pause"), lambda _, plan: clock in plan.schedule, others=(clock,))
     assert (least.walk, least.plan.schedule) == ("", (clock,))

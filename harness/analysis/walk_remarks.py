@@ -1,0 +1,30 @@
+"""What a run and a suite say about a walk's majorities, although it is no violation."""
+
+from __future__ import annotations
+
+from harness.core.units import SECOND, show_ms
+from harness.core.walks import Tally
+
+SLOW_ELECTION_NS = SECOND // 2
+"""A time-out for faster elections would be too short for a busy machine."""
+DOMINANT_SHARE = 0.4
+
+
+def missing_failover(tally: Tally) -> str:
+    """A clause about the nodes that the others could not do without. Empty if there are none."""
+    if not tally.needed:
+        return ""
+    without = " or ".join(tally.needed)
+    return f"without {without}, the other nodes took no write within {show_ms(tally.patience_ns)}"
+
+
+def slow_elections(tally: Tally) -> str:
+    """A clause about what a shorter time-out would gain. Empty if it would gain little."""
+    share = tally.elections_ns / max(1, tally.duration_ns)
+    each_ns = tally.elections_ns // max(1, tally.elections)
+    if share < DOMINANT_SHARE or each_ns < SLOW_ELECTION_NS:
+        return ""
+    return (
+        f"elections took {100 * share:.0f} % of the time, {show_ms(each_ns)} each. Half the "
+        f"servers' election time-out could give up to {1 / (1 - share / 2):.1f} times as many hops"
+    )

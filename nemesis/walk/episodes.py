@@ -1,0 +1,292 @@
+"""Draws the steps of a walk. An episode is a row of hops, after which the cluster heals.
+
+Each episode has a random part of the ingredients, as in swarm testing (Groce et al., 2012). Leaving
+an ingredient out matters as much as using it. For example, a snapshot repairs a diverged log.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, field
+from itertools import permutations
+from random import Random
+
+from harness.core.operators import MEMBERS, operator_of
+from harness.nemesis.rejoin import member_operator
+from harness.nemesis.selectors import majority
+from harness.nemesis.walk import ways
+from harness.nemesis.walk.steps import (
+    Act,
+    Add,
+    Compact,
+    EmptyDisk,
+    Ending,
+    FailDisk,
+    Flood,
+    Heal,
+    Hop,
+    Late,
+    Remove,
+    Step,
+    Stop,
+    Transfer,
+    Without,
+)
+from harness.nemesis.walk.walker import Walker
+
+HOPS = 4, 12
+"""The fewest and the most hops of an episode. Even a short walk has the first number."""
+CANDIDATES = 30
+"""The next majority is the best of this number of random ones."""
+OFTEN, SOMETIMES, RARELY = 0.7, 0.4, 0.15
+"""The chances of an ingredient in an episode, and of its use in a hop."""
+TIME_SHARE = 0.08
+"""A kind of step that is not needed for the hops gets at most this share of the time."""
+RESTARTS_SHARE = 0.25
+"""While restarts have taken a larger share of the time, episodes have none."""
+SLOW_FAILOVER_S = 2.5
+"""With a slower failover, most episodes spare the servers their time-outs. They reset connections,
+let each election end, and have no stars. Tails are short, because calls pile up in an election."""
+REFUSALS = 2
+"""A walk leaves out a way or an action that has had no effect this often, and never one."""
+PATIENCE, LEAST_PATIENCE_S = 2.5, 1.0
+"""A hop waits this many times as long as slow majorities have taken, but at least this time."""
+CHANGE_HOP_MS = 3000
+"""The longest hop during a change of the members, which has its own time limit."""
+
+
+@dataclass(frozen=True, slots=True)
+class Ingredients:
+    """What the hops of one episode may use. Empty texts mean that an ingredient is left out.
+
+    Attributes:
+        way, port: how the nodes are separated.
+        deposes: whether each majority lacks the last leader.
+        lag: one follower after the other stays away for this number of hops, unless it is 0.
+        stop, disk_error, action: what happens to the shared node between two hops.
+    """
+
+    way: str
+    port: int
+    deposes: bool
+    lag: int
+    has_stars: bool
+    has_tails: bool
+    has_late_messages: bool
+    cuts_short: bool
+    floods: bool
+    overwrites: bool
+    is_busy: bool
+    stop: str
+    disk_error: str
+    action: str
+
+
+@dataclass(slots=True)
+class Episodes:
+    """Chooses each step when the last one has ended. It only reads the state of the ``walker``.
+
+    Attributes:
+        allowed: the ways of the plan.
+        ports: those that a hop may cut.
+        spent_ns: the time of the steps so far, by their class.
+    """
+
+    rng: Random
+    walker: Walker
+    allowed: Sequence[str]
+    ports: Sequence[int]
+    spent_ns: Counter[type[Step]]
+    _leaders: list[str] = field(default_factory=list)
+    _failover_s: float = 0.0
+
+    def steps(self, until_ns: int) -> Iterator[Step]:
+        walker, began_ns = self.walker, self.walker.now()
+        yield from self._without_each()
+        self._failover_s = max(walker.waits_s, default=0)
+        until_ns -= min(walker.now() - began_ns, (until_ns - began_ns) // 8)
+        yield from self._episode(until_ns)
+        while walker.now() < until_ns:
+            yield from self._on_healed_cluster()
+            yield from self._episode(until_ns)
+        yield from self._without_each()
+
+    def _without_each(self) -> Iterator[Step]:
+        """The leader comes last, so that there is only one election."""
+        walker = self.walker
+        for node in walker.order[::-1]:
+            if node not in walker.tally.needed:
+                yield Without(nodes=(walker.order.index(node),), way=walker.usual_way)
+
+    @property
+    def _is_slow(self) -> bool:
+        return self._failover_s > SLOW_FAILOVER_S
+
+    def _chance(self, share: float) -> bool:
+        return self.rng.random() < share
+
+    def _has_time_for(self, *kinds: type[Step]) -> bool:
+        return sum(self.spent_ns[kind] for kind in kinds) <= TIME_SHARE * self.spent_ns.total()
+
+    def _works(self, means: str) -> bool:
+        reasons = self.walker.failures.get(means, [])
+        if len(reasons) < max(REFUSALS, self.walker.tries[means]):
+            return True
+        self.walker.note_once(means, f"The walk leaves out {means}: {reasons[-1]}.")
+        return False
+
+    def _one_of(self, share: float, wanted: Sequence[str], actions: Sequence[str] = ()) -> str:
+        """With this chance, one of the wanted ways that are possible, or one of the actions."""
+        usable = [*filter(self._works, [*(way for way in wanted if way in self.allowed), *actions])]
+        return self.rng.choice(usable) if usable and self._chance(share) else ""
+
+    def _ingredients(self) -> Ingredients:
+        walker, chance = self.walker, self._chance
+        operator = operator_of(walker.context.target)
+        actions = operator.named if operator and ways.ACTION in self.allowed else ()
+        ports = [port for port in self.ports if self._works(f"{ways.PORT} {port}")]
+        has_spares = len(walker.order) - majority(len(walker.order)) > 1
+        is_slow = self._is_slow
+        way = self._one_of(1 - RARELY if is_slow else RARELY, [ways.RESET])
+        way = way or self._one_of(RARELY, [ways.PORT] * bool(ports)) or walker.usual_way
+        restarts_ns = walker.waking_ns + self.spent_ns[Stop]
+        may_restart = restarts_ns <= RESTARTS_SHARE * self.spent_ns.total()
+        ends = [*ways.ENDS, ways.KILL, ways.POWER] if may_restart else []
+        return Ingredients(
+            way=way,
+            port=self.rng.choice(ports) if way == ways.PORT else 0,
+            deposes=chance(OFTEN),
+            lag=self.rng.randint(2, 3) if chance(OFTEN if has_spares else RARELY) else 0,
+            has_stars=len(walker.order) > 3 and not is_slow and chance(SOMETIMES),
+            has_tails=chance(OFTEN),
+            has_late_messages=walker.gates.exist and chance(OFTEN),
+            cuts_short=walker.gates.exist and chance(RARELY if is_slow else OFTEN),
+            floods=chance(RARELY),
+            overwrites=chance(SOMETIMES),
+            is_busy=chance(RARELY),
+            stop=self._one_of(SOMETIMES, ends) or self._one_of(RARELY, [ways.PAUSE]),
+            disk_error=self._one_of(RARELY, ways.DISK_ERRORS),
+            action=self._one_of(SOMETIMES, [ways.COMPACT], actions),
+        )
+
+    def _on_healed_cluster(self) -> Iterator[Step]:
+        """Perhaps moves the leader, or replaces a member or its disk."""
+        walker, nodes = self.walker, (self.rng.randrange(len(self.walker.order)),)
+        way = self._one_of(SOMETIMES, [*ways.CHANGES, ways.EMPTY, ways.TRANSFER])
+        if not (way and self._has_time_for(Remove, Add, EmptyDisk, Transfer)):
+            return
+        if way == ways.TRANSFER:
+            yield Transfer(nodes=nodes)
+        elif way == ways.EMPTY:
+            yield EmptyDisk(nodes=nodes)
+        else:
+            yield Remove(nodes=nodes, way=way, hops=self._during_change())
+            yield Add(hops=self._during_change()) if walker.removal else Heal()
+
+    def _during_change(self) -> tuple[Hop, ...]:
+        """Without ``members()``, the outcome of an interrupted change would be unknown."""
+        walker, operator = self.walker, member_operator(self.walker.context.target)
+        is_possible = (
+            walker.leader and walker.usual_way and not (operator and operator.lacks(MEMBERS))
+        )
+        using, size = self._ingredients(), majority(len(walker.order))
+        count = self.rng.randint(0, 2) if is_possible else 0
+        hops = (self._hop(using, self.rng.sample(walker.order, size)) for _ in range(count))
+        return tuple(hop.but(limit_ms=min(hop.limit_ms, CHANGE_HOP_MS)) for hop in hops)
+
+    def _episode(self, until_ns: int) -> Iterator[Step]:
+        walker, using, hops = self.walker, self._ingredients(), self.rng.randint(*HOPS)
+        stalls, laggard = 0, ""
+        for number in range(hops):
+            if (walker.now() >= until_ns or stalls >= 2) and walker.tally.hops >= HOPS[0]:
+                break
+            self._leaders.append(walker.leader)
+            if using.lag and number % using.lag == 0:
+                laggard = self.rng.choice(
+                    [node for node in walker.majority if node != walker.leader]
+                )
+            nodes = self._next_majority(using, laggard)
+            shared = self.rng.choice([node for node in nodes if node in walker.majority] or nodes)
+            yield from self._between_hops(using, shared)
+            yield (hop := self._hop(using, nodes))
+            stalls += not (hop.ending or walker.is_serving)
+        yield Heal()
+        if stalls and self._has_time_for(Without):
+            yield from self._without_each()
+
+    def _next_majority(self, using: Ingredients, laggard: str) -> Sequence[str]:
+        """Mostly one that shares as few nodes as possible with the last one."""
+        walker = self.walker
+        is_far, keeps_needed = self._chance(OFTEN), not self._chance(RARELY)
+
+        def rank(nodes: Sequence[str]) -> tuple[float, ...]:
+            shared = len({*nodes} & {*walker.majority})
+            return (
+                keeps_needed and not {*walker.tally.needed} <= {*nodes},
+                shared == len(walker.majority) and walker.is_serving,
+                laggard in nodes,
+                using.deposes and walker.leader in nodes,
+                shared * is_far,
+                self.rng.random(),
+            )
+
+        size = majority(len(walker.order))
+        return min((self.rng.sample(walker.order, size) for _ in range(CANDIDATES)), key=rank)
+
+    def _between_hops(self, using: Ingredients, shared: str) -> Iterator[Step]:
+        walker, chance = self.walker, self._chance
+        place = (walker.order.index(shared),)
+        if using.floods and chance(SOMETIMES) and self._has_time_for(Flood):
+            yield Flood()
+        acts = using.action and self._works(using.action)
+        if acts and chance(SOMETIMES) and self._has_time_for(Compact, Act):
+            is_own = using.action != ways.COMPACT
+            yield Act(nodes=place, action=using.action) if is_own else Compact(nodes=place)
+        if using.disk_error and chance(SOMETIMES) and self._has_time_for(FailDisk):
+            yield FailDisk(nodes=place, way=using.disk_error)
+        if walker.failing and (way := self._one_of(OFTEN, [ways.KILL, ways.POWER])):
+            yield Stop(nodes=walker.places_of([walker.failing]), way=way)
+        elif using.stop and chance(OFTEN):
+            others = [walker.writer], walker.majority, walker.order
+            nodes = [shared] if chance(OFTEN) else self.rng.choice(others)
+            writes = self._tail() if using.has_tails and chance(SOMETIMES) else 0
+            yield Stop(nodes=walker.places_of(nodes), way=using.stop, writes=writes)
+
+    def _tail(self) -> int:
+        return 1 if self._is_slow else self.rng.choice((1, 3, 6, 10))
+
+    def _hop(self, using: Ingredients, nodes: Sequence[str]) -> Hop:
+        walker, chance, rng = self.walker, self._chance, self.rng
+        places = walker.places_of(nodes)
+        former = [node for node in self._leaders[-HOPS[0] :] if node in nodes]
+        centre = rng.choice(former if former and chance(OFTEN) else nodes)
+        links = permutations(places, 2) if using.has_late_messages else ()
+        waits_s = sorted(walker.waits_s) or [0]
+        slow_s = max(self._failover_s, waits_s[len(waits_s) * 9 // 10])
+        return Hop(
+            nodes=places,
+            way=using.way,
+            port=using.port,
+            centre=walker.order.index(centre) if using.has_stars else None,
+            tail=self._tail() if using.has_tails and chance(OFTEN) else 0,
+            late=tuple(self._late(*link) for link in links if chance(OFTEN)),
+            writes=rng.choice((0, 1, 1, 1, 5)),
+            ending=self._ending() if using.cuts_short and chance(OFTEN) else None,
+            overwrites=using.overwrites,
+            is_busy=using.is_busy,
+            limit_ms=round(1000 * max(LEAST_PATIENCE_S, PATIENCE * slow_s)),
+        )
+
+    def _late(self, sender: int, receiver: int) -> Late:
+        every = Late(sender, receiver)
+        few = Late(sender, receiver, self.rng.randint(1, 3), "lost")
+        return self.rng.choice((every, every, few, Late(sender, receiver, 0, "overtaken")))
+
+    def _ending(self) -> Ending:
+        rng = self.rng
+        if self.walker.context.led and self._chance(SOMETIMES):
+            return Ending("election", 0 if self._chance(SOMETIMES) else rng.randint(1, 5))
+        if self._chance(OFTEN if self.walker.context.led else SOMETIMES):
+            return Ending("serving", rng.choice((1, 1, 2)))
+        return Ending("opening", messages=rng.randint(2, 4 * len(self.walker.order)))

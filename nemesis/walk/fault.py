@@ -1,0 +1,149 @@
+"""The fault that takes the steps of a walk, and proves their effect."""
+
+from __future__ import annotations
+
+import asyncio
+from collections import Counter
+from collections.abc import Iterable
+from dataclasses import asdict, dataclass
+from random import Random
+
+import msgspec
+
+from harness.core.errors import UsageError
+from harness.core.faults import Effect, Proof
+from harness.core.points import POINT_KIND, POINTS, STEPS
+from harness.core.protocols import FaultContext, Parts, Resolved
+from harness.core.reference_counts import NO_NEW_CALLS
+from harness.core.units import SECOND
+from harness.core.values import Value, freeze
+from harness.core.walks import SITUATION, STORY, TALLY
+from harness.nemesis.faults import having
+from harness.nemesis.ports import used_ports
+from harness.nemesis.walk.episodes import REFUSALS, Episodes
+from harness.nemesis.walk.old_steps import BRIDGE, Translation, read_old_steps
+from harness.nemesis.walk.steps import Heal, Step, read_steps, stored_steps
+from harness.nemesis.walk.walker import Walker
+from harness.nemesis.walk.ways import EMPTY, NEED_DISKS, PORT, WAYS
+
+FEWEST_STEPS = 3
+"""A walk that chooses its steps proves too little unless majorities have served this often."""
+MOST_FAILED = 0.25
+"""The highest share of faults without an effect."""
+LISTEN_S = 0.3
+"""How long a walk looks for datagrams between the nodes, to learn their ports."""
+
+
+@dataclass(kw_only=True)
+class WalkFault:
+    """Chooses steps until its time is over, or repeats those of an earlier run."""
+
+    order: tuple[str, ...]
+    seed: int
+    ways: tuple[str, ...]
+    steps: tuple[Value, ...] | None = None
+    as_chosen: bool = False
+
+    def __post_init__(self) -> None:
+        try:
+            self._old = read_old_steps(self.steps)
+            self._given = [] if self._old else read_steps(self.steps or ())
+        except msgspec.ValidationError as error:
+            raise UsageError(f"fault walk: steps: {error}") from error
+        self.ways = tuple(way for way in self.ways if way != BRIDGE)
+        used = {*self.ways, *(way for step in self._given for way in step.ways)}
+        used |= {way for old in self._old for way in (old.way, old.others)} - {"", BRIDGE}
+        if unknown := used - WAYS.keys():
+            raise UsageError(f"fault walk: unknown way {min(unknown)!r}")
+        self._walker: Walker | None = None
+        self._taken: list[Step] = []
+        self._situations: Counter[str] = Counter()
+        self._spent_ns: Counter[type[Step]] = Counter()
+
+    async def begin(self, context: FaultContext) -> Resolved:
+        words = "hops from one majority to the next"
+        if not context.led:
+            words += ", without knowing the leader"
+        # Only its parts harm nodes.
+        return Resolved(words, effects=having((), Effect.CONFINED))
+
+    async def inject_parts(self, context: FaultContext, parts: Parts, duration_s: float) -> None:
+        began_ns = context.seen.now()
+        order = [node for node in self.order if node in context.cluster.nodes]
+        walker = self._walker = Walker(context, parts, order, self.ways, duration_s)
+        ports, _ = await asyncio.gather(self._ports(context), walker.begin())
+        for step in self._steps(walker, ports, began_ns + round(duration_s * SECOND)):
+            if walker.is_over:
+                break
+            await self._take(walker, step)
+        if walker.is_over:
+            await walker.heal()
+        elif not walker.is_healed:
+            await self._take(walker, Heal())
+        walker.tally.duration_ns = walker.now() - began_ns
+        if walker.obstacle and not parts.is_stopped():
+            parts.note(f"The walk ends, because {walker.obstacle}.")
+            parts.end_load()
+
+    async def _ports(self, context: FaultContext) -> list[int]:
+        """The ports to cut. If the nodes use only one, an ordinary cut does the same."""
+        if PORT not in self.ways or self.steps is not None:
+            return []
+        ports = await used_ports(context, LISTEN_S)
+        return ports if len(ports) > 1 else []
+
+    def _steps(self, walker: Walker, ports: list[int], until_ns: int) -> Iterable[Step]:
+        if self.steps is not None:
+            return Translation(walker).steps(self._old) if self._old else self._given
+        services = walker.context.services
+        has_disks = not any(one.trusted and {*one.nodes} & {*self.order} for one in services)
+        ways = [way for way in self.ways if has_disks or way not in (*NEED_DISKS, EMPTY)]
+        return Episodes(Random(self.seed), walker, ways, ports, self._spent_ns).steps(until_ns)
+
+    async def _take(self, walker: Walker, step: Step) -> None:
+        if max(step.nodes, default=0) >= len(walker.order) or not step.is_possible(walker):
+            return
+        number = step.number or max((taken.number for taken in self._taken), default=0) + 1
+        self._taken.append(step.but(number=number))
+        self._situations[step.situation(walker)] += 1
+        began_ns = walker.now()
+        async with walker.scene(number):
+            await step.take(walker)
+        self._spent_ns[type(step)] += walker.now() - began_ns
+
+    async def prove(self, context: FaultContext) -> Proof:  # noqa: ARG002
+        """Checks that enough faults took effect, and that the nodes served between them."""
+        walker = self._walker
+        assert walker
+        figures: dict[str, Value] = {
+            STEPS: stored_steps(self._taken),
+            STORY: freeze([asdict(scene) for scene in walker.story]),
+            TALLY: freeze(asdict(walker.tally)),
+            POINTS: freeze(dict(self._situations)),
+            POINT_KIND: SITUATION,
+        }
+        doubt = self._doubt(walker)
+        words = f"{len(self._taken)} steps in {len(self._situations)} situations"
+        return Proof(not doubt, doubt or words, figures)
+
+    def _doubt(self, walker: Walker) -> str:
+        # A port may rightly be idle, such as that of elections.
+        failures = (some for means, some in walker.failures.items() if means.split()[0] != PORT)
+        reasons = [reason for some in failures for reason in some]
+        tries, failed = walker.tries.total(), len(reasons)
+        if failed > max(REFUSALS, MOST_FAILED * tries) or failed == tries > 0:
+            return f"{failed} of {tries} faults had no effect, such as: {reasons[0]}"
+        if walker.obstacle and not walker.tally.lost:
+            return f"it ended early, because {walker.obstacle}"
+        if not tries:
+            return "no step was possible"
+        served = len(walker.waits_s)
+        if (self.steps is None or self.as_chosen) and served < FEWEST_STEPS:
+            return f"a majority served in only {served} of {len(self._taken)} steps"
+        return ""
+
+    async def end(self, context: FaultContext) -> Proof:
+        context.release(NO_NEW_CALLS)
+        if self._walker:
+            await self._walker.gates.remove()
+        return Proof(True, "each step was undone")

@@ -1,0 +1,59 @@
+"""The steps of a walk, and their stored form. Each kind is a subclass of :class:`Step`."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+import msgspec
+
+from harness.core.values import Value, freeze, thaw
+from harness.nemesis.walk.steps.base import Step
+from harness.nemesis.walk.steps.hop import Ending, Hop, Late
+from harness.nemesis.walk.steps.operator import Act, Add, Compact, Remove, Transfer
+from harness.nemesis.walk.steps.servers import EmptyDisk, FailDisk, Stop
+from harness.nemesis.walk.steps.service import Flood, Heal, Without
+
+__all__ = [
+    "Act",
+    "Add",
+    "Compact",
+    "EmptyDisk",
+    "Ending",
+    "FailDisk",
+    "Flood",
+    "Heal",
+    "Hop",
+    "Late",
+    "Remove",
+    "Step",
+    "Stop",
+    "Transfer",
+    "Without",
+    "read_steps",
+    "stored_steps",
+]
+
+_Stored = (
+    Hop
+    | Stop
+    | FailDisk
+    | EmptyDisk
+    | Compact
+    | Act
+    | Transfer
+    | Remove
+    | Add
+    | Heal
+    | Flood
+    | Without
+)
+
+
+def stored_steps(steps: Iterable[Step]) -> Value:
+    """The steps as plain data, without the values that are defaults."""
+    return freeze(msgspec.to_builtins([*steps]))
+
+
+def read_steps(stored: Value) -> list[Step]:
+    """Raises msgspec.ValidationError if the data are no steps."""
+    return [*msgspec.convert(thaw(stored), list[_Stored])]

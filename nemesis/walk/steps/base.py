@@ -1,0 +1,71 @@
+"""What all kinds of steps have in common."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from typing import Annotated, Self
+
+import msgspec
+
+from harness.nemesis.walk.walker import Walker
+
+Place = Annotated[int, msgspec.Meta(ge=0)]
+"""A node, as its place in :attr:`Walker.order`."""
+
+
+class Step(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True, tag_field="does"):
+    """One step. Any sequence of steps stays within what a replicated system must survive.
+
+    Attributes:
+        nodes: the nodes that it is about.
+        way: a key of :data:`~harness.nemesis.walk.ways.WAYS`, if it injects a fault.
+        number: identifies it in the story, and survives shrinking.
+    """
+
+    nodes: tuple[Place, ...] = ()
+    way: str = ""
+    number: int = 0
+
+    @property
+    def kind(self) -> str:
+        return str(self.__struct_config__.tag)
+
+    @property
+    def ways(self) -> set[str]:
+        """All ways that the step uses."""
+        return {self.way} - {""}
+
+    def is_possible(self, walker: Walker) -> bool:  # noqa: ARG002
+        """The precondition. A walk skips the step if it does not hold."""
+        return True
+
+    async def take(self, walker: Walker) -> None:
+        """Acts, waits for the step's condition, and tells what happened."""
+        raise NotImplementedError
+
+    def situation(self, walker: Walker) -> str:
+        """Describes the step without names, so that reports can count the different ones."""
+        has_leader = walker.leader in walker.nodes_at(self.nodes)
+        return f"{self.kind} {self.way}{' with the leader' * has_leader}".strip()
+
+    def simpler(self) -> Iterator[Self]:
+        """Steps that do less, or that are easier to repeat by hand."""
+        return iter(())
+
+    def moved(self, places: Mapping[int, int]) -> Self | None:
+        """The step on a cluster that has only these places. None if it would have no node."""
+        nodes = tuple(places[node] for node in self.nodes if node in places)
+        return self.but(nodes=nodes) if nodes or not self.nodes else None
+
+    def but(self, **changes: object) -> Self:
+        """A copy with other values."""
+        return msgspec.structs.replace(self, **changes)
+
+
+class NodeStep(Step, frozen=True, kw_only=True):
+    """A step about exactly one node."""
+
+    nodes: tuple[Place]
+
+    def node(self, walker: Walker) -> str:
+        return walker.order[self.nodes[0]]

@@ -1,0 +1,312 @@
+"""The hop: the next majority is connected until it has served, or only for a few messages."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Collection, Iterator, Mapping
+from typing import Literal, NamedTuple, Self
+
+from harness.core.cluster import Link
+from harness.core.cluster.network import GateOrder
+from harness.core.units import MILLISECOND, SECOND
+from harness.nemesis.selectors import majority
+from harness.nemesis.shapes import across, between
+from harness.nemesis.walk.conditions import ASK_S, MOMENT_S, WAITING_S
+from harness.nemesis.walk.links import OPEN
+from harness.nemesis.walk.steps.base import Place, Step
+from harness.nemesis.walk.walker import Walker, listed
+from harness.nemesis.walk.ways import HOLD, RESET
+
+STAR_SHARE = 0.4
+"""After this share of its time, a hop opens the other links, because its centre cannot win."""
+LAST_ANSWER_NS = 60 * MILLISECOND
+"""How long a hop that is cut short waits for the receiver of its last message to react."""
+
+
+class Late(NamedTuple):
+    """What becomes of the old messages of a link that opens. See :class:`GateOrder`."""
+
+    sender: Place
+    receiver: Place
+    delivers: Place = 0
+    rest: Literal["kept", "lost", "overtaken"] = "kept"
+
+
+class Ending(NamedTuple):
+    """When a hop is cut short.
+
+    Attributes:
+        after: when the counting begins. After ``serving``, the leader first gets further calls.
+        rounds: how often all waiting messages are then delivered. A request and its answer are two.
+        messages: how many single messages follow.
+    """
+
+    after: Literal["opening", "election", "serving"]
+    rounds: Place = 0
+    messages: Place = 0
+
+
+class Hop(Step, frozen=True, kw_only=True, tag="hop"):
+    """Connects ``nodes``, and separates them from the others. Stopped ones among them return.
+
+    Attributes:
+        centre: at first, the nodes reach only this one, so no other can win an election.
+        port: the only port that is cut, if that is the way.
+        tail: the last leader first gets this number of writes, which it cannot pass on yet.
+        late: the other links that open lose their old messages.
+        writes: how many writes the nodes must acknowledge. With 0, a read is enough.
+        overwrites: whether the writes replace and delete earlier ones.
+        is_busy: whether the usual clients run.
+        limit_ms: how long the hop waits for the nodes. 0 if their speed is unknown.
+    """
+
+    way: str = HOLD
+    centre: Place | None = None
+    port: int = 0
+    tail: int = 0
+    late: tuple[Late, ...] = ()
+    writes: int = 1
+    ending: Ending | None = None
+    overwrites: bool = False
+    is_busy: bool = False
+    limit_ms: int = 0
+
+    def is_possible(self, walker: Walker) -> bool:
+        return bool(self.nodes) and (self.way != HOLD or walker.gates.exist)
+
+    async def take(self, walker: Walker) -> None:
+        await _Hopping(self, walker).run()
+
+    def situation(self, walker: Walker) -> str:
+        nodes = walker.nodes_at(self.nodes)
+        traits = (
+            super().situation(walker),
+            f"shares {len({*nodes} & {*walker.majority})}",
+            *sorted({walker.stopped[node].means for node in nodes if node in walker.stopped}),
+            "tail" * bool(self.tail),
+            "late messages" * bool(self.late),
+            f"ends after {self.ending.after}" if self.ending else "",
+        )
+        return ", ".join(filter(None, traits))
+
+    def simpler(self) -> Iterator[Self]:
+        plain = Hop()
+        names = ("late", "ending", "tail", "centre", "is_busy", "overwrites", "writes")
+        usual = {name: getattr(plain, name) for name in names}
+        changes = [usual, *({name: value} for name, value in usual.items())]
+        if self.late[1:]:
+            changes += ({"late": (late,)} for late in self.late)
+        steps = dict.fromkeys(self.but(**change) for change in changes)
+        return (step for step in steps if step != self)
+
+    def moved(self, places: Mapping[int, int]) -> Self | None:
+        step = super().moved(places)
+        if step is None or len(step.nodes) < majority(len(places)):
+            return None
+        late = tuple(
+            late._replace(sender=places[late.sender], receiver=places[late.receiver])
+            for late in self.late
+            if late.sender in places and late.receiver in places
+        )
+        return step.but(late=late, centre=None if self.centre is None else places.get(self.centre))
+
+
+class _Hopping:
+    """One hop in progress."""
+
+    def __init__(self, hop: Hop, walker: Walker) -> None:
+        self._hop, self._walker, self._gates = hop, walker, walker.gates
+        self._calls = walker.conditions
+        self._nodes = walker.nodes_at(hop.nodes)
+        self._others = [node for node in walker.order if node not in self._nodes]
+        self._inner = between(self._nodes, self._nodes)
+        self._ending = hop.ending if walker.gates.exist else None
+        self._was_open = walker.gates.opened
+        self._links: set[Link] = set()
+        """The links that this hop has connected."""
+        self._overtaken: list[Link] = []
+        self._began_ns = self._opened_ns = walker.now()
+        self._limit_ns = hop.limit_ms * MILLISECOND or walker.tally.patience_ns
+
+    @property
+    def _until_ns(self) -> int:
+        return self._opened_ns + self._limit_ns
+
+    @property
+    def _star_until_ns(self) -> int:
+        return self._opened_ns + round(STAR_SHARE * self._limit_ns)
+
+    async def run(self) -> None:
+        hop, walker, ending = self._hop, self._walker, self._ending
+        walker.tally.hops += 1
+        self._calls.set_quiet(is_quiet=not hop.is_busy)
+        self._calls.overwrites = hop.overwrites
+        async with walker.separating(self._nodes, hop.way, hop.port):
+            self._give_tail()
+            await walker.wake(self._nodes)
+        if self._others and (hop.port or hop.way == RESET):
+            how = f"only at port {hop.port}" if hop.port else "with resets"
+            walker.say(f"The links to {listed(self._others)} were cut {how}.")
+        self._opened_ns = walker.now()
+        is_stepwise = ending is not None and ending.after != "serving"
+        await self._connect(self._first_links(), is_stepwise=is_stepwise)
+        if ending and is_stepwise:
+            await self._cut_short(ending)
+        elif await self._serve() and ending:
+            await self._gates.close()
+            self._calls.read([walker.writer])
+            self._calls.write(walker.writer)
+            await self._cut_short(ending)
+
+    def _give_tail(self) -> None:
+        walker, tail = self._walker, self._hop.tail
+        leaders = [walker.leader] if walker.leader else walker.majority
+        if tail and (running := [node for node in leaders if node not in walker.stopped]):
+            for node in running:
+                self._calls.write(node, tail)
+            writes = "a write" if tail == 1 else f"{tail} writes"
+            walker.say(f"{listed(running)} got {writes} while cut off.")
+
+    def _first_links(self) -> frozenset[Link]:
+        hop, inner = self._hop, self._inner
+        if hop.centre in hop.nodes and self._gates.exist:
+            centre = self._nodes[hop.nodes.index(hop.centre)]
+            inner = frozenset(link for link in inner if centre in link)
+            if inner != self._inner:
+                self._walker.say(f"{listed({*self._nodes} - {centre})} reached only {centre}.")
+        at_firewall = frozenset() if hop.way == HOLD else across(self._nodes, self._others)
+        return inner | between(self._others, self._others) | at_firewall
+
+    async def _connect(self, links: Collection[Link], *, is_stepwise: bool) -> None:
+        """Decides about the old messages of links. If ``is_stepwise``, new ones still wait."""
+        place = self._walker.order.index
+        fates = {(late.sender, late.receiver): late[2:] for late in self._hop.late}
+        orders, arriving = {}, []
+        for link in sorted({*links} - self._links):
+            order = GateOrder(not (is_stepwise and link in self._inner))
+            if link not in self._was_open:
+                fate = fates.get((place(link[0]), place(link[1])), (0, "lost"))
+                order = GateOrder(order.is_open, *fate)
+                if self._gates.waiting.get(link) and link in self._inner:
+                    arriving += [link] * (order.delivers > 0 or order.rest == "kept")
+                    self._overtaken += [link] * (order.rest == "overtaken")
+            orders[link] = order
+        self._links.update(links)
+        await self._gates.order(orders)
+        if arriving:
+            self._walker.say(f"Old messages arrived {_routes(arriving)}.")
+
+    async def _serve(self) -> bool:
+        """Waits for a read, which leaves the logs as they are, and then for the writes."""
+        hop, walker, calls, nodes = self._hop, self._walker, self._calls, self._nodes
+        led, server = walker.leader, ""
+        if not self._links >= self._inner and not (
+            server := await self._first_answer(self._star_until_ns)
+        ):
+            walker.say("That was not enough, so they reached each other too.")
+            await self._connect(self._inner, is_stepwise=False)
+        server = server or await self._first_answer(self._until_ns)
+        served_ns = walker.now()
+        # The questions come before the last write, so that the next hop can follow it at once.
+        walker.leader = await calls.leader(nodes, ASK_S[:1])
+        if server and calls.followers_serve:
+            await calls.read_copies(nodes, walker.healed_ns, WAITING_S)
+        if server and hop.writes:
+            calls.write(walker.leader or server, hop.writes - 1)
+            server = await calls.await_write(nodes, walker.leader or server, self._until_ns)
+        if server and not walker.leader:
+            served_ns, walker.leader = walker.now(), await calls.leader(nodes, ASK_S[1:2])
+        if not server:
+            waited_s = (walker.now() - self._opened_ns) / SECOND
+            walker.say(f"{listed(nodes)} did not serve within {waited_s:.1f} s.")
+            return False
+        self._note_service(led, served_ns - self._opened_ns)
+        if hop.is_busy:
+            await calls.await_load(nodes, self._began_ns)
+        if self._overtaken:
+            await self._gates.order(dict.fromkeys(self._overtaken, OPEN))
+            walker.say(f"Then messages of old connections arrived {_routes(self._overtaken)}.")
+            await asyncio.sleep(MOMENT_S)
+        return True
+
+    async def _first_answer(self, until_ns: int) -> str:
+        if self._calls.can_be_quiet:
+            return await self._calls.await_read(self._nodes, self._began_ns, until_ns)
+        return await self._calls.await_write(self._nodes, "", until_ns)
+
+    def _note_service(self, led: str, waited_ns: int) -> None:
+        hop, walker = self._hop, self._walker
+        walker.is_serving = True
+        walker.waits_s.append((walker.now() - self._opened_ns) / SECOND)
+        is_bare = len(self._nodes) == majority(len(walker.order)) and not hop.port
+        if hop.writes and is_bare and walker.emptied in self._nodes:
+            walker.emptied = ""
+        is_elected = walker.leader not in ("", led)
+        if is_elected or (not walker.leader and waited_ns > WAITING_S * SECOND):
+            walker.tally.elections += 1
+            walker.tally.elections_ns += waited_ns
+        served = ("answered a read", "took a write", "took writes")[min(hop.writes, 2)]
+        walker.say(
+            f"{listed(self._nodes)} {f'elected {walker.leader}, and ' * is_elected}{served}."
+        )
+
+    async def _cut_short(self, ending: Ending) -> None:
+        walker, nodes = self._walker, listed(self._nodes)
+        walker.is_serving = False
+        if ending.after == "election" and not await self._await_election():
+            walker.say(f"{nodes} elected no leader in time.")
+            return
+        passed = await self._pass_messages(ending)
+        if ending.after == "opening":
+            walker.leader = await self._calls.leader(self._nodes, ASK_S[:1])
+        when = ("at once", "after 1 message", f"after {passed} messages")[min(passed, 2)]
+        if ending.after == "serving":
+            walker.say(f"During the next calls, they were separated {when}.")
+        else:
+            met = f"met until {walker.leader} led" if ending.after == "election" else "met"
+            walker.say(f"{nodes} {met}, and were separated {when}.")
+
+    async def _await_election(self) -> bool:
+        """Delivers messages round by round. Those of a new leader still wait when this returns."""
+        self._walker.leader = ""
+        while waiting := await self._await_messages(self._until_ns):
+            self._walker.leader = await self._calls.leader(self._nodes, ASK_S[:1])
+            if self._walker.leader:
+                return True
+            await self._deliver(waiting)
+        return False
+
+    async def _pass_messages(self, ending: Ending) -> int:
+        """Delivers as much as the ending allows. Returns the number of messages."""
+        passed = 0
+        for turn in range(ending.rounds + ending.messages):
+            if not (waiting := await self._await_messages(self._until_ns)):
+                break
+            if turn >= ending.rounds:
+                waiting = {[*waiting][turn % len(waiting)]: 1}
+            passed += sum(waiting.values())
+            await self._deliver(waiting)
+        await self._await_messages(self._walker.now() + LAST_ANSWER_NS)
+        return passed
+
+    async def _deliver(self, counts: Mapping[Link, int]) -> None:
+        await self._gates.order({link: GateOrder(False, count) for link, count in counts.items()})
+
+    async def _await_messages(self, until_ns: int) -> dict[Link, int]:
+        """The messages that wait between the nodes, as soon as there are any."""
+        walker, pause_s = self._walker, MOMENT_S
+        while walker.now() < until_ns and not walker.is_over:
+            self._calls.keep_calling(self._nodes, self._began_ns)
+            await asyncio.sleep(pause_s)
+            pause_s = min(1.5 * pause_s, 4 * MOMENT_S)
+            if walker.now() > self._star_until_ns and not self._links >= self._inner:
+                await self._connect(self._inner, is_stepwise=True)
+            if waiting := await self._gates.look(self._links & self._inner):
+                return waiting
+        return {}
+
+
+def _routes(links: Collection[Link]) -> str:
+    if len(links) > 2:
+        return f"from {listed({sender for sender, _ in links})}"
+    return listed(f"from {sender} at {receiver}" for sender, receiver in links)

@@ -1,0 +1,78 @@
+"""The steps that stop servers, or that harm their disks."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Iterator
+from typing import Self
+
+from harness.nemesis.walk.absence import DiskError
+from harness.nemesis.walk.conditions import MOMENT_S
+from harness.nemesis.walk.steps.base import NodeStep, Step
+from harness.nemesis.walk.walker import Walker
+from harness.nemesis.walk.ways import EMPTY, KILL, POWER, STOP, WAYS
+
+MILDER = {POWER: KILL, KILL: STOP}
+
+
+class Stop(Step, frozen=True, kw_only=True, tag="stop"):
+    """Pauses, stops or kills servers, or cuts their power. They return when a hop needs one.
+
+    ``writes`` are under way meanwhile.
+    """
+
+    way: str
+    writes: int = 0
+
+    def _running(self, walker: Walker) -> list[str]:
+        removed = walker.removal[0].nodes if walker.removal else ()
+        return [
+            node for node in walker.nodes_at(self.nodes) if node not in (*walker.stopped, *removed)
+        ]
+
+    def is_possible(self, walker: Walker) -> bool:
+        return bool(self._running(walker))
+
+    async def take(self, walker: Walker) -> None:
+        if self.writes:
+            walker.conditions.write(walker.writer, self.writes)
+            await asyncio.sleep(MOMENT_S / 4)
+        await walker.stop(self._running(walker), self.way)
+
+    def simpler(self) -> Iterator[Self]:
+        if self.writes:
+            yield self.but(writes=0)
+        if self.way in MILDER:
+            yield self.but(way=MILDER[self.way])
+        if self.nodes[1:]:
+            yield from (self.but(nodes=(node,)) for node in self.nodes)
+
+
+class FailDisk(NodeStep, frozen=True, kw_only=True, tag="fail disk"):
+    """Lets a disk fail for a moment. Only one server at a time keeps running after this."""
+
+    way: str
+
+    def is_possible(self, walker: Walker) -> bool:
+        is_used = walker.is_serving and self.node(walker) in walker.majority
+        return is_used and not (walker.failing or walker.emptied or walker.removal)
+
+    async def take(self, walker: Walker) -> None:
+        node = self.node(walker)
+        fault = DiskError(node=node, way=self.way, calls=walker.conditions, writer=walker.writer)
+        walker.failing, walker.is_healed, walker.is_serving = node, False, False
+        await walker.once(fault, self.way, f"{node} {WAYS[self.way].words} for a moment.")
+
+
+class EmptyDisk(NodeStep, frozen=True, kw_only=True, tag="empty disk"):
+    """Restarts a member with an empty disk, while all others are healthy."""
+
+    way: str = EMPTY
+
+    def is_possible(self, walker: Walker) -> bool:
+        return walker.is_healed and not walker.emptied
+
+    async def take(self, walker: Walker) -> None:
+        walker.emptied = self.node(walker)
+        await walker.stop([walker.emptied], EMPTY)
+        await walker.heal()

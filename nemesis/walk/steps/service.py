@@ -1,0 +1,94 @@
+"""The steps that ask for service: from all nodes, without one of them, and for many writes."""
+
+from __future__ import annotations
+
+import asyncio
+
+from harness.core.units import SECOND
+from harness.nemesis.shapes import between
+from harness.nemesis.walk.links import OPEN
+from harness.nemesis.walk.steps.base import NodeStep, Step
+from harness.nemesis.walk.walker import Walker, listed
+
+RETRY_SHARE = 1 / 6
+"""A majority that has served before gets this share of the time for a recovery at first. Then the
+healed cluster rests as long, because a node may still be catching up."""
+
+
+class Heal(Step, frozen=True, kw_only=True, tag="heal"):
+    """Ends an episode. All nodes return, and each is read."""
+
+    async def take(self, walker: Walker) -> None:
+        walker.say("The cluster was healed.")
+        await walker.heal()
+
+
+class Flood(Step, frozen=True, kw_only=True, tag="flood"):
+    """Writes so much that the nodes outside the majority may need a snapshot."""
+
+    def is_possible(self, walker: Walker) -> bool:
+        return walker.is_serving
+
+    async def take(self, walker: Walker) -> None:
+        writes, has_new_files = await walker.conditions.flood(walker.majority)
+        walker.say(f"{listed(walker.majority)} took {writes:,} more writes.")
+        advice = (
+            f"No server made a new file in {writes:,} writes, so a node may never need a "
+            "snapshot. Lower the servers' threshold for snapshots, or their size of log files."
+        )
+        walker.note_once(self.kind, "" if has_new_files else advice)
+
+
+class Without(NodeStep, frozen=True, kw_only=True, tag="without"):
+    """Takes one node of a healed cluster away, and requires a write from the others."""
+
+    def is_possible(self, walker: Walker) -> bool:
+        return walker.is_healed
+
+    async def take(self, walker: Walker) -> None:
+        node, tally, recovery_s = self.node(walker), walker.tally, walker.parts.recovery_s
+        is_owed = _is_owed(walker, node)
+        limit_s = tally.patience_ns / SECOND
+        if is_owed:
+            limit_s = max(RETRY_SHARE * recovery_s, 2 * max(walker.waits_s))
+        has_served = await self._serves(walker, node, limit_s)
+        await walker.heal()
+        if is_owed and not (has_served or walker.is_over):
+            await asyncio.sleep(RETRY_SHARE * recovery_s)
+            is_owed, since_ns = _is_owed(walker, node), walker.now()
+            has_served = await self._serves(walker, node, max(limit_s, recovery_s))
+            until_ns = walker.now()
+            await walker.heal()
+            # The same clients are served again now, so they were not stuck.
+            if is_owed and not (has_served or walker.is_over):
+                tally.lost, tally.lost_ns, tally.gave_up_ns = node, since_ns, until_ns
+                walker.obstacle = f"the other nodes no longer serve without {node}"
+        if has_served:
+            walker.spared.add(node)
+        elif not walker.is_over:
+            tally.needed = sorted({*tally.needed, node})
+
+    async def _serves(self, walker: Walker, node: str, limit_s: float) -> bool:
+        others = [other for other in walker.order if other != node]
+        walker.conditions.set_quiet(is_quiet=True)
+        async with walker.separating(others, self.way, is_thorough=node not in walker.spared):
+            await walker.gates.order(dict.fromkeys(between(others, others), OPEN))
+        since_ns = walker.now()
+        until_ns = since_ns + round(limit_s * SECOND)
+        has_served = bool(await walker.conditions.await_write(others, walker.leader, until_ns))
+        waited_s = (walker.now() - since_ns) / SECOND
+        walker.waits_s += [waited_s] * has_served
+        result = "took a write" if has_served else f"took no write within {waited_s:.1f} s"
+        walker.say(f"{node} was taken away, and the others {result}.")
+        return has_served
+
+
+def _is_owed(walker: Walker, node: str) -> bool:
+    """Whether the others must serve without a node, because they did before.
+
+    In a system without failover, the node may have become the primary since. So either the system
+    has served without each node, or its only leader is among the others.
+    """
+    has_leader = walker.leader not in ("", node) and not walker.context.seen.sharded
+    is_able = walker.spared == {*walker.order} or has_leader
+    return node in walker.spared and is_able and walker.parts.recovery_s > 0
