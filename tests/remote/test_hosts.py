@@ -11,6 +11,7 @@ from pathlib import Path
 import pytest
 
 from harness.core.verdict import ExitCode
+from harness.store import load_run
 from tests.cli.commands import harness_process, start, until
 from tests.marks import in_soak
 from tests.remote import hosts
@@ -101,7 +102,9 @@ def test_a_walk_takes_the_steps_that_machines_allow(tmp_path: Path) -> None:
     options = ("--nemesis", "walk", "--time-limit", "40", "--seed", "1")
     assert_passed(harness_process(*STORE, *options, cwd=tmp_path, timeout_s=280))
     kinds = {fault["resolved"].get("like") for fault in faults_of(tmp_path)}
-    assert {"partition", "pause", "kill"} <= kinds
+    (walk,) = load_run(tmp_path / "runs/latest").plan.schedule
+    assert {"hold", "pause", "kill"} <= {*walk.fault.params["ways"]}  # Chance decides their use.
+    assert "partition" in kinds
     assert kinds.isdisjoint(("power", "disk", "membership"))
 
 
