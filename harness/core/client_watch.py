@@ -300,7 +300,7 @@ def _never_sleeping(shares: dict[threading.Thread, float]) -> set[threading.Thre
     """The threads that have waited only for Python's interpreter lock.
 
     Linux counts this wait as sleep. But such a thread leaves the process no idle time, and gets the
-    lock about as often as any other.
+    lock about as much as any other thread.
     """
     if sum(shares.values()) < AWAKE_SHARE:
         return set()
