@@ -52,11 +52,7 @@ class Exploration:
 
     def next(self) -> RunSpec | None:
         while self._skipped < MOST_SKIPPED and self._budget.left_s() > 0:
-            if self._repeats and self._before_repeats.left_s() < 0:
-                choice: Choice | None = self._repeats.pop(0)
-            else:
-                choice = self._explorer.choose(self._budget.left_s() if self._is_real else inf)
-            if not choice:
+            if not (choice := self._choose()):
                 break
             self._skipped = 0 if self._fits(choice.combination.spec) else self._skipped + 1
             if not self._skipped:
@@ -65,6 +61,12 @@ class Exploration:
                 self._explorer.begin(choice.group, spec)
                 return spec
         return None
+
+    def _choose(self) -> Choice | None:
+        """While repeats are due, another run must end before their part of the budget."""
+        left_s = (self._before_repeats if self._repeats else self._budget).left_s()
+        choice = self._explorer.choose(left_s if self._is_real else inf) if left_s >= 0 else None
+        return choice or (self._repeats.pop(0) if self._repeats else None)
 
     def learn(self, run: RunSummary) -> None:
         choice = self._chosen.pop(run.spec.seed)
