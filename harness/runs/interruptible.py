@@ -5,13 +5,37 @@ from __future__ import annotations
 import asyncio
 import signal
 import threading
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Iterator
+from contextlib import contextmanager
 from dataclasses import dataclass
 from types import FrameType
 
 from harness.runs.alarm import Alarm
 
 STOP_POLL_S = 0.1
+
+
+@dataclass(frozen=True, slots=True)
+class _NotingHandler:
+    note: Callable[[], None]
+
+    def __call__(self, _number: int, _frame: FrameType | None) -> None:
+        self.note()
+        raise KeyboardInterrupt
+
+
+@contextmanager
+def noting_ctrl_c(note: Callable[[], None]) -> Iterator[None]:
+    """Calls ``note`` at a Ctrl-C between runs, because a finalizer can swallow the exception."""
+    is_main = threading.current_thread() is threading.main_thread()
+    if not is_main or signal.getsignal(signal.SIGINT) is not signal.default_int_handler:
+        yield
+        return
+    signal.signal(signal.SIGINT, _NotingHandler(note))
+    try:
+        yield
+    finally:
+        signal.signal(signal.SIGINT, signal.default_int_handler)
 
 
 @dataclass(slots=True)
@@ -31,7 +55,11 @@ class Interruptible:
         # A handler that was set on purpose stays, for example in the worker processes of many runs.
         usual = (signal.SIG_DFL, signal.default_int_handler)
         before = {number: signal.getsignal(number) for number in (signal.SIGTERM, signal.SIGINT)}
-        handled = [number for number, handler in before.items() if handler in usual]
+        handled = [
+            number
+            for number, handler in before.items()
+            if handler in usual or isinstance(handler, _NotingHandler)
+        ]
         if threading.current_thread() is not threading.main_thread():
             handled = []  # Python handles signals only in the main thread
         try:

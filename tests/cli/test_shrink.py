@@ -8,10 +8,13 @@ from __future__ import annotations
 import os
 import shutil
 import signal
+from contextlib import suppress
 from pathlib import Path
 
 import pytest
 
+from harness.cli import main
+from harness.runs.shrink.shrink import Trials
 from harness.store import load_run
 from tests.cli.commands import harness, last_json, need, start
 
@@ -92,6 +95,24 @@ def test_after_ctrl_c_the_search_keeps_the_smallest_run(failing: Path, tmp_path:
     assert "interrupted" in rest and "Traceback" not in rest
     record = load_run((tmp_path / "runs" / "latest").resolve())
     assert record.ending.word == "invalid" and (record.folder / "steps.txt").exists()
+
+
+def test_a_ctrl_c_whose_exception_is_lost_still_ends_the_search(failing, tmp_path, monkeypatch):
+    once = Trials.once
+
+    def swallow(trials, plan):
+        failure = once(trials, plan)
+        with suppress(KeyboardInterrupt):  # as a finalizer does
+            signal.raise_signal(signal.SIGINT)
+        return failure
+
+    monkeypatch.chdir(tmp_path)
+    before = signal.signal(signal.SIGINT, signal.default_int_handler)
+    monkeypatch.setattr(Trials, "once", swallow)
+    try:
+        assert main(["shrink", str(failing), "--time", "600"]) == 130
+    finally:
+        signal.signal(signal.SIGINT, before)
 
 
 def test_a_run_without_a_violation_cannot_be_shrunk(failing: Path, tmp_path: Path) -> None:

@@ -20,6 +20,7 @@ from harness.core.verdict import ExitCode, Verdict, gravest
 from harness.engine.scripts import script_of
 from harness.reports.words import counted
 from harness.runs.execute import run_quietly
+from harness.runs.interruptible import noting_ctrl_c
 from harness.runs.plan.prepare import plan_of, prepare_again
 from harness.runs.shrink.shrinking import Failure, shrink
 from harness.runs.shrink.walk_failures import with_walk
@@ -132,7 +133,7 @@ class Trials:
 
     def once(self, plan: Plan) -> Failure | None:
         """Like a call, but with only the plan's own seed."""
-        if self.is_over() or 0 < self.most <= self.tried:
+        if self.interrupted or self.is_over() or 0 < self.most <= self.tried:
             raise SearchEnded
         began = time.monotonic()
         failure = self._run(plan)
@@ -212,14 +213,17 @@ def search(first: Failure, attempts: Trials, observer: Callable[[str], None]) ->
         smallest = failure
         observer(f"{change}: {size(failure)}")
 
-    with suppress(SearchEnded):
+    def note_interruption() -> None:
+        attempts.interrupted = True
+
+    with suppress(SearchEnded), noting_ctrl_c(note_interruption):
         try:
             least = first
             if first.walk:
                 least = shrink_walk(first, attempts.once, attempts.each, smaller)
             return least if least.walk else shrink(least, attempts, smaller)
         except KeyboardInterrupt:
-            attempts.interrupted = True
+            note_interruption()
     return smallest
 
 
