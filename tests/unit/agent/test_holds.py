@@ -187,6 +187,9 @@ def test_a_debugger_finds_the_held_thread_at_its_function(server):
     eventually(lambda: server.report({RACE: HOUR}) and RACE in where_threads_stand(server))
     server.clock.end_holds(freezes=True)
     eventually(lambda: not server.tracer and server.find()[0].stopped)
+    # A thread that has just lost its tracer needs a processor to stop again.
+    threads = [*Path(f"/proc/{server.process.pid}/task").iterdir()]
+    eventually(lambda: len(where_threads_stand(server)) == len(threads))
     assert RACE in where_threads_stand(server)
     assert server.changed_bytes() == 0
 
