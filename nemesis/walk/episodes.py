@@ -153,6 +153,9 @@ class Episodes:
         restarts_ns = walker.waking_ns + self.spent_ns[Stop]
         may_restart = restarts_ns <= RESTARTS_SHARE * self.spent_ns.total()
         ends = [*ways.ENDS, ways.KILL, ways.POWER] if may_restart else []
+        # A short walk has few episodes, so chance alone would often leave out all restarts.
+        untried = [way for way in (ways.KILL, ways.POWER) if not walker.tries[way]]
+        stop = self._one_of(1, untried) or self._one_of(SOMETIMES, ends)
         return Ingredients(
             way=way,
             port=self.rng.choice(ports) if way == ways.PORT else 0,
@@ -165,7 +168,7 @@ class Episodes:
             floods=chance(RARELY),
             overwrites=chance(SOMETIMES),
             is_busy=chance(RARELY),
-            stop=self._one_of(SOMETIMES, ends) or self._one_of(RARELY, [ways.PAUSE]),
+            stop=stop or self._one_of(RARELY, [ways.PAUSE]),
             disk_error=self._one_of(RARELY, ways.DISK_ERRORS),
             action=self._one_of(SOMETIMES, [ways.COMPACT], actions),
         )

@@ -110,6 +110,12 @@ def test_a_walk_hops_between_bare_majorities(tmp_path, monkeypatch, nodes, led):
     assert {step.kind for step in (*steps[:nodes], *steps[-nodes:])} == {"without"}
 
 
+def test_a_short_walk_has_kills_and_power_losses(tmp_path):
+    record = walked(tmp_path, time_limit=14, rate=30)
+    assert record.ending.exit_code is ExitCode.VALID, record.ending.sentence
+    assert {"kill", "power"} <= {part.resolved[LIKE] for part in parts(record)}
+
+
 def test_a_node_misses_as_much_as_its_step_says(tmp_path):
     record = walked(tmp_path, [hop(0, 1), hop(0, 2, is_busy=True), Flood()], rate=200)
     few, usual, many, _ = (changes_during(record, [scene]) for scene in story_of(record.faults))
