@@ -19,7 +19,8 @@ from harness.core.verdict import LINEARIZABLE, Anomaly, CheckResult, ExitCode, V
 from harness.privacy.redaction import Redactor
 from harness.reports import final, steps
 from harness.reports.isolation import cycle_graph, examples
-from harness.runs.judge.acceptance import with_absent, with_acceptance
+from harness.runs.needed import find_needed
+from harness.runs.triage.steps import SINGLE, STORED, triage
 from harness.suites.accepted import NOTHING, Accepted
 
 if TYPE_CHECKING:
@@ -139,7 +140,8 @@ def result_of(record: RunRecord, *, kept: bool, accepted: Accepted = NOTHING) ->
             raise HarnessError(how.sentence + Redactor(record.secrets).output(trace))
     scripted = record.plan is not None and record.plan.script is not None
     if kept or not scripted:
-        record = with_absent(with_acceptance(record, accepted, store=kept), accepted)
+        needed = None if scripted else find_needed
+        record = triage(record, accepted, SINGLE if kept else STORED, find_needed=needed)
     report = reports.build(record) if kept or not scripted else None
     if kept and report:
         reports.write_if_possible(report)

@@ -41,7 +41,8 @@ def further_words(defect: Defect) -> str:
     name = f"{defect.title} ({', '.join(filter(None, (defect.id, defect.folder)))})"
     if defect.accepted:
         return f"{shorten(name)}, accepted: “{_reason(defect)}”"
-    return " ".join(filter(None, (shorten(f"{name}. {defect.cause}".strip()), status(defect))))
+    words = " ".join(filter(None, (f"{name}.", defect.sentence, defect.cause)))
+    return " ".join(filter(None, (shorten(words), status(defect))))
 
 
 def absent_words(absent: Absent, runs: str) -> str:

@@ -19,6 +19,9 @@ from harness.suites.campaign import Failure, Suite
 NEWEST = 200
 """The maximum number of runs in the list."""
 
+STAMP = len("20270101T120000")
+"""The name of a run's folder begins with its time."""
+
 BROKEN = RunOutcome.BROKEN.word
 
 FILTER = r"""
@@ -74,9 +77,9 @@ def render(index: Index, base: Path, *, live: bool = False) -> str:
     every = suite.failures if suite else ()
     failures = [failure for failure in every if failure.word == BROKEN]
     unclear = [failure for failure in every if not suites.is_failure(failure)]
-    broken = sum(it.word == BROKEN for it in index.runs)
-    if suite and suite.accepted:  # The runs from before the findings were accepted still exist.
-        broken = 0
+    # Runs from before the suite have tested other code, or other accepted findings.
+    began = re.sub(r"\W", "", suite.began)[:STAMP] if suite else ""
+    broken = sum(run.word == BROKEN and run.folder.name[:STAMP] > began for run in index.runs)
     is_good = suite.is_conclusive if suite else bool(runs)
     return page(
         "index.html.j2",
@@ -91,6 +94,7 @@ def render(index: Index, base: Path, *, live: bool = False) -> str:
         tone="bad" if failures or broken else "good" if is_good else "warn",
         runs=[it for it in runs if it["word"] != "running"],
         running=[it for it in runs if it["word"] == "running"],
+        began=began,
         newest=NEWEST,
         base=base,
         link=lambda folder: f"{quote(folder)}/report.html" if folder else "",
@@ -107,10 +111,10 @@ def _headline(
         whose = "their" if len(systems) > 1 else "its"
         return f"{', '.join(systems)} broke {whose} promises in {failed} of {done}"
     if broken:
-        return f"{counted(broken, 'run')} found a violation"
+        return f"{counted(broken, 'run')}{' after the suite' if suite else ''} found a violation"
     if suite and suite.ended and not suite.is_conclusive:
         return "The suite is inconclusive"
-    if (suite and suite.accepted) or any(run.word == ACCEPTED for run in runs):
+    if suite.accepted if suite else any(run.word == ACCEPTED for run in runs):
         return "No violation found, except accepted findings"
     return "No violation found" if suite or runs else "No runs yet"
 
@@ -125,4 +129,5 @@ def _row(it: Listed, base: Path, *, live: bool) -> dict[str, str]:
     link = f"{quote(place)}/report.html" if there else ""
     stamp = re.match(r"(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)", it.folder.name)
     when = "{}-{}-{} {}:{}".format(*stamp.groups()) if stamp else ""
-    return {"word": it.word, "when": when, "sentence": it.sentence, "name": place, "link": link}
+    texts = {"word": it.word, "when": when, "sentence": it.sentence, "name": place}
+    return texts | {"link": link, "stamp": it.folder.name[:STAMP]}

@@ -33,7 +33,7 @@ from harness.reports.words import (
     spec_command,
     started,
 )
-from harness.suites.accepted import FILE, entries_for
+from harness.suites.accepted import FILE, entries_for, system_of
 from harness.suites.campaign import Combination, Example, Failure, Suite
 from harness.suites.novelty import Novelty, Tested
 
@@ -190,9 +190,8 @@ def accept_command(failure: Failure, out: Path) -> str:
 
 def entries(failure: Failure) -> str:
     """What :func:`accept_command` would write, for a reader who does not have the runs."""
-    made = (
-        entries_for(failure.system, failure.defect, failure.shown, "TEXT") if failure.defect else ()
-    )
+    system = system_of(failure.first.spec)
+    made = entries_for(system, failure.defect, failure.shown, "TEXT") if failure.defect else ()
     return "\n".join(entry.text() for entry in made)
 
 

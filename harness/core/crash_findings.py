@@ -2,9 +2,14 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+import re
+from collections.abc import Iterable
+from dataclasses import dataclass, fields
+from typing import Any
 
 from harness.core.operations import Complete, Invoke
+from harness.core.values import thaw
+from harness.core.verdict import CheckResult
 
 CRASH_STATES = "crash-states"
 """The name of the check whose result sums up a search."""
@@ -56,6 +61,40 @@ class Diagnosis:
     repair: str = ""
     is_tested: bool = True
     is_of_new_node: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class ListedFinding:
+    """A finding in the summary of a search. The run's own has no folder.
+
+    Earlier versions did not store ``symptom`` and ``diagnosis``.
+    """
+
+    cause: str
+    sentence: str
+    folder: str
+    symptom: str
+    diagnosis: Diagnosis | None
+
+
+def listed_findings(results: Iterable[CheckResult]) -> list[ListedFinding]:
+    """The findings of a search. Empty for other runs."""
+    figures = (result.figures for result in results if result.checker == CRASH_STATES)
+    listed: Any = thaw(next(figures, {}).get("findings", ()))
+    return [
+        ListedFinding(
+            *(one["cause"], one["sentence"], one["folder"], one.get("symptom", "")),
+            _diagnosis(one["diagnosis"]) if "diagnosis" in one else None,
+        )
+        for one in listed
+        if re.fullmatch(r"(findings/\d+)?", one["folder"])
+    ]
+
+
+def _diagnosis(stored: dict[str, Any]) -> Diagnosis:
+    known = {field.name: stored[field.name] for field in fields(Diagnosis) if field.name in stored}
+    known["faults"] = tuple(stored.get("faults", ()))
+    return Diagnosis(**known)
 
 
 @dataclass(frozen=True, slots=True)

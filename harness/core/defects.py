@@ -5,13 +5,14 @@ The name *finding* is taken here by the kinds of violations (:mod:`harness.core.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from enum import Enum
 from hashlib import sha256
 
 from harness.core import findings
 from harness.core.findings import Severity, finding
+from harness.core.verdict import Anomaly, CheckResult, gravest
 
 ID_LENGTH = 7
 
@@ -58,6 +59,7 @@ class Sighting:
         cause: the id of the likely cause. Empty if it is unknown.
         nemesis: the value of ``--nemesis``.
         faults: those that took effect. Without a cause, only those before the violation count.
+        rule: the rule of Raft or of storage that the traces show as broken, if any.
     """
 
     symptom: str
@@ -67,6 +69,7 @@ class Sighting:
     nodes: int = 1
     isolation: str = ""
     faults: tuple[str, ...] = ()
+    rule: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -85,7 +88,12 @@ class Defect:
         faults: the families of the faults that can show a tested finding. Empty if it needs none.
         sightings: the finding is accepted only if the user's file covers all of them.
         outside: why the finding is not accepted, although the user's file has its id.
-        is_beside: whether it is a violation beside an accepted one, which has the run's headline.
+        is_beside: whether another finding has the headline of its run.
+        sentence: its own headline. Empty for the finding of the run's most severe violation.
+        violation: the check that shows it, and the position among this check's anomalies.
+        other_ids: those that it has beside other findings, or had in version 0.5.0. Entries with
+            them cover it too.
+        detail: the rule or the symptom that tells it from another finding with the same cause.
     """
 
     id: str
@@ -100,6 +108,20 @@ class Defect:
     sightings: tuple[Sighting, ...] = ()
     outside: str = ""
     is_beside: bool = False
+    sentence: str = ""
+    violation: tuple[str, int] | None = None
+    other_ids: tuple[str, ...] = ()
+    detail: str = ""
+
+    @property
+    def cause_id(self) -> str:
+        """The id of its cause. Empty if that is unknown."""
+        return self.sightings[0].cause if self.sightings else ""
+
+    @property
+    def place(self) -> str:
+        """Tells the findings of a run apart. Empty for the one with the headline."""
+        return f"{self.folder}#{self.id}" if self.is_beside else self.folder
 
 
 @dataclass(frozen=True, slots=True)
@@ -114,6 +136,18 @@ class Absent:
 def id_of(system: str, key: str) -> str:
     """The id of a defect. Users commit ids, so the keys that callers pass must never change."""
     return sha256(f"{system}\n{key}".encode(errors="replace")).hexdigest()[:ID_LENGTH]
+
+
+def leading_violation(
+    defect: Defect | None, results: Sequence[CheckResult]
+) -> tuple[CheckResult, Anomaly] | None:
+    """The violation that shows a finding. Without a finding, it is the most severe one."""
+    if defect and defect.sentence and defect.violation:
+        checker, position = defect.violation
+        for result in results:
+            if result.checker == checker and position < len(result.anomalies):
+                return result, result.anomalies[position]
+    return gravest(results)
 
 
 def ordered(defects: Iterable[Defect]) -> tuple[Defect, ...]:

@@ -48,8 +48,6 @@ from harness.runs.alarm import Alarm
 from harness.runs.deadline import Deadline
 from harness.runs.homes import tidy_homes
 from harness.runs.interruptible import Interruptible
-from harness.runs.judge.acceptance import with_absent, with_acceptance
-from harness.runs.judge.cause import with_cause
 from harness.runs.judge.descriptions import described
 from harness.runs.judge.full_disk import keep_sound, with_full_disk
 from harness.runs.judge.live_check import InlineLiveChecker, live_checker
@@ -58,6 +56,7 @@ from harness.runs.judge.verdict import ending, with_doubt
 from harness.runs.permission import confirm_run
 from harness.runs.plan import plugins
 from harness.runs.setup.recorder import SetupRecorder
+from harness.runs.triage.steps import SCRIPTS, SERIES, SINGLE, triage
 from harness.store.digest import digest
 from harness.store.full_disk import reporting_full_disk
 from harness.store.layout import HISTORY
@@ -73,16 +72,17 @@ Prepared = TypeVar("Prepared", bound=PreparedRun)
 def run_once(
     run: PreparedRun,
     out: Path,
-    explain: Callable[[RunRecord], RunRecord] = lambda it: it,
+    find_needed: Callable[[RunRecord], RunRecord] | None = None,
     doubt: Callable[[RunRecord], str] = lambda _: "",
     stop: Deadline | None = None,
     *,
     is_only: bool = False,
     accepted: Accepted = NOTHING,
+    original: RunRecord | None = None,
 ) -> RunRecord:
     """Makes a run, shows it on the console, and writes its report.
 
-    The verdict is stored and printed first. Then ``explain`` can add information to the record.
+    The verdict is stored and printed first. ``find_needed`` and ``original`` are for the triage.
     ``doubt`` can give a reason why a run without a violation is inconclusive.
     ``is_only`` means that no other run follows, so the link to the latest run stays true.
     If the user has ``accepted`` findings of the system, the verdict waits for the cause.
@@ -97,9 +97,16 @@ def run_once(
         if not is_due:
             console.verdict(record)
         try:
-            record = explain(_with_played_scripts(run, record, stop))
-            record = with_acceptance(record, accepted, store=True)
-            record = with_absent(record, accepted) if is_only else record
+            policy = SINGLE if is_only else SERIES
+            record = triage(
+                record,
+                accepted,
+                policy,
+                run=run,
+                stop=stop,
+                find_needed=find_needed,
+                original=original,
+            )
             if is_due:
                 is_due = False
                 console.verdict(record)
@@ -179,7 +186,7 @@ def run_blocking(run: PreparedRun, out: Path, *, plays_scripts: bool = True) -> 
 
     def make(stop: threading.Event | None = None) -> RunRecord:
         record = run_quietly(run, out, stop=stop)
-        return _with_played_scripts(run, record, stop) if plays_scripts else record
+        return triage(record, NOTHING, SCRIPTS, run=run, stop=stop) if plays_scripts else record
 
     if not running_loop():
         return make()
@@ -204,20 +211,6 @@ def completed(record: RunRecord) -> RunRecord:
     if record.interrupted:
         raise KeyboardInterrupt
     return record
-
-
-def _with_played_scripts(
-    run: PreparedRun, record: RunRecord, stop: threading.Event | None = None
-) -> RunRecord:
-    if record.crash or not any(
-        it.transactions for result in record.results for it in result.anomalies
-    ):
-        return record
-    from harness.runs.judge.play_scripts import (
-        with_played_scripts,  # Most runs start sooner without it.
-    )
-
-    return with_played_scripts(run, record, stop)
 
 
 def _conduct(
@@ -254,7 +247,7 @@ def _search(
     def judge(further: RunFolder, recorded: Recording) -> RunRecord:
         application = WorkloadTraits.of(run.workload).application
         record = _judge(run.checkers, further, recorded, lambda _: None, application, Limits())
-        record = with_cause(setup.at(further.path).added_to(record), store=True)
+        record = triage(setup.at(further.path).added_to(record), NOTHING, SERIES)
         reports.write_if_possible(record)
         return record
 

@@ -23,7 +23,7 @@ def add_accepted(db: sqlite3.Connection, combination: int, run: RunSummary, fold
     """Stores the accepted findings of a run. ``folder`` is empty if the run is not kept."""
     for defect in run.accepted:
         is_own = run.judged and not (defect.folder or defect.is_beside)
-        sentence = run.judged.sentence if run.judged and is_own else ""
+        sentence = run.judged.sentence if run.judged and is_own else defect.sentence
         shown, sentence = public((defect, sentence), redactor_for(run.spec))
         place = folder and f"{folder}/{defect.folder}".rstrip("/")
         values = combination, run.spec.seed, to_json(shown).decode(), sentence, place

@@ -14,7 +14,15 @@ create table if not exists defects (
   combination integer not null, seed integer not null, cause text not null, defect text not null,
   primary key (combination, seed, cause)) without rowid
 """
-"""``cause`` is that of the view ``findings``, and tells the findings of one run apart."""
+"""``cause`` is that of the view ``findings``, and tells the findings of one run apart.
+
+A finding beside the headline may have no cause, so it has :func:`key_beside` there.
+"""
+
+
+def key_beside(cause: str, sentence: str) -> str:
+    """The key of a finding beside the headline of its run."""
+    return f"{cause}\n{sentence}"
 
 
 def add_defects(db: sqlite3.Connection, combination: int, run: RunSummary) -> None:
@@ -22,7 +30,9 @@ def add_defects(db: sqlite3.Connection, combination: int, run: RunSummary) -> No
     for found in (run, *run.further.values()):
         if found.defect:
             text = to_json(public(found.defect, redactor_for(run.spec))).decode()
-            row = combination, run.spec.seed, found.cause, text
+            sentence = public(found.sentence, redactor_for(run.spec))
+            key = key_beside(found.cause, sentence) if found.defect.is_beside else found.cause
+            row = combination, run.spec.seed, key, text
             db.execute("insert or ignore into defects values (?, ?, ?, ?)", row)
 
 

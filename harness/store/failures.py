@@ -8,13 +8,14 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import lru_cache
 
+from harness.core.defects import Harm
 from harness.core.fault_names import parse_fault
 from harness.core.plan import RunSpec
 from harness.privacy.public import public_spec
 from harness.store.codec import parse
-from harness.store.defects import defects
+from harness.store.defects import defects, key_beside
 from harness.suites.campaign import Combination, Example, Failure, Share
-from harness.suites.grouping import Group, Signs, group
+from harness.suites.grouping import Group, Signs, each_id_once, group
 from harness.suites.novelty import Tally, Tested, origin
 
 RUNS = "from runs r join combinations c on c.number = r.combination"
@@ -59,6 +60,14 @@ class _Failed:
     folder: str
 
     @property
+    def rank(self) -> tuple[int, bool, bool, bool, bool]:
+        """The best example is lowest. A run without a cause only resembles the others."""
+        signs = self.signs
+        harm = signs.defect.harm if signs.defect else Harm.of(signs.symptom)
+        is_beside = bool(signs.defect and signs.defect.is_beside)
+        return harm.rank, not self.folder, not signs.is_tested, self.lacks_cause, is_beside
+
+    @property
     def example(self) -> Example:
         """The run as a summary shows it."""
         return Example(replace(self.spec, seed=self.seed), self.sentence, self.folder)
@@ -98,12 +107,8 @@ def failures(
         specs = specs & ran or specs
         tallies = [it.tally(it.runs_of(found), specs) for it in earlier]
         began = origin([*tallies, now.tally(runs, specs)])
-        # A run without a cause only resembles the others, so it is a poor example.
-        first = min(
-            runs,
-            key=lambda it: (not it.folder, not it.signs.is_tested, it.lacks_cause, it.at),
-        )
-        shapes = Counter(it.shape for it in runs if it.shape)
+        first = min(runs, key=lambda it: (it.rank, it.at))
+        shapes = Counter(it.shape for it in runs if it.shape and it.rank[0] == first.rank[0])
         yield Failure(
             system=found.system,
             word=first.signs.word,
@@ -115,11 +120,18 @@ def failures(
             seen=tuple(place for place, it in enumerate(combinations) if it in numbers),
             share=Share(len(runs), _such_runs(first.signs.word, numbers, combinations)),
             origin=began,
-            first=first.example,
+            first=_with_advice(first.example, combinations[first.combination]),
             quickest=min(runs, key=lambda it: (not it.shape, it.found_s)).example,
             defect=found.defect if found.title else None,
-            shown=tuple(dict.fromkeys(run.signs.defect for run in runs if run.signs.defect)),
+            shown=tuple(dict.fromkeys(signs.defect for signs in found.signs if signs.defect)),
         )
+
+
+def _with_advice(example: Example, combination: Combination) -> Example:
+    """If the suite has chosen the length of a run, only a larger budget makes it longer."""
+    if combination.planned or "time_limit_s" in combination.spec.given:
+        return example
+    return replace(example, sentence=example.sentence.replace("--time-limit", "--budget"))
 
 
 def _such_runs(word: str, failed: set[int], combinations: Mapping[int, Combination]) -> int:
@@ -137,6 +149,15 @@ def _such_runs(word: str, failed: set[int], combinations: Mapping[int, Combinati
     )
 
 
+def _each_run_once(runs: Sequence[_Failed], failure: Group) -> list[_Failed]:
+    """The runs with a failure. If several findings of a run belong to it, the worst counts."""
+    worst: dict[tuple[int, int], _Failed] = {}
+    for run in (run for run in runs if run.signs in failure.signs):
+        key = run.combination, run.seed
+        worst[key] = min(worst.get(key, run), run, key=lambda one: one.rank)
+    return [*worst.values()]
+
+
 def _read(db: sqlite3.Connection, suite: int, tested: str) -> _Suite:
     rows = db.execute(
         "select c.system, r.word, r.kind, r.symptom, r.cause, whole.faults, c.spec, c.number, "
@@ -151,10 +172,12 @@ def _read(db: sqlite3.Connection, suite: int, tested: str) -> _Suite:
         is_old = not (row[5] or operations)  # Old results have only planned faults, and no cause.
         planned = (parse_fault(name).family for name in spec.nemeses)
         faults = frozenset(planned if is_old else row[5].split())
-        defect = stored.get((row[7], row[8], row[4]))
+        beside = stored.get((row[7], row[8], key_beside(row[4], row[12])))
+        defect = beside or stored.get((row[7], row[8], row[4]))
+        row[10] = "" if beside else row[10]  # Only the finding in the headline was shrunk.
         signs = replace(Signs(*row[:5]), faults=faults, defect=defect)
         runs.append(_Failed(signs, spec, not (signs.cause or is_old), *row[7:]))
-    groups = group(dict.fromkeys(it.signs for it in runs))
+    groups = each_id_once(group(dict.fromkeys(it.signs for it in runs)))
     conclusive: Counter[RunSpec] = Counter()
     for spec, count in db.execute(
         f"select c.spec, count(*) {RUNS} where c.suite = ? and r.word in ('valid', 'invalid') "
@@ -162,5 +185,5 @@ def _read(db: sqlite3.Connection, suite: int, tested: str) -> _Suite:
         (suite,),
     ):
         conclusive[_public_spec_of(spec)] += count
-    found = [(it, [run for run in runs if run.signs in it.signs]) for it in groups]
+    found = [(it, _each_run_once(runs, it)) for it in groups]
     return _Suite(tested_of(tested), found, conclusive)

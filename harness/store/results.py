@@ -369,13 +369,17 @@ class Results:
             "select word, count(*), total(wall_s) from runs where combination = ? "
             "group by word order by 2 desc, 1 desc"
         )
+        amounts = "select faults, operations from runs where combination = ?"
         found = {}
         for number, spec, options in self._db.execute(query, (suite,)).fetchall():
             rows = self._db.execute(words, (number,)).fetchall()
             counts = {word: count for word, count, _ in rows}
             seconds = {word: wall_s for word, _, wall_s in rows}
+            done = self._db.execute(amounts, (number,)).fetchall()
             found[number] = Combination(
-                decode(f"combination-{number}", spec), options, planned, counts, seconds
+                *(decode(f"combination-{number}", spec), options, planned, counts, seconds),
+                faults=sum(len(names.split()) for names, _ in done),
+                operations=sum(operations for _, operations in done),
             )
         return found
 
@@ -431,7 +435,7 @@ class Results:
         query = "insert into further_findings values (?, ?, ?, ?, ?, ?, ?)"
         for name, other in run.further.items():
             texts = other.kind, other.symptom, other.cause, public(other.sentence, redactor)
-            place = folder and f"{folder}/{name}"
+            place = folder and f"{folder}/{name.partition('#')[0]}".rstrip("/")
             self._db.execute(query, (combination, run.spec.seed, *texts, place))
         query = (
             "insert into points values (?, ?, ?, ?) on conflict (combination, kind, name) "

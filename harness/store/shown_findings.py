@@ -15,6 +15,7 @@ from harness.store.codec import parse
 from harness.store.layout import PLAN
 from harness.store.load import is_run_folder, list_runs, load_judgement
 from harness.store.results import Results
+from harness.suites.accepted import system_of
 
 NEWEST = 500
 """The number of stored runs that are read."""
@@ -42,11 +43,14 @@ def shown_findings(out: Path) -> list[Shown]:
             began = re.sub(r"\W", "", suite.began)[:STAMP]
             for failure in suite.failures:
                 if failure.defect:
-                    found.append((began, Shown(failure.system, failure.defect, failure.shown)))
+                    system = system_of(failure.first.spec)
+                    found.append((began, Shown(system, failure.defect, failure.shown)))
     for folder in [out] if is_run_folder(out) else (run.folder for run in list_runs(out, NEWEST)):
         with suppress(UsageError, OSError):  # A damaged run must not hide the others.
             if (judgement := load_judgement(folder)) and judgement.ending.defects:
-                system = parse((folder / PLAN).read_bytes(), Plan, PLAN, format=PLAN).spec.target
+                system = system_of(
+                    parse((folder / PLAN).read_bytes(), Plan, PLAN, format=PLAN).spec
+                )
                 for one in judgement.ending.defects:
                     found.append((folder.name[:STAMP], Shown(system, one, (one,))))
     # The folders of a suite's runs have its time, and the suite stays before them.

@@ -18,19 +18,19 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import dataclass, fields, replace
+from dataclasses import dataclass, field, fields, replace
 
 from harness.core import findings
 from harness.core.causes import LOSE_DATA, RACE
 from harness.core.defects import Absent, Defect, Harm, Sighting
 from harness.core.fault_names import fault_name
 from harness.core.plan import RunSpec
-from harness.suites.grouping import Group, Signs
+from harness.suites.grouping import DIFFERENT, Group, Signs
 
 FILE = "harness-accepted.toml"
 ANY = "any"
 """Among the faults of a scope, it says that the finding needs no fault."""
-SCOPE = ("symptoms", "faults", "nemeses", "workloads", "nodes", "isolation")
+SCOPE = ("symptoms", "rules", "faults", "nemeses", "workloads", "nodes", "isolation")
 """The fields of an entry that limit it. An empty one sets no limit."""
 
 _OF_APPLICATIONS = (
@@ -60,6 +60,7 @@ class Entry:
     found_with: tuple[str, ...] = ()
     avoid: tuple[str, ...] = ()
     symptoms: tuple[str, ...] = ()
+    rules: tuple[str, ...] = field(default=(), kw_only=True)
     faults: tuple[str, ...] = ()
     nemeses: tuple[str, ...] = ()
     workloads: tuple[str, ...] = ()
@@ -74,6 +75,8 @@ class Entry:
             return "its entry states no scope, which only a tested repair can replace"
         if self.symptoms and not any(stands_for(one, seen) for one in self.symptoms):
             return f"its scope lacks the symptom “{seen.symptom}”"
+        if self.rules and seen.rule not in ("", *self.rules):
+            return f"its scope lacks the rule “{seen.rule}”"
         if self.faults and {*self.faults}.isdisjoint((ANY, *seen.faults)):
             return f"its scope needs the fault {' or '.join(self.faults)}"
         limits: dict[str, tuple[object, Sequence[object]]] = {
@@ -87,18 +90,22 @@ class Entry:
                 return f"its scope lacks --{option} {value}".rstrip()
         return ""
 
+    def is_about(self, spec: RunSpec) -> bool:
+        """Whether it may be about the system of a run. A user's own entry may not name one."""
+        return self.system in ("", spec.target, system_of(spec))
+
     def can_show_in(self, spec: RunSpec) -> bool:
         """Whether a run has the options that have shown the finding, as far as they are known."""
         nemeses = [*map(_in_order, self.found_with or self.nemeses)]
         return (
-            self.system in ("", spec.target)
+            self.is_about(spec)
             and (not nemeses or nemesis_of(spec) in nemeses)
             and (not self.workloads or spec.workload_name in self.workloads)
         )
 
     def text(self) -> str:
         """The entry as TOML."""
-        values = ((field.name, getattr(self, field.name)) for field in fields(self))
+        values = ((key.name, getattr(self, key.name)) for key in fields(self))
         lines = (f"{name.replace('_', '-')} = {_toml(value)}" for name, value in values if value)
         return "\n".join(["[[finding]]", *lines, ""])
 
@@ -109,23 +116,25 @@ class Accepted:
 
     entries: tuple[Entry, ...] = ()
 
-    def of_system(self, system: str) -> list[Entry]:
-        """The entries that may be about a system. One that a user has written may not name it."""
-        return [entry for entry in self.entries if entry.system in ("", system)]
+    def of_system(self, spec: RunSpec) -> list[Entry]:
+        """The entries that may be about the system of a run."""
+        return [entry for entry in self.entries if entry.is_about(spec)]
 
     def concerns(self, spec: RunSpec) -> bool:
         """Whether an entry may be about the system of a run."""
-        return bool(self.of_system(spec.target))
+        return bool(self.of_system(spec))
 
     def judge(self, defect: Defect) -> Defect:
         """The finding with the user's reason, or else with what its scope lacks."""
         defect = replace(defect, accepted="", outside="")
-        entries = [entry for entry in self.entries if defect.id in (entry.id, entry.guess)]
+        ids = {defect.id, *defect.other_ids}
+        entries = [entry for entry in self.entries if ids & {entry.id, entry.guess}]
         covering = []
         for seen in defect.sightings if entries else ():
             misses = [entry.misses(defect, seen) for entry in entries]
             if all(misses):
-                return replace(defect, outside=misses[-1])
+                is_named = defect.id in (entries[-1].id, entries[-1].guess)
+                return replace(defect, outside=misses[-1] if is_named else "")
             covering.append(entries[misses.index("")])
         if not covering:
             return defect
@@ -135,16 +144,23 @@ class Accepted:
 
     def absent(self, shown: Iterable[Defect], tested: Sequence[RunSpec]) -> list[Absent]:
         """The accepted findings that runs with these options have not shown."""
-        ids, systems = {defect.id for defect in shown}, {"", *(spec.target for spec in tested)}
+        ids = {defect.id for defect in shown}
         present = {entry.id for entry in self.entries if ids & {entry.id, entry.guess}}
         sought = {entry.id for entry in self.entries if any(map(entry.can_show_in, tested))}
-        titles = {entry.id: entry.title for entry in self.entries if entry.system in systems}
+        titles = {
+            entry.id: entry.title for entry in self.entries if any(map(entry.is_about, tested))
+        }
         return [
             Absent(name, titles[name], name in sought) for name in titles if name not in present
         ]
 
 
 NOTHING = Accepted()
+
+
+def system_of(spec: RunSpec) -> str:
+    """The name of a run's system in ids and entries. It is the same in each checkout."""
+    return spec.stable_name or spec.target
 
 
 def is_specific(defect: Defect, seen: Sighting) -> bool:
@@ -164,14 +180,18 @@ def _in_order(nemeses: str) -> str:
 def explains(symptom: str, other: str, cause: str = "") -> bool:
     """Whether a defect with one symptom can have the other one as well, or instead.
 
-    Lost data explains old answers, but not the reverse. Each exit, each outage and each broken rule
-    of an application stands for itself.
+    Lost data explains old answers, but no symptom explains a worse harm. Each exit, each outage and
+    each broken rule of an application stands for itself. Nodes that differ need the same cause.
     """
     if not {symptom, other} <= {*findings.BUILT_IN} - {*_OF_APPLICATIONS}:
         return False
     if Harm.NO_SERVICE in (Harm.of(symptom), Harm.of(other)):
         return False
+    if Harm.of(other).rank < Harm.of(symptom).rank:
+        return False
     known, new = (Signs("", "", "", kind, "") for kind in (symptom, other))
+    if cause and new.harm == DIFFERENT:
+        return True
     return Group("", cause if cause in LOSE_DATA else "", [known]).explains(new)
 
 
@@ -192,16 +212,9 @@ def entries_for(
     merged: dict[Entry, Entry] = {}
     for defect in sorted(shown, key=lambda defect: (not defect.is_tested, defect.id != finding.id)):
         guess = "" if defect.id == finding.id else defect.id
-        blank = Entry(finding.id, system, finding.title, reason, guess=guess)
-        if defect.is_tested:
-            harm = min((one.harm for one in shown if one.is_tested), key=lambda harm: harm.rank)
-            # Apart from that, chance decides which harm a defect does.
-            is_new_node = harm is Harm.NEW_NODE
-            blank = (
-                replace(blank, harm=harm.value)
-                if is_new_node
-                else replace(blank, avoid=defect.faults)
-            )
+        harm = min(finding.harm, defect.harm, key=lambda harm: harm.rank)
+        avoid = defect.faults if defect.is_tested and harm is not Harm.NEW_NODE else ()
+        blank = Entry(finding.id, system, finding.title, reason, harm.value, guess, avoid=avoid)
         for seen in defect.sightings:
             entry = replace(blank, found_with=(seen.nemesis,))
             entry = entry if is_specific(defect, seen) else _with_scope(entry, seen, faults)
@@ -210,7 +223,7 @@ def entries_for(
     return [*merged.values()]
 
 
-_MERGED = ("found_with", "symptoms", "faults", "workloads", "nodes")
+_MERGED = ("found_with", "symptoms", "rules", "faults", "workloads", "nodes")
 """Entries that differ only in these fields become one."""
 
 
@@ -223,6 +236,7 @@ def _with_scope(entry: Entry, seen: Sighting, faults: Sequence[str]) -> Entry:
     entry = replace(
         entry,
         symptoms=(seen.symptom,),
+        rules=(seen.rule,) if seen.rule else (),
         faults=tuple(faults) or seen.faults or (ANY,),
         workloads=(seen.workload,) if needs_workload else (),
         isolation=(seen.isolation,) if seen.isolation else (),

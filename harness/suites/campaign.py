@@ -63,8 +63,7 @@ class RunSummary:
         tally: what the run's walk has learnt, if it has one. Only suites determine it.
         checks: the name, the promise and the result of each check. Only suites determine them.
         defect: the run's own finding. Only suites determine it.
-        further: the other findings of a run that continued after its first one, by their folders
-            within the run's folder.
+        further: its other findings, by :attr:`~harness.core.defects.Defect.place`.
         judged: the run's ending, if the user's file has accepted some of its findings.
     """
 
@@ -113,6 +112,16 @@ class RunSummary:
         """Whether the run has findings, and the user has accepted all of them."""
         return self.judged is not None and self.judged.is_accepted
 
+    def showing(self, defect: Defect) -> RunSummary:
+        """The run as an example of one of its findings."""
+        run = replace(self.further.get(defect.folder, self), defect=defect, further={})
+        if not defect.sentence:
+            return run
+        kind = f"{defect.violation[0]}: {defect.symptom}" if defect.violation else defect.symptom
+        return replace(
+            run, kind=kind, symptom=defect.symptom, cause=defect.cause_id, sentence=defect.sentence
+        )
+
     def without_accepted(self) -> RunSummary:
         """The run as it counts for a series. An empty ``kind`` means that it has no own failure."""
         if (how := self.judged) is None:
@@ -123,14 +132,7 @@ class RunSummary:
             sentence = how.otherwise_sentence or self.sentence
             blank = replace(blank, word=word, exit_code=code, sentence=sentence, found_by=())
             return replace(blank, kind=word if code else "", found_ns=None)
-        new: dict[str, RunSummary] = {}
-        for defect in (one for one in how.defects if not one.accepted):
-            run = replace(self.further.get(defect.folder, self), defect=defect, further={})
-            if defect.is_beside or defect.outside:
-                cause = defect.sightings[0].cause
-                sentence = defect.cause if defect.is_beside else run.sentence
-                run = replace(run, symptom=defect.symptom, cause=cause, sentence=sentence)
-            new.setdefault(defect.folder, run)
+        new = {one.place: self.showing(one) for one in how.defects if not one.accepted}
         return replace(new.pop("", blank), further=new)
 
     @property
@@ -271,6 +273,7 @@ class Combination:
         planned: the number of runs to make.
         words: the number of finished runs for each outcome.
         seconds: the time that the runs with each outcome took together.
+        faults, operations: how many took effect, and how many succeeded, in all its runs.
     """
 
     spec: RunSpec
@@ -278,6 +281,8 @@ class Combination:
     planned: int = 0
     words: Mapping[str, int] = field(default_factory=dict)
     seconds: Mapping[str, float] = field(default_factory=dict)
+    faults: int = field(default=0, compare=False)
+    operations: int = field(default=0, compare=False)
 
     @property
     def done(self) -> int:
@@ -327,7 +332,7 @@ class Failure:
         seen: the combinations in which the failure occurred, as positions in the suite.
         share: how many of the runs of these combinations had the failure.
         origin: when the failure began, in this suite or an earlier one.
-        first: the earliest run of this suite with the failure. Runs with a folder are preferred.
+        first: the earliest run of this suite with the worst harm. Runs with a folder are preferred.
         quickest: the run of this suite that found the failure in the shortest time.
         defect: its id, cause and harm, and whether it is accepted. None without a violation.
         shown: the findings of its runs. Those without a tested cause may have other ids.

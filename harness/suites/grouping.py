@@ -15,6 +15,8 @@ from harness.core.findings import Severity, finding
 
 LOST, EXTRA, INCONSISTENT, NO_SERVICE = "lost", "extra", "inconsistent", "no service"
 """The harms: data is gone, data should not exist, answers disagree, or there are no answers."""
+DIFFERENT = "different"
+"""The harm that nodes still disagree at the end. Neither a loss nor a stale read explains it."""
 DIRTY, NO_SNAPSHOT, WRITE_SKEW = "dirty", "no snapshot", "write skew"
 """Harms of transactions, which break read committed, snapshot isolation or serializability."""
 
@@ -66,6 +68,8 @@ class Signs:
             return self.symptom or self.word
         if finding(self.symptom).severity is Severity.LOST:
             return LOST
+        if finding(self.symptom).severity is Severity.DIFFERENT:
+            return DIFFERENT
         if self.symptom in UNSERVED:
             return NO_SERVICE
         return EXTRA if self.symptom in _EXTRA else _OF_TRANSACTIONS.get(self.symptom, INCONSISTENT)
@@ -77,10 +81,28 @@ class Signs:
             return causes.TITLES.get(self.cause) or str(finding(self.cause))
         return finding(self.symptom).headline if self.symptom else ""
 
-    def guess(self, words: str = "", folder: str = "") -> Defect:
+    @property
+    def detail(self) -> str:
+        """What tells it from another finding of its run with the same cause."""
+        return self.defect.detail if self.defect else ""
+
+    @property
+    def key(self) -> str:
+        """What the id of a guess stands for."""
+        return f"guess: {self.cause or self.harm}"
+
+    @property
+    def is_independent(self) -> bool:
+        """Whether its run has shown that it does not follow from lost or wrong data."""
+        if not (self.defect and self.harm in _FOLLOWING):
+            return False
+        is_early = any(not seen.faults for seen in self.defect.sightings)
+        return self.defect.is_beside or (is_early and bool(self.faults))
+
+    def guess(self, words: str = "") -> Defect:
         """The finding of a violation whose cause was not tested. ``words`` describe the cause."""
-        name = id_of(self.system, f"guess: {self.cause or self.harm}")
-        return Defect(name, self.title, Harm.of(self.symptom), self.symptom, words, folder=folder)
+        name = id_of(self.system, self.key)
+        return Defect(name, self.title, Harm.of(self.symptom), self.symptom, words)
 
 
 @dataclass(slots=True)
@@ -102,6 +124,9 @@ class Group:
         if self.cause == causes.UNPROTECTED_UPSERT:  # Its rule names it in each run that it fits.
             return False
         harms = {it.harm for it in self.signs}
+        if signs.is_independent and not harms <= {*_FOLLOWING}:
+            return False
+        harms |= {INCONSISTENT} if DIFFERENT in harms else set()
         harms |= {LOST} if self.cause in (*causes.LOSE_DATA, causes.RACE) else set()
         for place, harm in enumerate(_FOLLOWING):
             harms |= {harm} if harms & {LOST, EXTRA, *_FOLLOWING[:place]} else set()
@@ -117,7 +142,7 @@ class Group:
             can_occur = not defect.faults or not signs.faults.isdisjoint(defect.faults)
             # Chance decides whether a server refuses damaged files, or serves what is left.
             if defect.faults:
-                harms |= {LOST, *_FOLLOWING}
+                harms |= {LOST, DIFFERENT, *_FOLLOWING}
                 harms |= {NO_SERVICE} if signs.symptom in _NOT_RECOVERED else set()
         return (
             signs.system == self.system and signs.harm in harms and (can_occur or not signs.symptom)
@@ -156,14 +181,15 @@ class Group:
         found = [signs.defect for signs in own if signs.defect]
         if not found:
             return replace(worst, cause=self.cause).guess()
-        best = min(found, key=lambda defect: (not defect.is_tested, defect.harm.rank))
+        best = min(found, key=lambda one: (not one.is_tested, one.harm.rank, one.is_beside))
         harms = (one.defect.harm if one.defect else Harm.of(one.symptom) for one in self.signs)
         return replace(best, harm=min(harms, key=lambda harm: harm.rank), symptom=worst.symptom)
 
     @property
     def title(self) -> str:
         """The name for people: the cause, or else the harm. Empty without a violation."""
-        return replace(self.worst, cause=self.cause).title
+        title = replace(self.worst, cause=self.cause).title
+        return f"{title} ({self.worst.detail})" if self.worst.detail else title
 
 
 def group(found: Iterable[Signs]) -> list[Group]:
@@ -183,11 +209,21 @@ def group(found: Iterable[Signs]) -> list[Group]:
             fitting = [known for known in groups if known.replaces(signs)] or fitting
         else:
             fitting = [it for it in groups if it.explains(signs)]
+        fitting = [known for known in fitting if known.signs[0].detail == signs.detail]
         if not fitting:
             groups.append(Group(signs.system, signs.cause))
         alike = (it for it in fitting if signs.symptom in {one.symptom for one in it.signs})
         next(alike, fitting[0] if fitting else groups[-1]).signs.append(signs)
     return groups
+
+
+def each_id_once(groups: Iterable[Group]) -> list[Group]:
+    """Joins the failures to which their runs have given the same id."""
+    joined: dict[object, Group] = {}
+    for number, one in enumerate(groups):
+        key = (one.system, one.defect.id) if any(signs.defect for signs in one.signs) else number
+        joined.setdefault(key, Group(one.system, one.cause)).signs.extend(one.signs)
+    return [*joined.values()]
 
 
 def _rank(signs: Signs) -> tuple[int, Severity, str, str, bool, int, list[str]]:

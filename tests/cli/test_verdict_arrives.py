@@ -90,7 +90,7 @@ def test_an_element_that_is_read_twice_gets_its_whole_report(folder: Path) -> No
         ("stale", "checker.levels.strength.strength"),
         ("stale --promise sequential", "checker.levels.strength.counterexample"),
         ("stale --promise sequential", "checker.explain.violation.classify"),
-        ("stale", "runs.judge.cause.likely_cause"),
+        ("stale", "runs.triage.cause.likely_cause"),
         ("stale", "reports.model.counterexample_of"),
         ("stale", "reports.timeline.draw"),
         ("stale", "reports.overview.draw"),
@@ -141,7 +141,7 @@ def test_a_series_names_the_part_in_every_view(
 def test_ctrl_c_in_the_report_keeps_the_verdict(
     folder: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("harness.runs.judge.cause.likely_cause", raising(KeyboardInterrupt()))
+    monkeypatch.setattr("harness.runs.triage.cause.likely_cause", raising(KeyboardInterrupt()))
     for done in (harness(*RUN, cwd=folder), harness("check", "stale", cwd=folder)):
         assert (done.returncode, done.stdout.count("BROKEN")) == (1, 1)
     assert load_run(folder / "runs/latest").ending.exit_code is ExitCode.VIOLATION

@@ -12,9 +12,9 @@ from harness.runs.crashes.search import Search
 from harness.runs.crashes.timeline import READ, START, WRITE, Life
 from harness.runs.deadline import Deadline
 from harness.runs.execute import run_quietly
-from harness.runs.judge.cause import with_cause
 from harness.runs.plan.options import spec_from
 from harness.runs.plan.prepare import prepare
+from harness.runs.triage.steps import triage
 from tests.custom import flawed_log
 
 pytestmark = pytest.mark.netns
@@ -47,7 +47,7 @@ def search(tmp_path, monkeypatch):
         file.write_text(f"DEFECTS = {defects!r}\n{Path(flawed_log.__file__).read_text()}")
         options = {"embedded": str(file), "workload": "set", "nemesis": "crash:every"}
         options |= {"time-limit": 900, "operation-timeout": 30, "seed": seed, "settled": True}
-        return with_cause(run_quietly(prepare(spec_from(options)), tmp_path / "runs", stop=stop))
+        return triage(run_quietly(prepare(spec_from(options)), tmp_path / "runs", stop=stop))
 
     return run
 

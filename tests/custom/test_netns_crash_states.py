@@ -19,9 +19,9 @@ from harness.runs.crashes import cases, description, runner
 from harness.runs.crashes.servers import SLOW_SYNC_NS
 from harness.runs.crashes.timeline import BESIDE, FILL, READ, START, STOP, WRITE
 from harness.runs.execute import run_quietly
-from harness.runs.judge.cause import with_cause
 from harness.runs.plan.options import spec_from
 from harness.runs.plan.prepare import prepare, prepare_again
+from harness.runs.triage.steps import triage
 from harness.store import load_run
 from tests.ordinary_user import as_ordinary_user
 
@@ -279,7 +279,7 @@ def test_a_failed_kill_is_stored_drawn_and_repeated(search, tmp_path):
     record = search("in place")
     assert record.ending.exit_code is ExitCode.VIOLATION
     assert causes(record) == ["a crash leaves sets unfinished"]
-    (defect,) = with_cause(record).ending.defects
+    (defect,) = triage(record).ending.defects
     assert defect.is_tested and "of sets and the write to sets" in defect.cause
     assert "file sets empty" in record.crash.advice[0]
     assert 'id="crash"' in reports.write(record, record.folder).read_text()
@@ -304,7 +304,7 @@ def test_an_interrupted_action_is_repeated_and_interrupted_again(
     monkeypatch.setattr("harness.runs.crashes.steps.BESIDE_WRITES", 0)
     record = search(defect, settled=True)
     assert record.ending.exit_code is (ExitCode.VIOLATION if found else ExitCode.VALID)
-    assert all("during compact()" in one.cause for one in with_cause(record).ending.defects)
+    assert all("during compact()" in one.cause for one in triage(record).ending.defects)
 
 
 @pytest.mark.parametrize(
@@ -474,7 +474,7 @@ def test_an_emptied_value_is_called_empty(search, monkeypatch):
     monkeypatch.setattr(f"{__name__}.LIBRARY", LIBRARY + EMPTYING)
     monkeypatch.setattr(runner, "recorded_lives", lambda *_: [(WRITE, STOP), (START, READ)])
     monkeypatch.setattr(Payloads, "of", lambda seed: Payloads(seed, 16, 64, has_empty=True))
-    record = with_cause(search("", workload="register", dataset="large", settled=True))
+    record = triage(search("", workload="register", dataset="large", settled=True))
     assert record.ending.cause and "stands for an empty value" in record.ending.cause.words
 
 

@@ -39,12 +39,12 @@ from harness.core.transactions import TRANSACTION_MODELS
 from harness.core.verdict import LINEARIZABLE, CheckResult, Verdict
 from harness.histories.formats import read_history
 from harness.reports.console import Console
-from harness.runs.judge.cause import with_cause
 from harness.runs.judge.path import judge
 from harness.runs.judge.run_checks import Choices, run_checks
 from harness.runs.judge.verdict import ending
 from harness.runs.plan import plugins
 from harness.runs.plan.options import FIELDS, option_of
+from harness.runs.triage.steps import triage
 from harness.store.codec import parse
 from harness.store.layout import VERDICT, Judgement
 from harness.store.run import save_judgement
@@ -137,7 +137,7 @@ def _as_run(path: Path, model: str, promise: str, rng: Random) -> RunRecord:
     save_judgement(record.folder, ending(record, results), results)
     stored = parse((record.folder / VERDICT).read_bytes(), Judgement, VERDICT)
     record = replace(record, results=stored.results, ending=stored.ending)
-    return with_cause(record)
+    return triage(record)
 
 
 @cache

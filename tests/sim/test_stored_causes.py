@@ -18,7 +18,7 @@ from harness.checker.raft.rules.cluster import Cluster
 from harness.core import causes, extras, findings
 from harness.core.protocols import Limits
 from harness.core.verdict import Anomaly, Verdict
-from harness.runs.judge.cause import with_cause
+from harness.runs.triage.steps import triage
 from harness.store import load_evidence, load_run
 from tests.marks import in_soak
 from tests.unit.check.raft.diagnoses import run_of, traces
@@ -46,8 +46,8 @@ def test_the_cause_is_stored_and_an_old_run_gets_the_same(broken: Path, tmp_path
     record = load_run(broken)
     cause = record.ending.cause
     assert cause is not None and cause.id == causes.UNREPLICATED and cause.node in record.traces
-    assert with_cause(replace(record, traces={})).ending.cause == cause
-    assert with_cause(load_run(as_stored_earlier(broken, tmp_path))).ending.cause == cause
+    assert triage(replace(record, traces={})).ending.cause == cause
+    assert triage(load_run(as_stored_earlier(broken, tmp_path))).ending.cause == cause
 
 
 def test_old_anomalies_get_their_nodes(broken: Path, tmp_path: Path) -> None:
@@ -63,9 +63,9 @@ def test_an_error_in_a_rule_is_no_damage_and_leaves_the_verdict(
     record = load_run(as_stored_earlier(broken, tmp_path))
     monkeypatch.setattr(Cluster, "on_role", None, raising=False)
     with pytest.raises(TypeError):
-        with_cause(record)
+        triage(record)
     monkeypatch.delenv(extras.STRICT)
-    ending = with_cause(record).ending
+    ending = triage(record).ending
     assert replace(ending, defects=record.ending.defects) == record.ending
     assert [defect.cause for defect in ending.defects] == [""]
     assert [*record.missing] == ["likely cause"]

@@ -7,10 +7,14 @@ from collections.abc import Sequence
 from harness.checker.anomalies.losses import KINDS
 from harness.checker.anomalies.results import counted, stale_words
 from harness.core.columns import samples
+from harness.core.faults import Effect
 from harness.core.findings import LOST_RECORD, STALE_READ, Severity, finding
 from harness.core.isolation import ISOLATION_LEVELS, level_words
 from harness.core.operations import PLAIN_READS, History, Outcome
+from harness.core.run import RunRecord
 from harness.core.verdict import LEVELS, Anomaly, CheckResult, Verdict, gravest
+
+NO_LOSS = " No loss was seen."
 
 _OPENING = {"A", "After", "At", "In", "No", "On", "Process", "Processes", "The", "Two"}
 """First words of a sentence that are written in lower case after a colon.
@@ -19,13 +23,16 @@ All other first words stay as they are, because they may be names.
 """
 
 
-def headline(name: str, results: Sequence[CheckResult], history: History) -> str:
+def headline(
+    name: str, results: Sequence[CheckResult], history: History, *, tried_loss: bool = False
+) -> str:
     """A sentence like ``redis lost data: 778 of 2,463 acknowledged additions are gone for good.``
 
     Args:
         name: the system under test.
         results: the results of all checks. At least one of them found a violation.
         history: if its final reads succeeded, the headline can say that no loss was seen.
+        tried_loss: that also needs a fault that could lose data. See :func:`restarted_all`.
     """
     result, anomaly = gravest(results) or (None, None)
     if result is None or anomaly is None:
@@ -45,7 +52,7 @@ def headline(name: str, results: Sequence[CheckResult], history: History) -> str
     if anomaly.kind in KINDS:
         stale = stale_words(result.figures)
         return f"{words}; {stale}." if stale else f"{words}."
-    unseen = " No loss was seen." if _looked_for_losses(history) else ""
+    unseen = NO_LOSS if tried_loss and _looked_for_losses(history) else ""
     if anomaly.kind == STALE_READ and (stale := stale_words(result.figures)):
         return f"{name} {finding(STALE_READ).headline}: {stale}. {anomaly.sentence}{unseen}"
     alike = result.figures.get(anomaly.kind.replace(" ", "_"), result.figures.get("violations"))
@@ -68,6 +75,18 @@ def _of_transactions(name: str, result: CheckResult, anomaly: Anomaly) -> str:
         did = f"at {level_words(str(asked))} did not keep the level {level}"
     meaning, counts = kind.explanation.rstrip("."), result.figures.get("found", kind)
     return f"{name} {did}: {meaning[:1].lower()}{meaning[1:]} ({counts})."
+
+
+def restarted_all(record: RunRecord) -> bool:
+    """Whether all nodes were down at once. Otherwise even data in memory survives the run."""
+    spans = [span for fault in record.ordinary_faults for span in fault.spans(Effect.DOWN)]
+
+    def down_at(at_ns: int) -> set[str]:
+        lasting = (span for span in spans if span.start_ns <= at_ns <= (span.end_ns or at_ns))
+        return {node for span in lasting for node in span.nodes}
+
+    plan = record.plan
+    return plan is not None and any(down_at(span.start_ns) >= {*plan.nodes} for span in spans)
 
 
 def _looked_for_losses(history: History) -> bool:

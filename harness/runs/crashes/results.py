@@ -49,8 +49,8 @@ def store(
     Each further finding becomes a run in ``findings/``, which ``judge`` checks.
     """
     tally, done.searched_ns = runner.tally(), runner.ended_ns
-    if tally.unexamined and not tally.findings:
-        tally.keep(tally.unexamined)
+    for unexamined in tally.all_unexamined:  # The other findings may all be accepted.
+        tally.keep(unexamined)
     findings, listed = tally.listed(), list[dict[str, object]]()
     for number, (finding, states) in enumerate(findings, 1):
         path = f"findings/{number}" if listed else ""

@@ -29,7 +29,7 @@ class Tally:
         rare: the points that only the catch-ups of a cluster have.
         remarks: sentences about what the recording has not reached.
         unexamined: a confirmed violation whose cause is still being tested. If the search is
-            stopped without a finding, it becomes one.
+            stopped, it becomes a finding.
     """
 
     states: int = 0
@@ -46,6 +46,12 @@ class Tally:
     rare: set[str] = field(default_factory=set)
     remarks: list[str] = field(default_factory=list)
     unexamined: Outline | None = None
+    unexamined_of_others: list[Outline] = field(default_factory=list)
+
+    @property
+    def all_unexamined(self) -> list[Outline]:
+        """That of this search, and those of the searches that were added."""
+        return [*filter(None, (self.unexamined, *self.unexamined_of_others))]
 
     @property
     def is_complete(self) -> bool:
@@ -57,7 +63,7 @@ class Tally:
         self.only_kills |= other.only_kills
         self.alone += other.alone
         self.rare |= other.rare
-        self.unexamined = self.unexamined or other.unexamined
+        self.unexamined_of_others += other.all_unexamined
         self.undecided += other.undecided
         self.points.update(other.points)
         self.failed.update(other.failed)

@@ -25,10 +25,10 @@ from harness.runs.explain.events import Timeline
 from harness.runs.explain.moments import BESIDE_NS, Search, jumps
 from harness.runs.explain.prefixes import Prefixes
 from harness.runs.explain.vm_continuations import VmContinuations
-from harness.runs.judge.cause import with_cause
 from harness.runs.permission import confirm_run
 from harness.runs.plan.prepare import plan_of, prepare_again
-from harness.runs.shrink.shrink import SearchEnded, Signature, signature_of
+from harness.runs.shrink.shrink import SearchEnded, Signature, first_violation, signature_of
+from harness.runs.triage.steps import triage
 from harness.runs.vm.messages import TICK_NS
 from harness.runs.vm.recipe import Repetition
 from harness.runs.vm.replay import repetition
@@ -72,6 +72,7 @@ class Inquiry:
             UsageError: the run has no violation, cannot be repeated, or the user does not allow it.
         """
         plan, signature = plan_of(record, yes=yes), signature_of(record, check, "explain")
+        signature = first_violation(record, check) or signature  # Later ones may follow from it.
         if walks_of(record.faults):
             command = folder_command("shrink", record.folder)
             raise UsageError(f"A walk cannot be explained. `{command}` finds the steps it needs.")
@@ -169,7 +170,7 @@ def store(record: RunRecord, explanation: Explanation) -> Path:
     """Writes explanation.json, and the report again. Returns the path of the report."""
     content = to_json(explanation, format=EXPLANATION, indent=True)
     replace_file(record.folder / EXPLANATION, content)
-    return reports.write(replace(with_cause(record), explanation=explanation), record.folder)
+    return reports.write(replace(triage(record), explanation=explanation), record.folder)
 
 
 def _watch(run: PreparedRun, record: RunRecord, anomaly: Anomaly) -> Timeline:

@@ -26,25 +26,51 @@ _VAGUE = re.compile(
 
 def system_name(spec: RunSpec) -> str:
     """The name of the system in reports: the target, or a name derived from how it starts."""
+    return _name(spec, with_checkout=True)
+
+
+def stable_name(spec: RunSpec) -> str:
+    """The name for the ids of findings, if :func:`system_name` depends on the checkout's folder."""
+    name = _name(spec, with_checkout=False)
+    return spec.stable_name or ("" if name == system_name(spec) else name)
+
+
+def _name(spec: RunSpec, *, with_checkout: bool) -> str:
     if spec.sql and spec.target == REFERENCE:
         return dialect_of_url(spec.sql).title
     if not spec.client or spec.target != REFERENCE:
         return spec.target
-    return next((it for it in _candidates(spec) if not _VAGUE.fullmatch(it)), "system")
+    names, checkout = [], Path(os.sep)
+    for one in _candidates(spec):
+        if isinstance(one, str):
+            names.append(one)
+        elif not with_checkout and (one in checkout.parents or _holds_checkout(one)):
+            checkout = one
+        else:
+            names.append(one.name)
+    return next((name for name in names if not _VAGUE.fullmatch(name)), "system")
 
 
-def _candidates(spec: RunSpec) -> Iterator[str]:
+def _holds_checkout(folder: Path) -> bool:
+    """Whether a folder is the checkout or above it. Without git, that is the current folder."""
+    folder = folder.resolve()
+    roots = (one for one in (folder, *folder.parents) if os.path.lexists(one / ".git"))
+    return next(roots, Path.cwd()).is_relative_to(folder)
+
+
+def _candidates(spec: RunSpec) -> Iterator[str | Path]:
     if spec.compose:
         yield from _folders(first_path(spec.compose).resolve())
     elif spec.kubernetes.lower().endswith((".yaml", ".yml", ".json")) or spec.pid_file:
         yield Path(spec.kubernetes or spec.pid_file).stem
     elif spec.kubernetes or spec.unit:
-        yield Path(spec.kubernetes).name or spec.unit.removesuffix(".service")
+        place = Path(spec.kubernetes)
+        yield place if place.name else spec.unit.removesuffix(".service")
     elif commands := service_commands(spec.server):
         # No single service stands for the system, unless all run the same program.
         first, *others = ([*_of_command(*words_of(command))] for command in commands.values())
         yield from (name for name in first if all(name in names for names in others))
-        yield Path(spec.client.partition(":")[0]).resolve().parent.name
+        yield Path(spec.client.partition(":")[0]).resolve().parent
     elif spec.server:
         yield from _of_command(*words_of(spec.server))
     elif spec.containers:
@@ -53,7 +79,7 @@ def _candidates(spec: RunSpec) -> Iterator[str]:
         yield Path(file).stem
 
 
-def _of_command(program: str, *arguments: str) -> Iterator[str]:
+def _of_command(program: str, *arguments: str) -> Iterator[str | Path]:
     if re.match(r"\w+=", program):  # Its value may be a secret, which must not become the name.
         raise UsageError(
             "A server's command is not run by a shell. Put `env` before its variables."
@@ -69,5 +95,5 @@ def _of_command(program: str, *arguments: str) -> Iterator[str]:
         yield from _folders(file)
 
 
-def _folders(file: Path) -> tuple[str, str]:
-    return file.parent.name, file.parent.parent.name
+def _folders(file: Path) -> tuple[Path, Path]:
+    return file.parent, file.parent.parent

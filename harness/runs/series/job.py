@@ -12,10 +12,12 @@ from io import BytesIO, TextIOWrapper
 from multiprocessing.connection import Connection
 from pathlib import Path
 from tempfile import TemporaryDirectory
-from typing import cast
 
 from harness.checker.checks.registry import TRACED
+from harness.checker.explain.headline import NO_LOSS
 from harness.core.causes import Cause
+from harness.core.crash_findings import listed_findings
+from harness.core.defects import leading_violation
 from harness.core.errors import DiskFull, HarnessError
 from harness.core.extras import FULL_DISK
 from harness.core.faults import FaultRecord
@@ -27,7 +29,6 @@ from harness.core.protocols import HasLimits, HasTrace
 from harness.core.run import RunRecord
 from harness.core.steps import only_reads
 from harness.core.user_code import blamed
-from harness.core.values import Record
 from harness.core.verdict import ExitCode, Verdict, gravest
 from harness.core.walks import LIKE, STORY, tallies_of
 from harness.engine import PreparedRun
@@ -36,9 +37,16 @@ from harness.privacy.public import public, redactor_for
 from harness.reports import json_line
 from harness.runs.deadline import Deadline
 from harness.runs.execute import going_on, run_once, run_quietly
-from harness.runs.judge.acceptance import with_acceptance
 from harness.runs.plan.prepare import prepare
-from harness.runs.shrink.shrink import Trials, first_failure, first_violation, search, violations
+from harness.runs.shrink.shrink import (
+    Trials,
+    first_failure,
+    first_violation,
+    search,
+    violations,
+    worst_violation,
+)
+from harness.runs.triage.steps import SERIES, triage
 from harness.store import load_run
 from harness.store.full_disk import reporting_full_disk
 from harness.store.results import pack
@@ -69,7 +77,7 @@ def found_ns(record: RunRecord) -> int | None:
 
 def summary_of(record: RunRecord, spec: RunSpec, wall_s: float) -> RunSummary:
     """Converts the record of a run to its summary."""
-    how, worst = record.ending, gravest(record.results)
+    how, worst = record.ending, leading_violation(record.ending.own, record.results)
     judges = record.plan.checkers if record.plan else ()
     return RunSummary(
         spec=spec,
@@ -132,17 +140,23 @@ def scope_of(spec: RunSpec) -> object:
 
 
 def _with_findings(record: RunRecord, run: RunSummary) -> RunSummary:
-    """Adds the causes that a search has told apart. The run's own finding has no folder."""
-    further, defects = {}, {one.folder: one for one in record.ending.defects if not one.is_beside}
-    for result in record.results:
-        for found in cast(tuple[Record, ...], result.figures.get("findings", ())):
-            cause = public(str(found.get("cause")), redactor_for(run.spec))
-            if folder := str(found.get("folder")):
-                other = summary_of(load_run(record.folder / folder), run.spec, 0)
-                further[folder] = replace(other, cause=cause, defect=defects.get(folder))
-            else:
-                run = replace(run, cause=cause)
-    return replace(run, further=further)
+    """Adds the findings that the search or the triage has told apart."""
+    further, defects = {}, {one.place: one for one in record.ending.defects}
+    for found in listed_findings(record.results):
+        cause = public(found.cause, redactor_for(run.spec))
+        if found.folder:
+            other = _in_suite(summary_of(load_run(record.folder / found.folder), run.spec, 0))
+            further[found.folder] = replace(other, cause=cause, defect=defects.get(found.folder))
+        else:
+            run = replace(run, cause=run.cause or cause)
+    run = replace(run, further=further)
+    beside = {place: run.showing(one) for place, one in defects.items() if one.is_beside}
+    return replace(run, further=further | beside)
+
+
+def _in_suite(run: RunSummary) -> RunSummary:
+    """Fits a run's sentence to a suite, in which another run may have lost data."""
+    return replace(run, sentence=run.sentence.removesuffix(NO_LOSS))
 
 
 @dataclass(frozen=True, slots=True)
@@ -190,13 +204,14 @@ class Job:
             if not isinstance(error := blamed(raised), HarnessError):
                 raise
             return _without_run(spec, error)
-        tried = summary_of(record, spec, clock() - began)
+        wall_s = clock() - began
+        if self.accepted.concerns(run.plan.spec) and not record.ending.defects:
+            record = triage(record, self.accepted, SERIES)
+        tried = summary_of(record, spec, wall_s)
         if run.simulated and isinstance(run.target, HasLimits):
             tried = replace(tried, limits=run.target.limits)
-        if tried.exit_code is ExitCode.VIOLATION and self.accepted.concerns(run.plan.spec):
-            record = with_acceptance(record, self.accepted, store=True)
-            is_judged = any(defect.accepted for defect in record.ending.defects)
-            tried = replace(tried, judged=record.ending if is_judged else None)
+        if any(defect.accepted for defect in record.ending.defects):
+            tried = replace(tried, judged=record.ending)
         if deadline.has_cut() and not run.simulated:
             tried = replace(tried, interrupted=tried.interrupted and not deadline.is_over())
             code = record.ending.command_exit_code
@@ -289,24 +304,24 @@ class SuiteJob(Job):
             levels = (f" Isolation: {it}." for it in kept)
             return replace(tried, sentence=tried.sentence + "".join(levels))
         shape = "" if tried.is_accepted else self._needed_faults(record, tried)
-        if not self.accepted.concerns(tried.spec):
-            record = with_acceptance(record, NOTHING, store=True)
+        if not record.ending.defects:
+            record = triage(record, NOTHING, SERIES)
         cause = (record.ending.cause or Cause()).id
         own = record.ending.own
         record.missing.pop(FULL_DISK, None)  # The suite reports a full disk once.
-        sentence = " ".join((tried.sentence, *record.not_shown))
+        sentence = " ".join((_in_suite(tried).sentence, *record.not_shown))
         packed = pack(record.folder)
         tried = replace(
             tried, sentence=sentence, cause=cause, shape=shape, packed=packed, defect=own
         )
-        return _with_findings(record, tried) if searches_states(tried.spec) else tried
+        return _with_findings(record, tried)
 
     def _needed_faults(self, record: RunRecord, tried: RunSummary) -> str:
         """Shrinks a failure, and returns the kinds of faults that are enough to cause it.
 
         The text is empty if the search was not possible or not complete.
         """
-        signature = first_violation(record)
+        signature = worst_violation(record)
         simulated = record.plan is not None and record.plan.simulated
         if signature is None or not simulated or self.known[tried.kind] >= SHRUNK_EACH:
             return ""

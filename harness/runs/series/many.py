@@ -23,14 +23,15 @@ from harness.core.run import RunRecord
 from harness.core.verdict import ExitCode, worst_exit
 from harness.engine import PreparedRun
 from harness.runs.execute import completed, going_on, run_once, run_quietly
-from harness.runs.judge.acceptance import with_acceptance
 from harness.runs.judge.descriptions import described
 from harness.runs.judge.verdict import of_seeds, that_count_in_a_search
+from harness.runs.needed import find_needed
 from harness.runs.plan.prepare import prepare
 from harness.runs.series.driver import Strategy, run_series
 from harness.runs.series.job import Job, KeptJob
 from harness.runs.series.side_by_side import on_real_nodes
 from harness.runs.series.worker_pool import on_all_cores
+from harness.runs.triage.steps import SERIES, triage
 from harness.store import load_run
 from harness.store.full_disk import full_disk_line, reporting_full_disk
 from harness.store.run import point_to_latest
@@ -110,16 +111,16 @@ class Many:
                 with suppress(OSError):
                     point_to_latest(out, self.runs[-1].folder)
 
-    def repeat_failed(self, out: Path, explain: Callable[[RunRecord], RunRecord]) -> None:
+    def repeat_failed(self, out: Path) -> None:
         """Repeats failed simulations for their folders. Only the first is shown on the console."""
         for failed in self.failed[:KEPT]:
             run = going_on(prepare(failed.spec), self.accepted)
             try:
                 if self.kept:
-                    record = with_acceptance(run_quietly(run, out), self.accepted, store=True)
+                    record = triage(run_quietly(run, out), self.accepted, SERIES)
                     reports.write_if_possible(record)
                 else:
-                    record = run_once(run, out, explain, accepted=self.accepted)
+                    record = run_once(run, out, find_needed, accepted=self.accepted)
             except DiskFull as error:
                 self.full_disk = error.path
                 return

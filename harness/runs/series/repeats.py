@@ -11,13 +11,14 @@ from dataclasses import replace
 from pathlib import Path
 
 from harness import reports
+from harness.core.defects import leading_violation
 from harness.core.run import RunRecord
 from harness.core.setup import REPLAYS, SEEDS, SHRUNK, SUITE, Repeats
-from harness.core.verdict import ExitCode, gravest
+from harness.core.verdict import ExitCode
 from harness.reports import steps
 from harness.reports.words import clean, path_words
-from harness.runs.judge.cause import with_cause
 from harness.runs.judge.descriptions import described
+from harness.runs.triage.steps import triage
 from harness.store import load_run
 from harness.store.setup import save
 from harness.suites.campaign import RunSummary, Share, Suite
@@ -31,7 +32,8 @@ def note_suite(suite: Suite, out: Path) -> None:
     for failure in (it for it in suite.failures if it.symptoms):
         for folder in {failure.first.folder, failure.quickest.folder} - {""}:
             record = load_run(out / folder)
-            _store(record, _with(record.repeats, SUITE, failure.share))
+            if not record.ending.own or record.ending.own.id in {one.id for one in failure.shown}:
+                _store(record, _with(record.repeats, SUITE, failure.share))
 
 
 def note_seeds(kept: Iterable[RunRecord], runs: Sequence[RunSummary]) -> None:
@@ -67,7 +69,8 @@ def _is_same_system(one: RunRecord, other: RunRecord) -> bool:
 
 
 def _symptom(record: RunRecord) -> str:
-    return worst[1].kind if (worst := gravest(record.results)) else ""
+    shown = leading_violation(record.ending.own, record.results)
+    return shown[1].kind if shown else ""
 
 
 def _share(record: RunRecord, symptoms: Sequence[str]) -> Share:
@@ -86,4 +89,4 @@ def _store(record: RunRecord, repeats: Repeats) -> None:
         with suppress(OSError):  # The folder may be read-only.
             save(record.folder, repeats)
             record = replace(record, repeats=repeats, results=described(record.results))
-            reports.write_if_possible(with_cause(record))
+            reports.write_if_possible(triage(record))

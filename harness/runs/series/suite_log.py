@@ -26,7 +26,7 @@ from harness.store.full_disk import reporting_full_disk
 from harness.store.results import Results, unpack
 from harness.suites.accepted import NOTHING, Accepted
 from harness.suites.campaign import Combination, RunSummary
-from harness.suites.grouping import Signs, group
+from harness.suites.grouping import Signs, each_id_once, group
 
 
 class Progress(Protocol):
@@ -142,10 +142,10 @@ class SuiteLog:
         is_new = False
         if run.exit_code is ExitCode.VIOLATION:
             for one in findings:
-                before = len(group(self._seen))
+                before = len(each_id_once(group(self._seen)))
                 signs = run.spec.target, one.word, one.kind, one.symptom, one.cause
                 self._seen.add(Signs(*signs, frozenset(run.faults), one.defect))
-                if len(group(self._seen)) > before:
+                if len(each_id_once(group(self._seen))) > before:
                     is_new = True
                     self._read_failures()
                     words = f"{label(combination)}, seed {run.spec.seed}: {one.sentence}"
@@ -175,9 +175,9 @@ class SuiteLog:
         folder = self.results.place(number, run.spec)
         with reporting_full_disk(folder):
             unpack(run.packed, folder)
-        folders = (one.folder for one in run.accepted)
+        places = *run.further, *(one.place for one in run.accepted)
         # Reports contain the paths of their folders.
-        for name in dict.fromkeys(("", *run.further, *folders)):
+        for name in dict.fromkeys(("", *(place.partition("#")[0] for place in places))):
             record = load_run(folder / name)
             reports.write_if_possible(record)
             if FULL_DISK in record.missing:

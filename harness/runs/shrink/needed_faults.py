@@ -19,8 +19,7 @@ from harness.core.run import RunRecord
 from harness.core.units import MILLISECOND, SECOND
 from harness.core.walks import walks_of
 from harness.nemesis.selectors import leader_first
-from harness.runs.shrink.shrink import SearchEnded, Trials, first_failure, first_violation
-from harness.store.run import save_judgement
+from harness.runs.shrink.shrink import SearchEnded, Trials, first_failure, worst_violation
 
 LIMIT_S = 5.0
 """How long the repeated runs may take in all, in seconds."""
@@ -37,12 +36,11 @@ QUICK_RESTART_NS = 10 * MILLISECOND
 def with_needed_faults(record: RunRecord) -> RunRecord:
     """Adds to a record the faults that were needed to cause its violation.
 
-    A fault was needed if the violation does not occur without it. These faults are also stored with
-    the run's verdict. The record stays unchanged if the run was not simulated, if its violation
-    does not occur again, or if there is not enough time. For a walk, only ``harness shrink`` finds
-    the steps that are needed.
+    A fault was needed if the violation does not occur without it. The record stays unchanged if the
+    run was not simulated, if its violation does not occur again, or if there is not enough time.
+    For a walk, only ``harness shrink`` finds the steps that are needed.
     """
-    signature, plan = first_violation(record), record.plan
+    signature, plan = worst_violation(record), record.plan
     if signature is None or plan is None or not plan.simulated or record.interrupted:
         return record
     if walks_of(record.faults):
@@ -80,7 +78,6 @@ def with_needed_faults(record: RunRecord) -> RunRecord:
     if trials.odd:  # A run that could not be made shows nothing.
         return record
     ending = replace(record.ending, needed=tuple(needed), plain_restarts=tuple(restarts))
-    save_judgement(record.folder, ending, record.results, record.digest)
     return replace(record, ending=ending)
 
 

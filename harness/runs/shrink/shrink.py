@@ -11,12 +11,13 @@ from tempfile import TemporaryDirectory
 
 from harness.checker.causes.calls import suspects
 from harness.checker.causes.holds import suspected_points
+from harness.core.defects import leading_violation
 from harness.core.errors import DiskFull, EnvironmentFailure, UsageError
 from harness.core.operations import Operation
 from harness.core.plan import Plan
 from harness.core.run import RunRecord
 from harness.core.values import freeze
-from harness.core.verdict import ExitCode, Verdict, gravest
+from harness.core.verdict import ExitCode, Verdict, gravity
 from harness.engine.scripts import script_of
 from harness.reports.words import counted
 from harness.runs.execute import run_quietly
@@ -25,6 +26,7 @@ from harness.runs.plan.prepare import plan_of, prepare_again
 from harness.runs.shrink.shrinking import Failure, shrink
 from harness.runs.shrink.walk_failures import with_walk
 from harness.runs.shrink.walk_shrinking import shrink_walk
+from harness.runs.triage.steps import triage
 from harness.store.rehearsal import load_rehearsal
 
 TRIALS = 3
@@ -96,6 +98,7 @@ class Trials:
         odd: the number of plans that could not be prepared or that caused an internal error.
         all_checks: whether the other checks run too, besides that of ``signature``.
         on_failure: gets each failure and the folder of its run, which is removed afterwards.
+        counts: whether a run with the violation has the wanted finding, and not a similar one.
     """
 
     signature: Signature
@@ -110,6 +113,7 @@ class Trials:
     """How long the last run took, in seconds."""
     all_checks: bool = False
     on_failure: Callable[[Failure, Path], None] = lambda *_: None
+    counts: Callable[[RunRecord], bool] = lambda _: True
     _rehearsed: Sequence[Sequence[Operation]] = ()
     """The first rehearsal of an application. It takes longer than a small run."""
 
@@ -160,7 +164,7 @@ class Trials:
                 raise EnvironmentFailure(f"The plan cannot run here: {record.ending.sentence}")
             self._rehearsed = self._rehearsed or load_rehearsal(record.folder)
             self.odd += record.ending.exit_code is ExitCode.INTERNAL
-            if self.signature.found_ns(record) is None:
+            if self.signature.found_ns(record) is None or not self.counts(record):
                 return None
             failure = self.signature.failure(plan, record)
             self.on_failure(failure, record.folder)
@@ -168,7 +172,7 @@ class Trials:
 
 
 def signature_of(record: RunRecord, check: str | None = None, task: str = "shrink") -> Signature:
-    """Identifies the first violation of a run. Later violations may only be its consequences.
+    """Identifies the most harmful violation of a run that is not accepted.
 
     Args:
         record: the run.
@@ -178,15 +182,29 @@ def signature_of(record: RunRecord, check: str | None = None, task: str = "shrin
     Raises:
         UsageError: there is no such violation.
     """
-    found = first_violation(record, check)
+    found = worst_violation(record, check)
     if found is None:
         words = "no check found a violation" if check is None else f"{check} found no violation"
         raise UsageError(f"{record.folder}: nothing to {task}: {words}")
     return found
 
 
+def worst_violation(record: RunRecord, check: str | None = None) -> Signature | None:
+    """Like :func:`signature_of`, but returns None if there is no violation.
+
+    Among equally severe ones it is the first, because later ones may be its consequences.
+    """
+    how = record.ending
+    shown = leading_violation(how.own, record.results)
+    has_choice = len(how.defects) > 1 or bool(how.own and how.own.sentence)
+    if shown and has_choice and check in (None, shown[0].checker):
+        return Signature(shown[0].checker, shown[1].kind)
+    found = [pair for pair in violations(record) if check in (None, pair[0].checker)]
+    return min(found, key=lambda pair: (gravity(pair[0].kind), pair[1]))[0] if found else None
+
+
 def first_violation(record: RunRecord, check: str | None = None) -> Signature | None:
-    """Like :func:`signature_of`, but returns None if there is no violation."""
+    """The earliest violation of a run, or of one check. None if there is none."""
     found = (it for it, _ in violations(record) if check in (None, it.checker))
     return min(found, key=lambda signature: signature.found_ns(record) or 0, default=None)
 
@@ -194,11 +212,27 @@ def first_violation(record: RunRecord, check: str | None = None) -> Signature | 
 def first_failure(record: RunRecord, signature: Signature) -> Failure:
     """Converts a recorded run to the failure with which the search begins."""
     plan = plan_of(record)
-    plan = replace(plan, spec=replace(plan.spec, keep_going=False))
-    worst = gravest(record.results)
+    # Another violation must not end a trial before this one.
+    has_others = len(record.ending.defects) > 1 or signature != first_violation(record)
+    plan = replace(plan, spec=replace(plan.spec, keep_going=plan.spec.keep_going and has_others))
+    worst = leading_violation(record.ending.own, record.results)
     steps = tuple(freeze(hit.step) for hit, _ in suspects(record, worst[1])) if worst else ()
     held = tuple(suspected_points(record, worst[1])) if worst else ()
     return replace(signature.failure(plan, record), suspects=steps, held=held)
+
+
+def keep_finding(attempts: Trials, record: RunRecord) -> None:
+    """Keeps a search from ending at an accepted finding with the same kind of violation."""
+    own = record.ending.own
+    others = {one.cause_id for one in record.ending.defects if one.accepted}
+    if not own or own.accepted or own.symptom != attempts.signature.kind or not others:
+        return
+
+    def counts(trial: RunRecord) -> bool:
+        causes = {one.cause_id for one in triage(trial).ending.defects}
+        return own.cause_id in causes or not causes <= others
+
+    attempts.counts, attempts.all_checks = counts, True
 
 
 def search(first: Failure, attempts: Trials, observer: Callable[[str], None]) -> Failure:

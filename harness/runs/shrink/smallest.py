@@ -14,11 +14,11 @@ from harness import reports
 from harness.core.plan import Plan
 from harness.core.run import RunRecord
 from harness.reports import steps
-from harness.runs.judge.acceptance import with_acceptance
 from harness.runs.shrink.shrinking import Failure, without_idle_nemeses
+from harness.runs.triage.steps import SERIES, triage
 from harness.store import load_run
 from harness.store.run import RunFolder
-from harness.suites.accepted import NOTHING
+from harness.suites.accepted import NOTHING, Accepted
 
 
 @dataclass(slots=True)
@@ -43,7 +43,7 @@ class Smallest:
         if before.parent == self.scratch:
             shutil.rmtree(before)
 
-    def store(self, origin: str, out: Path) -> RunRecord:
+    def store(self, origin: str, out: Path, accepted: Accepted = NOTHING) -> RunRecord:
         """Copies the run to a new folder in ``out``, and adds its report and ``steps.txt``."""
         plan = as_result(self.failure.plan, origin)
         folder = RunFolder.create(out, plan.spec)
@@ -54,7 +54,7 @@ class Smallest:
                 copy.parent.mkdir(parents=True, exist_ok=True)
                 shutil.copyfile(file, copy)
         folder.save_plan(plan)
-        record = with_acceptance(load_run(folder.path), NOTHING, store=True)
+        record = triage(load_run(folder.path), accepted, SERIES)
         reports.write(record, record.folder)
         content = "\n".join(steps.lines(record)) + "\n"
         (record.folder / "steps.txt").write_text(content, encoding="utf-8")

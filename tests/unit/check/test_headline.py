@@ -53,13 +53,14 @@ def found(*anomalies: Anomaly, **figures: int) -> CheckResult:
     ],
 )  # fmt: skip
 def test_the_most_severe_violation_with_its_size(results: list[CheckResult], words: str) -> None:
-    assert headline("x", results, History((READ,))) == words
+    assert headline("x", results, History((READ,)), tried_loss=True) == words
+    assert "No loss" not in headline("x", results, History((READ,)))
 
 
 def test_no_loss_is_mentioned_only_if_all_final_reads_succeeded() -> None:
     unread = Operation(10, FIRST_FINAL + 1, Call("read", "j"), Outcome.INFO, 92, None)
     for operations in ((), (READ, unread)):
-        assert "No loss" not in headline("x", [found(OLD)], History(operations))
+        assert "No loss" not in headline("x", [found(OLD)], History(operations), tried_loss=True)
 
 
 def test_lost_records_are_counted() -> None:

@@ -13,7 +13,7 @@ from harness.core.transcripts import SentStep, Transcript
 from harness.core.verdict import Verdict
 from harness.reports import build, final, issue
 from harness.reports.model import Report
-from harness.runs.judge.cause import with_cause
+from harness.runs.triage.steps import triage
 from harness.sql.published_bugs import UPSERT_READ
 from harness.sql.variety import WRITING_READS, wanted
 from tests.unit.reports import transactions as made
@@ -39,7 +39,7 @@ def run(release: str = "PostgreSQL 15.18", read: str = UPSERT) -> RunRecord:
 
 
 def report_of(record: RunRecord) -> Report:
-    return build(with_cause(record))
+    return build(triage(record))
 
 
 def test_the_output_names_the_form_and_the_option_instead_of_a_bug_report() -> None:

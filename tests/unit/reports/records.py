@@ -16,7 +16,7 @@ from harness.core.units import MILLISECOND, SECOND
 from harness.core.values import Value, freeze
 from harness.core.verdict import Anomaly, CheckResult, ExitCode, LaneSegment, Verdict
 from harness.reports.console import Console
-from harness.runs.judge.cause import with_cause
+from harness.runs.triage.steps import triage
 
 FOLDER = Path("runs/register-partition+kill+clock/20261123T143000Z-7312946")
 HOSTILE = "</script><img src=x onerror=alert(1)>"
@@ -282,7 +282,7 @@ def stale_read() -> RunRecord:
         (result("linearizable", Verdict.INVALID, reason, STALE), *GOOD),
         history(*WITNESSES, *BESIDE),
     )
-    return with_cause(run)
+    return triage(run)
 
 
 @cache

@@ -19,8 +19,8 @@ from harness.core.settings import Settings
 from harness.reports import build, final, html, issue, json_line, junit, lanes, overview
 from harness.reports.counterexample import counterexample_of
 from harness.reports.probability import MOST_LABELS, Curve, percent
-from harness.runs.judge.cause import with_cause
 from harness.runs.judge.verdict import with_doubt
+from harness.runs.triage.steps import triage
 from tests.unit.reports import explanations, records
 from tests.unit.reports.transactions import SKEW
 
@@ -120,9 +120,9 @@ def test_the_next_step_fits_the_reason_of_an_inconclusive_run():
 
 def test_the_next_step_after_a_weak_isolation_level_is_a_stronger_one():
     spec = replace(records.PLAN.spec, isolation="read-committed", promise="serializable")
-    run = with_cause(with_plan(SKEW, spec=spec))
+    run = triage(with_plan(SKEW, spec=spec))
     assert "--isolation serializable" in next_step(run)
-    assert next_step(with_cause(SKEW)).startswith("harness shrink")
+    assert next_step(triage(SKEW)).startswith("harness shrink")
 
 
 def test_a_proof_keeps_the_ends_of_long_values_and_names_no_unclear_value():

@@ -17,7 +17,7 @@ from harness.reports.live import panel
 from harness.reports.model import build, fault_summary
 from harness.reports.progress import Progress
 from harness.reports.story import MOST_NEAR
-from harness.runs.judge.cause import with_cause
+from harness.runs.triage.steps import triage
 from tests.unit.reports.records import stale_read, valid
 from tests.unit.reports.walks import scene, walked
 
@@ -25,7 +25,7 @@ WHOLE = re.compile(r"WK1(?!\.\d)|a walk of short steps")
 
 
 def test_only_the_last_steps_before_the_violation_are_printed() -> None:
-    report = build(with_cause(walked(stale_read())))
+    report = build(triage(walked(stale_read())))
     story, at_ns = report.story, report.violation_ns
     assert story and at_ns and len(story.near) <= MOST_NEAR
     assert story.near[-1].began_ns <= at_ns < story.near[-1].ended_ns
@@ -37,7 +37,7 @@ def test_only_the_last_steps_before_the_violation_are_printed() -> None:
 
 
 def test_the_whole_walk_is_no_fault_in_any_view() -> None:
-    record = with_cause(walked(stale_read()))
+    record = triage(walked(stale_read()))
     report = build(record)
     views = (*final.lines(report), *steps.lines(record), issue.text(report), html.render(report))
     assert not any(map(WHOLE.search, views))

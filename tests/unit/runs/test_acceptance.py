@@ -20,12 +20,12 @@ from harness.core.plan import RunSpec
 from harness.core.run import Noticed, RunRecord
 from harness.core.verdict import UNJUDGED, Anomaly, CheckResult, ExitCode, Verdict
 from harness.reports import annotations, build, final, html, json_line, junit
-from harness.runs.judge import acceptance, cause
-from harness.runs.judge.acceptance import with_acceptance
 from harness.runs.judge.verdict import ending, ending_again
 from harness.runs.plan.all_faults import loses_unsynced
 from harness.runs.series.explorer import Explorer
 from harness.runs.series.retirement import Retirement
+from harness.runs.triage import cause
+from harness.runs.triage.steps import STORED, triage
 from harness.store.accepted import accepted_for, add_entries
 from harness.suites.accepted import FILE, NOTHING, Accepted, Entry, entries_for
 from harness.suites.campaign import RunSummary
@@ -46,7 +46,6 @@ def causes_by_key(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
         return Cause(str((anomaly or record.results[0].anomalies[0]).key or ""))
 
     monkeypatch.setattr(cause, "likely_cause", likely_cause)
-    monkeypatch.setattr(acceptance, "likely_cause", likely_cause)
     monkeypatch.chdir(tmp_path)
 
 
@@ -67,14 +66,18 @@ def run(*anomalies: Anomaly, more=(), trouble=None, nodes=5, faults=records.FAUL
     return replace(record, ending=ending(record, record.results, trouble))
 
 
+def judge(record: RunRecord, accepted: Accepted = NOTHING) -> RunRecord:
+    return triage(record, accepted, STORED)
+
+
 def accepting(record: RunRecord, reason: str = "known", faults=(), before=NOTHING) -> Accepted:
     """The file after ``harness accept`` for the first new finding of a run."""
-    first = with_acceptance(record, before).ending.defects[0]
+    first = judge(record, before).ending.defects[0]
     return Accepted((*before.entries, *entries_for("raft", first, [first], reason, faults)))
 
 
 def code(record: RunRecord, accepted: Accepted) -> int:
-    return with_acceptance(record, accepted).ending.command_exit_code
+    return judge(record, accepted).ending.command_exit_code
 
 
 def test_only_the_file_changes_the_exit_code() -> None:
@@ -93,7 +96,7 @@ def test_only_the_file_changes_the_exit_code() -> None:
     ],
 )
 def test_a_failure_without_a_cause_is_accepted_only_with_its_options(options, why) -> None:
-    judged = with_acceptance(run(violation(), **options), accepting(run(violation())))
+    judged = judge(run(violation(), **options), accepting(run(violation())))
     assert judged.ending.command_exit_code == 1
     assert why in judged.ending.defects[0].outside
 
@@ -120,7 +123,7 @@ def test_a_guess_needs_a_scope() -> None:
     record = run(violation(cause=causes.NOT_ON_DISK))
     (entry,) = accepting(record).entries
     for loose in (Entry(entry.id, reason="x"), replace(entry, faults=())):
-        judged = with_acceptance(record, Accepted((loose,)))
+        judged = judge(record, Accepted((loose,)))
         assert "states no scope" in judged.ending.defects[0].outside
 
 
@@ -146,7 +149,7 @@ def test_a_likely_cause_covers_milder_symptoms_but_no_worse_ones() -> None:
 def test_an_accepted_violation_hides_no_other_one_of_its_run(other: Anomaly) -> None:
     record = run(violation(cause=causes.NOT_ON_DISK), other)
     accepted = accepting(record)
-    judged = with_acceptance(record, accepted)
+    judged = judge(record, accepted)
     assert judged.ending.command_exit_code == 1
     screen = " ".join(" ".join(final.lines(build(judged))).split())
     assert other.kind in screen and f"harness accept {judged.ending.defects[0].id}" in screen
@@ -219,7 +222,7 @@ def test_the_guesses_that_a_suite_has_joined_get_a_scope() -> None:
 )
 def test_an_accepted_finding_makes_no_other_outcome_pass(options, expected) -> None:
     record = run(violation(), **options)
-    judged = with_acceptance(record, accepting(record))
+    judged = judge(record, accepting(record))
     assert judged.ending.command_exit_code is expected
     assert "ACCEPTED" not in final.verdict(judged)[0]
     assert ET.fromstring(junit.render(build(judged))).find(".//error") is not None
@@ -235,7 +238,7 @@ def test_a_load_that_stopped_at_the_finding_has_tested_too_little() -> None:
 
 def test_every_view_shows_the_reason_as_text() -> None:
     record, reason = run(violation()), f"{records.HOSTILE}\n::error::\x1b[31m```"
-    report = build(judged := with_acceptance(record, accepting(record, reason)))
+    report = build(judged := judge(record, accepting(record, reason)))
     assert final.verdict(judged)[0].split() == ["✓", "ACCEPTED", "(exit", "code", "0)"]
     page, screen = html.render(report), "\n".join(final.lines(report))
     assert "&lt;img src=x" in page and records.HOSTILE not in page

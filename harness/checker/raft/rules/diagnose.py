@@ -148,16 +148,26 @@ def _stalled(record: RunRecord, anomaly: Anomaly, until: int) -> tuple[int, int]
     return since, min(until - margin, since + STALL_NS)
 
 
-def replay(record: RunRecord, cluster: Cluster, rules: Sequence[Rules], until_ns: int) -> bool:
-    """Passes the traces to the rules. Returns whether all lines up to a time were read."""
+def replay(
+    record: RunRecord,
+    cluster: Cluster,
+    rules: Sequence[Rules],
+    until_ns: int,
+    *,
+    reads_all: bool = False,
+) -> bool:
+    """Passes the traces to the rules. Returns whether all lines up to a time were read.
+
+    With ``reads_all``, the number of lines has no limit.
+    """
     cluster.watch(cluster.saved, *rules, cluster)
-    error, count, most = record.uncertainty_ns, 0, MOST_LINES
+    error, count, most = record.uncertainty_ns, 0, inf if reads_all else MOST_LINES
     end_ns, is_found = until_ns + 2 * error + STEP_NS, False
     try:
         with gc_disabled():
             for count, line in enumerate(merged(record.traces, record.machine_clocks)):
                 t = line.t - record.origin_ns
-                if not is_found and (t > end_ns or count % 1024 == 0):
+                if not (is_found or reads_all) and (t > end_ns or count % 1024 == 0):
                     is_found = any(it.found for it in rules)
                     most = count + FURTHER_LINES if is_found else most
                 if count >= most or (t > end_ns and not is_found):

@@ -89,9 +89,28 @@ class Reads(Rules):
     def explain(self, until_ns: int) -> None:
         """Reports the reads that ended before a time and were served from an old state."""
         for read, seen in old_reads(self.record, until_ns)[-MOST:]:
-            if seen in self.cluster.commits:
-                how = f"at entry {read.position}, after a client had seen entry {seen}"
-                self._report(read, seen, how)
+            self._report_old(read, seen)
+
+    def explain_all(self, sound_ns: float) -> None:
+        """Reports all old reads whose mistake is certain.
+
+        After ``sound_ns``, a wrong log or quorum can make a correct node serve an old state. Then a
+        read counts only if its node has asked no other one.
+        """
+        error = self.record.uncertainty_ns
+        for read, seen in old_reads(self.record, self.record.duration_ns):
+            node, period = read.node or "", (read.start - error, end_of(read) + error)
+            has_asked = any(self._during(node, kind, *period) for kind in ("round", "asked", "got"))
+            is_certain = end_of(read) <= sound_ns or (self.cluster.has_messages and not has_asked)
+            # A leader that stepped down may have served the read as a follower.
+            has_resigned = self._led(node, *period) and not self._led(node, period[1], period[1])
+            if is_certain and not has_resigned:
+                self._report_old(read, seen)
+
+    def _report_old(self, read: Operation, seen: int) -> None:
+        if seen in self.cluster.commits:
+            how = f"at entry {read.position}, after a client had seen entry {seen}"
+            self._report(read, seen, how)
 
     def explain_alone(self, read: Operation) -> None:
         """Reports a read that was served without a path to a majority."""

@@ -35,7 +35,6 @@ from harness.runs.interruptible import Interruptible
 from harness.runs.plan.prepare import SystemRun
 from harness.runs.plan.system import System
 from harness.sql.script import Script
-from harness.store.run import save_judgement
 from harness.target.adapters.sql.target import SqlTarget
 
 LIMIT_S = 10.0
@@ -52,7 +51,7 @@ _TRIAL = "trial of the scripts"
 def with_played_scripts(
     run: PreparedRun, record: RunRecord, stop: threading.Event | None = None
 ) -> RunRecord:
-    """Adds to each anomaly with a script whether it repeated, and stores the results again."""
+    """Adds to each anomaly with a script whether it repeated."""
     if not isinstance(run.target, SqlTarget) or record.interrupted:
         return record
     scripts = record.extras.attempt(_TRIAL, lambda: _scripts(record), None)
@@ -111,7 +110,6 @@ def _played(
         replace(it, anomalies=tuple(replace(one, played=played.get(one)) for one in it.anomalies))
         for it in record.results
     )
-    save_judgement(record.folder, record.ending, results, record.digest)
     return replace(record, results=results, interrupted=loop.interrupted)
 
 

@@ -1,0 +1,52 @@
+"""The steps that compare the findings of a run with those that the user has accepted.
+
+With accepted findings, the load and ``--test-count`` continue after a violation. A suite chooses
+other faults after two such runs in a row, and says so. GitHub's annotation is a notice.
+``explain``, ``bisect`` and property tests ignore accepted findings.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import replace
+
+from harness.core.defects import Defect, ordered
+from harness.core.extras import FULL_DISK
+from harness.core.run import RunRecord
+from harness.core.verdict import ExitCode
+from harness.runs.triage.context import Context
+
+
+def accept(record: RunRecord, context: Context) -> RunRecord:
+    """Judges each part of a finding separately, and then joins those with the same id."""
+    defects = (one if one.outside else context.accepted.judge(one) for one in record.ending.defects)
+    ending = replace(record.ending, defects=_each_once(defects))
+    if ending.is_accepted and FULL_DISK in record.missing:
+        words = record.missing[FULL_DISK]
+        ending = replace(ending, otherwise=ExitCode.ENVIRONMENT, otherwise_sentence=words)
+    return replace(record, ending=ending)
+
+
+def note_absent(record: RunRecord, context: Context) -> RunRecord:
+    """Adds to a conclusive run the accepted findings that it could have shown, but did not."""
+    ending = record.ending
+    if record.plan is None or not record.plan.follows or ending.command_exit_code:
+        return record
+    absent = context.accepted.absent(ending.defects, [record.plan.spec])
+    ending = replace(ending, absent=tuple(one for one in absent if one.is_sought))
+    return replace(record, ending=ending)
+
+
+def _each_once(defects: Iterable[Defect]) -> tuple[Defect, ...]:
+    """The part that is not accepted decides."""
+    joined: dict[str, Defect] = {}
+    for defect in defects:
+        first = joined.setdefault(defect.id, defect)
+        if first.accepted and not defect.accepted:
+            is_beside = first.is_beside if first.folder == defect.folder else defect.is_beside
+            joined[defect.id] = replace(defect, is_beside=is_beside)
+        elif bool(first.accepted) == bool(defect.accepted):
+            sightings = tuple(dict.fromkeys((*first.sightings, *defect.sightings)))
+            harm = min(first.harm, defect.harm, key=lambda harm: harm.rank)
+            joined[defect.id] = replace(first, sightings=sightings, harm=harm)
+    return ordered(joined.values())

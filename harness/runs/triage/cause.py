@@ -1,0 +1,58 @@
+"""The step that names the likely cause of the most severe violation."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import TypeVar
+
+from harness.checker.causes.likely import likely_cause
+from harness.core.causes import Cause
+from harness.core.crash_findings import Diagnosis, listed_findings
+from harness.core.defects import Harm
+from harness.core.run import RunRecord
+from harness.core.verdict import Anomaly, gravest
+from harness.privacy.public import public, redactor_for
+from harness.runs.triage.context import Context
+from harness.runs.triage.headline import led_by_worst
+
+T = TypeVar("T")
+
+
+def name_cause(record: RunRecord, context: Context) -> RunRecord:
+    """A stored cause is kept. If the search fails, the record says so, and the verdict stands."""
+    if not (worst := gravest(record.results)):
+        return record
+    record = led_by_worst(record)
+    cause = record.ending.cause or record.extras.attempt(
+        "likely cause", lambda: cause_of(record, worst[1], context), None
+    )
+    if diagnosis := own_diagnosis(record):
+        details = cause.evidence[1:] if cause and record.crash else ()
+        cause = Cause(diagnosis.title, evidence=(diagnosis.words, *details))
+    return replace(record, ending=replace(record.ending, cause=without_secrets(cause, record)))
+
+
+def cause_of(record: RunRecord, anomaly: Anomaly, context: Context) -> Cause:
+    """A replay that repeats a violation without evidence has the cause of its original."""
+    cause = likely_cause(record, anomaly)
+    if record.traces and record.plan and Harm.of(anomaly.kind) is Harm.LOST:
+        from harness.checker.raft.rules.survey import cause_of_loss  # It loads slowly.
+
+        cause = cause_of_loss(record, cause)
+    earlier = context.original.ending.defects if context.original and not cause.id else ()
+    for defect in (one for one in earlier if one.symptom == anomaly.kind and not one.folder):
+        if defect.cause_id:
+            words = f"In the original run: {defect.cause or defect.title}"
+            return Cause(defect.cause_id, evidence=(words, *cause.evidence))
+    return cause
+
+
+def own_diagnosis(record: RunRecord) -> Diagnosis | None:
+    """What a search has found out about the violation of this run."""
+    own = (found.diagnosis for found in listed_findings(record.results) if not found.folder)
+    return next(own, None) or (record.crash.diagnosis if record.crash else None)
+
+
+def without_secrets(found: T, record: RunRecord) -> T:
+    """Causes and findings may quote a server's log."""
+    return public(found, redactor_for(record.plan.spec, record.secrets)) if record.plan else found

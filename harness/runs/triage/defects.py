@@ -1,0 +1,126 @@
+"""The step that lists the findings of a run, and gives them their ids."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from functools import partial
+
+from harness.core.causes import RACE, Cause
+from harness.core.crash_findings import Diagnosis, ListedFinding, listed_findings
+from harness.core.defects import Defect, Harm, id_of
+from harness.core.run import RunRecord
+from harness.core.verdict import Anomaly, gravest
+from harness.runs.triage.cause import own_diagnosis, without_secrets
+from harness.runs.triage.context import Context
+from harness.runs.triage.headline import sentence_of
+from harness.runs.triage.separation import Part, separate
+from harness.runs.triage.sightings import symptom_of
+from harness.suites.accepted import system_of
+from harness.suites.grouping import DIFFERENT, INCONSISTENT, Signs
+
+
+def list_findings(record: RunRecord, context: Context) -> RunRecord:
+    """Those of the run, and the further ones of a search. Some may still have the same id."""
+    if not (worst := gravest(record.results)):
+        return record
+    own = Part(worst[1], record.ending.cause or Cause())
+    defects = _of_run(record, own, own_diagnosis(record), context)
+    for found in listed_findings(record.results):
+        defects += _of_folder(record, found, context) if found.folder else []
+    ending = replace(record.ending, defects=without_secrets(tuple(defects), record))
+    return replace(record, ending=ending)
+
+
+def _of_folder(search: RunRecord, found: ListedFinding, context: Context) -> list[Defect]:
+    from harness.store.load import is_run_folder, load_run  # Checking a file does not need them.
+
+    cause, folder = Cause(found.cause, evidence=(found.sentence,)), search.folder / found.folder
+    record = load_run(folder) if is_run_folder(folder) else None
+    if record and (worst := gravest(record.results)):
+        defects = _of_run(record, Part(worst[1], cause), found.diagnosis, context)
+    else:  # Without its evidence, no entry covers it.
+        part = Part(Anomaly(found.symptom, found.sentence), cause)
+        defects = [replace(_defect(search, part, found.diagnosis), sightings=())]
+    return [replace(defect, folder=found.folder) for defect in defects]
+
+
+def _of_run(
+    record: RunRecord, worst: Part, diagnosis: Diagnosis | None, context: Context
+) -> list[Defect]:
+    own = _defect(record, worst, diagnosis)
+    # In a crash state, the repair of a tested cause has removed all violations.
+    if record.plan is None or (own.is_tested and record.crash):
+        return [own]
+    # If the others decide the exit code, a limit of time would leave it to the machine's load.
+    is_accepted = bool(context.accepted.judge(own).accepted)
+    examine = partial(separate, record, worst, context)
+    name = "comparison of violations" if record.ending.cause else "likely cause"
+    parts = record.extras.attempt(name, examine, None, budgeted=not is_accepted)
+    if parts is None:
+        doubt = "its other violations could not be examined"
+        return [replace(own, outside=doubt) if is_accepted else own]
+    defects = [_defect(record, parts[0], diagnosis)]
+    for part in parts[1:]:
+        defect = _defect(record, part)
+        twins = [one for one in defects if one.id == defect.id]
+        if twins and (part.rule or all(_effect(one) != _effect(defect) for one in twins)):
+            defect = _told_apart(record, defect, part)
+        defects.append(replace(defect, is_beside=True, sentence=sentence_of(record, part.anomaly)))
+    return defects
+
+
+def _effect(defect: Defect) -> tuple[str, str]:
+    """The kind of harm, and the exit message or the application's rule, if there is one."""
+    harm = Signs("", "", "", defect.symptom, "").harm
+    return harm, defect.sightings[0].symptom.partition(": ")[2]
+
+
+def _told_apart(record: RunRecord, defect: Defect, part: Part) -> Defect:
+    """Two findings can have the same cause, or none, but must not have the same id."""
+    assert record.plan
+    detail = _detail(part)
+    return replace(
+        defect,
+        id=id_of(system_of(record.plan.spec), f"{part.cause.id}: {detail}"),
+        title=f"{defect.title} ({detail})",
+        detail=detail,
+        # An entry of version 0.5.0 names no rule, so it would cover both.
+        other_ids=() if part.rule else (defect.id, *defect.other_ids),
+    )
+
+
+def _detail(part: Part) -> str:
+    return part.rule or symptom_of(part.anomaly)
+
+
+def _defect(record: RunRecord, part: Part, diagnosis: Diagnosis | None = None) -> Defect:
+    spec = record.plan.spec if record.plan else None
+    system = system_of(spec) if spec else ""
+    signs = Signs(system, record.ending.word, "", part.anomaly.kind, part.cause.id)
+    defect, key = signs.guess(" ".join(part.cause.evidence[:1])), signs.key
+    if diagnosis:
+        # A race has one id, whether a search has tested it, or another run has guessed it.
+        key = key if diagnosis.key == RACE else diagnosis.key
+        harm = Harm.NEW_NODE if diagnosis.is_of_new_node else defect.harm
+        defect = Defect(
+            *(id_of(system, key), diagnosis.title, harm, signs.symptom, diagnosis.words),
+            is_tested=diagnosis.is_tested,
+            faults=diagnosis.faults,
+        )
+    if spec is None:
+        return defect
+    keys = [key] if diagnosis else [key, f"{part.cause.id}: {_detail(part)}"]
+    if part.former_cause or (signs.harm == DIFFERENT and not signs.cause):
+        keys.append(replace(signs, cause=part.former_cause or INCONSISTENT).key)
+    former = {id_of(name, one) for name in (system, spec.target) for one in keys} - {defect.id}
+    places = (
+        (result.checker, result.anomalies.index(part.anomaly))
+        for result in record.results
+        if part.anomaly in result.anomalies
+    )
+    return replace(
+        defect,
+        sightings=(part.sighting(record),),
+        other_ids=tuple(sorted(former)),
+        violation=next(places, None),
+    )

@@ -1,0 +1,132 @@
+"""Tells the defects of one run apart, by the rules that they break and by their violations.
+
+A violation belongs to a defect only if that can explain it. Most checks report only the first
+violation of each key, so a frequent defect makes a rare one harder to find.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, replace
+from typing import TYPE_CHECKING
+
+from harness.analysis.operation_context import in_traces
+from harness.core import findings
+from harness.core.causes import Cause
+from harness.core.crash_findings import CRASH_STATES
+from harness.core.defects import Harm, Sighting
+from harness.core.findings import Severity
+from harness.core.run import RunRecord
+from harness.core.verdict import Anomaly, Verdict, gravity
+from harness.runs.triage.cause import cause_of
+from harness.runs.triage.context import Context
+from harness.runs.triage.sightings import sighting_of, symptom_of
+from harness.suites.accepted import explains
+
+if TYPE_CHECKING:
+    from harness.checker.raft.rules.survey import Mistake
+
+EXAMINED = 5
+"""The causes of this many violations of each symptom are compared, and that of the earliest."""
+
+
+@dataclass(frozen=True, slots=True)
+class Part:
+    """A violation that stands for a defect.
+
+    Attributes:
+        rule: the id of the rule that the traces show as broken, if any.
+        former_cause: the cause that version 0.5.0 gave it, if that was another one.
+    """
+
+    anomaly: Anomaly
+    cause: Cause
+    rule: str = ""
+    former_cause: str = ""
+
+    def sighting(self, record: RunRecord) -> Sighting:
+        return replace(sighting_of(record, self.anomaly, self.cause.id), rule=self.rule)
+
+
+def separate(record: RunRecord, worst: Part, context: Context) -> list[Part]:
+    """The most severe violation, each further broken rule, and what these do not explain."""
+    parts, of_logs = _of_rules(record, worst) if record.traces else ([worst], None)
+    others = [
+        _traced(record, anomaly, worst.cause, of_logs, context)
+        if record.traces and worst.cause.id
+        else Part(anomaly, cause_of(record, anomaly, context))
+        for anomaly in _examined(record)
+        if not any(anomaly is part.anomaly for part in parts)
+    ]
+    known = [part.sighting(record) for part in parts]
+    for part in sorted(others, key=lambda part: (gravity(part.anomaly.kind), not part.cause.id)):
+        seen = part.sighting(record)
+        if not any(_follows(seen, one) for one in known):
+            parts.append(part)
+            known.append(seen)
+    return parts
+
+
+def _examined(record: RunRecord) -> Iterator[Anomaly]:
+    alike = defaultdict[str, list[Anomaly]](list)
+    for result in record.results:
+        for anomaly in result.anomalies:
+            alike[symptom_of(anomaly)].append(anomaly)
+        is_bare = result.verdict is Verdict.INVALID and not result.anomalies
+        if is_bare and result.checker != CRASH_STATES:
+            yield Anomaly(result.checker, result.reason)
+    for anomalies in alike.values():
+        yield from anomalies[:EXAMINED]
+        if (earliest := min(anomalies, key=lambda one: one.at_ns or 0)) not in anomalies[:EXAMINED]:
+            yield earliest
+
+
+def _of_rules(record: RunRecord, worst: Part) -> tuple[list[Part], Cause | None]:
+    """A part for each mistake in the traces, and the cause that explains wrong logs, if any."""
+    from harness.checker.raft.rules.survey import mistakes  # `harness check` starts sooner.
+
+    found, name = mistakes(record), worst.cause.id
+    fitting = [one for one in found if one.breach.rule.cause == name]
+    own = next(iter(fitting or [one for one in found if name in one.leads_to]), None)
+    parts = [replace(worst, rule=own.breach.rule.id if own else "")]
+    others = [one for one in found if one is not own]
+    for one in others:
+        anomaly = one.anomaly or _shown_by(record, one)
+        parts.append(Part(anomaly, one.breach.cause(), one.breach.rule.id))
+    if own is None or own.is_of_logs:
+        return parts, worst.cause
+    return parts, next((one.breach.cause() for one in others if one.is_of_logs), None)
+
+
+def _shown_by(record: RunRecord, mistake: Mistake) -> Anomaly:
+    """The violation that is nearest to a mistake, among those of the kind that it leads to."""
+    every = [anomaly for result in record.results for anomaly in result.anomalies]
+    mild = [one for one in every if one.operations and Harm.of(one.kind) is Harm.INCONSISTENT]
+    old = [one for one in mild if gravity(one.kind) == Severity.OLD]
+    fitting: Sequence[Anomaly] = in_traces(record) if mistake.is_of_logs else old
+    return min(fitting or mild or every, key=lambda one: abs((one.at_ns or 0) - mistake.breach.t))
+
+
+def _traced(
+    record: RunRecord, anomaly: Anomaly, worst: Cause, of_logs: Cause | None, context: Context
+) -> Part:
+    """The broken rules stand for wrong answers and logs, but never for an outage."""
+    if Harm.of(anomaly.kind) is Harm.NO_SERVICE or anomaly.kind == findings.NO_PRE_VOTE:
+        cause = cause_of(record, anomaly, context)
+        is_known = cause.id in (worst.id, of_logs and of_logs.id)
+        return Part(anomaly, Cause() if is_known else cause, former_cause=worst.id)
+    if anomaly in in_traces(record):
+        return Part(anomaly, of_logs or cause_of(record, anomaly, context))
+    return Part(anomaly, worst)
+
+
+def _follows(seen: Sighting, known: Sighting) -> bool:
+    """Whether a violation belongs to the defect of another one."""
+    if seen.cause not in ("", known.cause) or (known.faults and not seen.faults):
+        return False
+    detail = seen.symptom.partition(": ")[2]
+    if seen.symptom == known.symptom or (detail and known.symptom.endswith(f": {detail}")):
+        return True
+    is_loss = Harm.of(known.symptom) is Harm.LOST
+    return bool(seen.cause or is_loss) and explains(known.symptom, seen.symptom, seen.cause)
