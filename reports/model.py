@@ -9,7 +9,7 @@ from pathlib import Path
 from harness.analysis.operation_context import circumstances, culprit_of, restarted_by
 from harness.core.aims import takes_turns
 from harness.core.causes import TITLES, Cause
-from harness.core.defects import Defect
+from harness.core.defects import Defect, leading_violation
 from harness.core.fault_names import FaultName, fault_name
 from harness.core.faults import FaultRecord, called_during
 from harness.core.findings import Severity, finding
@@ -20,7 +20,7 @@ from harness.core.plan import Plan
 from harness.core.run import RunRecord
 from harness.core.settings import ADVICE, Settings
 from harness.core.units import show_ms
-from harness.core.verdict import Anomaly, CheckResult, Verdict, gravest
+from harness.core.verdict import Anomaly, CheckResult, Verdict
 from harness.core.walks import story_of, tried_situations, walks_of
 from harness.privacy.public import public_record
 from harness.reports import findings
@@ -225,7 +225,7 @@ def build(run: RunRecord | Report) -> Report:
     if isinstance(run, Report):
         return run
     run = without_waits(public_record(run))
-    failed_check, anomaly, others = _pick(run.results)
+    failed_check, anomaly, others = _pick(run.results, run.ending.own)
     operations = run.history.operations
     # A whole walk is listed only if its record says what went wrong. A violation may cut it short.
     is_stopped = run.noticed is not None and run.noticed.stopped
@@ -363,14 +363,14 @@ def strengths(record: RunRecord) -> tuple[str, ...]:
 
 
 def _pick(
-    results: tuple[CheckResult, ...],
+    results: tuple[CheckResult, ...], own: Defect | None
 ) -> tuple[CheckResult | None, Anomaly | None, tuple[Anomaly, ...]]:
     """Selects the violation for the headline. Returns its check, the violation, and the others.
 
     The others do not include violations with the same sentence as the headline.
     """
     invalid = [result for result in results if result.verdict is Verdict.INVALID]
-    shown = gravest(invalid)
+    shown = leading_violation(own, invalid)
     if shown is None:
         return (invalid[0] if invalid else None), None, ()
     others = (anomaly for result in invalid for anomaly in result.anomalies)

@@ -404,6 +404,8 @@ class RunSpec:
     """The ``harness.toml`` that describes the system. Commands that repeat a run name it."""
     from_config: tuple[str, ...] = field(default=(), kw_only=True, compare=False, repr=False)
     """The names of the fields that these commands leave to :attr:`config`."""
+    stable_name: str = field(default="", kw_only=True, compare=False, repr=False)
+    """Replaces :attr:`target` in the ids of findings, if that names the checkout's folder."""
     from_all: tuple[str, ...] = field(default=(), kw_only=True, repr=False)
     """The nemeses that ``all`` has added on real nodes. Read them through :attr:`optional`."""
 

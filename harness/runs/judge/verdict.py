@@ -14,7 +14,7 @@ from harness.analysis.replicas import SETTLED_NS, copies, difference_words, diff
 from harness.analysis.walk_remarks import missing_failover
 from harness.checker.anomalies.results import capitalized, counted
 from harness.checker.checks.queues import HIDDEN, hidden_words
-from harness.checker.explain.headline import headline
+from harness.checker.explain.headline import headline, restarted_all
 from harness.core.application import INVARIANTS, MODEL
 from harness.core.columns import samples
 from harness.core.crash_findings import CRASH_STATES
@@ -72,7 +72,8 @@ def _outcome(
     name = record.plan.spec.subject(record.plan.spec.target) if record.plan else "The system"
     bad = [result for result in results if result.verdict is Verdict.INVALID]
     if bad:
-        broken = Ending.of(RunOutcome.BROKEN, headline(name, bad, record.history), found)
+        words = headline(name, bad, record.history, tried_loss=restarted_all(record))
+        broken = Ending.of(RunOutcome.BROKEN, words, found)
         return _with_otherwise(broken, _besides_violations(record, results, trouble, found))
     if (
         trouble is None

@@ -58,7 +58,7 @@ from harness.runs.plan.hosting import Hosting, Servers
 from harness.runs.plan.plugins import variant_of
 from harness.runs.plan.requirements import Picked, as_asked, check_programs, pick_runtime
 from harness.runs.plan.services import service_notes, with_services
-from harness.runs.plan.system_name import system_name
+from harness.runs.plan.system_name import stable_name, system_name
 from harness.runs.plan.transaction_options import check_isolation, isolation_notes, levels
 from harness.runs.plan.workload import make_workload
 from harness.runtime.unmanaged import NEEDS_NODES, Unmanaged
@@ -112,7 +112,7 @@ class System(Hosting):
         spec = replace(self.spec, **self._implied(model))
         self._new_target = partial(self._target, spec, model, probe_of(workload))
         self.target = self._new_target()
-        self.spec = replace(spec, target=self.target.name)
+        self.spec = replace(spec, target=self.target.name, stable_name=stable_name(spec))
         self._workloads: dict[str, list[str]] = {}
 
     def _client(self) -> ClientKind:

@@ -28,7 +28,6 @@ from harness.runs.plan.all_faults import can_damage, suits_services
 from harness.runs.plan.durations import shortest_load_s
 from harness.runs.plan.prepare import prepare, with_nemeses
 from harness.runs.plan.schedule import can_plan
-from harness.runs.plan.system_name import system_name
 from harness.runs.plan.workload import filling_share
 from harness.runs.series import swarm
 from harness.runs.series.lessons import Lessons
@@ -95,7 +94,7 @@ class Explorer:
         shares = {name: group.share for name, group in self._groups.items()}
         self._shares = TimeShares(shares, min(budget_s, full_s) if can.walks else 0.0)
         self._rotation = Rotation(can)
-        self._lessons = Lessons(can, accepted.of_system(system_name(self.spec)))
+        self._lessons = Lessons(can, accepted.of_system(can.system.spec))
         self._overheads_s = defaultdict[int, list[float]](list)
         usual = self._load(self._adapted(ALL))
         self.usual = _combination(self._with_faults(self._adapted(ALL), usual) or usual)
