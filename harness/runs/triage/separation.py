@@ -59,12 +59,9 @@ def separate(record: RunRecord, worst: Part, context: Context) -> list[Part]:
         for anomaly in _examined(record)
         if not any(anomaly is part.anomaly for part in parts)
     ]
-    known = [part.sighting(record) for part in parts]
     for part in sorted(others, key=lambda part: (gravity(part.anomaly.kind), not part.cause.id)):
-        seen = part.sighting(record)
-        if not any(_follows(seen, one) for one in known):
+        if not any(_follows(record, part, known) for known in parts):
             parts.append(part)
-            known.append(seen)
     return parts
 
 
@@ -92,8 +89,7 @@ def _of_rules(record: RunRecord, worst: Part) -> tuple[list[Part], Cause | None]
     parts = [replace(worst, rule=own.breach.rule.id if own else "")]
     others = [one for one in found if one is not own]
     for one in others:
-        anomaly = one.anomaly or _shown_by(record, one)
-        parts.append(Part(anomaly, one.breach.cause(), one.breach.rule.id))
+        parts.append(Part(_shown_by(record, one), one.breach.cause(), one.breach.rule.id))
     if own is None or own.is_of_logs:
         return parts, worst.cause
     return parts, next((one.breach.cause() for one in others if one.is_of_logs), None)
@@ -101,6 +97,8 @@ def _of_rules(record: RunRecord, worst: Part) -> tuple[list[Part], Cause | None]
 
 def _shown_by(record: RunRecord, mistake: Mistake) -> Anomaly:
     """The violation that is nearest to a mistake, among those of the kind that it leads to."""
+    if mistake.anomaly and gravity(mistake.anomaly.kind) in (Severity.WRONG, Severity.OLD):
+        return mistake.anomaly
     every = [anomaly for result in record.results for anomaly in result.anomalies]
     mild = [one for one in every if one.operations and Harm.of(one.kind) is Harm.INCONSISTENT]
     old = [one for one in mild if gravity(one.kind) == Severity.OLD]
@@ -121,12 +119,15 @@ def _traced(
     return Part(anomaly, worst)
 
 
-def _follows(seen: Sighting, known: Sighting) -> bool:
+def _follows(record: RunRecord, part: Part, other: Part) -> bool:
     """Whether a violation belongs to the defect of another one."""
-    if seen.cause not in ("", known.cause) or (known.faults and not seen.faults):
+    seen, known = part.sighting(record), other.sighting(record)
+    is_alike = seen.symptom == known.symptom
+    needs_fault = (sighting_of(record, other.anomaly, "") if is_alike else known).faults
+    if seen.cause not in ("", known.cause) or (needs_fault and not seen.faults):
         return False
     detail = seen.symptom.partition(": ")[2]
-    if seen.symptom == known.symptom or (detail and known.symptom.endswith(f": {detail}")):
+    if is_alike or (detail and known.symptom.endswith(f": {detail}")):
         return True
     is_loss = Harm.of(known.symptom) is Harm.LOST
     return bool(seen.cause or is_loss) and explains(known.symptom, seen.symptom, seen.cause)

@@ -14,6 +14,7 @@ import pytest
 
 from harness.core import causes
 from harness.core.plan import RunSpec
+from harness.core.run import Listed
 from harness.core.verdict import ExitCode
 from harness.reports import index, suites
 from harness.reports.suite_screen import Summary
@@ -21,6 +22,7 @@ from harness.runs.judge.verdict import of_suite
 from harness.runs.series.suite_log import SuiteLog
 from harness.store.results import Results
 from harness.suites.campaign import Combination, Example, RunSummary, Suite
+from harness.suites.grouping import Signs
 from harness.suites.novelty import Tested
 
 SET, REGISTER = (RunSpec(target="shop", workload=it) for it in ("set", "register"))
@@ -228,3 +230,32 @@ def test_the_finding_of_a_search_is_repeated_from_its_folder() -> None:
 
     assert command(1) == command(3) == "harness replay runs/a/findings/2"
     assert command(2).startswith("harness run ")
+
+
+def test_a_finding_leads_with_its_worst_run(project: Project) -> None:
+    mild = replace(STALE, cause=causes.UNREPLICATED, sentence="Old.", shape="no fault")
+    (failure,) = project.suite(OLD, mild, DISCARDED).failures
+    assert (failure.first.sentence, failure.shape) == ("Gone.", "")
+
+
+def test_two_findings_never_share_an_id(project: Project) -> None:
+    stale = replace(STALE, defect=Signs("shop", "", "", STALE.symptom, "").guess())
+    runs = (replace(stale, faults=(fault,)) for fault in ("kill", "partition"))
+    assert [one.share.found for one in project.suite(OLD, *runs).failures] == [2]
+
+
+@pytest.mark.parametrize(("year", "tone"), [(2001, "good"), (2999, "bad")])
+def test_only_later_runs_colour_the_page_of_a_suite(project: Project, year: int, tone: str) -> None:
+    suite = project.suite(OLD, replace(PASSED, faults=("kill", "kill"), operations=1234))
+    other = Listed(OUT / "set" / f"{year}0101T000000Z-1", "invalid", "Gone.")
+    page = index.render(index.Index([other], suite), OUT)
+    assert f'class="verdict {tone}"' in page and "<td>2</td><td>1,234</td>" in page
+    assert ("before this suite" in page) == (tone == "good")
+
+
+@pytest.mark.parametrize(("seeds", "flag"), [(0, "--budget"), (1, "--time-limit")])
+def test_the_advice_names_the_users_option(project: Project, seeds: int, flag: str) -> None:
+    number = project.results.begin([Combination(SET)], 0, seeds)
+    (place,) = project.results.combinations(number)
+    project.results.add(place, replace(TOO_LITTLE, sentence="Raise --time-limit."))
+    assert project.results.suite(number).failures[0].first.sentence == f"Raise {flag}."

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import tomllib
 import xml.etree.ElementTree as ET
+from contextlib import closing
 from dataclasses import replace
 from itertools import islice
 from pathlib import Path
@@ -14,7 +15,7 @@ import pytest
 from harness.core import causes, findings
 from harness.core.causes import Cause
 from harness.core.crash_findings import CRASH_STATES
-from harness.core.defects import Defect, Harm, Sighting
+from harness.core.defects import Defect, Harm, Sighting, id_of
 from harness.core.errors import EnvironmentFailure, UsageError
 from harness.core.plan import RunSpec
 from harness.core.run import Noticed, RunRecord
@@ -23,12 +24,15 @@ from harness.reports import annotations, build, final, html, json_line, junit
 from harness.runs.judge.verdict import ending, ending_again
 from harness.runs.plan.all_faults import loses_unsynced
 from harness.runs.series.explorer import Explorer
+from harness.runs.series.job import SuiteJob, summary_of
 from harness.runs.series.retirement import Retirement
+from harness.runs.shrink.walk_replays import compared_violations
 from harness.runs.triage import cause
 from harness.runs.triage.steps import STORED, triage
 from harness.store.accepted import accepted_for, add_entries
+from harness.store.results import Results
 from harness.suites.accepted import FILE, NOTHING, Accepted, Entry, entries_for
-from harness.suites.campaign import RunSummary
+from harness.suites.campaign import Combination, RunSummary
 from harness.suites.turns import Turn
 from tests.unit.reports import records
 
@@ -189,6 +193,64 @@ def test_a_tested_cause_needs_no_scope_but_covers_no_worse_harm() -> None:
     assert not accepted.judge(replace(defect, harm=Harm.LOST)).accepted
     assert not accepted.judge(replace(defect, is_tested=False)).accepted
     assert not accepted.judge(replace(defect, id="abc1235")).accepted
+
+
+@pytest.mark.parametrize("harm", Harm)
+def test_no_entry_covers_a_worse_harm(harm: Harm) -> None:
+    defect = replace(TESTED, harm=harm, sightings=IN_SEARCH)
+    accepted = Accepted((*entries_for("db", defect, [defect], "known"),))
+    covered = [one for one in Harm if accepted.judge(replace(defect, harm=one)).accepted]
+    assert covered == [*Harm][harm.rank :]
+
+
+@pytest.mark.parametrize("worse", [LOSS, findings.MISSING])
+def test_the_symptoms_limit_the_harm_of_an_old_entry(worse: str) -> None:
+    stale = run(violation(findings.STALE_READ, causes.UNREPLICATED))
+    old = Accepted((replace(accepting(stale).entries[0], harm=""),))
+    assert (code(stale, old), code(run(violation(worse, causes.UNREPLICATED)), old)) == (0, 1)
+
+
+def test_an_entry_holds_in_each_checkout_and_with_its_old_id() -> None:
+    here, there = (
+        run(violation(findings.MISSING), target=name, stable_name="raft") for name in "ab"
+    )
+    (entry,) = accepting(here).entries
+    assert there.plan and entry.is_about(there.plan.spec) and code(there, accepting(here)) == 0
+    old = replace(entry, id=id_of("a", "guess: inconsistent"), system="a", harm="")
+    assert code(here, Accepted((old,))) == 0
+
+
+def test_each_rule_of_an_application_is_a_finding() -> None:
+    one, two = (violation(findings.BROKEN_INVARIANT, detail=name) for name in ("one", "two"))
+    both = run(one, two)
+    assert len({defect.id for defect in judge(both).ending.defects}) == 2
+    assert code(both, first := accepting(both)) == 1
+    accepted = accepting(both, before=first)
+    assert [code(record, accepted) for record in (both, run(two), run(two, one))] == [0, 0, 0]
+
+
+def test_a_suite_names_each_defect_of_one_run(tmp_path: Path) -> None:
+    kinds = [LOSS, findings.MISSING, findings.STALE_READ, findings.NO_PROGRESS_AFTER_THE_HEAL]
+    stale = violation(kinds[2], at_ns=BEFORE_FAULTS)
+    record = judge(run(violation(), violation(kinds[1]), stale, violation(kinds[3])))
+    spec = records.PLAN.spec
+    job = SuiteJob(tmp_path, until=0)
+    summary = job.complete(replace(record, folder=tmp_path), summary_of(record, spec, 0))
+    with closing(Results(tmp_path, make=True)) as results:
+        number = results.begin([Combination(spec)], 0, 1)
+        results.add(min(results.combinations(number)), summary, tmp_path / "run")
+        failures = results.suite(number).failures
+    assert [dict(one.symptoms) for one in failures] == [{kind: 1} for kind in kinds]
+    assert [one.defect for one in failures] == [*record.ending.defects]
+    assert {one.first.folder for one in failures} == {"run"}
+
+
+def test_a_replay_follows_the_worst_violation_and_keeps_its_id() -> None:
+    stale = violation(findings.STALE_READ, at_ns=BEFORE_FAULTS)
+    then = judge(run(violation(cause=causes.NOT_ON_DISK), stale))
+    now = triage(run(violation()), original=then)
+    assert now.ending.defects[0].id == then.ending.defects[0].id
+    assert compared_violations(then, now)[0] and not compared_violations(then, run(stale))[0]
 
 
 def test_a_race_needs_a_scope_even_if_it_was_tested() -> None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from harness.core.plan import RunSpec
-from harness.runs.plan.system_name import system_name
+from harness.runs.plan.system_name import stable_name, system_name
 
 
 @pytest.mark.parametrize(
@@ -27,3 +27,18 @@ def test_the_name_tells_the_system_from_others(tmp_path, monkeypatch, server, na
         (folder / file).touch()
     monkeypatch.chdir(folder)
     assert system_name(RunSpec(server=server, client="orders.py")) == name
+
+
+@pytest.mark.parametrize("has_git", [False, True])
+@pytest.mark.parametrize(("folder", "name"), [(".", "orders"), ("tests", "orders"), ("db", "db")])
+def test_ids_do_not_depend_on_the_checkout(tmp_path, monkeypatch, has_git, folder, name):
+    for checkout in (tmp_path / "shop", tmp_path / "build-17", tmp_path / "app"):
+        (checkout / folder).mkdir(parents=True)
+        (checkout / folder / "server.py").touch()
+        (checkout / (".git" if has_git else "other")).mkdir()
+        monkeypatch.chdir(tmp_path if has_git else checkout)
+        for spec in (
+            RunSpec(server=f"python3 {checkout / folder}/server.py", client="orders.py"),
+            RunSpec(compose=f"{checkout / folder}/compose.yml", client="orders.py"),
+        ):
+            assert (stable_name(spec) or system_name(spec)) == name

@@ -52,6 +52,8 @@ _OF_OWN_STEPS = {
 _LEADS_TO: dict[Rule, set[Rule]] = {
     **dict.fromkeys(_OF_QUORUMS, _OF_QUORUMS),
     **{rule: {*_OF_DISKS, Rule.ONE_VOTE, Rule.SAME_LOG} for rule in _OF_DISKS},
+    Rule.SAVE_VOTE: {Rule.DURABLE_TERM, Rule.DURABLE_VOTE, Rule.ONE_VOTE},
+    Rule.CONFIRM_SAVED: {Rule.DURABLE_LOG},
     Rule.COMMIT_FIRST: {Rule.OWN_RESULT},
 }
 """The rules that one defect breaks after a first one, even while the logs agree."""
@@ -82,11 +84,8 @@ class Mistake:
 
 def mistakes(record: RunRecord) -> list[Mistake]:
     """One mistake for each rule that is broken independently. Those about logs come first."""
-    assert record.plan
-    nodes = {name: Node(name) for name in record.plan.nodes}
-    cluster = Cluster(nodes, record.origin_ns, record.uncertainty_ns)
-    events, reads = Coincidences(cluster, record), Reads(cluster, record)
-    requests, states = Requests(cluster, record), States(cluster, record, events)
+    cluster, events, requests, states = _observers(record)
+    reads = Reads(cluster, record)
     groups = (Wire, Disks, Elections, Leaders, Commits, Followers, Members)
     rules: list[Rules] = [*(group(cluster, record) for group in groups), states, requests, events]
     replay(record, cluster, [*rules, reads], record.duration_ns, reads_all=True)
@@ -96,10 +95,18 @@ def mistakes(record: RunRecord) -> list[Mistake]:
     sound_ns = min(diverged_ns, _first_election_after(broken, cluster), record.duration_ns)
     reads.explain_all(sound_ns)
     found = _independent([*broken, *reads.found.values()], diverged_ns, record.uncertainty_ns)
-    for wrong in _wrong_results(record, requests, states, int(sound_ns)):
+    for wrong in _wrong_results(record, int(sound_ns)):
         if not any(_explains(one, wrong.breach.rule) for one in found):
             found.append(wrong)
     return sorted(found, key=lambda one: not one.is_of_logs)
+
+
+def _observers(record: RunRecord) -> tuple[Cluster, Coincidences, Requests, States]:
+    assert record.plan
+    nodes = {name: Node(name) for name in record.plan.nodes}
+    cluster = Cluster(nodes, record.origin_ns, record.uncertainty_ns)
+    events = Coincidences(cluster, record)
+    return cluster, events, Requests(cluster, record), States(cluster, record, events)
 
 
 def cause_of_loss(record: RunRecord, likely: Cause) -> Cause:
@@ -138,9 +145,7 @@ def _explains(mistake: Mistake, rule: Rule) -> bool:
     return rule is first or rule in _LEADS_TO.get(first, ())
 
 
-def _wrong_results(
-    record: RunRecord, requests: Requests, states: States, until_ns: int
-) -> Iterator[Mistake]:
+def _wrong_results(record: RunRecord, until_ns: int) -> Iterator[Mistake]:
     """Compares the answers on each key that has a violation with the log, up to a time."""
     anomalies = [one for result in record.results for one in result.anomalies if one.operations]
     of_keys = {
@@ -148,7 +153,10 @@ def _wrong_results(
         for one in reversed(anomalies)
         if not one.transactions and one.kind not in (*STALLS, *EXITS, *_ONLY_RISKS)
     }
-    record = requests.record = _known_at(record, until_ns)
+    record = _known_at(record, until_ns)
+    cluster, events, requests, states = _observers(record)
+    if of_keys:
+        replay(record, cluster, [states, requests, events], until_ns, reads_all=True)
     for anomaly in sorted(of_keys.values(), key=lambda one: one.at_ns or 0):
         breach = Outcomes(requests, states, anomaly, until_ns).explain()
         if breach and breach.rule is Rule.RIGHT_RESULT:  # A more exact rule may fit this answer.
