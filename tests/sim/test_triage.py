@@ -42,7 +42,7 @@ SPEC = RunSpec(
 WRITTEN = Path(__file__).parents[1] / "stored" / "accepted-0.5.0"
 """What ``harness accept`` of 0.5.0 wrote for each bug, until a run with ``SPEC`` passed."""
 BUGS = sorted(file.stem for file in WRITTEN.iterdir())
-QUICK = {"early-ack", "row-cache", "local-read-leader"}
+QUICK = {"early-ack", "row-cache"}
 
 Runs = Callable[..., RunRecord]
 
@@ -118,3 +118,11 @@ def test_the_command_and_the_function_store_the_same_findings(tmp_path: Path) ->
     record = run_once(prepare(spec_from(options)), tmp_path, find_needed, is_only=True)
     folder = harness.run(out=tmp_path, **options).folder
     assert folder and load_run(folder).ending.defects == record.ending.defects != ()
+
+
+@pytest.mark.parametrize("nemesis", ["none", "kill:one", "kill:all"])
+def test_no_loss_is_claimed_only_after_a_restart_of_all_nodes(nemesis: str, tmp_path: Path) -> None:
+    spec = replace(SPEC, bugs=("local-read-follower",), nemeses=(nemesis,) * (nemesis != "none"))
+    record = run_quietly(prepare(replace(spec, intensity="normal", time_limit_s=5.0)), tmp_path)
+    assert "returned old data" in record.ending.sentence
+    assert ("No loss was seen" in record.ending.sentence) == (nemesis == "kill:all")

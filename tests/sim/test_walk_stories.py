@@ -24,6 +24,7 @@ from harness.nemesis.walk.steps import Heal, Step, Stop
 from harness.runs.execute import run_quietly
 from harness.runs.plan.prepare import plan_of, prepare, prepare_again
 from harness.runs.shrink.needed_faults import with_needed_faults
+from harness.runs.shrink.shrink import first_violation
 from harness.runs.shrink.walk_plans import steps_in, with_steps
 from harness.store import load_run
 from tests.walks import hop, numbered
@@ -100,7 +101,10 @@ def test_a_failing_walk_shrinks_to_its_needed_step(capsys: pytest.CaptureFixture
     assert with_needed_faults(record) is record
     assert main(["explain", str(record.folder)]) == 2
     assert "harness shrink" in capsys.readouterr().err
-    assert main(["shrink", str(record.folder), "--trials", "1", "--time", "600", "--json"]) == 1
+    first = first_violation(record)
+    assert first is not None
+    options = "--check", first.checker, "--trials", "1", "--time", "600", "--json"
+    assert main(["shrink", str(record.folder), *options]) == 1
     printed = capsys.readouterr().out
     answer = json.loads(printed.splitlines()[-1])
     assert (answer["steps"], answer["nodes"]) == (2, 3)

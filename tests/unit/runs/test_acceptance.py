@@ -224,7 +224,8 @@ def test_each_rule_of_an_application_is_a_finding() -> None:
     one, two = (violation(findings.BROKEN_INVARIANT, detail=name) for name in ("one", "two"))
     both = run(one, two)
     assert len({defect.id for defect in judge(both).ending.defects}) == 2
-    assert code(both, first := accepting(both)) == 1
+    first = accepting(both)
+    assert code(both, first) == 1
     accepted = accepting(both, before=first)
     assert [code(record, accepted) for record in (both, run(two), run(two, one))] == [0, 0, 0]
 
