@@ -14,7 +14,7 @@ from __future__ import annotations
 import asyncio
 import itertools
 import math
-from collections.abc import Awaitable, Callable, Collection, Mapping
+from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
@@ -146,6 +146,8 @@ class MembersFault(ServerFault):
         self.interrupt: Callable[[Request], Awaitable[None]] | None = None
         """Makes the first request of the next change during another fault. Its outcome does not
         matter, because the usual requests follow."""
+        self.also: tuple[str, ...] = ()
+        """Further nodes that ``interrupt`` may remove. They are added again at the end."""
 
     def is_safe(self, context: FaultContext, nodes: Collection[str]) -> bool:
         if self.how in ALONE:
@@ -165,7 +167,9 @@ class MembersFault(ServerFault):
             await _note_voters(context)
         await self.select(context, ("running",), DOWN)
         context.claims.of(DAMAGED if self.how in ALONE else NO_VOTE).take(MEMBERS, self.nodes)
-        announce_change(context, self.nodes)
+        if self.also:
+            context.claims.of(NO_VOTE).take(MEMBERS, self.also)
+        announce_change(context, (*self.nodes, *self.also))
         nodes, deadline = self.nodes, asyncio.get_running_loop().time() + BEGIN_LIMIT_S
         empties_later = self.how in ALONE and member_operator(context.target)
         if empties_later:
@@ -180,7 +184,7 @@ class MembersFault(ServerFault):
             # All requests are sent at once. The system has to make one change after the other.
             self.changed = dict.fromkeys(nodes, "being removed")
             if interrupt:
-                await interrupt(partial(membership.remove_member, context.cluster, nodes[0], ASK_S))
+                await interrupt(partial(_remove_once, context, (nodes[0], *self.also)))
             remove = partial(_insist, membership.remove_member, context, deadline)
             # No request may still be repeated when the fault is undone.
             for error in (await on_all(remove, nodes)).values():
@@ -336,6 +340,16 @@ class RaceFault(ServerFault):
         """Stops both operators, and makes all nodes voting members again."""
         await stop(self.tasks)
         return await all_vote(context)
+
+
+async def _remove_once(context: FaultContext, nodes: Sequence[str]) -> None:
+    """Requests each removal shortly after the last one, without waiting for its answer."""
+
+    async def remove(node: str) -> None:
+        await asyncio.sleep(RACE_POLL_S * nodes.index(node))
+        await membership_of(context).remove_member(context.cluster, node, ASK_S)
+
+    await on_all(remove, nodes)
 
 
 async def _add_once(context: FaultContext, node: str) -> None:

@@ -228,6 +228,8 @@ class Driver:
                     self._answer(self._clients.pop(effect.ref), effect.answer)
                 case Save():
                     saves.append(effect)
+                    if effect.reset:
+                        host.log("received a snapshot")
                     if effect.snapshot is not None:
                         self._trace_parts(effect.snapshot.index)
                 case RoleChanged():

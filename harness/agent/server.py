@@ -378,7 +378,8 @@ class Agent:
 
     def _do_listening(self, node: str) -> Answer:
         """Returns the ``addresses`` [[host, port], …] on which the node's server listens."""
-        return {"addresses": sorted(ServerSockets(self._machine(node)).listening)}
+        sockets = ServerSockets(self._machine(node), only_listening=True)
+        return {"addresses": sorted(sockets.listening)}
 
     def _do_socket(self, number: int) -> None:
         """Sends ``number`` and an unconnected TCP socket of the clients' network.

@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Awaitable, Callable, Mapping
-from contextlib import AbstractAsyncContextManager
+from collections.abc import Awaitable, Callable, Collection, Iterable, Iterator, Mapping
+from contextlib import AbstractAsyncContextManager, contextmanager
+from contextvars import ContextVar
 from functools import partial
 from typing import Any, Protocol, TypeAlias, runtime_checkable
 
@@ -79,6 +80,25 @@ def lacking(target: object, protocol: type) -> str | None:
     if operator is None or not needed or isinstance(target, protocol):
         return None
     return operator.lacks(*needed)
+
+
+_asked: ContextVar[Collection[str] | None] = ContextVar("asked", default=None)
+
+
+@contextmanager
+def only_asking(nodes: Collection[str]) -> Iterator[None]:
+    """Lets ``statuses()`` leave out the other nodes. Plug-ins fix its arguments, and may not."""
+    token = _asked.set(nodes)
+    try:
+        yield
+    finally:
+        _asked.reset(token)
+
+
+def asked_among(nodes: Iterable[str]) -> list[str]:
+    """Those of the nodes whose status the caller needs."""
+    asked = _asked.get()
+    return [node for node in nodes if asked is None or node in asked]
 
 
 def leader_of(statuses: Mapping[str, NodeStatus]) -> NodeStatus | None:

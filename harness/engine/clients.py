@@ -42,7 +42,10 @@ Such failures are usually conflicts, and many bugs need many conflicts.
 """
 
 POLL_S = 0.01
-"""How long a thread waits before it checks again whether clients may call its node."""
+"""How long a thread waits before it checks again whether clients may call its node.
+
+On real nodes, the pauses grow up to :data:`NAP_S`, because each check costs processor time.
+"""
 
 NAP_S = 0.5
 """The longest time that a thread sleeps at once, so that it notices when the load is stopped."""
@@ -332,6 +335,7 @@ class Worker:
         self, is_over: Callable[[float], bool], stopped: Callable[[], bool]
     ) -> tuple[str, Call] | None:
         """Waits until a call is due, and returns it with its node. None if there are no more."""
+        pause_s = POLL_S
         while self._extra_calls is not None and not stopped():
             now_s = self.journal.now() / 1e9
             if now_s < self.filling_s and (fill := WorkloadTraits.of(self.workload).filling_call()):
@@ -355,7 +359,8 @@ class Worker:
                 self._used_s = due_s + 1e-6
             is_idle = self.only_reads(self.node)
             if self.is_avoided(self.node) or (is_idle and self._last_read is None):
-                await asyncio.sleep(POLL_S)
+                await asyncio.sleep(pause_s)
+                pause_s = min(NAP_S, 1.3 * pause_s) if self.route else pause_s
                 continue
             call = call or (self._last_read if is_idle else self.workload.next(self.thread))
             if call is None:

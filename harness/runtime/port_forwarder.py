@@ -26,6 +26,8 @@ from harness.runtime.transport import Requests
 
 LOOPBACK = "127.0.0.1"
 CONNECT_S = 30.0
+CALM_S = 0.1
+"""How often the ports are checked while all are served, unless a connection fails."""
 
 Connect: TypeAlias = Callable[[str, int, float], Awaitable[tcp_proxy.Streams]]
 """Opens a connection to (node, port) within a number of seconds."""
@@ -102,8 +104,13 @@ class PortForwarder:
         if not self._sockets:
             await needed.wait()
         while True:
+            needed.clear()
             await self.update()
             await asyncio.sleep(self.poll_s)
+            if len(self._servers) == len(self._sockets):
+                with suppress(TimeoutError):
+                    async with asyncio.timeout(CALM_S):
+                        await needed.wait()
 
     async def update(self) -> None:
         """Opens the ports on which a server listens now, and closes the others."""
@@ -124,14 +131,22 @@ class PortForwarder:
         return {(node, port) for node, port in wanted if port in ports[node]}
 
     async def _open(self, key: tuple[str, int], connect: Connect) -> None:
+        async def connected() -> tcp_proxy.Streams:
+            try:
+                return await connect(*key, CONNECT_S)
+            except OSError:
+                self._wake()
+                raise
+
         servers = self._servers[key] = []
         for bound in self._sockets[key]:
-            servers.append(await forward(bound, partial(connect, *key, CONNECT_S)))
+            servers.append(await forward(bound, connected))
 
     async def _close(self, key: tuple[str, int]) -> None:
         for server in self._servers[key]:
             await stop_server(server)
         del self._servers[key]
+        self._wake()
         with self._lock:
             self._sockets[key] = self._reserve(self._numbers[key])
 

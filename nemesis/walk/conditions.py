@@ -13,7 +13,7 @@ from harness.analysis.exits import Exited
 from harness.analysis.restarts import START_PAUSE_S, STARTS, Serving, bring_all_back
 from harness.analysis.service import called_node
 from harness.core.cluster import SeesConnections
-from harness.core.operators import leader_of
+from harness.core.operators import leader_of, only_asking
 from harness.core.protocols import FaultContext, HasLeader
 from harness.core.reference_counts import NO_NEW_CALLS
 from harness.core.units import SECOND
@@ -117,7 +117,8 @@ class Conditions:
         context = self._context
         for limit_s in limits_s if context.led else ():
             assert isinstance(context.target, HasLeader)
-            statuses = await context.target.statuses(context.cluster, limit_s)
+            with only_asking(present):
+                statuses = await context.target.statuses(context.cluster, limit_s)
             if leader := leader_of({node: statuses[node] for node in present if node in statuses}):
                 return leader.node
         return ""
@@ -238,7 +239,8 @@ class Conditions:
         if self._has_answered(node, since_ns):
             return True
         if isinstance(context.target, HasLeader):
-            return node in await context.target.statuses(context.cluster, ASK_S[1])
+            with only_asking([node]):
+                return node in await context.target.statuses(context.cluster, ASK_S[1])
         if context.seen.sets_pace and await listens(context, node):
             return True
         return self._seen.now() > since_ns + READ_S * SECOND
@@ -252,10 +254,10 @@ class Conditions:
 
         await until(is_over, USUAL_S)
 
-    async def flood(self, present: Sequence[str]) -> tuple[int, bool]:
+    async def flood(self, present: Sequence[str]) -> int:
         """Writes until a server has made a new file, such as a snapshot or a part of its log.
 
-        Returns the number of writes, and whether there was such a file or no files are visible.
+        Returns the number of writes.
         """
         context, since_ns = self._context, self._seen.now()
         running = await in_state(context, present, "running")
@@ -274,12 +276,15 @@ class Conditions:
             return False
 
         await until(is_enough, FLOOD_S, POLL_S)
-        return writes, is_new
+        return writes
 
-    async def _files(self, folders: Sequence[Path]) -> set[Path]:
-        def files() -> set[Path]:
+    async def _files(self, folders: Sequence[Path]) -> set[tuple[Path, int]]:
+        """Each with its inode, because a new file may replace one of the same name."""
+
+        def files() -> set[tuple[Path, int]]:
             with suppress(OSError):  # A server may remove a folder meanwhile.
-                return {path for folder in folders for path in folder.rglob("*")}
+                paths = (path for folder in folders for path in folder.rglob("*"))
+                return {(path, path.lstat().st_ino) for path in paths}
             return set()
 
         return await asyncio.to_thread(files) if self._seen.sets_pace else set()

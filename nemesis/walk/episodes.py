@@ -1,7 +1,8 @@
 """Draws the steps of a walk. An episode is a row of hops, after which the cluster heals.
 
 Each episode has a random part of the ingredients, as in swarm testing (Groce et al., 2012). Leaving
-an ingredient out matters as much as using it. For example, a snapshot repairs a diverged log.
+an ingredient out matters as much as using it. For example, a snapshot repairs a diverged log. The
+ingredients are dealt like cards, so that even a short walk gets each of them.
 """
 
 from __future__ import annotations
@@ -11,6 +12,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from itertools import permutations
 from random import Random
+from typing import Any, Literal, TypeVar
 
 from harness.core.operators import MEMBERS, operator_of
 from harness.nemesis.rejoin import member_operator
@@ -19,6 +21,7 @@ from harness.nemesis.walk import ways
 from harness.nemesis.walk.steps import (
     Act,
     Add,
+    Bridge,
     Compact,
     EmptyDisk,
     Ending,
@@ -35,7 +38,7 @@ from harness.nemesis.walk.steps import (
 )
 from harness.nemesis.walk.walker import Walker
 
-HOPS = 4, 12
+HOPS = 4, 9
 """The fewest and the most hops of an episode. Even a short walk has the first number."""
 CANDIDATES = 30
 """The next majority is the best of this number of random ones."""
@@ -54,6 +57,13 @@ PATIENCE, LEAST_PATIENCE_S = 2.5, 1.0
 """A hop waits this many times as long as slow majorities have taken, but at least this time."""
 CHANGE_HOP_MS = 3000
 """The longest hop during a change of the members, which has its own time limit."""
+TAILS = 1, 3, 6, 10, 20
+ROUNDS = 0, 0, 0, 0, 1, 2, 2, 3, 4, 4, 4, 6
+"""Those after an election. After an even number, a leader has the answers to all that has arrived,
+so it may promise the most."""
+
+Card = TypeVar("Card")
+EndsAfter = Literal["", "opening", "election", "serving"]
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,6 +74,8 @@ class Ingredients:
         way, port: how the nodes are separated.
         deposes: whether each majority lacks the last leader.
         lag: one follower after the other stays away for this number of hops, unless it is 0.
+        pauses_leader: whether a leader is paused while it is away, so that it cannot step down.
+        ends_after: when most hops are cut short.
         stop, disk_error, action: what happens to the shared node between two hops.
     """
 
@@ -74,7 +86,9 @@ class Ingredients:
     has_stars: bool
     has_tails: bool
     has_late_messages: bool
-    cuts_short: bool
+    has_bridges: bool
+    pauses_leader: bool
+    ends_after: EndsAfter
     floods: bool
     overwrites: bool
     is_busy: bool
@@ -100,6 +114,7 @@ class Episodes:
     spent_ns: Counter[type[Step]]
     _leaders: list[str] = field(default_factory=list)
     _failover_s: float = 0.0
+    _decks: dict[str, list[Any]] = field(default_factory=dict)
 
     def steps(self, until_ns: int) -> Iterator[Step]:
         walker, began_ns = self.walker, self.walker.now()
@@ -107,6 +122,9 @@ class Episodes:
         self._failover_s = max(walker.waits_s, default=0)
         until_ns -= min(walker.now() - began_ns, (until_ns - began_ns) // 8)
         yield from self._episode(until_ns)
+        if ways.KILL in self.allowed:
+            yield Stop(nodes=walker.places_of(walker.order), way=ways.KILL)
+            yield Heal()
         while walker.now() < until_ns:
             yield from self._on_healed_cluster()
             yield from self._episode(until_ns)
@@ -126,6 +144,16 @@ class Episodes:
     def _chance(self, share: float) -> bool:
         return self.rng.random() < share
 
+    def _deal(self, deck: str, cards: Sequence[Card]) -> Card:
+        """The next card of a shuffled deck."""
+        rest: list[Card] = self._decks.setdefault(deck, [])
+        if not rest:
+            rest += self.rng.sample(cards, len(cards))
+        return rest.pop()
+
+    def _uses(self, ingredient: str, times: int, of: int) -> bool:
+        return self._deal(ingredient, [turn < times for turn in range(of)])
+
     def _has_time_for(self, *kinds: type[Step]) -> bool:
         return sum(self.spent_ns[kind] for kind in kinds) <= TIME_SHARE * self.spent_ns.total()
 
@@ -142,7 +170,7 @@ class Episodes:
         return self.rng.choice(usable) if usable and self._chance(share) else ""
 
     def _ingredients(self) -> Ingredients:
-        walker, chance = self.walker, self._chance
+        walker, chance, uses = self.walker, self._chance, self._uses
         operator = operator_of(walker.context.target)
         actions = operator.named if operator and ways.ACTION in self.allowed else ()
         ports = [port for port in self.ports if self._works(f"{ways.PORT} {port}")]
@@ -154,20 +182,25 @@ class Episodes:
         may_restart = restarts_ns <= RESTARTS_SHARE * self.spent_ns.total()
         ends = [*ways.ENDS, ways.KILL, ways.POWER] if may_restart else []
         # A short walk has few episodes, so chance alone would often leave out all restarts.
-        untried = [way for way in (ways.KILL, ways.POWER) if not walker.tries[way]]
-        stop = self._one_of(1, untried) or self._one_of(SOMETIMES, ends)
+        stop = "" if self.spent_ns[Stop] else self._one_of(1, [ways.POWER])
+        stop = stop or self._one_of(uses("stop", 1, 2), ends)
+        endings: list[EndsAfter] = ["", "", "opening", "serving"]
+        endings += ["election", "election"] if walker.context.led else ["opening"]
+        cuts_short = walker.gates.exist and (not is_slow or chance(RARELY))
         return Ingredients(
             way=way,
             port=self.rng.choice(ports) if way == ways.PORT else 0,
-            deposes=chance(OFTEN),
+            deposes=uses("deposes", 2, 3),
             lag=self.rng.randint(2, 3) if chance(OFTEN if has_spares else RARELY) else 0,
-            has_stars=len(walker.order) > 3 and not is_slow and chance(SOMETIMES),
-            has_tails=chance(OFTEN),
-            has_late_messages=walker.gates.exist and chance(OFTEN),
-            cuts_short=walker.gates.exist and chance(RARELY if is_slow else OFTEN),
-            floods=chance(RARELY),
-            overwrites=chance(SOMETIMES),
-            is_busy=chance(RARELY),
+            has_stars=len(walker.order) > 3 and not is_slow and uses("stars", 1, 2),
+            has_tails=uses("tails", 3, 4),
+            has_late_messages=walker.gates.exist and uses("late", 2, 3),
+            has_bridges=bool(walker.usual_way) and not is_slow and uses("bridges", 1, 3),
+            pauses_leader=bool(self._one_of(not is_slow and uses("pauses", 1, 3), [ways.PAUSE])),
+            ends_after=self._deal("endings", endings) if cuts_short else "",
+            floods=uses("floods", 1, 3) or not (walker.most_missed or is_slow),
+            overwrites=uses("overwrites", 1, 2),
+            is_busy=uses("busy", 1, 7),
             stop=stop or self._one_of(RARELY, [ways.PAUSE]),
             disk_error=self._one_of(RARELY, ways.DISK_ERRORS),
             action=self._one_of(SOMETIMES, [ways.COMPACT], actions),
@@ -176,7 +209,7 @@ class Episodes:
     def _on_healed_cluster(self) -> Iterator[Step]:
         """Perhaps moves the leader, or replaces a member or its disk."""
         walker, nodes = self.walker, (self.rng.randrange(len(self.walker.order)),)
-        way = self._one_of(SOMETIMES, [*ways.CHANGES, ways.EMPTY, ways.TRANSFER])
+        way = self._one_of(OFTEN, [*ways.CHANGES, ways.EMPTY, ways.TRANSFER])
         if not (way and self._has_time_for(Remove, Add, EmptyDisk, Transfer)):
             return
         if way == ways.TRANSFER:
@@ -184,8 +217,17 @@ class Episodes:
         elif way == ways.EMPTY:
             yield EmptyDisk(nodes=nodes)
         else:
-            yield Remove(nodes=nodes, way=way, hops=self._during_change())
+            yield self._removal(nodes, way)
             yield Add(hops=self._during_change()) if walker.removal else Heal()
+
+    def _removal(self, nodes: tuple[int, ...], way: str) -> Remove:
+        """Mostly two followers are to leave, and then form a majority without the leader."""
+        hops, count = self._during_change(), len(self.walker.order)
+        if not (hops and way == ways.REMOVE and self._chance(OFTEN)):
+            return Remove(nodes=nodes, way=way, hops=hops)
+        rivals = self.rng.sample(range(1, count), majority(count))
+        hop = Hop(nodes=tuple(sorted(rivals)), way=self.walker.usual_way, tail=1)
+        return Remove(nodes=tuple(rivals[:2]), way=way, hops=(hop.but(limit_ms=hops[0].limit_ms),))
 
     def _during_change(self) -> tuple[Hop, ...]:
         """Without ``members()``, the outcome of an interrupted change would be unknown."""
@@ -194,13 +236,13 @@ class Episodes:
             walker.leader and walker.usual_way and not (operator and operator.lacks(MEMBERS))
         )
         using, size = self._ingredients(), majority(len(walker.order))
-        count = self.rng.randint(0, 2) if is_possible else 0
+        count = self.rng.choice((0, 1, 1, 2)) if is_possible else 0
         hops = (self._hop(using, self.rng.sample(walker.order, size)) for _ in range(count))
         return tuple(hop.but(limit_ms=min(hop.limit_ms, CHANGE_HOP_MS)) for hop in hops)
 
     def _episode(self, until_ns: int) -> Iterator[Step]:
         walker, using, hops = self.walker, self._ingredients(), self.rng.randint(*HOPS)
-        stalls, laggard = 0, ""
+        stalls, laggard, flooded_ns = 0, "", self.spent_ns[Flood]
         for number in range(hops):
             if (walker.now() >= until_ns or stalls >= 2) and walker.tally.hops >= HOPS[0]:
                 break
@@ -212,9 +254,10 @@ class Episodes:
             nodes = self._next_majority(using, laggard)
             shared = self.rng.choice([node for node in nodes if node in walker.majority] or nodes)
             yield from self._between_hops(using, shared)
+            yield from self._before_hop(using, nodes)
             yield (hop := self._hop(using, nodes))
             stalls += not (hop.ending or walker.is_serving)
-        yield Heal()
+        yield Heal(floods=self.spent_ns[Flood] > flooded_ns and self._has_time_for(Flood))
         if stalls and self._has_time_for(Without):
             yield from self._without_each()
 
@@ -240,7 +283,12 @@ class Episodes:
     def _between_hops(self, using: Ingredients, shared: str) -> Iterator[Step]:
         walker, chance = self.walker, self._chance
         place = (walker.order.index(shared),)
-        if using.floods and chance(SOMETIMES) and self._has_time_for(Flood):
+        if (
+            using.floods
+            and not walker.is_healed
+            and chance(SOMETIMES)
+            and self._has_time_for(Flood)
+        ):
             yield Flood()
         acts = using.action and self._works(using.action)
         if acts and chance(SOMETIMES) and self._has_time_for(Compact, Act):
@@ -256,8 +304,20 @@ class Episodes:
             writes = self._tail() if using.has_tails and chance(SOMETIMES) else 0
             yield Stop(nodes=walker.places_of(nodes), way=using.stop, writes=writes)
 
+    def _before_hop(self, using: Ingredients, nodes: Sequence[str]) -> Iterator[Step]:
+        """What happens while a leader that will be left out still leads."""
+        walker = self.walker
+        if walker.leader in nodes:
+            return
+        if using.has_bridges and self._chance(OFTEN):
+            shared = walker.places_of({*nodes} & {*walker.majority})
+            length_ms = round(1000 * self._failover_s * self.rng.uniform(0.5, 1.5))
+            yield Bridge(nodes=shared, way=walker.usual_way, length_ms=length_ms)
+        if using.pauses_leader and walker.leader not in ("", *nodes) and self._chance(OFTEN):
+            yield Stop(nodes=walker.places_of([walker.leader]), way=ways.PAUSE)
+
     def _tail(self) -> int:
-        return 1 if self._is_slow else self.rng.choice((1, 3, 6, 10))
+        return 1 if self._is_slow else self.rng.choice(TAILS)
 
     def _hop(self, using: Ingredients, nodes: Sequence[str]) -> Hop:
         walker, chance, rng = self.walker, self._chance, self.rng
@@ -275,7 +335,7 @@ class Episodes:
             tail=self._tail() if using.has_tails and chance(OFTEN) else 0,
             late=tuple(self._late(*link) for link in links if chance(OFTEN)),
             writes=rng.choice((0, 1, 1, 1, 5)),
-            ending=self._ending() if using.cuts_short and chance(OFTEN) else None,
+            ending=None if chance(RARELY) else self._ending(using.ends_after),
             overwrites=using.overwrites,
             is_busy=using.is_busy,
             limit_ms=round(1000 * max(LEAST_PATIENCE_S, PATIENCE * slow_s)),
@@ -286,10 +346,13 @@ class Episodes:
         few = Late(sender, receiver, self.rng.randint(1, 3), "lost")
         return self.rng.choice((every, every, few, Late(sender, receiver, 0, "overtaken")))
 
-    def _ending(self) -> Ending:
+    def _ending(self, after: EndsAfter) -> Ending | None:
         rng = self.rng
-        if self.walker.context.led and self._chance(SOMETIMES):
-            return Ending("election", 0 if self._chance(SOMETIMES) else rng.randint(1, 5))
-        if self._chance(OFTEN if self.walker.context.led else SOMETIMES):
-            return Ending("serving", rng.choice((1, 1, 2)))
-        return Ending("opening", messages=rng.randint(2, 4 * len(self.walker.order)))
+        if after == "election":
+            return Ending(after, rng.choice(ROUNDS))
+        if after == "serving":
+            return Ending(after, rng.choice((1, 1, 2)))
+        if after == "opening" and self._chance(OFTEN):
+            by_messages = Ending(after, messages=rng.randint(1, 4 * len(self.walker.order)))
+            return rng.choice((by_messages, Ending(after, rounds=rng.randint(1, 8))))
+        return None

@@ -22,6 +22,7 @@ from harness.nemesis.faults import having
 from harness.nemesis.ports import used_ports
 from harness.nemesis.walk.episodes import REFUSALS, Episodes
 from harness.nemesis.walk.old_steps import BRIDGE, Translation, read_old_steps
+from harness.nemesis.walk.snapshot_advice import snapshot_advice
 from harness.nemesis.walk.steps import Heal, Step, read_steps, stored_steps
 from harness.nemesis.walk.walker import Walker
 from harness.nemesis.walk.ways import EMPTY, NEED_DISKS, PORT, WAYS
@@ -81,6 +82,10 @@ class WalkFault:
         elif not walker.is_healed:
             await self._take(walker, Heal())
         walker.tally.duration_ns = walker.now() - began_ns
+        if walker.most_missed and context.seen.sets_pace:
+            homes = [*map(context.cluster.home, order)]
+            advice = await asyncio.to_thread(snapshot_advice, homes, walker.most_missed)
+            walker.note_once("snapshots", advice)
         if walker.obstacle and not parts.is_stopped():
             parts.note(f"The walk ends, because {walker.obstacle}.")
             parts.end_load()

@@ -55,6 +55,7 @@ class Walker:
         removal: the change that has removed a member, until this is added again.
         spared: the nodes without which a healed cluster has served.
         healed_ns, waking_ns: when the cluster last healed, and how long all restarts have taken.
+        most_missed: the most writes that a node has missed in a flood.
         waits_s: how long each majority took to serve.
         tries, failures: for each means, how often it was used, and why it had no effect.
         obstacle: why the walk cannot continue. The checks after the load judge it.
@@ -84,7 +85,7 @@ class Walker:
         patience_s = min(parts.recovery_s, max(FIRST_WAIT_S, FIRST_WAIT_SHARE * duration_s))
         self.tally = walks.Tally(patience_ns=round(patience_s * SECOND))
         self.story: list[walks.Scene] = []
-        self.healed_ns = self.waking_ns = 0
+        self.healed_ns = self.waking_ns = self.most_missed = 0
         self._separation: Part | None = None
         self._proven: set[str] = set()
         self._noted: set[str] = set()
@@ -206,18 +207,25 @@ class Walker:
 
     @asynccontextmanager
     async def separating(
-        self, nodes: Sequence[str], way: str, port: int = 0, *, is_thorough: bool = False
+        self,
+        nodes: Sequence[str],
+        way: str,
+        port: int = 0,
+        *,
+        is_thorough: bool = False,
+        bridges: Collection[str] = (),
     ) -> AsyncIterator[None]:
         """Separates nodes from the others, and closes all gates.
 
-        The last separation ends only after the block, so that nothing heals in between.
+        The last separation ends only after the block, so that nothing heals in between. The
+        ``bridges`` among the nodes are not separated from the others.
         """
         await self.gates.close()
         last, self._separation = self._separation, None
         others = tuple(node for node in self.order if node not in nodes)
         if others and way:
             fault: Fault = Separation(
-                sides=(tuple(nodes), others),
+                sides=(tuple(node for node in nodes if node not in bridges), others),
                 way=way,
                 leader=self.leader,
                 gates=self.gates,

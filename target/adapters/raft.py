@@ -15,6 +15,7 @@ from zlib import crc32
 from harness.core.cluster import Cluster, Place, ServerSpec
 from harness.core.errors import UsageError
 from harness.core.operations import ANSWERED, Call, Completion, Outcome
+from harness.core.operators import asked_among
 from harness.core.protocols import Client, NodeStatus, TargetOptions
 from harness.core.rng import derive
 from harness.core.simulation import Host, SimulatedServer
@@ -201,7 +202,7 @@ class RaftTarget(OperatorRequests):
 
     async def statuses(self, cluster: Cluster, timeout_s: float) -> Mapping[str, NodeStatus]:
         """The status of each node that answers in time."""
-        asked = (status_of(cluster, node, timeout_s) for node in cluster.nodes)
+        asked = (status_of(cluster, node, timeout_s) for node in asked_among(cluster.nodes))
         return {
             it.node: NodeStatus(it.node, it.role, it.term, it.leader, it.wall_ns, it.monotonic_ns)
             for it in await asyncio.gather(*asked)

@@ -50,8 +50,10 @@ class ServerSockets:
         closed: the connections that any process of the node has closed in the last minute.
     """
 
-    def __init__(self, machine: Machine) -> None:
+    def __init__(self, machine: Machine, *, only_listening: bool = False) -> None:
         """Raises OSError if the kernel does not list sockets."""
+        # On a shared machine, only the connections show which proxies belong to the server.
+        states = 1 << LISTEN if only_listening and not machine.shared else _ALL_STATES
         pids = [it.pid for it in machines.server_processes(machine)] if machine.shared else []
         with ExitStack() as stack:
             netns = machine.netns
@@ -60,13 +62,14 @@ class ServerSockets:
                 netns = linux.open_netns(pids[0])
                 stack.callback(os.close, netns)
             with linux.in_netns(netns):
-                tcp, udp = list(_listed(socket.IPPROTO_TCP)), list(_listed(socket.IPPROTO_UDP))
+                tcp = list(_listed(socket.IPPROTO_TCP, states))
+                udp = [] if only_listening else list(_listed(socket.IPPROTO_UDP, states))
         if machine.shared:
             own = socket_inodes(pids)
             own |= _of_local_proxies(own, tcp)
         else:
             own = {it.inode for it in tcp + udp if it.inode and it.local[0] != _DOCKER_DNS}
-            own -= socket_inodes([os.getpid()])
+            own -= socket_inodes([os.getpid()] if own else [])
         self.listening = {it.local for it in tcp if it.inode in own and it.state == LISTEN}
         self.ports = {port for _, port in self.listening}
         self.udp_ports = {it.local[1] for it in udp if it.inode in own}
@@ -78,8 +81,8 @@ class ServerSockets:
         return sorted((it for it in self.tcp if it.state == _ESTABLISHED), key=lambda it: it.ack_ms)
 
 
-def _listed(protocol: int) -> Iterator[Socket]:
-    for family, body in machines.dump_sockets(protocol, _ALL_STATES, 1 << (_INFO - 1)):
+def _listed(protocol: int, states: int) -> Iterator[Socket]:
+    for family, body in machines.dump_sockets(protocol, states, 1 << (_INFO - 1)):
         port, remote_port, address, remote = struct.unpack_from("!HH16s16s", body, 4)
         info = dict(attributes(body[72:])).get(_INFO, b"").ljust(_TCP_INFO.size, b"\0")
         yield Socket(

@@ -1,7 +1,8 @@
 """Measures how many runs on real nodes this machine carries.
 
 The whole load of the machine is charged to the runs whose clients are at work. So set-ups, checks
-and other programs all make the estimate more careful.
+and other programs all make the estimate more careful. Walks wait for their conditions, so they
+need less care: one more fits if the machine has as much room as one of ours takes.
 """
 
 from __future__ import annotations
@@ -15,6 +16,7 @@ from math import exp, inf
 from pathlib import Path
 
 from harness.engine.overload import blocked_ns
+from harness.runs.sharing import family
 
 PROCESSORS, BLOCKED, MEMORY = 0.95, 0.6, 0.6
 """The targets: the busy share of the processors, the share of the time in which tasks wait for the
@@ -23,7 +25,7 @@ SHORTEST_S = 0.2
 """The kernel's counters are too coarse for a shorter period."""
 SMOOTHING_S = 1.5
 """The time constant of the averages."""
-PAUSES_S = 20.0
+PAUSES_S = 12.0
 """That of the averages for runs whose load has long pauses, such as the elections in a walk."""
 BACK_OFF = 0.75
 """Each run that has lost its verdict in an overload multiplies the targets by this factor.
@@ -38,11 +40,13 @@ class Usage:
 
     Attributes:
         used_s: for each resource, a counter that grows by 1 per second at the resource's target.
+        own_s: the same for the processor time of this process and its descendants.
     """
 
     at_s: float
     used_s: Sequence[float]
     free_bytes: float
+    own_s: float = 0.0
 
 
 def usage(root: Path = Path("/")) -> Usage | None:
@@ -69,7 +73,16 @@ def usage(root: Path = Path("/")) -> Usage | None:
                 most = int((group / limit).read_text())
                 free.append(most - int(_table(group / "memory.stat")[used][0]))
     used_s = [blocked_ns() / 1e9 / BLOCKED, *(seconds / PROCESSORS for seconds in busy_s)]
-    return Usage(now, used_s, min(free))
+    return Usage(now, used_s, min(free), _own_processor_s() / len(cores) / PROCESSORS)
+
+
+def _own_processor_s() -> float:
+    ticks = 0
+    for pid in family(os.getpid()):
+        with suppress(OSError):  # The four fields include children that have ended.
+            fields = Path(f"/proc/{pid}/stat").read_bytes().rpartition(b")")[2].split()
+            ticks += sum(map(int, fields[11:15]))
+    return ticks / os.sysconf("SC_CLK_TCK")
 
 
 def _table(path: Path) -> dict[str, list[str]]:
@@ -92,15 +105,26 @@ class _Averages:
 
     smoothing_s: float
     load: float = 0.0
+    own: float = 0.0
     runs: float = 0.0
+    filled: float = 0.0
+    """The average of 1, which shows how much the start at 0 still lowers the others."""
 
-    def add(self, load: float, runs: int, passed_s: float) -> None:
+    def add(self, load: float, own: float, runs: int, passed_s: float) -> None:
         weight = 1 - exp(-passed_s / self.smoothing_s)
+        self.filled += weight * (1 - self.filled)
+        self.own += weight * (own - self.own)
         self.load += weight * (load - self.load)
         self.runs += weight * (runs - self.runs)
 
     def fitting(self, target: float) -> float:
         return self.runs * target / self.load if self.load > 0 else inf
+
+    def has_room_for(self, runs: int, target: float) -> bool:
+        """Whether this number of our runs would fit beside the other programs."""
+        if self.own <= 0 or self.runs <= 0:
+            return False
+        return (self.load - self.own) / self.filled + runs * self.own / self.runs <= target
 
 
 @dataclass(slots=True)
@@ -129,12 +153,15 @@ class Headroom:
         if (passed_s := now.at_s - last.at_s) >= SHORTEST_S:
             used_s = max(new - old for new, old in zip(now.used_s, last.used_s, strict=False))
             memory = (1 - now.free_bytes / max(1, first.free_bytes)) / MEMORY
-            self._last = now
+            self._last, own = now, max(0.0, now.own_s - last.own_s) / passed_s
             for averages in (self._recent, self._longer):
-                averages.add(max(used_s / passed_s, memory), loading, passed_s)
+                averages.add(max(used_s / passed_s, memory), own, loading, passed_s)
         fitting = min(self._recent.fitting(self._target), 2 * self._recent.runs + 1)
         if has_pauses:
             fitting = min(fitting, self._longer.fitting(self._target))
+            both = self._recent, self._longer
+            if all(averages.has_room_for(loading + 1, self._target) for averages in both):
+                fitting = max(fitting, loading + 1)
         return max(1, int(fitting))
 
     def learn(self, *, overloaded: bool) -> None:

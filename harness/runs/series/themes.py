@@ -140,12 +140,12 @@ _CLUSTER_THEMES = (
 )
 
 CLUSTER = (
-    Group("walk", 33, (_WALK,)),
-    Group("network walk", 24, (_NETWORK_WALK,)),
-    Group("cluster states", 23, (_CLUSTER_STATES,), least_budget_s=120),
-    Group("cluster", 11, _CLUSTER_THEMES),
-    Group("states", 5, (STATES,)),
-    Group("single node", 4, (_POWER, _RESTARTS, _LOST_SYNC, _SLOW_READERS, _IO_ERROR)),
+    Group("walk", 41, (_WALK,)),
+    Group("network walk", 27, (_NETWORK_WALK,)),
+    Group("cluster states", 16, (_CLUSTER_STATES,), least_budget_s=120),
+    Group("cluster", 9, _CLUSTER_THEMES),
+    Group("states", 4, (STATES,)),
+    Group("single node", 3, (_POWER, _RESTARTS, _LOST_SYNC, _SLOW_READERS, _IO_ERROR)),
 )
 """For a system that can walk. A suite begins with the first group."""
 BESIDE_CLUSTER = 33

@@ -8,6 +8,7 @@ import msgspec
 
 from harness.core.values import Value, freeze, thaw
 from harness.nemesis.walk.steps.base import Step
+from harness.nemesis.walk.steps.bridge import Bridge
 from harness.nemesis.walk.steps.hop import Ending, Hop, Late
 from harness.nemesis.walk.steps.operator import Act, Add, Compact, Remove, Transfer
 from harness.nemesis.walk.steps.servers import EmptyDisk, FailDisk, Stop
@@ -16,6 +17,7 @@ from harness.nemesis.walk.steps.service import Flood, Heal, Without
 __all__ = [
     "Act",
     "Add",
+    "Bridge",
     "Compact",
     "EmptyDisk",
     "Ending",
@@ -35,6 +37,7 @@ __all__ = [
 
 _Stored = (
     Hop
+    | Bridge
     | Stop
     | FailDisk
     | EmptyDisk

@@ -208,7 +208,10 @@ class _Hopping:
         server = server or await self._first_answer(self._until_ns)
         served_ns = walker.now()
         # The questions come before the last write, so that the next hop can follow it at once.
-        walker.leader = await calls.leader(nodes, ASK_S[:1])
+        likely = [led if led in nodes else server] if server else nodes
+        walker.leader = await calls.leader(likely, ASK_S[:1])
+        if not walker.leader and (rest := {*nodes} - {*likely}):
+            walker.leader = await calls.leader(rest, ASK_S[:1])
         if server and calls.followers_serve:
             await calls.read_copies(nodes, walker.healed_ns, WAITING_S)
         if server and hop.writes:
@@ -270,7 +273,8 @@ class _Hopping:
         """Delivers messages round by round. Those of a new leader still wait when this returns."""
         self._walker.leader = ""
         while waiting := await self._await_messages(self._until_ns):
-            self._walker.leader = await self._calls.leader(self._nodes, ASK_S[:1])
+            senders = {sender for sender, _ in waiting}
+            self._walker.leader = await self._calls.leader(senders, ASK_S[:1])
             if self._walker.leader:
                 return True
             await self._deliver(waiting)

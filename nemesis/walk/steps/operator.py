@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
 from typing import Self
@@ -94,7 +94,7 @@ class _Change(Step, frozen=True, kw_only=True):
         hops = tuple(filter(None, (hop.moved(places) for hop in self.hops)))
         return step.but(hops=hops) if step else None
 
-    async def _interrupt(self, walker: Walker, node: str, request: Request) -> None:
+    async def _interrupt(self, walker: Walker, nodes: Sequence[str], request: Request) -> None:
         async def ask() -> None:
             with suppress(*REFUSED):
                 await request()
@@ -103,15 +103,16 @@ class _Change(Step, frozen=True, kw_only=True):
             leader = await walker.conditions.leader(walker.order, ASK_S[1:2])
             return bool(await walker.conditions.leader({*walker.order} - {leader}, ASK_S[1:2]))
 
-        walker.say(f"{walker.leader or 'The leader'} was cut off, and asked to {self.kind} {node}.")
+        leader = walker.leader or "The leader"
+        walker.say(f"{leader} was cut off, and asked to {self.kind} {listed(nodes)}.")
         async with walker.separating([walker.writer], walker.usual_way):
             asking = asyncio.create_task(ask())
         try:
-            await asyncio.sleep(POLL_S)
+            await asyncio.sleep(POLL_S * len(nodes))
             for hop in self.hops:
                 await hop.take(walker)
             await walker.reconnect()
-            others = [other for other in walker.order if other != node]
+            others = [other for other in walker.order if other != nodes[0]]
             await walker.conditions.await_write(
                 others, "", walker.now() + round(OPERATOR_S * SECOND)
             )
@@ -123,19 +124,25 @@ class _Change(Step, frozen=True, kw_only=True):
 
 
 class Remove(_Change, frozen=True, kw_only=True, tag="remove"):
-    """Removes a member of a healed cluster. It stays removed until the cluster heals again."""
+    """Removes a member of a healed cluster. It stays removed until the cluster heals again.
+
+    While the leader is cut off, it is also asked to remove the further ``nodes``. A correct system
+    makes only one change at a time.
+    """
 
     way: str
 
     def is_possible(self, walker: Walker) -> bool:
-        return walker.is_healed and not walker.emptied and len(self.nodes) == 1
+        return walker.is_healed and not walker.emptied and bool(self.nodes)
 
     async def take(self, walker: Walker) -> None:
-        (node,) = walker.nodes_at(self.nodes)
+        node, *further = walker.nodes_at(self.nodes)
         fault = MembersFault(
             how="replace" if self.way == REPLACE else "remove", who="one", order=(node,)
         )
-        fault.interrupt = partial(self._interrupt, walker, node) if self.hops else None
+        if self.hops:
+            fault.also = tuple(further) if self.way != REPLACE else ()
+            fault.interrupt = partial(self._interrupt, walker, (node, *fault.also))
         part = await walker.inject(fault, self.way, limit_s=MEMBERS_S)
         walker.is_healed = False
         if part:
@@ -156,5 +163,5 @@ class Add(_Change, frozen=True, kw_only=True, tag="add"):
     async def take(self, walker: Walker) -> None:
         assert walker.removal
         fault, _ = walker.removal
-        fault.interrupt = partial(self._interrupt, walker, fault.nodes[0]) if self.hops else None
+        fault.interrupt = partial(self._interrupt, walker, fault.nodes) if self.hops else None
         await walker.heal()

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Iterator
+from typing import Self
 
 from harness.core.units import SECOND
 from harness.nemesis.shapes import between
@@ -16,11 +18,25 @@ healed cluster rests as long, because a node may still be catching up."""
 
 
 class Heal(Step, frozen=True, kw_only=True, tag="heal"):
-    """Ends an episode. All nodes return, and each is read."""
+    """Ends an episode. All nodes return, and each is read.
+
+    If it ``floods``, the majority gets many writes while the others catch up.
+    """
+
+    floods: bool = False
 
     async def take(self, walker: Walker) -> None:
+        if self.floods and walker.is_serving:
+            writers = walker.majority
+            await walker.reconnect()
+            writes = await walker.conditions.flood(writers)
+            walker.say(f"The other nodes returned during {writes:,} writes.")
         walker.say("The cluster was healed.")
         await walker.heal()
+
+    def simpler(self) -> Iterator[Self]:
+        if self.floods:
+            yield self.but(floods=False)
 
 
 class Flood(Step, frozen=True, kw_only=True, tag="flood"):
@@ -30,13 +46,12 @@ class Flood(Step, frozen=True, kw_only=True, tag="flood"):
         return walker.is_serving
 
     async def take(self, walker: Walker) -> None:
-        writes, has_new_files = await walker.conditions.flood(walker.majority)
-        walker.say(f"{listed(walker.majority)} took {writes:,} more writes.")
-        advice = (
-            f"No server made a new file in {writes:,} writes, so a node may never need a "
-            "snapshot. Lower the servers' threshold for snapshots, or their size of log files."
-        )
-        walker.note_once(self.kind, "" if has_new_files else advice)
+        writes = await walker.conditions.flood(walker.majority)
+        if absent := {*walker.order} - {*walker.majority}:
+            walker.say(f"{listed(absent)} missed {writes:,} more writes.")
+            walker.most_missed = max(walker.most_missed, writes)
+        else:
+            walker.say(f"The nodes took {writes:,} more writes.")
 
 
 class Without(NodeStep, frozen=True, kw_only=True, tag="without"):

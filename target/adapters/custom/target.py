@@ -15,7 +15,7 @@ from harness.core import logs
 from harness.core.cluster import Cluster, Place, ServerSpec
 from harness.core.errors import NodeFailure, UsageError
 from harness.core.operations import BUILT_IN, FIRST_FINAL, MISMATCH, Call, Completion, Outcome
-from harness.core.operators import NAME_LEADER, TRANSFER
+from harness.core.operators import NAME_LEADER, TRANSFER, asked_among
 from harness.core.programs import Program
 from harness.core.protocols import Client, ExternalContainers, NodeStatus, TargetOptions
 from harness.core.services import Service, called_nodes, open_ports
@@ -572,12 +572,14 @@ class CustomTarget:
 
         The client's ``leader()`` returns a node's name or address, or True for the node itself.
         """
-        for node in called_nodes(cluster):
+        for node in asked_among(called_nodes(cluster)):
             if node not in self._leader_calls or self._leader_calls[node].done():
                 self._leader_calls[node] = asyncio.create_task(self._ask_leader(cluster, node))
-        await asyncio.wait(self._leader_calls.values(), timeout=timeout_s)
+        calls = {node: self._leader_calls[node] for node in asked_among(self._leader_calls)}
+        if calls:
+            await asyncio.wait(calls.values(), timeout=timeout_s)
         found = {}
-        for node, task in self._leader_calls.items():
+        for node, task in calls.items():
             answer = task.result() if task.done() else None
             if answer is not None:
                 leader = node if answer is True else node_of(str(answer), cluster)

@@ -14,6 +14,7 @@ from dataclasses import replace
 from harness.core.cluster import Cluster, Place, ServerSpec
 from harness.core.errors import UsageError
 from harness.core.operations import Call, Outcome
+from harness.core.operators import asked_among
 from harness.core.programs import Program
 from harness.core.protocols import Client, NodeStatus, TargetOptions
 from harness.core.transactions import TXN
@@ -123,7 +124,7 @@ class EtcdTarget:
                     return NodeStatus(node, role, int(term), str(led) if led else None)
             return None
 
-        answers = [it for it in await asyncio.gather(*map(ask, cluster.nodes)) if it is not None]
+        answers = filter(None, await asyncio.gather(*map(ask, asked_among(cluster.nodes))))
         named = (replace(it, leader=self._names.get(it.leader or "")) for it in answers)
         return {status.node: status for status in named}
 
