@@ -16,6 +16,7 @@ from harness.core.cluster import SeesConnections
 from harness.core.operators import leader_of, only_asking
 from harness.core.protocols import FaultContext, HasLeader
 from harness.core.reference_counts import NO_NEW_CALLS
+from harness.core.tasks import cancel_all
 from harness.core.units import SECOND
 from harness.nemesis.faults import REFUSED, in_state, until
 from harness.nemesis.rejoin import changed_nodes, start_exited
@@ -33,6 +34,7 @@ ASK_S = (0.08, 0.3, 1.0)
 READ_S = 3.0
 USUAL_WRITES, USUAL_S = 15, 1.5
 """A busy hop lasts for this number of writes, or for this time."""
+FLOOD_WRITERS = 6
 MANY_WRITES, MOST_WRITES, FLOOD_S = 60, 2000, 4.0
 """A flood makes at least the first number of writes. It ends with a new file, or at a limit."""
 
@@ -115,7 +117,7 @@ class Conditions:
     async def leader(self, present: Collection[str], limits_s: Sequence[float] = ASK_S) -> str:
         """The present node that leads. Empty if there is none, or if the client cannot tell."""
         context = self._context
-        for limit_s in limits_s if context.led else ():
+        for limit_s in limits_s if context.led and present else ():
             assert isinstance(context.target, HasLeader)
             with only_asking(present):
                 statuses = await context.target.statuses(context.cluster, limit_s)
@@ -270,12 +272,21 @@ class Conditions:
             writes = len([*self._seen.acknowledged(present, since_ns)])
             if writes >= MANY_WRITES:
                 is_new = is_new or bool(await self._files(folders) - before)
-            if (is_new and writes >= MANY_WRITES) or writes >= MOST_WRITES or self._is_stopped():
-                return True
-            context.burst(self._writers(present, since_ns)[0], 2, 16)
-            return False
+            if not self.can_be_quiet:
+                context.burst(self._writers(present, since_ns)[0], 2, 16)
+            return (is_new and writes >= MANY_WRITES) or writes >= MOST_WRITES or self._is_stopped()
 
-        await until(is_enough, FLOOD_S, POLL_S)
+        async def keep_writing() -> None:
+            while self._calls and self.can_be_quiet:
+                write = self._calls.write(self._writers(present, 0)[0], overwrites=True)
+                await asyncio.sleep(MOMENT_S)
+                await asyncio.wait([write], timeout=LOOK_S)
+
+        writers = [asyncio.create_task(keep_writing()) for _ in range(FLOOD_WRITERS)]
+        try:
+            await until(is_enough, FLOOD_S, POLL_S)
+        finally:
+            await cancel_all(writers)
         return writes
 
     async def _files(self, folders: Sequence[Path]) -> set[tuple[Path, int]]:

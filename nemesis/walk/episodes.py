@@ -8,7 +8,7 @@ ingredients are dealt like cards, so that even a short walk gets each of them.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass, field
 from itertools import permutations
 from random import Random
@@ -38,8 +38,8 @@ from harness.nemesis.walk.steps import (
 )
 from harness.nemesis.walk.walker import Walker
 
-HOPS = 4, 9
-"""The fewest and the most hops of an episode. Even a short walk has the first number."""
+HOPS = 3, 6, 6, 9
+"""The numbers of hops in an episode. Even a short walk has the first number."""
 CANDIDATES = 30
 """The next majority is the best of this number of random ones."""
 OFTEN, SOMETIMES, RARELY = 0.7, 0.4, 0.15
@@ -58,9 +58,10 @@ PATIENCE, LEAST_PATIENCE_S = 2.5, 1.0
 CHANGE_HOP_MS = 3000
 """The longest hop during a change of the members, which has its own time limit."""
 TAILS = 1, 3, 6, 10, 20
-ROUNDS = 0, 0, 0, 0, 1, 2, 2, 3, 4, 4, 4, 6
-"""Those after an election. After an even number, a leader has the answers to all that has arrived,
-so it may promise the most."""
+ROUNDS = (0, 0, 0, 1, 2), (1, 2, 2, 3, 4, 4, 4, 6)
+"""Those of a short and of a longer hop, after their elections. A request and its answer are two."""
+ELECTION_ROUNDS = 2, 2, 3, 4
+"""Guesses for the length of an election that the walk cannot see."""
 
 Card = TypeVar("Card")
 EndsAfter = Literal["", "opening", "election", "serving"]
@@ -75,7 +76,7 @@ class Ingredients:
         deposes: whether each majority lacks the last leader.
         lag: one follower after the other stays away for this number of hops, unless it is 0.
         pauses_leader: whether a leader is paused while it is away, so that it cannot step down.
-        ends_after: when most hops are cut short.
+        endings: how each hop is cut short.
         stop, disk_error, action: what happens to the shared node between two hops.
     """
 
@@ -88,7 +89,7 @@ class Ingredients:
     has_late_messages: bool
     has_bridges: bool
     pauses_leader: bool
-    ends_after: EndsAfter
+    endings: Iterator[Ending | None]
     floods: bool
     overwrites: bool
     is_busy: bool
@@ -187,17 +188,18 @@ class Episodes:
         endings: list[EndsAfter] = ["", "", "opening", "serving"]
         endings += ["election", "election"] if walker.context.led else ["opening"]
         cuts_short = walker.gates.exist and (not is_slow or chance(RARELY))
+        ends_after = self._deal("endings", endings) if cuts_short else ""
         return Ingredients(
             way=way,
             port=self.rng.choice(ports) if way == ways.PORT else 0,
-            deposes=uses("deposes", 2, 3),
+            deposes=ends_after == "election" or uses("deposes", 3, 5),
             lag=self.rng.randint(2, 3) if chance(OFTEN if has_spares else RARELY) else 0,
             has_stars=len(walker.order) > 3 and not is_slow and uses("stars", 1, 2),
             has_tails=uses("tails", 3, 4),
             has_late_messages=walker.gates.exist and uses("late", 2, 3),
             has_bridges=bool(walker.usual_way) and not is_slow and uses("bridges", 1, 3),
             pauses_leader=bool(self._one_of(not is_slow and uses("pauses", 1, 3), [ways.PAUSE])),
-            ends_after=self._deal("endings", endings) if cuts_short else "",
+            endings=self._endings(ends_after),
             floods=uses("floods", 1, 3) or not (walker.most_missed or is_slow),
             overwrites=uses("overwrites", 1, 2),
             is_busy=uses("busy", 1, 7),
@@ -241,7 +243,7 @@ class Episodes:
         return tuple(hop.but(limit_ms=min(hop.limit_ms, CHANGE_HOP_MS)) for hop in hops)
 
     def _episode(self, until_ns: int) -> Iterator[Step]:
-        walker, using, hops = self.walker, self._ingredients(), self.rng.randint(*HOPS)
+        walker, using, hops = self.walker, self._ingredients(), self.rng.choice(HOPS)
         stalls, laggard, flooded_ns = 0, "", self.spent_ns[Flood]
         for number in range(hops):
             if (walker.now() >= until_ns or stalls >= 2) and walker.tally.hops >= HOPS[0]:
@@ -274,11 +276,15 @@ class Episodes:
                 laggard in nodes,
                 using.deposes and walker.leader in nodes,
                 shared * is_far,
+                using.has_stars and not self._former_leaders({*nodes} & {*walker.majority}),
                 self.rng.random(),
             )
 
         size = majority(len(walker.order))
         return min((self.rng.sample(walker.order, size) for _ in range(CANDIDATES)), key=rank)
+
+    def _former_leaders(self, nodes: Collection[str]) -> list[str]:
+        return [node for node in self._leaders[-len(self.walker.order) :] if node in nodes]
 
     def _between_hops(self, using: Ingredients, shared: str) -> Iterator[Step]:
         walker, chance = self.walker, self._chance
@@ -322,8 +328,10 @@ class Episodes:
     def _hop(self, using: Ingredients, nodes: Sequence[str]) -> Hop:
         walker, chance, rng = self.walker, self._chance, self.rng
         places = walker.places_of(nodes)
-        former = [node for node in self._leaders[-HOPS[0] :] if node in nodes]
-        centre = rng.choice(former if former and chance(OFTEN) else nodes)
+        # After a write, a correct system lets only a shared node win.
+        shared = [node for node in nodes if node in walker.majority]
+        likely = shared if walker.is_serving else self._former_leaders(nodes) or shared
+        centre = rng.choice(likely if likely and chance(OFTEN) else nodes)
         links = permutations(places, 2) if using.has_late_messages else ()
         waits_s = sorted(walker.waits_s) or [0]
         slow_s = max(self._failover_s, waits_s[len(waits_s) * 9 // 10])
@@ -335,7 +343,7 @@ class Episodes:
             tail=self._tail() if using.has_tails and chance(OFTEN) else 0,
             late=tuple(self._late(*link) for link in links if chance(OFTEN)),
             writes=rng.choice((0, 1, 1, 1, 5)),
-            ending=None if chance(RARELY) else self._ending(using.ends_after),
+            ending=next(using.endings),
             overwrites=using.overwrites,
             is_busy=using.is_busy,
             limit_ms=round(1000 * max(LEAST_PATIENCE_S, PATIENCE * slow_s)),
@@ -346,13 +354,21 @@ class Episodes:
         few = Late(sender, receiver, self.rng.randint(1, 3), "lost")
         return self.rng.choice((every, every, few, Late(sender, receiver, 0, "overtaken")))
 
-    def _ending(self, after: EndsAfter) -> Ending | None:
+    def _endings(self, after: EndsAfter) -> Iterator[Ending | None]:
+        """A short hop, a longer one and a whole one take turns.
+
+        So two leaders leave unfinished work, and the third hop shows what has become of it.
+        """
         rng = self.rng
-        if after == "election":
-            return Ending(after, rng.choice(ROUNDS))
-        if after == "serving":
-            return Ending(after, rng.choice((1, 1, 2)))
-        if after == "opening" and self._chance(OFTEN):
-            by_messages = Ending(after, messages=rng.randint(1, 4 * len(self.walker.order)))
-            return rng.choice((by_messages, Ending(after, rounds=rng.randint(1, 8))))
-        return None
+        while True:
+            if after == "serving":
+                yield from (Ending(after, rng.choice((1, 1, 2))) for _ in range(2))
+            elif after == "election":
+                yield from (Ending(after, rng.choice(rounds)) for rounds in ROUNDS)
+            elif after and self._chance(SOMETIMES):
+                counts = rng.sample(range(1, 4 * len(self.walker.order)), 2)
+                yield from (Ending(after, messages=count) for count in sorted(counts))
+            elif after:
+                election = rng.choice(ELECTION_ROUNDS)
+                yield from (Ending(after, election + rng.choice(rounds)) for rounds in ROUNDS)
+            yield None

@@ -71,11 +71,16 @@ class Rotation:
         """A theme gets one of the workloads that it wants in two of three turns.
 
         A walk gets transactions last. They often run at the leader, and hide a node's own copy.
+        Its first other workload has registers, because only these are overwritten and deleted.
         """
         wants = theme.wants
         if wants == LOSSES and not {*wants} & {*workloads}:
             wants = READS  # The final reads of registers still show more losses than a watch.
         wanted = [name for name in workloads if name in wants and self.turns[theme.name] % 3 < 2]
+        if theme.is_walk:
+            is_other_turn = not wanted and self.turns[theme.name] % 6 == 2
+            wanted = [name for name in workloads if name in READS] if is_other_turn else wanted
+            wanted = [name for name in wanted if name not in TRANSACTION_MODELS] or wanted
 
         def use(name: str) -> tuple[float, float, bool]:
             own = self.uses(theme, name) / WEIGHTS.get(name, 1)

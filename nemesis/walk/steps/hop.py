@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Collection, Iterator, Mapping
+from functools import partial
 from typing import Literal, NamedTuple, Self
 
 from harness.core.cluster import Link
@@ -121,7 +122,7 @@ class _Hopping:
         self._others = [node for node in walker.order if node not in self._nodes]
         self._inner = between(self._nodes, self._nodes)
         self._ending = hop.ending if walker.gates.exist else None
-        self._was_open = walker.gates.opened
+        self._was_open, self._last_majority = walker.gates.opened, walker.majority
         self._links: set[Link] = set()
         """The links that this hop has connected."""
         self._overtaken: list[Link] = []
@@ -204,6 +205,7 @@ class _Hopping:
             server := await self._first_answer(self._star_until_ns)
         ):
             walker.say("That was not enough, so they reached each other too.")
+            self._opened_ns = walker.now()
             await self._connect(self._inner, is_stepwise=False)
         server = server or await self._first_answer(self._until_ns)
         served_ns = walker.now()
@@ -271,13 +273,19 @@ class _Hopping:
 
     async def _await_election(self) -> bool:
         """Delivers messages round by round. Those of a new leader still wait when this returns."""
-        self._walker.leader = ""
+        walker, ask = self._walker, partial(self._calls.leader, limits_s=ASK_S[:1])
+        led, walker.leader = walker.leader, ""
+        # A node that returns may not have heard of its successor.
+        deposed = await ask({*self._nodes} - {led, *self._last_majority})
         while waiting := await self._await_messages(self._until_ns):
             senders = {sender for sender, _ in waiting}
-            self._walker.leader = await self._calls.leader(senders, ASK_S[:1])
-            if self._walker.leader:
+            deposed = await ask([deposed]) if deposed in senders else deposed
+            walker.leader = await ask(senders - {deposed})
+            if walker.leader:
                 return True
             await self._deliver(waiting)
+            if deposed and any(walker.context.seen.answers(self._opened_ns)):
+                deposed = ""
         return False
 
     async def _pass_messages(self, ending: Ending) -> int:
