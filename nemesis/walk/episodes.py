@@ -12,7 +12,7 @@ from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass, field
 from itertools import permutations
 from random import Random
-from typing import Any, Literal, TypeVar
+from typing import Any, Literal, TypeVar, get_args
 
 from harness.core.operators import MEMBERS, operator_of
 from harness.nemesis.rejoin import member_operator
@@ -42,7 +42,7 @@ HOPS = 3, 6, 6, 9
 """The numbers of hops in an episode. Even a short walk has the first number."""
 CANDIDATES = 30
 """The next majority is the best of this number of random ones."""
-OFTEN, SOMETIMES, RARELY = 0.7, 0.4, 0.15
+OFTEN, SOMETIMES, RARELY, HARDLY = 0.7, 0.4, 0.15, 0.06
 """The chances of an ingredient in an episode, and of its use in a hop."""
 TIME_SHARE = 0.08
 """A kind of step that is not needed for the hops gets at most this share of the time."""
@@ -57,7 +57,7 @@ PATIENCE, LEAST_PATIENCE_S = 2.5, 1.0
 """A hop waits this many times as long as slow majorities have taken, but at least this time."""
 CHANGE_HOP_MS = 3000
 """The longest hop during a change of the members, which has its own time limit."""
-TAILS = 1, 3, 6, 10, 20
+TAILS = 1, 3, 6, 6, 10, 20
 ROUNDS = (0, 0, 0, 1, 2), (1, 2, 2, 3, 4, 4, 4, 6)
 """Those of a short and of a longer hop, after their elections. A request and its answer are two."""
 ELECTION_ROUNDS = 2, 2, 3, 4
@@ -65,6 +65,16 @@ ELECTION_ROUNDS = 2, 2, 3, 4
 
 Card = TypeVar("Card")
 EndsAfter = Literal["", "opening", "election", "serving"]
+Extra = Literal["restarts", "pauses", "bridges", "floods", "disk errors", "load"]
+EXTRAS: Sequence[Collection[Extra]] = (
+    *[()] * 3,
+    *((extra,) for extra in get_args(Extra)),
+    ("restarts",),
+    ("restarts", "floods"),
+    ("pauses",),
+    ("bridges",),
+)
+"""These ingredients undo the states that the others build up, so most episodes have at most one."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -170,41 +180,57 @@ class Episodes:
         usable = [*filter(self._works, [*(way for way in wanted if way in self.allowed), *actions])]
         return self.rng.choice(usable) if usable and self._chance(share) else ""
 
-    def _ingredients(self) -> Ingredients:
-        walker, chance, uses = self.walker, self._chance, self._uses
+    def _extras(self) -> set[Extra]:
+        """Mostly one. A short walk has few episodes, so the first ones are not left to chance."""
+        if not self.spent_ns[Hop]:
+            return {"restarts", "floods"}
+        dealt = self._deal("extras", EXTRAS)
+        return {*dealt, *(extra for extra in get_args(Extra) if self._chance(HARDLY))}
+
+    def _ending_kind(self) -> EndsAfter:
+        walker = self.walker
+        if not walker.gates.exist or (self._is_slow and not self._chance(RARELY)):
+            return ""
+        election: EndsAfter = "election" if walker.context.led else "opening"
+        kinds: list[EndsAfter] = ["", "", "opening", "serving", "serving", *[election] * 3]
+        return self._deal("endings", kinds)
+
+    def _stop_way(self) -> str:
+        if self.walker.waking_ns + self.spent_ns[Stop] > RESTARTS_SHARE * self.spent_ns.total():
+            return ""
+        first = "" if self.spent_ns[Stop] else self._one_of(1, [ways.POWER])
+        return first or self._one_of(1, [*ways.ENDS, ways.KILL, ways.POWER])
+
+    def _ingredients(self, extras: Collection[Extra]) -> Ingredients:
+        walker, is_slow, uses = self.walker, self._is_slow, self._uses
         operator = operator_of(walker.context.target)
         actions = operator.named if operator and ways.ACTION in self.allowed else ()
         ports = [port for port in self.ports if self._works(f"{ways.PORT} {port}")]
         has_spares = len(walker.order) - majority(len(walker.order)) > 1
-        is_slow = self._is_slow
-        way = self._one_of(1 - RARELY if is_slow else RARELY, [ways.RESET])
+        way = self._one_of(1 - RARELY if is_slow else HARDLY, [ways.RESET])
         way = way or self._one_of(RARELY, [ways.PORT] * bool(ports)) or walker.usual_way
-        restarts_ns = walker.waking_ns + self.spent_ns[Stop]
-        may_restart = restarts_ns <= RESTARTS_SHARE * self.spent_ns.total()
-        ends = [*ways.ENDS, ways.KILL, ways.POWER] if may_restart else []
-        # A short walk has few episodes, so chance alone would often leave out all restarts.
-        stop = "" if self.spent_ns[Stop] else self._one_of(1, [ways.POWER])
-        stop = stop or self._one_of(uses("stop", 1, 2), ends)
-        endings: list[EndsAfter] = ["", "", "opening", "serving"]
-        endings += ["election", "election"] if walker.context.led else ["opening"]
-        cuts_short = walker.gates.exist and (not is_slow or chance(RARELY))
-        ends_after = self._deal("endings", endings) if cuts_short else ""
+        ends_after = self._ending_kind()
+        pauses_leader = bool(self._one_of("pauses" in extras and not is_slow, [ways.PAUSE]))
+        has_bridges = "bridges" in extras and bool(walker.usual_way) and not is_slow
+        needs_elections = ends_after == "election" or pauses_leader or has_bridges
+        stop = self._stop_way() if "restarts" in extras else ""
         return Ingredients(
             way=way,
             port=self.rng.choice(ports) if way == ways.PORT else 0,
-            deposes=ends_after == "election" or uses("deposes", 3, 5),
-            lag=self.rng.randint(2, 3) if chance(OFTEN if has_spares else RARELY) else 0,
+            deposes=needs_elections or self._chance(OFTEN if is_slow else SOMETIMES),
+            lag=self.rng.randint(2, 3) if self._chance(OFTEN if has_spares else HARDLY) else 0,
             has_stars=len(walker.order) > 3 and not is_slow and uses("stars", 1, 2),
-            has_tails=uses("tails", 3, 4),
-            has_late_messages=walker.gates.exist and uses("late", 2, 3),
-            has_bridges=bool(walker.usual_way) and not is_slow and uses("bridges", 1, 3),
-            pauses_leader=bool(self._one_of(not is_slow and uses("pauses", 1, 3), [ways.PAUSE])),
+            has_tails=uses("tails", 4, 5),
+            has_late_messages=walker.gates.exist
+            and (ends_after == "serving" or uses("late", 1, 2)),
+            has_bridges=has_bridges,
+            pauses_leader=pauses_leader,
             endings=self._endings(ends_after),
-            floods=uses("floods", 1, 3) or not (walker.most_missed or is_slow),
+            floods="floods" in extras or not (walker.most_missed or is_slow),
             overwrites=uses("overwrites", 1, 2),
-            is_busy=uses("busy", 1, 7),
-            stop=stop or self._one_of(RARELY, [ways.PAUSE]),
-            disk_error=self._one_of(RARELY, ways.DISK_ERRORS),
+            is_busy="load" in extras,
+            stop=stop or self._one_of(HARDLY, [ways.PAUSE]),
+            disk_error=self._one_of("disk errors" in extras, ways.DISK_ERRORS),
             action=self._one_of(SOMETIMES, [ways.COMPACT], actions),
         )
 
@@ -237,15 +263,15 @@ class Episodes:
         is_possible = (
             walker.leader and walker.usual_way and not (operator and operator.lacks(MEMBERS))
         )
-        using, size = self._ingredients(), majority(len(walker.order))
+        using, size = self._ingredients(()), majority(len(walker.order))
         count = self.rng.choice((0, 1, 1, 2)) if is_possible else 0
         hops = (self._hop(using, self.rng.sample(walker.order, size)) for _ in range(count))
         return tuple(hop.but(limit_ms=min(hop.limit_ms, CHANGE_HOP_MS)) for hop in hops)
 
     def _episode(self, until_ns: int) -> Iterator[Step]:
-        walker, using, hops = self.walker, self._ingredients(), self.rng.choice(HOPS)
+        walker, using = self.walker, self._ingredients(self._extras())
         stalls, laggard, flooded_ns = 0, "", self.spent_ns[Flood]
-        for number in range(hops):
+        for number in range(self.rng.choice(HOPS)):
             if (walker.now() >= until_ns or stalls >= 2) and walker.tally.hops >= HOPS[0]:
                 break
             self._leaders.append(walker.leader)
@@ -289,12 +315,7 @@ class Episodes:
     def _between_hops(self, using: Ingredients, shared: str) -> Iterator[Step]:
         walker, chance = self.walker, self._chance
         place = (walker.order.index(shared),)
-        if (
-            using.floods
-            and not walker.is_healed
-            and chance(SOMETIMES)
-            and self._has_time_for(Flood)
-        ):
+        if using.floods and not walker.is_healed and chance(OFTEN) and self._has_time_for(Flood):
             yield Flood()
         acts = using.action and self._works(using.action)
         if acts and chance(SOMETIMES) and self._has_time_for(Compact, Act):

@@ -155,6 +155,7 @@ class _Hopping:
             await self._cut_short(ending)
         elif await self._serve() and ending:
             await self._gates.close()
+            self._opened_ns = walker.now()
             self._calls.read([walker.writer])
             self._calls.write(walker.writer)
             await self._cut_short(ending)
