@@ -58,7 +58,7 @@ PATIENCE, LEAST_PATIENCE_S = 2.5, 1.0
 CHANGE_HOP_MS = 3000
 """The longest hop during a change of the members, which has its own time limit."""
 TAILS = 1, 3, 6, 6, 10, 20
-ROUNDS = (0, 0, 0, 1, 2), (1, 2, 2, 3, 4, 4, 4, 6)
+ROUNDS = (0, 0, 0, 0, 0, 1, 2), (1, 2, 2, 3, 4, 4, 4, 4, 6)
 """Those of a short and of a longer hop, after their elections. A request and its answer are two."""
 ELECTION_ROUNDS = 2, 2, 3, 4
 """Guesses for the length of an election that the walk cannot see."""
@@ -361,7 +361,7 @@ class Episodes:
             way=using.way,
             port=using.port,
             centre=walker.order.index(centre) if using.has_stars else None,
-            tail=self._tail() if using.has_tails and chance(OFTEN) else 0,
+            tail=self._tail() if using.has_tails and not chance(RARELY) else 0,
             late=tuple(self._late(*link) for link in links if chance(OFTEN)),
             writes=rng.choice((0, 1, 1, 1, 5)),
             ending=next(using.endings),

@@ -13,6 +13,7 @@ from harness.core.walks import LIKE, story_of, tallies_of
 from harness.nemesis.walk import LEFT_OUT, Walk, episodes
 from harness.nemesis.walk.steps import (
     Add,
+    Bridge,
     Compact,
     Ending,
     FailDisk,
@@ -50,7 +51,10 @@ def test_the_correct_raft_passes_every_kind_of_step(tmp_path):
         Remove(nodes=(2,), way="replace"),
         Add(),
         hop(1, 2, tail=3, way="reset"),
+        Bridge(nodes=(1,), way="hold", length_ms=300),
+        hop(1, 2),
         Flood(),
+        Heal(floods=True),
         Compact(nodes=(1,)),
         FailDisk(nodes=(1,), way="io-error"),
     ]
@@ -91,8 +95,8 @@ def present(scene):
     return {node for node, role in scene.roles.items() if role != "away"}
 
 
-def seen_by_clients(out, bug, steps):
-    plan = with_steps(planned(**({"bug": bug} if bug else {})), steps)
+def seen_by_clients(out, bug, steps, seed=1):
+    plan = with_steps(planned(seed=seed, **({"bug": bug} if bug else {})), steps)
     record = run_quietly(prepare_again(replace(plan, checkers=("linearizable",))), out)
     return record.ending.exit_code
 
@@ -110,10 +114,12 @@ def test_a_walk_hops_between_bare_majorities(tmp_path, monkeypatch, nodes, led):
     assert {step.kind for step in (*steps[:nodes], *steps[-nodes:])} == {"without"}
 
 
-def test_a_short_walk_has_kills_and_power_losses(tmp_path):
-    record = walked(tmp_path, time_limit=14, rate=30)
+def test_a_short_walk_has_power_losses_and_restarts_all_nodes(tmp_path):
+    record = walked(tmp_path, time_limit=5, rate=30)
     assert record.ending.exit_code is ExitCode.VALID, record.ending.sentence
-    assert {"kill", "power"} <= {part.resolved[LIKE] for part in parts(record)}
+    assert "power" in {part.resolved[LIKE] for part in parts(record)}
+    kills = (part for part in parts(record) if part.resolved[LIKE] == "kill")
+    assert record.plan.nodes in [kill.resolved["nodes"] for kill in kills]
 
 
 def test_a_node_misses_as_much_as_its_step_says(tmp_path):
@@ -152,6 +158,30 @@ def test_a_hop_that_ends_at_the_election_serves_no_call(tmp_path):
     assert not any(short.began_ns < call.start < call.end < short.ended_ns for call in served)
 
 
+def test_a_leader_that_has_not_heard_of_its_successor_does_not_end_an_election(tmp_path):
+    away = [hop(0, 1), Stop(nodes=(0,), way="pause"), hop(1, 2)]
+    record = walked(tmp_path, [*away, hop(0, 2, ending=Ending("election"))])
+    first, *_, short, _ = story_of(record.faults)
+    (old,) = (node for node, role in first.roles.items() if role == "leader")
+    assert short.roles[old] == "follower"
+
+
+def test_a_bridge_separates_only_the_nodes_beside_it(tmp_path):
+    record = walked(tmp_path, [hop(0, 1), Bridge(nodes=(1,), way="hold", length_ms=900)])
+    first = story_of(record.faults)[0]
+    sides = parts(record)[1].resolved["groups"]
+    assert [[first.roles[node] for node in side] for side in sides] == [["leader"], ["away"]]
+    assert parts(record)[1].proven
+
+
+def test_writes_do_not_pile_up_in_a_slow_election(tmp_path):
+    record = walked(tmp_path, [hop(0, 1), hop(1, 2)], election_timeout="3000,4000")
+    slow = story_of(record.faults)[1]
+    calls = [call for call in record.history.operations if call.call.function.changes]
+    assert slow.ended_ns - slow.began_ns > 2e9
+    assert sum(slow.began_ns < call.start < slow.ended_ns for call in calls) == 1
+
+
 @pytest.mark.parametrize("way", ["remove", "replace"])
 def test_a_leader_is_deposed_during_a_change_of_the_members(tmp_path, way):
     hops = (hop(1, 2, 3, limit_ms=2000),)
@@ -183,6 +213,7 @@ LATE_ANSWER = [
             [hop(0, 1), Stop(nodes=(1,), way="pause"), hop(0, limit_ms=2000), hop(1, 2)],
         ),
         ("read-joins-round", LATE_ANSWER),
+        ("two-changes-at-once", [Remove(nodes=(1, 2), way="remove", hops=(hop(1, 2, tail=1),))]),
     ],
 )
 def test_few_steps_show_a_bug_in_the_history(tmp_path, bug, steps):
@@ -278,7 +309,8 @@ def test_each_kind_of_old_step_is_replayed(tmp_path):
     ],
 )
 def test_old_steps_still_show_their_bugs(tmp_path, bug, steps):
-    assert seen_by_clients(tmp_path, bug, steps) is ExitCode.VIOLATION
+    # With this seed, the node that is behind wins its election.
+    assert seen_by_clients(tmp_path, bug, steps, seed=3) is ExitCode.VIOLATION
 
 
 def test_a_refused_action_is_left_out(tmp_path, monkeypatch):

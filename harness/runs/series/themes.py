@@ -140,9 +140,9 @@ _CLUSTER_THEMES = (
 )
 
 CLUSTER = (
-    Group("walk", 41, (_WALK,)),
+    Group("walk", 38, (_WALK,)),
     Group("network walk", 27, (_NETWORK_WALK,)),
-    Group("cluster states", 16, (_CLUSTER_STATES,), least_budget_s=120),
+    Group("cluster states", 19, (_CLUSTER_STATES,), least_budget_s=120),
     Group("cluster", 9, _CLUSTER_THEMES),
     Group("states", 4, (STATES,)),
     Group("single node", 3, (_POWER, _RESTARTS, _LOST_SYNC, _SLOW_READERS, _IO_ERROR)),

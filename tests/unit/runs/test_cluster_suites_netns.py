@@ -33,6 +33,10 @@ def explorer(tmp_path):
     return lambda budget_s=300, **options: Explorer(spec_from(system | options), budget_s)
 
 
+def kinds_of(specs):
+    return [*dict.fromkeys((spec.nemeses, spec.nodes) for spec in specs)]
+
+
 def fails(faults, *steps):
     """Lets the runs with these faults fail after 10 s, and after these steps."""
     failed = {"exit_code": ExitCode.VIOLATION, "wall_s": 10, "faults": steps}
@@ -43,8 +47,9 @@ def fails(faults, *steps):
 @pytest.mark.parametrize("budget_s", [180, 300, 600])
 def test_the_main_themes_come_first_and_all_runs_end_in_time(explorer, budget_s, overhead_s):
     made = [*turns(explorer(budget_s), budget_s=budget_s, overhead_s=overhead_s)]
-    assert [(turn.spec.nemeses, turn.spec.nodes) for turn in made[:3]] == MAIN
-    assert made[0].spec.time_limit_s >= 25 and made[2].spec.time_limit_s >= 45
+    assert kinds_of(turn.spec for turn in made)[:3] == MAIN
+    search = next(turn.spec for turn in made if turn.group == "cluster states")
+    assert made[0].spec.time_limit_s >= 25 and search.time_limit_s >= 45
     assert 0.75 * budget_s <= sum(turn.wall_s for turn in made if turn.spec.nodes > 1)
     assert sum(turn.wall_s for turn in made) <= budget_s
 
@@ -70,7 +75,7 @@ def test_a_long_run_is_shortened_to_the_rest_of_the_budget(explorer):
 
 def test_a_fixed_size_holds_for_all_themes(explorer):
     specs = specs_of(explorer(nodes=3), 12)
-    assert [spec.nemeses for spec in specs[:3]] == [faults for faults, _ in MAIN]
+    assert kinds_of(specs)[:3] == [(faults, 3) for faults, _ in MAIN]
     assert {spec.nodes for spec in specs} == {3}
 
 
@@ -82,8 +87,8 @@ def test_a_suite_of_upgrades_does_not_walk(explorer):
 def test_a_simulated_cluster_has_whole_walks_even_in_a_small_budget():
     specs = specs_of(Explorer(spec_from({"runtime": "sim"}), 20), 1)
     assert (specs[0].nemeses, specs[0].time_limit_s) == (("walk",), 25)
-    specs = specs_of(Explorer(spec_from({"runtime": "sim"}), 300), 3)
-    assert [(spec.nemeses, spec.nodes) for spec in specs] == MAIN
+    specs = specs_of(Explorer(spec_from({"runtime": "sim"}), 300), 6)
+    assert kinds_of(specs)[:3] == MAIN
 
 
 def test_a_cluster_among_services_shares_the_time_with_them(explorer):
@@ -93,10 +98,11 @@ def test_a_cluster_among_services_shares_the_time_with_them(explorer):
     assert {"services", "network walk", "cluster states"} <= {turn.group for turn in made}
 
 
-def test_the_first_walk_has_no_transactions_and_the_second_one_has(explorer, tmp_path):
+def test_walks_get_sets_then_registers_and_transactions_last(explorer, tmp_path):
     with (tmp_path / "shop.py").open("a") as client:
         client.write("    def transaction(self, *_): ...\n")
-    assert [spec.workload for spec in specs_of(explorer(), 2)] == ["set", "list-append"]
+    walks = (turn.spec.workload for turn in turns(explorer()) if turn.group == "walk")
+    assert [*dict.fromkeys(islice(walks, 6))] == ["set", "register", "list-append"]
 
 
 def test_the_first_search_has_large_registers_if_the_client_can_delete(explorer):

@@ -43,6 +43,13 @@ def test_a_pause_of_a_walk_adds_no_run(has_pauses):
     assert (max(numbers) == 1) == has_pauses
 
 
+@pytest.mark.parametrize(("own", "runs"), [(0.2, 2), (0.5, 1)])
+def test_a_walk_is_added_if_it_fits_beside_other_programs(own, runs):
+    readings = (Usage(now, [0.7 * now], 1e9, own * now) for now in range(30))
+    headroom = Headroom(readings.__next__)
+    assert max(headroom.runs_that_fit(1, has_pauses=True) for _ in range(29)) == runs
+
+
 def test_other_programs_memory_and_overloads_take_room():
     machine = Machine()
     assert machine.runs_over_time(0.11)[-1] == 9
