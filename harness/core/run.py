@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from harness.core.causes import Cause
+from harness.core.copies import Copies
 from harness.core.crash_findings import CrashFinding
 from harness.core.defects import Absent, Defect
 from harness.core.explanation import Explanation
@@ -26,6 +27,7 @@ from harness.core.verdict import CheckResult, ExitCode
 from harness.core.walks import ordinary_faults
 
 LogReader = Callable[[int], Mapping[str, NodeLog]]
+CopiesReader = Callable[[], Copies | None]
 
 
 @dataclass(frozen=True, slots=True)
@@ -212,6 +214,7 @@ class RunRecord:
         crash: the crashes that the violation needs, if a search of crash states has found it.
         unused_disks: whether no tested service has written to its data folder. It is not stored.
         read_logs: reads as much of each log as a report can hold, around a run time.
+        read_copies: reads :attr:`copies` when they are first needed.
     """
 
     folder: Path
@@ -248,6 +251,12 @@ class RunRecord:
     crash: CrashFinding | None = field(default=None, kw_only=True, repr=False)
     unused_disks: bool = field(default=False, kw_only=True, compare=False, repr=False)
     read_logs: LogReader | None = field(default=None, kw_only=True, compare=False, repr=False)
+    read_copies: CopiesReader | None = field(default=None, kw_only=True, compare=False, repr=False)
+
+    @property
+    def copies(self) -> Copies | None:
+        """The copies of the acknowledged writes. None if the run did not look for them."""
+        return self.read_copies() if self.read_copies else None
 
     @property
     def extras(self) -> Extras:
