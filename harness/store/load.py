@@ -28,6 +28,7 @@ from harness.histories.jsonl import Header
 from harness.histories.jsonl_reader import read_jsonl
 from harness.histories.source import opened
 from harness.store.codec import decode, parse
+from harness.store.copies import StoredCopies
 from harness.store.layout import (
     EXPLANATION,
     FAULTS,
@@ -93,7 +94,7 @@ def load_run(folder: Path) -> RunRecord:
         pairs = ((sample.at_ns, sample.statuses) for sample in samples)
         roles = roles_from_samples(pairs, nodes, duration_ns, faults)
     setup = _read(folder / SETUP, Setup)
-    return RunRecord(
+    record = RunRecord(
         folder=folder,
         plan=plan and plan.allowed(False),  # Only the user gives this permission.
         started_utc=meta.started_utc,
@@ -126,6 +127,7 @@ def load_run(folder: Path) -> RunRecord:
         repeats=_read(folder / REPEATS, Repeats) or Repeats(),
         transcripts=partial(load_transcripts, folder) if (folder / STATEMENTS).exists() else None,
     )
+    return replace(record, read_copies=StoredCopies(record))
 
 
 def list_runs(out: Path, most: int | None = None) -> Iterator[Listed]:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass, field
 
 from harness.core.verdict import Disk
@@ -180,6 +180,18 @@ class NodeView:
         holds, there = self.log.has(index, term), self.log.term(index)
         words = f"entry {index}" if holds else f"an entry of term {there}" if there else "not there"
         return Disk(self.name, holds, words)
+
+
+def quorums(node: NodeView, index: int, nodes: Collection[str]) -> Sequence[tuple[str, ...]]:
+    """The voters of each configuration that may have committed ``index``, or else all ``nodes``.
+
+    The first configuration is the last one in the log up to ``index``. All later ones in the log of
+    ``node`` are included too, because a node uses a configuration as soon as it is in the log
+    (Ongaro 2014, section 4.1).
+    """
+    configs = node.configs
+    first = max((place for place, (at, _) in enumerate(configs) if at <= index), default=0)
+    return [voters for _, voters in configs[first:]] or [tuple(nodes)]
 
 
 def role_after(line: Fields) -> tuple[str, int]:

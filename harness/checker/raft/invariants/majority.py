@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from harness.checker.anomalies.results import counted, listed
 from harness.checker.raft.invariants.invariant import Invariant
 from harness.core import findings
-from harness.traces.node import NodeView
+from harness.traces.node import NodeView, quorums
 from harness.traces.shapes import Fields
 
 
@@ -17,7 +17,7 @@ class MajorityCommit(Invariant):
     """A write is acknowledged only when its entry is on the disks of a majority.
 
     See Ongaro 2014, section 3.5. The majority is that of a configuration that was in force (see
-    :func:`quorums`).
+    :func:`~harness.traces.node.quorums`).
 
     An entry on a disk that was lost later also counts, because it was there when the leader counted
     it. (Raft guarantees nothing if more than a minority of the disks is lost.)
@@ -91,18 +91,6 @@ class MajorityCommit(Invariant):
     def words(self) -> str:
         """Says what was checked: ``120 acknowledgements``."""
         return counted(self.checked, "acknowledgement")
-
-
-def quorums(node: NodeView, index: int, nodes: Collection[str]) -> Sequence[tuple[str, ...]]:
-    """The voters of each configuration that may have committed ``index``, or else all ``nodes``.
-
-    The first configuration is the last one in the log up to ``index``. All later ones in the log of
-    ``node`` are included too, because a node uses a configuration as soon as it is in the log
-    (Ongaro 2014, section 4.1).
-    """
-    configs = node.configs
-    first = max((place for place, (at, _) in enumerate(configs) if at <= index), default=0)
-    return [voters for _, voters in configs[first:]] or [tuple(nodes)]
 
 
 def majority(voters: int) -> int:
