@@ -86,8 +86,8 @@ def _offered(record: RunRecord) -> dict[str, Command]:
         elif plan.follows and story_of(record.faults):
             # The steps that a walk chooses depend on the elections, and on earlier runs of a suite.
             steps = folder_command("replay", folder)
-            found["replay"] = Command("Repeat its steps", steps, "Takes the same steps, by role.")
-            found["again"] = replace(found["again"], does="Makes a new walk with the same seed.")
+            found["again"] = replace(found["again"], text=steps, does="Takes the same steps.")
+            found["walk"] = Command("Make a new walk", again, "Its steps can differ.")
         elif plan.follows and has_secret(plan.spec):
             words = "Takes the hidden secrets from the run's folder."
             found["replay"] = Command("Replay it", folder_command("replay", folder), words)

@@ -31,6 +31,7 @@ from harness.reports.glyphs import fitting
 from harness.reports.model import Report, build
 from harness.reports.plain import PlainView, guarded
 from harness.reports.progress import Progress
+from harness.reports.screen import HEIGHT
 from harness.reports.words import clean, outcome_style
 
 if TYPE_CHECKING:
@@ -137,15 +138,11 @@ class Console:
         """Prints the rest of the last block. ``path`` is that of a report outside the run.
 
         Only a terminal shows the ``link`` to the run, because later runs would falsify a log.
-        A log of recorded histories has each verdict once, so that scripts can count them.
         """
-        report = build(run)
-        title, *headline = final.verdict(report.record, again=True)
-        styles = {title: TONES[report.style[2]], **dict.fromkeys(headline, "bold")}
-        repeats = bool(self._terminal or report.record.plan)
+        rows = max(HEIGHT, self._terminal.height - 1) if self._terminal else sys.maxsize
         link = link if self._terminal else None
-        for line in final.details(report, path, ends_with_verdict=repeats, link=link):
-            self.say(line, styles.get(line, ""))
+        for line in final.details(build(run), path, rows=rows, link=link):
+            self.say(line)
         self._begin()
 
     def close(self) -> None:

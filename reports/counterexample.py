@@ -14,8 +14,9 @@ from harness.core.columns import between, distinct, having, of_form, samples, un
 from harness.core.faults import FaultRecord
 from harness.core.operations import ANSWERED, Operation, Outcome, written
 from harness.core.run import RunRecord
-from harness.core.values import show
+from harness.core.values import natural_order, show
 from harness.core.verdict import Anomaly, LaneSegment
+from harness.reports.story import banded_faults
 from harness.reports.words import (
     LONGEST,
     clean,
@@ -35,6 +36,13 @@ MOST_DRAWN = 16
 
 MOST_FAULTS = 5
 """How many faults are drawn in one picture, the earliest first."""
+
+MOST_PARTS = 2
+"""With more faults in its time, the picture leaves those of a walk to the table of its steps."""
+
+MOST_VALUES = 3
+LEFT_OUT = ("?",)
+"""Stands for the values of a key if they are unknown, or too many to explain anything."""
 
 LEGAL_WORDS = ("legal here", "possible then")
 """If a checker's sentence has one of these phrases, it already names the legal answers.
@@ -183,16 +191,17 @@ def counterexample_of(record: RunRecord, anomaly: Anomaly) -> Counterexample | N
     instants = [at for it in chosen for at in (it.start, it.end) if at is not None]
     window = (min(instants), max(instants))
     context = _context(record, anomaly, *window)
-    faults = sorted(
-        (fault for fault in record.ordinary_faults if overlaps(fault, *window)),
-        key=lambda fault: fault.began_ns or 0,
-    )
+    faults = [fault for fault in record.ordinary_faults if overlaps(fault, *window)]
+    if len(faults) > MOST_PARTS:
+        faults = [fault for fault in banded_faults(record) if overlaps(fault, *window)]
+    faults.sort(key=lambda fault: fault.began_ns or 0)
+    legal = sorted({*anomaly.legal} - {*LEFT_OUT}, key=natural_order)
     return Counterexample(
         actors=actors,
         context=tuple(ShownOperation(it, None) for it in context[:CONTEXT_LIMIT]),
         context_missing=len(context[CONTEXT_LIMIT:]),
         lane=_clip(anomaly.lane, *window),
-        legal=joined(tuple(without_middle(value, 60) for value in anomaly.legal if value != "?")),
+        legal=joined(tuple(without_middle(value, 60) for value in legal)),
         key="it" if anomaly.key is None else shorten(show(anomaly.key), 18),
         window=window,
         faults=tuple(faults[:MOST_FAULTS]),
@@ -215,7 +224,7 @@ def _sources(record: RunRecord, anomaly: Anomaly, proof: Sequence[Operation]) ->
     sentences = [
         f"The legal value {without_middle(value, 60)} was written by {latest[value].who}, at "
         f"{instant(latest[value].start, timed=record.history.timed)}."
-        for value in sorted(missing & latest.keys())[:MOST_SOURCES]
+        for value in sorted(missing & latest.keys(), key=natural_order)[:MOST_SOURCES]
     ]
     return clean(" ".join(sentences))
 
@@ -251,9 +260,9 @@ def segment_words(values: tuple[str, ...], *, decisive: bool) -> str:
     ``decisive`` means that the operation that violates the promise began and ended within this
     part. A single value is then written as ``4 only``.
     """
-    if values == ("?",):  # The checker has found too many values to list them.
-        return "not listed"
-    words = clean(joined(values, most=3)) or "nothing legal"
+    if values == LEFT_OUT:
+        return "…"
+    words = clean(joined(values, most=MOST_VALUES)) or "nothing legal"
     return f"{words} only" if decisive and len(values) == 1 else words
 
 
@@ -276,8 +285,13 @@ def _context(record: RunRecord, anomaly: Anomaly, start: int, end: int) -> Seque
 
 
 def _clip(lane: tuple[LaneSegment, ...], start: int, end: int) -> tuple[LaneSegment, ...]:
-    return tuple(
-        LaneSegment(max(item.start, start), item.end, item.values)
-        for item in lane
-        if item.start <= end and (item.end is None or item.end > start)
-    )
+    """The lane within a period, without long lists. It is empty if no list remains."""
+    shown: list[LaneSegment] = []
+    for item in lane:
+        if item.start <= end and (item.end is None or item.end > start):
+            values = tuple(sorted(item.values, key=natural_order))
+            values = LEFT_OUT if len(values) > MOST_VALUES else values
+            continues = shown and shown[-1].values == values == LEFT_OUT
+            since = shown.pop().start if continues else max(item.start, start)
+            shown.append(LaneSegment(since, item.end, values))
+    return tuple(shown) if any(item.values != LEFT_OUT for item in shown) else ()

@@ -9,19 +9,29 @@ import math
 from collections.abc import Sequence
 
 from harness.core.fault_names import fault_name
-from harness.core.faults import FaultRecord
+from harness.core.faults import Effect, FaultRecord
 from harness.core.operations import Operation
+from harness.core.run import RunRecord
 from harness.core.units import MILLISECOND, SECOND
 from harness.reports import lanes
+from harness.reports.copies import copies_of, dots
 from harness.reports.events import Event
-from harness.reports.figures import OUTCOMES, Figures
+from harness.reports.figures import OUTCOMES, Figures, is_mismatch
 from harness.reports.model import Report
+from harness.reports.node_states import CUT_OFF, PAUSED, absences
 from harness.reports.palette import MARK, TINT, fault_colour
 from harness.reports.probability import Curve
+from harness.reports.story import banded_faults
 from harness.reports.words import clean, split_words
 
 MOST_LANES = 24
 """The maximum number of processes that have their own lane in the plot."""
+
+DOT_STEPS = 5000
+"""The plot of copies tells this many moments of a run apart."""
+
+MISMATCHED = len(OUTCOMES)
+"""Stands for a mismatch in the column of outcomes."""
 
 STEADY = 100 * MILLISECOND
 """The smallest clock offset that is drawn, in nanoseconds."""
@@ -36,12 +46,15 @@ def data(report: Report, figures: Figures, events: Sequence[Event]) -> str:
     content = {
         "timed": record.history.timed,
         "duration": end / unit,
-        "violation": None if report.violation_ns is None else report.violation_ns / unit,
-        "confirmed": None if report.confirmed_ns is None else report.confirmed_ns / unit,
+        "violation": None if report.marked_ns is None else report.marked_ns / unit,
+        "confirmed": None
+        if report.confirmed_ns is None or report.lost
+        else report.confirmed_ns / unit,
+        "marked": report.lost.index if report.lost else "violation",
         "tint": TINT,
         "mark": MARK,
         "faults": [
-            _fault(fault, level, end) for fault, level in lanes.levels(record.ordinary_faults)
+            _fault(fault, level, end) for fault, level in lanes.levels(banded_faults(record))
         ],
         "nodes": [clean(node) for node in (record.plan.nodes if record.plan else ())]
         or [clean(node) for node in dict.fromkeys(span.node for span in record.roles)],
@@ -49,15 +62,23 @@ def data(report: Report, figures: Figures, events: Sequence[Event]) -> str:
             [clean(it.node), it.role, it.term, it.start / SECOND, it.end / SECOND, it.sure]
             for it in record.roles
         ],
+        "absences": [
+            [clean(span.node), span.start / SECOND, span.end / SECOND]
+            for span in absences(record, CUT_OFF, PAUSED)
+        ],
+        "steps": [
+            [scene.step, scene.began_ns / SECOND, scene.ended_ns / SECOND]
+            for scene in (report.story.scenes if report.story else ())
+        ],
+        "copies": _copies(record),
         "curve": report.curve and _curve(report.curve),
         "rivals": [
             [it.words, it.start / SECOND, it.end / SECOND]
-            for it in lanes.rivals(record.roles, record.uncertainty_ns)
+            for it in lanes.marked_rivals(record, record.roles)
         ],
         "clocks": {
             clean(node): [[at / SECOND, offset / SECOND] for at, offset in samples]
-            for node, samples in record.clocks.items()
-            if any(abs(offset) > STEADY for _, offset in samples)
+            for node, samples in skewed_clocks(record).items()
         },
         "buckets": {
             "start": [bucket.start / SECOND for bucket in figures.buckets],
@@ -72,6 +93,32 @@ def data(report: Report, figures: Figures, events: Sequence[Event]) -> str:
     # These characters could end the script element or start a tag.
     text = json.dumps(content, ensure_ascii=True, separators=(",", ":"))
     return text.replace("<", "\\u003c").replace(">", "\\u003e").replace("&", "\\u0026")
+
+
+def skewed_clocks(record: RunRecord) -> dict[str, list[tuple[int, int]]]:
+    """The offsets of the clocks that faults have changed.
+
+    Without such a fault, a measured offset is only the delay of the node's answer.
+    """
+    found, faults = {}, record.faults
+    for node, samples in record.clocks.items():
+        spans = [span for fault in faults for span in fault.spans(Effect.CLOCK_SKEWED, node=node)]
+        periods = [(span.start_ns, span.end_ns or math.inf) for span in spans]
+        offsets = [
+            (at_ns, offset if any(start <= at_ns < end for start, end in periods) else 0)
+            for at_ns, offset in samples
+        ]
+        if any(abs(offset) > STEADY for _, offset in offsets):
+            found[node] = offsets
+    return found
+
+
+def _copies(record: RunRecord) -> dict[str, object] | None:
+    if not ((copies := copies_of(record)) and copies.writes):
+        return None
+    shown = dots(copies, record.duration_ns // DOT_STEPS)
+    rows = [[round(dot.at_ns / SECOND, 6), *dot[1:]] for dot in shown]
+    return {"nodes": len(copies.nodes), "dots": rows}
 
 
 def decades(figures: Figures) -> tuple[float, float]:
@@ -109,7 +156,9 @@ def pack(operations: Sequence[Operation], events: Sequence[Event], unit: int) ->
         "event": [places[item.index] for item in operations],
         "end": [None if item.end is None else round(item.end / unit, 6) for item in operations],
         "process": [item.process for item in operations],
-        "outcome": [OUTCOMES.index(item.outcome) for item in operations],
+        "outcome": [
+            MISMATCHED if is_mismatch(item) else OUTCOMES.index(item.outcome) for item in operations
+        ],
     }
     columns = {name: [getattr(event, name) for event in events] for name in Event._fields}
     columns["at"] = [round(event.at / unit, 6) for event in events]
@@ -145,6 +194,7 @@ def _fault(fault: FaultRecord, level: int, end: int) -> dict[str, object]:
         "level": level,
         "colour": fault_colour(fault.kind),
         "from": (fault.began_ns or 0) / SECOND,
+        "healing": (end if fault.full_until_ns is None else fault.full_until_ns) / SECOND,
         "to": (end if fault.ended_ns is None else fault.ended_ns) / SECOND,
     }
 

@@ -20,6 +20,7 @@ from harness.core.run import RunRecord
 from harness.core.values import show
 from harness.reports import logs
 from harness.reports.model import Report
+from harness.reports.story import banded_faults
 from harness.reports.words import (
     clean,
     counted,
@@ -30,8 +31,16 @@ from harness.reports.words import (
     without_middle,
 )
 
-KINDS = ("proof", "faults and leaders", "warnings", "other log lines", "repeats", "operations")
-PROOF, CLUSTER, LOG_WARNING, LOG, REPEAT, OPERATION = range(len(KINDS))
+KINDS = (
+    "proof",
+    "faults and leaders",
+    "warnings",
+    "other log lines",
+    "repeats",
+    "operations",
+    "faults of steps",
+)
+PROOF, CLUSTER, LOG_WARNING, LOG, REPEAT, OPERATION, PART = range(len(KINDS))
 MOST_ALIKE, PERIOD_NS, NEAR_NS = 3, 10_000_000_000, 50_000_000
 """Further lines of a node in this period that differ only in their numbers count as repeats.
 
@@ -70,7 +79,7 @@ def merged_events(report: Report, calls: Sequence[Operation]) -> tuple[list[Even
     """The events in order, and sentences about the limits of the logs."""
     record, anomaly = report.record, report.anomaly
     lines, notes = record.extras.attempt("text of the logs", lambda: _of_logs(report), ((), ()))
-    events = [*_of_cluster(record), *_of_operations(report, calls), *lines]
+    events = [*_of_steps(report), *_of_cluster(record), *_of_operations(report, calls), *lines]
     if anomaly:
         at = record.duration_ns if anomaly.at_ns is None else anomaly.at_ns
         what = "Violation"
@@ -111,7 +120,13 @@ def _of_operations(report: Report, operations: Sequence[Operation]) -> Iterator[
         yield Event(operation.start, kind, node, text, tone, index, shorten(details, LONG))
 
 
-def _of_fault(fault: FaultRecord) -> Iterator[Event]:
+def _of_steps(report: Report) -> Iterator[Event]:
+    for place, scene in enumerate(report.story.scenes if report.story else ()):
+        text = shorten(f"Step {scene.step}: {scene.words}", LONG)
+        yield Event(scene.began_ns, CLUSTER, "", text, id=f"step{place}")
+
+
+def _of_fault(fault: FaultRecord, kind: int) -> Iterator[Event]:
     """The last event is at the end of the fault's band in the plots."""
     changes = [(fault.began_ns, "begins", fault.took_effect)]
     if fault.healing_ns not in (fault.began_ns, fault.ended_ns):
@@ -124,12 +139,13 @@ def _of_fault(fault: FaultRecord) -> Iterator[Event]:
         if at is not None:
             text = clean(f"Fault {fault.id} {verb}: {fault_words(fault)}")
             details = clean(f"{'✓' if proof.holds else '✕'} {proof.words}")
-            yield Event(at, CLUSTER, "", text, "", clean(fault.id), details)
+            yield Event(at, kind, "", text, "", clean(fault.id), details)
 
 
 def _of_cluster(record: RunRecord) -> Iterator[Event]:
+    banded = {fault.id for fault in banded_faults(record)}
     for fault in record.ordinary_faults:
-        yield from _of_fault(fault)
+        yield from _of_fault(fault, CLUSTER if fault.id in banded else PART)
     roles: dict[str, tuple[str, int]] = {}
     details = "" if record.traces else "The harness polls the roles, so the change may be earlier."
     for span in record.roles:
@@ -144,7 +160,7 @@ def _of_cluster(record: RunRecord) -> Iterator[Event]:
 
 def _of_logs(report: Report) -> tuple[list[Event], list[str]]:
     record, events, notes = report.record, list[Event](), dict[str, list[str]]()
-    focus_ns = report.violation_ns or record.duration_ns
+    focus_ns = report.marked_ns or record.duration_ns
     read = record.read_logs(focus_ns) if record.read_logs else {}
     for node, log in {**{node: NodeLog(end) for node, end in record.logs.items()}, **read}.items():
         lines = ESCAPE.sub("", log.text).split("\n")

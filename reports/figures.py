@@ -12,7 +12,7 @@ from bisect import bisect_left
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from harness.core.operations import Operation, Outcome
+from harness.core.operations import MISMATCH, Operation, Outcome
 from harness.core.run import RunRecord
 from harness.core.units import SECOND
 from harness.reports.responses import responses
@@ -29,6 +29,7 @@ OUTCOMES = (Outcome.OK, Outcome.FAIL, Outcome.INFO)
 class Bucket:
     """The number of answers with each outcome, in the period from ``start`` to ``end``.
 
+    A mismatch counts as ok, because the system has served the call.
     ``p50`` and ``p99`` are latencies in nanoseconds, of the operations that were called in this
     period and succeeded. The plot has the dot of each operation at its call, too.
     """
@@ -87,7 +88,7 @@ def figures(record: RunRecord, at_ns: int | None, marked: frozenset[int]) -> Fig
         answered_ns = None if item.outcome is Outcome.INFO else item.end
         kind = 2 if answered_ns is None else OUTCOMES.index(item.outcome)
         place = min((item.start if answered_ns is None else answered_ns) // width, len(counts) - 1)
-        counts[place][kind] += 1
+        counts[place][0 if is_mismatch(item) else kind] += 1
         if kind == 0 and answered_ns is not None:
             latencies[min(item.start // width, len(counts) - 1)].append(answered_ns - item.start)
     buckets = []
@@ -110,6 +111,11 @@ def figures(record: RunRecord, at_ns: int | None, marked: frozenset[int]) -> Fig
         quickest=every[0] if every else None,
         p99_with_missed=quantile(waits, 0.99) or 0,
     )
+
+
+def is_mismatch(operation: Operation) -> bool:
+    """Whether a call failed only because of the data, as a compare-and-set often does."""
+    return operation.outcome is Outcome.FAIL and operation.error == MISMATCH
 
 
 def bucket_width(duration_ns: int) -> int:

@@ -1,8 +1,7 @@
 """The last block of a run's output: verdict, findings, evidence and the next step.
 
-It is plain text, and the same on a terminal, in a pipe and in a CI log. The verdict is printed
-before anything is explained. If the evidence would push it off the screen, it is printed again
-after the evidence, and the findings follow it there.
+It is plain text. The verdict is printed before anything is explained. A pipe or a CI log gets all
+evidence. A terminal gets as much as fits on its screen, if the HTML report has the rest.
 """
 
 from __future__ import annotations
@@ -23,7 +22,8 @@ from harness.reports import crashes, findings, sequence, story
 from harness.reports.counterexample import Counterexample
 from harness.reports.isolation import Proof
 from harness.reports.model import ISSUE_FILE, UNCLEAR, Report, fault_summary, report_path
-from harness.reports.screen import HEIGHT, height, title_line, wrapped
+from harness.reports.opening import opening
+from harness.reports.screen import Part, fit, height, title_line, wrapped
 from harness.reports.textline import WIDTH, sentences, timeline
 from harness.reports.words import (
     clean,
@@ -39,6 +39,10 @@ from harness.reports.words import (
 
 Row = tuple[str, str]
 """A label, and a path or a command."""
+
+REPORT, MORE = "Report", "Report with more"
+PROOF, WRITE, STEPS, NOTES, TOTALS = range(5)
+"""The ranks of the evidence. A small screen has only the first ones."""
 
 LOG_LINES = 5
 TRACEBACK_LINES = 30
@@ -63,40 +67,42 @@ def lines(report: Report, path: Path | None = None) -> tuple[str, ...]:
     Only paths, commands, SQL and log lines can exceed 80 columns. ``path`` is where the report is.
     The default is the run's folder, if there is one.
     """
-    return *verdict(report.record), *details(report, path, ends_with_verdict=False)
+    return *verdict(report.record), *details(report, path)
 
 
-def verdict(record: RunRecord, *, again: bool = False) -> tuple[str, ...]:
-    """The outcome, the exit code and the headline. A repetition must not look like a second run."""
-    how, note = record.ending, ", as shown above" if again else ""
-    title = title_line(how.shown_word, how.command_exit_code, note=note)
+def verdict(record: RunRecord) -> tuple[str, ...]:
+    """The outcome, the exit code and the headline."""
+    how = record.ending
+    title = title_line(how.shown_word, how.command_exit_code)
     return title, *wrapped(shorten(how.sentence)), *wrapped(shorten(findings.obstacle(how)))
 
 
 def details(
-    report: Report,
-    path: Path | None = None,
-    *,
-    ends_with_verdict: bool = True,
-    link: Path | None = None,
+    report: Report, path: Path | None = None, *, rows: int = sys.maxsize, link: Path | None = None
 ) -> tuple[str, ...]:
-    """The lines after the headline. ``link`` is a shorter way to the run's folder."""
-    record, head = report.record, verdict(report.record, again=True)
+    """The lines after the headline, for a screen with this number of free ``rows``.
+
+    ``link`` is a shorter way to the run's folder.
+    """
+    record, room = report.record, rows - height(verdict(report.record))
     evidence = record.extras.attempt("summary", lambda: _evidence(report), [])
     files, last = _next_steps(report, path)
     if link:
         folder, short = clean(path_words(record.folder)), clean(path_words(link))
         files, last = (
-            [(label, text.replace(folder, short)) for label, text in rows] for rows in (files, last)
+            [(label, text.replace(folder, short)) for label, text in some] for some in (files, last)
         )
     missing = " ".join(record.not_shown)
     note = wrapped(missing and f"The verdict stands. {missing}")
-    whole = *_findings(report), *evidence, *columns([*files, *last]), *note
-    if not ends_with_verdict or height((*head, *whole)) <= HEIGHT:
+    whole = *_findings(report), *fit(evidence), *columns([*files, *last]), *note
+    if height(whole) <= room:
         return whole
-    end = *columns(last), *note
-    found = _findings(report, HEIGHT - height((*head, *end)))
-    return *evidence, *columns(files), "", *head, *found, *end
+    if not (report.anomaly and REPORT in dict(last)):  # Nothing else has the evidence.
+        how = record.ending
+        return *whole, title_line(how.shown_word, how.command_exit_code, note=", as shown above")
+    end = *columns([(MORE if label == REPORT else label, text) for label, text in last]), *note
+    found = _findings(report, room - height(end))
+    return *found, *fit(evidence, room - height((*found, *end))), *end
 
 
 def _findings(report: Report, room: int = sys.maxsize) -> list[str]:
@@ -131,17 +137,35 @@ def _take_over(report: Report) -> list[str]:
     ]
 
 
-def _evidence(report: Report) -> list[str]:
-    record, example = report.record, report.counterexample
-    out = wrapped(" ".join(words for words in report.causes if words not in report.short_cause))
-    out += wrapped(report.level_line)
-    if report.curve is not None:
-        out += wrapped(f"When it went wrong: {report.curve.sentence}")
+def _evidence(report: Report) -> list[Part]:
+    record = report.record
+    causes = (words for words in report.causes if words not in report.short_cause)
     notes = (words for words in report.notes if words not in report.headline and words != UNCLEAR)
-    out += wrapped(" ".join(notes))
-    if report.outcome is RunOutcome.BROKEN or (record.settings and record.settings.error):
-        out += _settings(report)
-    out += _story(report)
+    has_settings = report.outcome is RunOutcome.BROKEN or report.unknown_settings
+    injected = f" {': '.join(filter(None, fault_summary(record)))}." if record.plan else ""
+    totals = wrapped(f"{report.counts.words()}.{injected}")
+    return [
+        *(Part(PROOF, wrapped(words)) for words in opening(record)),
+        Part(WRITE, wrapped(" ".join(causes))),
+        Part(WRITE, wrapped(report.level_line)),
+        Part(
+            PROOF, wrapped(f"When it went wrong: {report.curve.sentence}" if report.curve else "")
+        ),
+        *(Part(NOTES, wrapped(words)) for words in notes),
+        Part(TOTALS, _settings(report) if has_settings else []),
+        _story(report),
+        Part(PROOF, _violation(report)),
+        Part(WRITE, wrapped(report.write_words)),
+        Part(PROOF, crashes.lines(record)),
+        Part(PROOF, ["", *_logs(report), *_traceback(report)]),
+        Part(TOTALS, [*totals, *_checks(report)]),
+        Part(NOTES, _places_in_file(report)),
+    ]
+
+
+def _violation(report: Report) -> list[str]:
+    """The operations or steps that prove the violation."""
+    record, example, out = report.record, report.counterexample, list[str]()
     if example is not None:
         out += ["", *record.extras.attempt("text picture", lambda: _picture(example), ())]
     elif report.anomaly is not None and not report.anomaly.transactions:
@@ -151,11 +175,11 @@ def _evidence(report: Report) -> list[str]:
     out += record.extras.attempt("text of the sequence", lambda: sequence.lines(report.anomaly), [])
     if report.proof is not None:
         out += ["", *_proof(report.proof)]
-    out += crashes.lines(record)
-    out += ["", *_logs(report), *_traceback(report)]
-    injected = f" {': '.join(filter(None, fault_summary(record)))}." if record.plan else ""
-    out += wrapped(f"{report.counts.words()}.{injected}")
-    out += _checks(report)
+    return out
+
+
+def _places_in_file(report: Report) -> list[str]:
+    record, example, out = report.record, report.counterexample, list[str]()
     if record.plan is None and example is not None:
         events = ", ".join(
             f"{numeral(shown.number or 0)} {shown.operation.index}"
@@ -180,7 +204,7 @@ def _next_steps(report: Report, path: Path | None) -> tuple[list[Row], list[Row]
     for again in report.commands[: 1 if record.plan else 0]:
         files += [] if best and best.text.startswith(again.text) else [(again.label, again.text)]
     path = path or report_path(record)
-    last = [] if path is None else [("Report", clean(path_words(path)))]
+    last = [] if path is None else [(REPORT, clean(path_words(path)))]
     if path is not None and record.folder.is_dir() and not path.exists():
         last = [("Write the report", folder_command("report", record.folder))]
     label = findings.accept_label(sum(not one.accepted for one in record.ending.defects))
@@ -199,12 +223,18 @@ def _settings(report: Report) -> list[str]:
     return [f"  {it.replace(_GLUE, ' ')}" for it in lines]
 
 
-def _story(report: Report) -> list[str]:
-    """The last steps of a walk before the violation."""
+def _story(report: Report) -> Part:
+    """The last steps of a walk before the violation. A small screen has fewer of them."""
     if not (report.story and report.story.near):
-        return []
-    out, scenes = ["", *wrapped(f"{report.story.heading}:")], report.story.near
-    for head, scene in zip(story.heads(scenes), scenes, strict=True):
+        return Part(STEPS, [])
+    numbers = range(len(report.story.near), 0, -1)
+    whole, *shorter = (_steps(report.story.last(number)) for number in numbers)
+    return Part(STEPS, whole, shorter)
+
+
+def _steps(told: story.Story) -> list[str]:
+    out = ["", *wrapped(f"{told.heading}:")]
+    for head, scene in zip(story.heads(told.near), told.near, strict=True):
         out += wrapped(shorten(scene.words), f"  {head}", " " * (len(head) + 2))
     return out
 
@@ -255,7 +285,9 @@ def _checks(report: Report) -> list[str]:
         elif result is not report.failed_check:
             found = main_sentence(result)
             words = f"{outcome_style(result.verdict.value)[0]} {result.checker}: {found}"
-            shown = found in report.headline or (report.level_line and found == of_levels)
+            shown = found[1:].rstrip(".") in report.headline or (
+                report.level_line and found == of_levels
+            )
             out += [] if shown else wrapped(shorten(words))
     out += wrapped(f"✓ {', '.join(passed)}") if passed else []
     return out + (wrapped(f"– nothing to judge: {', '.join(idle)}") if idle else [])

@@ -33,15 +33,20 @@ from harness.reports import (
     timeline,
     waits,
     words,
+    write_picture,
 )
 from harness.reports.clues import clues
-from harness.reports.counterexample import decisive, segment_words
-from harness.reports.events import KINDS, OPERATION, REPEAT, Event, merged_events
+from harness.reports.copies import copies_of, count_words, name_in
+from harness.reports.counterexample import LEFT_OUT, decisive, segment_words
+from harness.reports.events import KINDS, OPERATION, PART, REPEAT, Event, merged_events
 from harness.reports.figures import Figures, figures
 from harness.reports.isolation import LEVEL_WORDS
 from harness.reports.model import Report, clock_words, fault_summary, run_name
+from harness.reports.opening import opening
 from harness.reports.palette import properties
 from harness.reports.sequence import grid
+from harness.reports.step_table import StepTable
+from harness.reports.story import banded_faults
 from harness.reports.words import clean, counted, fault_words, numeral
 
 PLOTTING = "uplot.min.js"
@@ -63,11 +68,11 @@ def render(report: Report, bug_report: str = "") -> str:
 def _whole(report: Report, bug_report: str) -> str:
     record, example = report.record, report.counterexample
     marked = frozenset(report.anomaly.operations) if report.anomaly else frozenset()
-    found = figures(record, report.violation_ns, marked)
+    found = figures(record, report.marked_ns, marked)
     merged, log_notes = merged_events(report, found.rows)
     kinds = {event.kind for event in merged}
     # Hundreds of operations per second would push the few log lines out of sight.
-    hidden = (REPEAT, OPERATION) if any(record.logs.values()) else ()
+    hidden = (PART, REPEAT, OPERATION) if any(record.logs.values()) else (PART,)
     inside = _inside(report)
     return page(
         "report.html.j2",
@@ -75,6 +80,11 @@ def _whole(report: Report, bug_report: str) -> str:
         report=report,
         example=example,
         story=report.story,
+        step_table=report.story and StepTable.of(report, report.story),
+        opening=opening(record),
+        copies=copies_of(record),
+        red_line=_red_line(report),
+        has_nodes=any(call.node for call in found.rows),
         faults=sorted(report.faults, key=lambda view: view.record.began_ns or view.record.asked_ns),
         record=record,
         plan=record.plan,
@@ -107,6 +117,15 @@ def _whole(report: Report, bug_report: str) -> str:
     )
 
 
+def _red_line(report: Report) -> str:
+    """What the red line in the plots means. Empty if there is none."""
+    if report.anomaly and report.lost:
+        return f"write {name_in(report.anomaly, report.lost)} of the proof is acknowledged"
+    if report.confirmed_ns is not None:
+        return "first sign of the violation"
+    return "" if report.violation_ns is None else "violation"
+
+
 def _standing(report: Report) -> list[str]:
     """What the user's accepted findings mean for this run."""
     own = findings.status(report.defect) if report.defect else ""
@@ -116,7 +135,7 @@ def _standing(report: Report) -> list[str]:
 
 def _pictures(report: Report, found: Figures, inside: Anomaly | None) -> dict[str, object]:
     record, example = report.record, report.counterexample
-    drawn = example if report.drawn else None
+    drawn, write = example if report.drawn else None, report.followed
 
     def of(subject: str, draw: Callable[[], object]) -> object:
         return record.extras.attempt(f"picture of the {subject}", draw, "")
@@ -131,7 +150,8 @@ def _pictures(report: Report, found: Figures, inside: Anomaly | None) -> dict[st
         and of("other operations", lambda: timeline.draw(drawn, "beside", context=True)),
         "picture_leaders": example
         and record.history.timed
-        and of("leaders", lambda: lanes.meanwhile(record, example.window, "leaders")),
+        and of("leaders", lambda: lanes.meanwhile(record, example, "leaders")),
+        "picture_write": write and of("write", lambda: write_picture.draw(record, write, "write")),
         "picture_inside": inside and of("nodes", lambda: lanes.around(record, inside, "nodes")),
         "picture_run": of("whole run", lambda: overview.draw(report, found, "run-still")),
         "picture_probability": report.curve
@@ -237,8 +257,11 @@ def _caption(report: Report) -> str:
         f"The proof needs {len(example.actors)} of {counted(report.counts.total, 'operation')}. "
         "A bar runs from the call to the answer. The order is exact, the distances are not."
     )
+    listed = [segment for segment in example.lane if segment.values != LEFT_OUT]
+    if len(listed) < len(example.lane):
+        words += " At “…”, the possible values are left out."
     for shown in example.actors:
-        for segment in example.lane:
+        for segment in listed:
             if example.legal and len(segment.values) == 1 and decisive(segment, (shown,)):
                 value = segment_words(segment.values, decisive=False)
                 return f"{words} During {numeral(shown.number or 0)}, only {value} was possible."
@@ -259,18 +282,16 @@ def _plot_sentences(report: Report, found: Figures) -> dict[str, str]:
                 f"p99 is {show_ms(found.p99_with_missed)}."
             )
     rates = [sum(bucket.rates) for bucket in found.buckets]
-    lines = [clean(f"{fault.id} {fault_words(fault)}") for fault in report.record.ordinary_faults]
+    lines = [clean(f"{fault.id} {fault_words(fault)}") for fault in banded_faults(report.record)]
+    lines += [f"a walk of {counted(len(report.story.scenes), 'step')}"] if report.story else []
     worst = {
         clean(node): max((abs(offset) for _, offset in samples), default=0)
-        for node, samples in report.record.clocks.items()
+        for node, samples in embedded.skewed_clocks(report.record).items()
     }
-    clocks = "; ".join(
-        f"{node} was wrong by up to {show_ms(off)}"
-        for node, off in worst.items()
-        if off > embedded.STEADY
-    )
+    clocks = "; ".join(f"{node} was wrong by up to {show_ms(off)}" for node, off in worst.items())
     return {
         "nodes": "Faults: " + ("; ".join(lines) or "none") + ".",
+        "copies": count_words(copies_of(report.record)),
         "latency": latency,
         "rate": f"Between {min(rates):.0f} and {max(rates):.0f} operations ended per second.",
         "processes": f"{counted(found.total, 'operation')} by process.",

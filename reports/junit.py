@@ -18,7 +18,7 @@ from harness.reports.final import lines
 from harness.reports.isolation import LEVEL_WORDS
 from harness.reports.model import Report, run_name
 from harness.reports.textline import WIDTH
-from harness.reports.words import clean, main_sentence, shorten
+from harness.reports.words import clean, main_sentence, shorten, version_words
 
 CONCLUSIVE = (RunOutcome.PASSED, RunOutcome.BROKEN, RunOutcome.UNDECIDED)
 """The outcomes of runs in which a check without a violation counts as passed."""
@@ -79,8 +79,7 @@ def render(report: Report) -> str:
 def _document(suite: ET.Element, report: Report) -> str:
     record = report.record
     out = ET.SubElement(suite, "system-out")
-    versions = sorted(record.plan.versions.items()) if record.plan else ()
-    known = [f"{clean(name)} {clean(text)}" for name, text in versions]
+    known = [*map(clean, version_words(record.plan))] if record.plan else []
     if report.isolation is not None:
         known.append(report.isolation.line)
         known += [

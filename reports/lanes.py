@@ -9,13 +9,19 @@ from itertools import count, pairwise
 
 from markupsafe import Markup
 
+from harness.analysis.operation_context import end_of
+from harness.analysis.service import called_node
 from harness.core.fault_names import fault_name
 from harness.core.faults import FaultRecord
+from harness.core.outcome import RunOutcome
 from harness.core.run import RoleSpan, RunRecord
 from harness.core.units import MILLISECOND, SECOND
 from harness.core.verdict import Anomaly
-from harness.reports.counterexample import overlaps
+from harness.core.walks import walks_of
+from harness.reports.counterexample import Counterexample, overlaps
+from harness.reports.node_states import CUT_OFF, PAUSED, absences
 from harness.reports.palette import fault_colour
+from harness.reports.story import banded_faults
 from harness.reports.svg import Picture, text_width
 from harness.reports.words import clean, instant, joined, numeral, shorten, split_words
 
@@ -58,10 +64,12 @@ class Frame:
         share = (min(max(at_ns, self.start), self.end) - self.start) / (self.end - self.start)
         return LEFT + share * (self.right - LEFT)
 
-    def edges(self, fault: FaultRecord) -> tuple[float, float]:
-        """The positions at which a fault began and ended."""
-        end = self.end if fault.ended_ns is None else fault.ended_ns
-        return self.at(fault.began_ns or self.start), self.at(end)
+    def edges(self, fault: FaultRecord) -> tuple[float, float, float]:
+        """The positions at which a fault began, began to heal, and ended."""
+        healing, end = (
+            self.end if at is None else at for at in (fault.full_until_ns, fault.ended_ns)
+        )
+        return self.at(fault.began_ns or self.start), self.at(healing), self.at(end)
 
     def draw_axis(self, picture: Picture, bottom: float, *, grid: bool) -> None:
         """Writes round times below ``bottom``. With ``grid``, each has a vertical line."""
@@ -90,6 +98,13 @@ def rivals(roles: Sequence[RoleSpan], error_ns: int = 0) -> tuple[SimultaneousLe
     return tuple(it for it in found if it.end - it.start > error_ns)
 
 
+def marked_rivals(record: RunRecord, roles: Sequence[RoleSpan]) -> tuple[SimultaneousLeaders, ...]:
+    """The rivals that may explain a violation. Most failovers have some, and so do most hops."""
+    if record.ending.outcome is not RunOutcome.BROKEN or walks_of(record.faults):
+        return ()
+    return rivals(roles, record.uncertainty_ns)
+
+
 def around(record: RunRecord, anomaly: Anomaly, name: str) -> Markup | None:
     """Draws the nodes shortly before and after a violation. None if nothing was recorded."""
     if anomaly.at_ns is None:
@@ -102,13 +117,16 @@ def around(record: RunRecord, anomaly: Anomaly, name: str) -> Markup | None:
     return draw(record, window, anomaly.at_ns, name, anomaly)
 
 
-def meanwhile(record: RunRecord, window: tuple[int, int], name: str) -> Markup | None:
-    """Draws the nodes during a counterexample, if there were several leaders at once. Else None."""
-    start, end = window[0] - 500 * MILLISECOND, window[1] + 500 * MILLISECOND
-    at_once = rivals(record.roles, record.uncertainty_ns)
-    if not any(pair.start < window[1] and pair.end > window[0] for pair in at_once):
+def meanwhile(record: RunRecord, example: Counterexample, name: str) -> Markup | None:
+    """Draws the nodes during a counterexample, if one of several leaders has answered in it."""
+    calls, (first, last) = [actor.operation for actor in example.actors], example.window
+    if not any(
+        called_node(call) in pair.nodes and pair.start <= end_of(call) <= pair.end
+        for pair in marked_rivals(record, record.roles)
+        for call in calls
+    ):
         return None
-    return draw(record, (max(0, start), end), window[1], name)
+    return draw(record, (max(0, first - 500 * MILLISECOND), last + 500 * MILLISECOND), last, name)
 
 
 def whole(record: RunRecord, at_ns: int | None, name: str) -> Markup | None:
@@ -131,13 +149,14 @@ def draw(
     """
     start, end = window
     roles = [span for span in record.roles if span.start < end and span.end > start]
-    faults = levels([fault for fault in record.ordinary_faults if overlaps(fault, start, end)])
+    faults = levels([fault for fault in banded_faults(record) if overlaps(fault, start, end)])
+    away = [one for one in absences(record, CUT_OFF, PAUSED) if one.start < end and one.end > start]
     disks = anomaly.disks if anomaly else ()
-    if not roles and not faults and not disks:
+    if not (roles or faults or disks or away):
         return None
     nodes = record.plan.nodes if record.plan else tuple(dict.fromkeys(s.node for s in roles))
     stacked = 1 + max((level for _, level in faults), default=-1)
-    at_once = rivals(roles, record.uncertainty_ns)
+    at_once = marked_rivals(record, roles)
     top = 24 + max(FLAG * stacked, 24 if disks else 0) + (PITCH if at_once else 0)
     frame = Frame(start, max(end, start + 1), top, WIDTH - EDGE - (DISKS if disks else 0))
     bottom = frame.top + PITCH * len(nodes)
@@ -147,6 +166,10 @@ def draw(
     for number, node in enumerate(nodes):
         y = frame.top + PITCH * number
         picture.text("who", LEFT - 8, y + 5, shorten(node, 8), "end")
+        for left, right in (
+            (frame.at(one.start), frame.at(one.end)) for one in away if one.node == node
+        ):
+            picture.rect("away", left, y - 14, right - left, 28)
         for span in roles:
             if span.node == node:
                 _lane(picture, frame, span, y)
@@ -190,16 +213,16 @@ def _draw_faults(
     """
     for place, (fault, level) in enumerate(faults):
         colour = fault_colour(fault.kind)
-        left, right = frame.edges(fault)
+        left, right, _ = edges = frame.edges(fault)
         y = 8 + FLAG * level
-        picture.rect(f"tint {colour}", left, y, right - left, bottom - y)
+        picture.band(colour, edges, y, bottom - y)
         picture.rect(f"pole {colour}", left, y, max(right - left, 2), 5)
         beyond = (other.began_ns for other, its in faults[place + 1 :] if its == level)
         room = frame.at(next(beyond, None) or frame.end) - left
         words = (f"{fault.id} {fault_name(fault.kind)}", *split_words(fault.words))
         for number, text in enumerate(words):
             short = "" if number else fault.id
-            if not _fitted(picture, "in", left + 3, y + 18 + 15 * number, room - 6, text, short):
+            if not fitted(picture, "in", left + 3, y + 18 + 15 * number, room - 6, text, short):
                 break
 
 
@@ -217,10 +240,10 @@ def _lane(picture: Picture, frame: Frame, span: RoleSpan, y: float) -> None:
     }.get(span.role, (12, "in", "", ""))
     picture.rect(span.role, left, y - height / 2, width, height)
     if words:
-        _fitted(picture, css, left + 5, y + 5, width - 8, words, short)
+        fitted(picture, css, left + 5, y + 5, width - 8, words, short)
 
 
-def _fitted(
+def fitted(
     picture: Picture, css: str, x: float, y: float, room: float, words: str, short: str
 ) -> bool:
     """Writes ``words``, and cuts them if there is too little room.

@@ -29,6 +29,7 @@ from harness.core.verdict import Verdict
 from harness.core.walks import ordinary_faults
 from harness.reports.plain import FAIL, INFO, OK, has_failed, lines_of
 from harness.reports.progress import Progress
+from harness.reports.screen import folded
 from harness.reports.words import clean, outcome_style, shorten, so_far, split_words
 
 BAR = 38
@@ -45,7 +46,7 @@ class LiveView:
     """
 
     def __init__(self, terminal: Terminal, say: Callable[[str], None]) -> None:
-        self._say = say
+        self._say, self._terminal = say, terminal
         self._progress = Progress()
         self._live = Live(
             console=terminal,
@@ -60,10 +61,10 @@ class LiveView:
     def show(self, event: RunEvent, progress: Progress) -> None:
         """Starts the panel when the run starts, updates it, and prints important events."""
         self._progress = progress
-        failed = isinstance(event, FaultChanged) and has_failed(event.record)
-        if failed or isinstance(event, RunStarted | Noted | StepTaken | ViolationNoticed):
+        if _stays(event):
             for line in lines_of(event, progress):
-                self._say(line)
+                for row in folded(line, self._terminal.width):
+                    self._say(row)
         if isinstance(event, RunStarted):
             self._live.start()
         due = isinstance(event, PhaseBegan) or monotonic() - self._drawn_s >= PERIOD_S
@@ -74,6 +75,13 @@ class LiveView:
     def close(self) -> None:
         """Removes the panel. A second call does nothing."""
         self._live.stop()
+
+
+def _stays(event: RunEvent) -> bool:
+    """Whether an event gets a line, which is still there when the panel has gone."""
+    if isinstance(event, FaultChanged):
+        return has_failed(event.record) or event.record.full_until_ns is None
+    return isinstance(event, RunStarted | Noted | StepTaken | ViolationNoticed)
 
 
 def panel(progress: Progress) -> RenderableType:
@@ -94,8 +102,11 @@ def _headline(progress: Progress) -> Text:
     text.append("─" * (BAR - filled), style="dim")
     if progress.phase in LOAD:
         seconds = progress.at_ns / 1e9
-        left = max(0.0, limit - seconds)
-        text.append(f"  {seconds:.1f} / {limit:g} s  left {left:.0f} s")
+        if seconds <= limit:
+            text.append(f"  {seconds:.1f} / {limit:g} s  left {limit - seconds:.0f} s")
+        else:
+            awaited = "a fault" if progress.active() else "the calls"
+            text.append(f"  {seconds:.0f} s, finishing {awaited}")
     return text
 
 

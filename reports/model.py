@@ -3,29 +3,32 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
-from harness.analysis.operation_context import circumstances, culprit_of, restarted_by
+from harness.analysis.operation_context import circumstances, culprit_of, end_of, restarted_by
 from harness.core.aims import takes_turns
 from harness.core.causes import TITLES, Cause
+from harness.core.columns import between, of_form
 from harness.core.defects import Defect
 from harness.core.fault_names import FaultName, fault_name
 from harness.core.faults import FaultRecord, called_during
 from harness.core.findings import Severity, finding
 from harness.core.isolation import ISOLATION_LEVELS
-from harness.core.operations import History
+from harness.core.operations import History, Operation
 from harness.core.outcome import RunOutcome
 from harness.core.plan import Plan
 from harness.core.run import RunRecord
-from harness.core.settings import ADVICE, Settings
+from harness.core.settings import Settings
 from harness.core.units import show_ms
 from harness.core.verdict import Anomaly, CheckResult, Verdict, gravest
 from harness.core.walks import story_of, tried_situations, walks_of
 from harness.privacy.public import public_record
 from harness.reports import findings
 from harness.reports.commands import Command, commands_for
+from harness.reports.copies import FollowedWrite, write_of
 from harness.reports.counterexample import MOST_DRAWN, Counterexample, counterexample_of
+from harness.reports.figures import is_mismatch
 from harness.reports.isolation import Isolation, Proof, isolation_of
 from harness.reports.probability import Curve
 from harness.reports.story import Story
@@ -50,11 +53,18 @@ UNCLEAR = "The cause is not clear."
 
 @dataclass(frozen=True, slots=True)
 class Counts:
-    """The number of operations with each outcome."""
+    """The number of operations with each outcome. ``mismatches`` are among those that failed."""
 
     ok: int = 0
     fail: int = 0
     info: int = 0
+    mismatches: int = 0
+
+    @property
+    def failed_words(self) -> str:
+        """For example: ``24 failed (9 by a mismatch)``."""
+        harmless = f" ({count(self.mismatches)} by a mismatch)" if self.mismatches else ""
+        return f"{count(self.fail)} failed{harmless}"
 
     @property
     def total(self) -> int:
@@ -65,7 +75,7 @@ class Counts:
         """The counts as text: ``3,163 operations: 3,081 ok, 24 failed, 58 unknown``."""
         return (
             f"{counted(self.total, 'operation')}: {count(self.ok)} ok, "
-            f"{count(self.fail)} failed, {count(self.info)} unknown"
+            f"{self.failed_words}, {count(self.info)} unknown"
         )
 
 
@@ -73,7 +83,8 @@ class Counts:
 class FaultView:
     """A fault as the report shows it.
 
-    ``during`` counts the operations that were called while the fault was in force.
+    ``during`` counts the calls while the fault was in full force, without those that succeeded
+    only later. The headline of a passed run counts in the same way.
     """
 
     record: FaultRecord
@@ -98,8 +109,10 @@ class Report:
         isolation: the levels and proofs, if the history consists of transactions.
         curve: when the violation became inevitable, if ``harness explain`` was run.
         settings: the name and the value of each setting of the clients.
-        unknown_settings: why settings are unknown, and what to do. Empty if all are known.
+        unknown_settings: why ``settings()`` gave no result. Empty if it did, or does not exist.
         story: the steps of a walk.
+        followed: the write of the proof, if its copies were counted.
+        lost: the write of the proof, if only the final reads have shown a loss.
     """
 
     record: RunRecord
@@ -119,6 +132,8 @@ class Report:
     settings: tuple[tuple[str, str], ...] = ()
     unknown_settings: str = ""
     story: Story | None = None
+    followed: FollowedWrite | None = None
+    lost: Operation | None = None
 
     @property
     def next_step(self) -> Command | None:
@@ -196,8 +211,23 @@ class Report:
 
     @property
     def violation_ns(self) -> int | None:
-        """When the violation first showed, in run nanoseconds. Plots have a red line there."""
+        """When the violation first showed, in run nanoseconds."""
         return None if self.anomaly is None else self.anomaly.at_ns
+
+    @property
+    def marked_ns(self) -> int | None:
+        """Where the plots have their red line. Nothing of interest happens at a final read."""
+        return end_of(self.lost) if self.lost else self.violation_ns
+
+    @property
+    def write_words(self) -> str:
+        """What became of the write of the proof. Empty if its copies are unknown."""
+        if self.followed is None:
+            return ""
+        cause, called_ns = self.record.ending.cause, self.followed.counted.operation.start
+        is_earlier = self.causes and cause and cause.at_ns is not None and cause.at_ns < called_ns
+        note = " The cause describes a moment before this write." if is_earlier else ""
+        return self.followed.words + note
 
     @property
     def confirmed_ns(self) -> int | None:
@@ -231,8 +261,7 @@ def build(run: RunRecord | Report) -> Report:
     is_stopped = run.noticed is not None and run.noticed.stopped
     walks = (walk for walk in walks_of(run.faults) if not (walk.proven or is_stopped))
     faults = [*walks, *run.ordinary_faults]
-    during = (History(called_during(operations, [fault])) for fault in faults)
-    proven = [fault for fault in faults if fault.had_any_effect]
+    proven = [_without_healing(fault) for fault in faults if fault.had_any_effect]
     attempt = run.extras.attempt
     cause = run.ending.cause or Cause()
     # Suites name a cause by its title, even if it has no evidence beyond the violation.
@@ -241,9 +270,11 @@ def build(run: RunRecord | Report) -> Report:
     found = (*map(clean, evidence), *_needed_faults(run)) if anomaly else ()
     commands = commands_for(run, has_cause=bool(found))
     settings, unknown_settings = _settings(run)
-    curve = example = None
+    curve = example = followed = lost = None
     if anomaly:
         example = attempt("counterexample", lambda: counterexample_of(run, anomaly), None)
+        followed = attempt("story of the write", lambda: FollowedWrite.of(run, anomaly), None)
+        lost = _lost_unnoticed(run, anomaly)
     # After a check with a weaker promise, the run may have no violation to explain.
     if (when := run.explanation) and anomaly:
         curve = attempt("probability over time", lambda: Curve.of(when, run, anomaly), None)
@@ -253,11 +284,8 @@ def build(run: RunRecord | Report) -> Report:
         causes=found,
         notes=attempt("text below the headline", lambda: _notes(run, anomaly, found), ()),
         commands=commands,
-        counts=Counts(*run.history.outcomes()),
-        faults=tuple(
-            FaultView(fault, Counts(*called.outcomes()))
-            for fault, called in zip(faults, during, strict=True)
-        ),
+        counts=Counts(*run.history.outcomes(), len(of_form(operations, is_mismatch))),
+        faults=tuple(FaultView(fault, _counts_during(operations, fault)) for fault in faults),
         tested=len(called_during(operations, proven)),
         failed_check=failed_check,
         anomaly=anomaly,
@@ -268,7 +296,26 @@ def build(run: RunRecord | Report) -> Report:
         settings=settings,
         unknown_settings=unknown_settings,
         story=attempt("story of the walk", lambda: Story.of(run, anomaly), None),
+        followed=followed,
+        lost=lost,
     )
+
+
+def _without_healing(fault: FaultRecord) -> FaultRecord:
+    return replace(fault, ended_ns=fault.full_until_ns)
+
+
+def _counts_during(operations: Sequence[Operation], fault: FaultRecord) -> Counts:
+    called, until_ns = called_during(operations, [_without_healing(fault)]), fault.full_until_ns
+    answered = called if until_ns is None else between(called, "end", high=until_ns - 1)
+    return Counts(History(answered).outcomes()[0], *History(called).outcomes()[1:])
+
+
+def _lost_unnoticed(record: RunRecord, anomaly: Anomaly) -> Operation | None:
+    """The write of the proof of a loss, if no answer during the load has shown this loss."""
+    is_loss = finding(anomaly.kind).severity <= Severity.DIFFERENT
+    is_late = 0 < record.load_ns[1] <= (anomaly.at_ns or 0)
+    return write_of(record, anomaly) if is_loss and is_late and not record.crash else None
 
 
 def _needed_faults(record: RunRecord) -> tuple[str, ...]:
@@ -379,14 +426,9 @@ def _pick(
 
 def _settings(record: RunRecord) -> tuple[tuple[tuple[str, str], ...], str]:
     """The settings of a run, and a sentence that says why some or all are unknown."""
-    plan, settings = record.plan, record.settings
-    if settings is None:  # a run of an earlier version, or one that ended before the load
-        settings = Settings(advice=ADVICE.format("client") if plan and plan.spec.client else "")
+    settings = record.settings or Settings()
     values = tuple((clean(name), clean(text)) for name, text in settings.values.items())
-    why = settings.error
-    if record.ending.outcome is RunOutcome.BROKEN:
-        why = why or settings.advice
-    return values, why and clean(f"{'Others are unknown' if values else 'unknown'}. {why}")
+    return values, clean(settings.error)
 
 
 def _left_out(record: RunRecord) -> list[str]:

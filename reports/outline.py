@@ -3,14 +3,38 @@
 from __future__ import annotations
 
 import shlex
+import sys
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 
 from harness.core.outline import FaultOutline, NodeOutline, Outline, RunOutline
+from harness.reports.screen import folded
 from harness.reports.words import columns, counted
 
 
-def lines(outline: Outline) -> Iterator[str]:
+def lines(outline: Outline, width: int = sys.maxsize) -> Iterator[str]:
+    """The text for a screen of this width."""
+    for line in _plan(outline):
+        yield from folded(line, width)
+    yield ""
+    if outline.about_runs:
+        yield from folded(outline.about_runs, width)
+    else:
+        yield from _command("To make this run:", outline.runs[0].command, width)
+
+
+def _command(label: str, command: str, width: int) -> Iterator[str]:
+    """Breaks a command so that a shell still reads it as one."""
+    line = label
+    for word in map(shlex.quote, shlex.split(command)):
+        if len(f"{line} {word} \\") > width:
+            yield f"{line} \\"
+            line = "   "
+        line += f" {word}"
+    yield line
+
+
+def _plan(outline: Outline) -> Iterator[str]:
     """Describes the nodes once for each system, and the faults of each run."""
     yield "Dry run. Nothing is started."
     shown: set[object] = set()
@@ -27,7 +51,6 @@ def lines(outline: Outline) -> Iterator[str]:
     for title, items in ("Not tested:", outline.untested), ("Only a run shows:", outline.unknown):
         if items:
             yield from ("", title, *(f"  {item}" for item in items))
-    yield from ("", outline.about_runs or f"To make this run: {outline.runs[0].command}")
 
 
 def _nodes(run: RunOutline) -> Iterator[str]:

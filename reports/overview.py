@@ -7,25 +7,32 @@ from collections.abc import Sequence
 
 from markupsafe import Markup
 
+from harness.core.copies import Copies
 from harness.core.units import MILLISECOND, show_ms
 from harness.reports import lanes
+from harness.reports.copies import copies_of, count_words, dots
 from harness.reports.embedded import decades
 from harness.reports.figures import Figures
 from harness.reports.lanes import LEFT, WIDTH, Frame
 from harness.reports.model import Report
 from harness.reports.palette import fault_colour
 from harness.reports.probability import percent
+from harness.reports.story import banded_faults
 from harness.reports.svg import Picture, text_width
-from harness.reports.words import shorten
+from harness.reports.words import counted, shorten
 
 HEIGHT = 170.0
+STILL_DOTS = 300
+"""So many dots fit side by side."""
 LABEL = 18.0
 """The height of the row for the label of a jump."""
 
 
 def draw(report: Report, figures: Figures, name: str) -> tuple[Markup, ...]:
-    """Up to three pictures: nodes and faults, latency, and answers per second."""
-    pictures = [lanes.whole(report.record, report.violation_ns, f"{name}-nodes")]
+    """Up to four pictures: copies, nodes and faults, latency, and answers per second."""
+    pictures = [lanes.whole(report.record, report.marked_ns, f"{name}-nodes")]
+    if (copies := copies_of(report.record)) and copies.writes:
+        pictures.insert(0, _copies(report, copies, f"{name}-copies"))
     if figures.total and report.record.history.timed:
         pictures += [
             _latency(report, figures, f"{name}-latency"),
@@ -69,6 +76,24 @@ def probability(report: Report, name: str) -> Markup | None:
     return picture.markup(WIDTH, HEIGHT + 24, curve.title, curve.description)
 
 
+def _copies(report: Report, copies: Copies, name: str) -> Markup:
+    frame, most = _frame(report), len(copies.nodes)
+
+    def place(number: float) -> float:
+        return HEIGHT - 8 - number / most * (HEIGHT - 32)
+
+    numbers = range(0, most + 1, 1 + most // 10)
+    picture = _plot(report, name, [(counted(number, "disk"), place(number)) for number in numbers])
+    shown = dots(copies, frame.end // STILL_DOTS)
+    line = "".join(f"H{frame.at(dot.at_ns):.1f}V{place(dot.majority):.1f}" for dot in shown)
+    picture.path("p99", f"M{LEFT:g} {place(shown[0].majority):.1f}{line}H{frame.right:g}")
+    picture.text("time", frame.right, place(shown[-1].majority) + 15, "majority", "end")
+    for dot in shown:
+        css = "short" if dot.durable < dot.majority else "synced"
+        picture.rect(css, frame.at(dot.at_ns) - 2, place(dot.durable) - 2, 4, 4)
+    return picture.markup(WIDTH, HEIGHT + 24, "Copies at each acknowledgement", count_words(copies))
+
+
 def _latency(report: Report, figures: Figures, name: str) -> Markup:
     low, high = (round(math.log10(edge)) for edge in decades(figures))
 
@@ -106,13 +131,12 @@ def _plot(report: Report, name: str, ticks: Sequence[tuple[str, float]]) -> Pict
     ``ticks`` has the label and the height of each horizontal line.
     """
     picture, frame = Picture(name, "lanes"), _frame(report)
-    for fault in report.record.ordinary_faults:
+    for fault in banded_faults(report.record):
         if fault.began_ns is not None:
-            left, right = frame.edges(fault)
-            picture.rect(f"tint {fault_colour(fault.kind)}", left, 8, right - left, HEIGHT - 8)
+            picture.band(fault_colour(fault.kind), frame.edges(fault), 8, HEIGHT - 8)
     frame.draw_axis(picture, HEIGHT, grid=False)
-    if report.violation_ns is not None:
-        x = frame.at(report.violation_ns)
+    if report.marked_ns is not None:
+        x = frame.at(report.marked_ns)
         picture.line("violation", x, 8, x, HEIGHT)
     for words, y in ticks:
         picture.line("tick", LEFT, y, frame.right, y)

@@ -28,6 +28,7 @@ COLOURS: dict[str, tuple[str, str]] = {
     "warn": ("#7d4a00", "#f2b552"),
     "warnbg": ("#fdf3e0", "#33260f"),
     "write": ("#cfe0fa", "#1f3d6b"),
+    "away": ("#f8cf8c", "#6b4812"),
     "partition": ("#7c3f00", "#eba549"),
     "process": ("#9a0f2b", "#ff9aaa"),
     "clock": ("#085f66", "#4cc3cc"),

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import sys
 import textwrap
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
+from typing import NamedTuple
 
 from harness.reports.textline import WIDTH
 from harness.reports.words import clean, outcome_style
@@ -15,6 +17,42 @@ HEIGHT = 23
 def height(lines: Iterable[str]) -> int:
     """The number of rows that lines take. The terminal breaks those that are too long."""
     return sum(max(1, -(-len(line) // WIDTH)) for line in lines)
+
+
+class Part(NamedTuple):
+    """Lines that belong together, and ever shorter versions of them. Low ranks matter most."""
+
+    rank: int
+    lines: Sequence[str]
+    shorter: Sequence[Sequence[str]] = ()
+
+
+def fit(parts: Sequence[Part], room: int = sys.maxsize) -> list[str]:
+    """The most important parts that fit into ``room`` rows, in their given order."""
+    chosen: dict[int, Sequence[str]] = {}
+    for place, part in sorted(enumerate(parts), key=lambda pair: pair[1].rank):
+        versions = (part.lines, *part.shorter)
+        chosen[place] = next((lines for lines in versions if height(lines) <= room), ())
+        room -= height(chosen[place])
+    return [line for place in sorted(chosen) for line in chosen[place]]
+
+
+def folded(line: str, width: int) -> list[str]:
+    """Breaks a long line between its items or words, where a terminal would break it anywhere."""
+    line = clean(line)
+    if len(line) <= width:
+        return [line]
+    indent = " " * (len(line) - len(line.lstrip()) + 4)
+    items = line.split(" · ")
+    glued = (item.replace(" ", "\0") if 2 * len(item) < width else item for item in items)
+    rows = textwrap.wrap(
+        "\0· ".join(glued),
+        width,
+        subsequent_indent=indent,
+        break_on_hyphens=False,
+        break_long_words=False,
+    )
+    return [row.replace("\0", " ") for row in rows]
 
 
 def wrapped(text: str, first: str = "  ", later: str = "  ", most: int | None = None) -> list[str]:

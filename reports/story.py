@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
+from bisect import bisect_right
 from collections.abc import Sequence
 from dataclasses import dataclass
 
 from harness.analysis.walk_suspects import likely_starts, scenes_before
+from harness.core.faults import FaultRecord
 from harness.core.run import RunRecord
 from harness.core.verdict import Anomaly
-from harness.core.walks import Scene, story_of
+from harness.core.walks import LIKE, STORY, Scene, story_of
 from harness.reports.words import columns, counted, instant, shorten
 
 FEWEST_NEAR, MOST_NEAR = 4, 10
@@ -42,6 +44,25 @@ class Story:
         near = before[-min(shown, MOST_NEAR) :]
         return cls(scenes, near, len(before) - len(near))
 
+    def last(self, number: int) -> Story:
+        """The story with only so many of the steps in :attr:`near`."""
+        return Story(self.scenes, self.near[-number:], self.earlier + len(self.near[:-number]))
+
+    def place_at(self, at_ns: int) -> int | None:
+        """The place in :attr:`scenes` of the step at a time. None before and after the walk."""
+        place = bisect_right(self.scenes, at_ns, key=lambda scene: scene.began_ns)
+        return place - 1 if place and at_ns <= self.scenes[-1].ended_ns else None
+
+    def place_of(self, fault: FaultRecord) -> int | None:
+        """The place of the step that began a fault. None if no step did."""
+        return self.place_at(fault.began_ns or fault.asked_ns) if LIKE in fault.resolved else None
+
+    def origin(self, fault: FaultRecord) -> str:
+        """Says which step began a fault. Empty if the fault is no part of the walk."""
+        if (place := self.place_of(fault)) is not None:
+            return f"in step {self.scenes[place].step}"
+        return "after the last step" if LIKE in fault.resolved else ""
+
     @property
     def nodes(self) -> list[str]:
         """The nodes that have roles."""
@@ -53,13 +74,20 @@ class Story:
         """Says which steps are :attr:`near`."""
         if self.earlier:
             before = self.earlier + len(self.near)
-            return f"The last {len(self.near)} of {before:,} steps before the violation"
+            number = f" {len(self.near)}" if self.near[1:] else ""
+            return f"The last{number} of {before:,} steps before the violation"
         return f"The {counted(len(self.near), 'step').removeprefix('1 ')} before the violation"
 
     @property
     def words(self) -> str:
         """The steps before the violation as one paragraph."""
         return " ".join(shorten(scene.words) for scene in self.near)
+
+
+def banded_faults(record: RunRecord) -> list[FaultRecord]:
+    """The faults that plots show as bands. Those of a walk are too many, so it shows its steps."""
+    has_steps = any(fault.took_effect.figures.get(STORY) for fault in record.faults)
+    return [fault for fault in record.ordinary_faults if not (has_steps and LIKE in fault.resolved)]
 
 
 def heads(scenes: Sequence[Scene]) -> list[str]:

@@ -50,6 +50,13 @@ class Picture:
         size = {"x": x, "y": y, "width": max(width, 0.0), "height": height}
         self.add("rect", {"class": css, **size, **({"rx": rx} if rx else {})})
 
+    def band(self, colour: str, edges: tuple[float, float, float], y: float, height: float) -> None:
+        """Adds the band of a fault. ``edges`` are where it began, began to heal, and ended."""
+        left, healing, right = edges
+        self.rect(f"tint {colour}", left, y, healing - left, height)
+        if right - healing >= 1:
+            self.rect(f"healing {colour}", healing, y, right - healing, height)
+
     def line(self, css: str, x1: float, y1: float, x2: float, y2: float) -> None:
         """Adds a straight line."""
         self.add("line", {"class": css, "x1": x1, "y1": y1, "x2": x2, "y2": y2})

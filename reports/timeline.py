@@ -14,11 +14,17 @@ from markupsafe import Markup
 
 from harness.core.operations import OR_PEER, Operation
 from harness.core.units import show_ms
-from harness.reports.counterexample import Counterexample, ShownOperation, decisive, segment_words
+from harness.reports.counterexample import (
+    LEFT_OUT,
+    Counterexample,
+    ShownOperation,
+    decisive,
+    segment_words,
+)
 from harness.reports.palette import fault_colour
 from harness.reports.svg import Picture, text_width
 from harness.reports.timescale import Need, Scale, scale
-from harness.reports.words import counted, fault_words, instant, numeral, shorten, span
+from harness.reports.words import counted, fault_span, fault_words, instant, numeral, shorten
 
 WIDTH = 1080.0
 LEFT = 128.0
@@ -90,8 +96,7 @@ def _layout(example: Counterexample, bars: Sequence[ShownOperation]) -> _Layout:
     needs: list[Need] = []
     for process in rows:
         for shown, follower in pairwise(it for it in bars if it.operation.process == process):
-            wide = _outside(shown, example) + (0 if shown.operation.end is None else LEAST)
-            needs.append(Need(shown.operation.start, follower.operation.start, wide))
+            needs.append(_label_room(shown, follower, example))
     for segment in example.lane:
         end = segment.end
         if end is not None and end <= last and segment.start in instants:
@@ -106,6 +111,14 @@ def _layout(example: Counterexample, bars: Sequence[ShownOperation]) -> _Layout:
     lane_y = bottom + 39.0 if example.lane else bottom + 8.0
     height = lane_y + (78.0 if example.lane else 62.0)
     return _Layout(found, rows, top, width, lane_y, height)
+
+
+def _label_room(shown: ShownOperation, follower: ShownOperation, example: Counterexample) -> Need:
+    """Room for a label inside its bar or behind it, so that the next bar does not cover it."""
+    start, end, wide = shown.operation.start, shown.operation.end, _outside(shown, example)
+    if end is not None and start < end and not shown.culprit:
+        return Need(start, end, wide)
+    return Need(start if end is None else end, follower.operation.start, wide)
 
 
 def _bar_label(shown: ShownOperation) -> str:
@@ -132,14 +145,16 @@ def _draw_faults(picture: Picture, example: Counterexample, layout: _Layout) -> 
         first, last = layout.scale.instants[0], layout.scale.instants[-1]
         began = first if fault.began_ns is None else fault.began_ns
         left = LEFT if began < first else layout.scale.at(began)
-        open_end = fault.ended_ns is None or fault.ended_ns > last
-        right = layout.right if open_end else layout.scale.at(fault.ended_ns or 0)
+        healing, right = (
+            layout.right if at_ns is None or at_ns > last else layout.scale.at(at_ns)
+            for at_ns in (fault.full_until_ns, fault.ended_ns)
+        )
         colour = fault_colour(fault.kind)
         y, top = 20 + 19.0 * number, layout.top - 33
         # The band covers the operations. The text above them names the fault.
-        picture.rect(f"tint {colour}", left, top, right - left, layout.height - top - 10)
+        picture.band(colour, (left, healing, right), top, layout.height - top - 10)
         picture.rect(f"pole {colour}", left, y - 11, 2, top - y + 11)
-        words = f"{fault.id} {shorten(fault_words(fault), 80)}, {span(began, fault.ended_ns)}"
+        words = f"{fault.id} {shorten(fault_words(fault), 80)}, {fault_span(fault)}"
         x = max(EDGE, min(left + 7, layout.right - text_width(words, 13, bold=True)))
         picture.text(f"fault {colour}", x, y, words)
     if example.faults_missing:
@@ -242,7 +257,7 @@ def _draw_lane(picture: Picture, example: Counterexample, layout: _Layout) -> No
         left = layout.scale.at(segment.start)
         ends = segment.end is not None and segment.end < last
         right = layout.scale.at(segment.end or 0) if ends else layout.right
-        one = len(segment.values) == 1
+        one = len(segment.values) == 1 and segment.values != LEFT_OUT
         picture.rect("held one" if one else "held many", left, y, right - left, 30)
         words = segment_words(segment.values, decisive=decisive(segment, example.actors))
         fitting = max(1, int((right - left - 6) / (13.5 * 0.62)))

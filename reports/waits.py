@@ -98,5 +98,6 @@ def without_waits(record: RunRecord) -> RunRecord:
         phases=tuple(waits.moved(phase, "start", "end") for phase in record.phases),
         duration_ns=waits.shown(record.duration_ns),
         load_ns=(record.load_ns[0], waits.shown(record.load_ns[1])),
+        read_copies=None,  # Their times include the waits.
         read_logs=read and (lambda around_ns: waits.logs(read(waits.stored(around_ns)))),
     )

@@ -153,6 +153,22 @@ def span(start_ns: int, end_ns: int | None) -> str:
     return f"{start_ns / SECOND:.1f}–{end_ns / SECOND:.1f} s"
 
 
+def fault_span(fault: FaultRecord) -> str:
+    """The time of a fault: ``3.1–7.7 s, healing until 9.6 s``."""
+    if fault.began_ns is None:
+        return "never"
+    full = span(fault.began_ns, fault.full_until_ns)
+    if fault.ended_ns is None or full == span(fault.began_ns, fault.ended_ns):
+        return full
+    return f"{full}, healing until {fault.ended_ns / SECOND:.1f} s"
+
+
+def version_words(plan: Plan) -> list[str]:
+    """The versions of a run. That of ``docker`` must not be taken for the engine's."""
+    names = {"docker": "Docker SDK for Python"}
+    return [f"{names.get(name, name)} {text}" for name, text in sorted(plan.versions.items())]
+
+
 def stamp(at_ns: int) -> str:
     """A time as minutes, seconds and milliseconds: ``00:22.000``.
 

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import json
+import shutil
+import sys
 from collections.abc import Iterable, Sequence
 from dataclasses import asdict, replace
 from itertools import chain, islice
@@ -43,7 +45,8 @@ def show_runs(
         untested=tuple(dict.fromkeys(untested)),
         unknown=tuple(dict.fromkeys(chain(skipped_steps(), *map(unknown_of, runs)))),
     )
-    say(*lines(outline))
+    width = shutil.get_terminal_size().columns if sys.stdout.isatty() else sys.maxsize
+    say(*lines(outline, width))
     if as_json:
         click.echo(json.dumps({"dry_run": True, **asdict(outline)}))
     return ExitCode.VALID

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from copy import copy
 from functools import partial
 from pathlib import Path
 from typing import Any, TypeVar
@@ -19,14 +20,28 @@ from harness.runs.plan.options import FIELDS, TYPES, option_of, parse, texts
 
 Command = TypeVar("Command", bound=Callable[..., Any])
 
-CORE = (
-    *("budget", "server", "compose", "client", "embedded", "sql", "target", "nodes"),
-    *("workload", "nemeses", "promise", "time_limit_s", "seed", "resume", "dry_run", "help_all"),
-)
-"""The options that ``--help`` shows, if the command has them."""
+CORE = {
+    "budget": "The time for all runs, such as 10m.",
+    "server": "A command that starts one node.",
+    "compose": "A Compose file that starts your system.",
+    "client": "How to call your system: FILE.py or a command.",
+    "embedded": "A library to test: FILE.py or a command.",
+    "sql": "The URL of a SQL database.",
+    "target": "A system from harness list targets.",
+    "nodes": "The number or names of the nodes.",
+    "workload": "What the clients do.",
+    "nemeses": "Faults, such as kill,pause.",
+    "promise": "The level to check.",
+    "time_limit_s": "How long clients send requests.",
+    "seed": "The seed for all random choices.",
+    "resume": "Continue the last suite.",
+    "dry_run": "Show the plan, and start nothing.",
+    "help_all": "Show all options, with their full descriptions.",
+}
+"""The options that ``--help`` shows if the command has them, with texts that fit on one line."""
 
 GROUPS = {
-    "Most used": CORE,
+    "Most used": tuple(CORE),
     "System under test": (
         *("containers", "maelstrom", "upgrade", "runtime", "vm_memory_mb", "vm_env"),
         *("ready_timeout_s", "election_timeout_ms", "options", "bugs", "plugins"),
@@ -73,6 +88,13 @@ _HELP_ALL = click.Option(
 )
 
 
+def _brief(option: click.Option) -> click.Option:
+    short = copy(option)
+    _, mark, default = (option.help or "").partition("  [default:")
+    short.help = CORE.get(option.name or "", "") + mark + default
+    return short
+
+
 class GroupedCommand(click.Command):
     """A command whose ``--help`` is short, and whose ``--help-all`` lists the options in groups."""
 
@@ -83,9 +105,11 @@ class GroupedCommand(click.Command):
     def format_options(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
         """Writes one section for each group."""
         options = (param for param in self.get_params(ctx) if isinstance(param, click.Option))
+        if "help_all" not in ctx.meta:
+            options = (_brief(option) for option in options)
         rows = {option.name: option.get_help_record(ctx) for option in options}
         groups = {**GROUPS, "Runs and output": tuple(rows)}
-        for title, names in groups.items() if "help_all" in ctx.meta else [("Options", CORE)]:
+        for title, names in groups.items() if "help_all" in ctx.meta else [("Options", (*CORE,))]:
             if shown := [row for name in names if (row := rows.pop(name, None))]:
                 with formatter.section(title):
                     formatter.write_dl(shown, col_max=20)

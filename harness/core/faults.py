@@ -156,8 +156,13 @@ class FaultRecord:
 
     def lasting(self, *kinds: Effect) -> list[EffectSpan]:
         """The effects of these kinds that lasted until the harness began to undo the fault."""
-        last_ns = self.healing_ns or self.ended_ns or FOREVER
+        last_ns = self.full_until_ns or FOREVER
         return [it for it in self.spans(*kinds) if it.end_ns is None or it.end_ns >= last_ns]
+
+    @property
+    def full_until_ns(self) -> int | None:
+        """When the fault began to heal, or else ended. From then on, the servers may work again."""
+        return self.healing_ns or self.ended_ns
 
     @property
     def kept_stopped(self) -> frozenset[str]:
@@ -172,7 +177,7 @@ class FaultRecord:
         ends |= dict.fromkeys(DATA_LOSS)
         for place, it in enumerate(found):
             start_ns = it.start_ns or (first_ns if it.kind in UNTIL_UNDONE else began_ns)
-            end_ns = it.end_ns or ends.get(it.kind, self.healing_ns or self.ended_ns)
+            end_ns = it.end_ns or ends.get(it.kind, self.full_until_ns)
             found[place] = replace(it, start_ns=start_ns, end_ns=end_ns and max(start_ns, end_ns))
         periods: Any = self.bit.figures.get(BARE_MAJORITY, ())
         for start, end, away in periods:

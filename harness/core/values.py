@@ -111,3 +111,9 @@ def show(value: Value) -> str:
             return "{" + ", ".join(f"{key} {show(item)}" for key, item in items) + "}"
         case _:
             return str(value)
+
+
+def natural_order(text: str) -> list[tuple[int, str]]:
+    """A sort key for shown values, with which ``2`` comes before ``10``."""
+    parts = re.split("([0-9]+)", text)
+    return [(len(part) if place % 2 else 0, part) for place, part in enumerate(parts)]

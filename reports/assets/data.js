@@ -2,7 +2,7 @@
 // The data of the page. Its rows are packed.
 const run = JSON.parse(document.getElementById('data').textContent);
 const FIRST_FINAL = 1e6;
-const COLOURS = ['ok', 'fail', 'info'];
+const COLOURS = ['ok', 'fail', 'info', 'ok']; // The last outcome is a mismatch.
 const page = document.documentElement;
 const element = id => document.getElementById(id);
 const create = (tag, properties) => Object.assign(document.createElement(tag), properties);

@@ -113,7 +113,7 @@ function listKey(press) {
 }
 
 function startList() {
-  selected = eventWithId('violation');
+  selected = eventWithId(run.marked);
   list.role = 'listbox';
   list.addEventListener('scroll', scrolled);
   list.addEventListener('keydown', listKey);

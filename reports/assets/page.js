@@ -15,7 +15,7 @@ const zoom = {
   violation: () => {
     const around = run.timed ? 1 : 20;
     if (run.violation !== null) zoomTo(run.violation - 1.6 * around, (run.confirmed ?? run.violation) + 0.9 * around);
-    reveal(eventWithId('violation'));
+    reveal(eventWithId(run.marked));
   },
   selected: () => selected >= 0 && zoomAround(events.at[selected], rows.end[rows.event.indexOf(selected)] ?? events.at[selected], run.timed ? 0.2 : 5),
 };

@@ -62,11 +62,16 @@ function fitted(context, words, x, y, room, short = '') {
   return words === whole;
 }
 
-function shadeFaults(plot, context, box) {
+// While a fault heals, its band is only an outline.
+function shadeFaults(plot, context, box, scale) {
+  context.setLineDash([2 * scale, 4 * scale]);
+  context.lineWidth = scale;
   for (const fault of run.faults) {
-    const left = plot.valToPos(fault.from, 'x', true), right = plot.valToPos(fault.to, 'x', true);
+    const [left, healing, right] = [fault.from, fault.healing, fault.to].map(at => plot.valToPos(at, 'x', true));
     context.fillStyle = faint(fault.colour, run.tint);
-    context.fillRect(left, box.top, Math.max(right - left, 2), box.height);
+    context.fillRect(left, box.top, Math.max(healing - left, 2), box.height);
+    context.strokeStyle = faint(fault.colour, 0.7);
+    if (right - healing > 2) lane(plot, fault.healing, fault.to, 1, (x, width) => context.strokeRect(x, box.top + scale, width, box.height - 2 * scale));
   }
 }
 
@@ -199,21 +204,67 @@ function probabilityPlot() {
   });
 }
 
+function copiesPlot() {
+  const { nodes, dots } = run.copies, every = 1 + Math.floor(nodes / 8);
+  const counts = [...Array(nodes + 1).keys()].filter(count => count % every === 0);
+  const majority = [[0, ...dots.map(dot => dot[0]), run.duration], [dots[0], ...dots, dots.at(-1)].map(dot => dot[3])];
+  plot('plot-copies', 46 + 18 * counts.length, [stepped('fg', [5, 4], 1)], majority, {
+    scale: { range: () => [-0.5, nodes + 0.5] },
+    y: { splits: () => counts, values: () => counts.map(count => count + (count === 1 ? ' disk' : ' disks')) },
+    pick: (at, y, slack) => {
+      const dot = dots.find(([time, synced]) => Math.abs(time - at) <= slack && synced === Math.round(y));
+      return dot && eventWithId(dot[4]) >= 0 ? eventWithId(dot[4]) : null;
+    },
+    draw: (self, context, box, scale) => {
+      const enough = new Path2D(), few = new Path2D(), unsynced = new Path2D(), half = 2 * scale;
+      for (const [at, synced, written, needed] of dots) {
+        if (at < view[0] || at > view[1]) continue;
+        const x = self.valToPos(at, 'x', true), y = self.valToPos(synced, 'y', true);
+        if (written > synced) unsynced.rect(x - half, self.valToPos(written, 'y', true) - half, 2 * half, 2 * half);
+        if (synced >= needed) enough.rect(x - half, y - half, 2 * half, 2 * half);
+        else { few.moveTo(x, y + 2 * half); few.lineTo(x - 2 * half, y - 2 * half); few.lineTo(x + 2 * half, y - 2 * half); }
+      }
+      context.strokeStyle = faint('mut', 0.6);
+      context.lineWidth = scale;
+      context.stroke(unsynced);
+      for (const [path, name] of [[enough, 'good'], [few, 'bad']]) {
+        context.fillStyle = colour(name);
+        context.fill(path);
+      }
+    },
+  });
+}
+
+// The row of a walk's steps. A number is left out if it would touch the one before it.
+function drawSteps(plot, context, row, scale) {
+  let free = -Infinity;
+  run.steps.forEach(([number, from, to], place) => lane(plot, from, to, row, (x, width, y) => {
+    context.fillStyle = faint('mut', place % 2 ? 0.25 : 0.6);
+    context.fillRect(x, y - 12 * scale, width, 8 * scale);
+    if (x < free) return;
+    context.fillStyle = colour('fg');
+    context.fillText(number, x, y + 6 * scale);
+    free = x + context.measureText(number).width + 14 * scale;
+  }));
+}
+
 function nodesPlot() {
+  const names = run.steps.length ? [...run.nodes, 'step'] : run.nodes;
   const levels = 1 + Math.max(-1, ...run.faults.map(fault => fault.level));
   const rivals = run.rivals.length ? 1 : 0;
   const above = levels * 56 / 32 + (levels ? 0.2 : 0) + rivals;
-  const height = levels * 56 + (run.nodes.length + rivals) * 32 + 52;
+  const height = levels * 56 + (names.length + rivals) * 32 + 52;
   plot('plot-nodes', height, silent, nothing(), {
-    scale: { dir: -1, range: () => [-0.5 - above, run.nodes.length - 0.5] },
-    y: rowAxis(run.nodes),
+    scale: { dir: -1, range: () => [-0.5 - above, names.length - 0.5] },
+    y: rowAxis(names),
     pick: (at, y, slack) => {
       const level = Math.floor((y + 0.5 + above) * 32 / 56);
       const fault = run.faults.find(fault => fault.level === level && fault.from - slack <= at && at <= fault.to + slack);
-      return fault && eventWithId(fault.id);
+      const step = run.steps.findIndex(([, from, to]) => from <= at && at <= to);
+      return fault ? eventWithId(fault.id) : step >= 0 ? eventWithId('step' + step) : null;
     },
     draw: (self, context, box, scale) => {
-      for (const fault of run.faults) lane(self, fault.from, fault.to, 0, (x, width) => {
+      for (const fault of run.faults) lane(self, fault.from, fault.healing, 0, (x, width) => {
         const top = box.top + (2 + fault.level * 56) * scale;
         const after = run.faults.find(other => other.level === fault.level && other.from > fault.from);
         const end = after ? self.valToPos(after.from, 'x', true) : box.left + box.width;
@@ -223,6 +274,11 @@ function nodesPlot() {
         [fault.name, fault.words, fault.who].every((words, line) => fitted(context, words, x + 3 * scale,
           top + (14 + line * 15) * scale, Math.min(end, box.left + box.width) - x - 6 * scale, line ? '' : fault.id));
       });
+      drawSteps(self, context, run.nodes.length, scale);
+      context.fillStyle = colour('away');
+      for (const [node, from, to] of run.absences) {
+        lane(self, from, to, run.nodes.indexOf(node), (x, width, y) => context.fillRect(x, y - 14 * scale, width, 28 * scale));
+      }
       for (const [node, role, term, from, to, sure] of run.roles) {
         lane(self, from, to, run.nodes.indexOf(node), (x, width, y) =>
           drawRole(context, scale, sure ? role : 'unsure', term, x, width, y));
@@ -247,6 +303,8 @@ function nodesPlot() {
 }
 
 function drawRole(context, scale, role, term, x, width, y) {
+  // Hundreds of narrow outlines would hide the leaders.
+  if (run.steps.length && width < 12 * scale && role !== 'leader' && role !== 'down') return;
   const numbered = term ? 'term ' + term : '';
   const [height, line, ink, words, short, dash] = {
     leader: [20, 'ok', 'bg', numbered ? 'leader, ' + numbered : 'leader', numbered, []],
@@ -283,14 +341,16 @@ function latencyPlot() {
       y: { splits: () => powers, values: () => powers.map(power => words(+power.toPrecision(3))) },
       draw: (self, context, box, scale) => {
         const first = firstFrom(rows.start, view[0]), last = firstFrom(rows.start, view[1]);
-        const painted = new Set(), marks = [new Path2D(), new Path2D(), new Path2D()];
+        const painted = new Set(), marks = COLOURS.map(() => new Path2D());
         for (let row = first; row < last; row++) {
           const kind = rows.outcome[row], mark = marks[kind], x = self.valToPos(rows.start[row], 'x', true);
           const y = rows.end[row] === null ? box.top + 9 * scale
             : self.valToPos(Math.max(low, rows.took[row]), 'y', true);
           if (!isFirstAt(painted, x / 2, y / 2, kind)) continue;
           if (kind === 0) mark.rect(x - 1.4 * scale, y - 1.4 * scale, 2.8 * scale, 2.8 * scale);
-          else if (kind === 1) {
+          else if (kind === 3) {
+            mark.moveTo(x + 2.4 * scale, y); mark.arc(x, y, 2.4 * scale, 0, 2 * Math.PI);
+          } else if (kind === 1) {
             mark.moveTo(x - 3 * scale, y - 3 * scale); mark.lineTo(x + 3 * scale, y + 3 * scale);
             mark.moveTo(x + 3 * scale, y - 3 * scale); mark.lineTo(x - 3 * scale, y + 3 * scale);
           } else {
@@ -300,6 +360,9 @@ function latencyPlot() {
         }
         context.fillStyle = faint('ok', 0.55);
         context.fill(marks[0]);
+        context.strokeStyle = colour('ok');
+        context.lineWidth = scale;
+        context.stroke(marks[3]);
         context.strokeStyle = colour('fail');
         context.lineWidth = 1.4 * scale;
         context.stroke(marks[1]);
@@ -313,6 +376,27 @@ function ratePlot() {
   const most = Math.max(1, ...run.buckets.rates.flat());
   plot('plot-rate', 150, [stepped('ok', [], 2), stepped('fail', [6, 3], 2), stepped('info', [2, 3], 2)],
     [stepTimes(), ...run.buckets.rates.map(steps)], { scale: { range: () => [0, most * 1.1] } });
+}
+
+// Each node has a strip for the calls that it has served, and below it one for the others.
+function calledPlot() {
+  const nodeOf = row => events.node[rows.event[row]];
+  const nodes = [...new Set(rows.event.map(event => events.node[event]))].filter(Boolean).sort(new Intl.Collator('en', { numeric: true }).compare);
+  const place = new Map(nodes.map((node, row) => [node, row])), pitch = Math.min(26, 560 / nodes.length);
+  const endOf = row => rows.end[row] ?? rows.start[row];
+  plot('plot-called', nodes.length * pitch + 48, silent, nothing(), {
+    scale: { dir: -1, range: () => [-0.6, nodes.length - 0.4] },
+    y: rowAxis(nodes.map((node, row) => row % Math.ceil(12 / pitch) ? '' : node)),
+    pick: (at, y, slack) => nearest(row => nodeOf(row) === nodes[Math.round(y)] ? Math.abs(endOf(row) - at) / slack : 1),
+    draw: (self, context, box, scale) => {
+      const painted = new Set(), high = 0.38 * pitch * scale;
+      rows.outcome.forEach((kind, row) => place.has(nodeOf(row)) && lane(self, endOf(row), endOf(row), place.get(nodeOf(row)), (x, _, y) => {
+        if (!isFirstAt(painted, x, y, kind)) return;
+        context.fillStyle = colour(COLOURS[kind]);
+        context.fillRect(x - scale, COLOURS[kind] === 'ok' ? y - high : y, 2 * scale, high);
+      }));
+    },
+  });
 }
 
 function processesPlot() {
@@ -348,9 +432,9 @@ function processesPlot() {
           context.fillRect(x, top, width, tall);
           context.strokeStyle = colour(bad ? 'bad' : COLOURS[kind]);
           context.lineWidth = (marked ? 2.5 : 0.8) * scale;
-          if (width > 2 * scale || bad || kind) context.strokeRect(x, top, width, tall);
+          if (width > 2 * scale || bad || COLOURS[kind] !== 'ok') context.strokeRect(x, top, width, tall);
           if (pitch >= 12 && width > 44 * scale && kind !== 1 && !(labelled.get(y) > x)) {
-            const words = textOf(event).slice(0, 200).replace(/(process \d+|final client): /, '');
+            const node = events.node[event], words = textOf(event).slice(0, 200).replace(/(process \d+|final client): /, () => node && node + ': ');
             context.fillStyle = colour('fg');
             fitted(context, words, x + 4 * scale, y, width - 6 * scale);
             labelled.set(y, x + Math.min(width, context.measureText(words).width + 8 * scale));
@@ -385,11 +469,13 @@ function clocksPlot() {
 function drawPlots() {
   page.classList.add('plotted');
   if (element('plot-probability')) probabilityPlot();
+  if (element('plot-copies')) copiesPlot();
   if (element('plot-nodes')) nodesPlot();
   if (run.timed) {
     latencyPlot();
     ratePlot();
   }
+  if (element('plot-called')) calledPlot();
   processesPlot();
   if (element('plot-clocks')) clocksPlot();
   setView(0, run.duration);

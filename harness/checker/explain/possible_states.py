@@ -24,6 +24,7 @@ from harness.checker.search.limits import Budget, LimitReached
 from harness.checker.search.problem import Problem, to_problem
 from harness.checker.search.witness import insert_by_time, unconstrained
 from harness.core.operations import Operation
+from harness.core.values import natural_order
 from harness.core.verdict import LaneSegment
 
 UNCLEAR = ("?",)
@@ -237,8 +238,8 @@ class _States:
         self, states: Iterable[int], worded: Callable[[State], Sequence[str]]
     ) -> tuple[str, ...]:
         known = self.problem.table.states
-        different = sorted({words for state in states for words in worded(known[state])})
-        return UNCLEAR if len(different) > _FEW else tuple(different)
+        different = {words for state in states for words in worded(known[state])}
+        return UNCLEAR if len(different) > _FEW else tuple(sorted(different, key=natural_order))
 
     def held(self, first: int, last: int) -> list[int]:
         """The states that the object can have at some time between two positions in the events.

@@ -6,6 +6,7 @@ commands that make many runs.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING
@@ -60,7 +61,12 @@ def ending(
     contradiction between the live check and the final check; a fault that could not be undone; too
     few faults or operations; an undecided check. If none applies, the run passed.
     """
-    return replace(_outcome(record, results, trouble), remarks=remarks(record, results))
+    ended = replace(_outcome(record, results, trouble), remarks=remarks(record, results))
+    is_verdict = ended.outcome not in (RunOutcome.INTERRUPTED, *_FAILED_TO_RUN)
+    if is_verdict and record.plan and record.plan.simulated:
+        sentence = re.sub(r"^(The|An?|No) ", lambda word: word[0].lower(), ended.sentence)
+        return replace(ended, sentence=f"In the simulation, {sentence}")
+    return ended
 
 
 def _outcome(

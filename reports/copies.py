@@ -1,0 +1,161 @@
+"""The copies of acknowledged writes in words and numbers: of all writes, and of that in a proof."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import NamedTuple
+
+from harness.analysis.operation_context import culprit_of, end_of, named_by
+from harness.core.copies import TRACES, Copies, Copy, WriteCopies
+from harness.core.findings import Severity, finding
+from harness.core.operations import Operation, Outcome
+from harness.core.run import RunRecord
+from harness.core.steps import only_reads
+from harness.core.verdict import Anomaly
+from harness.reports.words import clean, counted, instant, joined, numeral
+
+MOST_LOSSES = 3
+
+
+def copies_of(record: RunRecord) -> Copies | None:
+    """The copies of a run's writes. None if it has none, or if they cost too much to read."""
+    if record.read_copies is None:
+        return None
+    return record.extras.attempt("count of the copies", lambda: record.copies, None)
+
+
+def count_words(copies: Copies | None) -> str:
+    """Says on how many disks the writes were at their acknowledgements. May be empty."""
+    if copies is None or not copies.writes:
+        why = copies and copies.unseen
+        return f"The harness could not see the copies of the writes: {why}." if why else ""
+    total, disks = len(copies.writes), counted(len(copies.nodes), "disk")
+    writes = counted(total, "acknowledged write")
+    if short := copies.short:
+        fewest = min(len(write.durable) for write in short)
+        words = (
+            f"{len(short):,} of {writes} had too few synced copies for a majority, as far as they "
+            f"could be seen. The lowest count was {fewest} of {disks}."
+        )
+    else:
+        fewest = min(len(write.durable) for write in copies.writes.values())
+        every = "All " if total > 1 and not copies.uncounted else ""
+        where = f"at least {fewest} of {disks}" if copies.nodes[1:] else "disk"
+        words = f"{every}{writes} {'were' if total > 1 else 'was'} on {where}"
+        words += ", according to the traces." if copies.source == TRACES else "."
+    if copies.uncounted:
+        words += f" The copies of {counted(copies.uncounted, 'more write')} could not be seen."
+    return words
+
+
+class Dot(NamedTuple):
+    """The numbers of nodes that had a write at its acknowledgement."""
+
+    at_ns: int
+    durable: int
+    written: int
+    majority: int
+    operation: int
+
+
+def dots(copies: Copies, step_ns: int) -> list[Dot]:
+    """A dot for each write. Of those with equal counts in one step of time, only the first."""
+    found: dict[tuple[int, ...], Dot] = {}
+    for index, write in copies.writes.items():
+        at_ns, counts = (
+            write.acknowledged_ns,
+            (len(write.durable), len(write.written), write.majority),
+        )
+        found.setdefault((at_ns // max(1, step_ns), *counts), Dot(at_ns, *counts, index))
+    return [*found.values()]
+
+
+def write_of(record: RunRecord, anomaly: Anomaly) -> Operation | None:
+    """The last write of a proof that was acknowledged before the wrong answer was asked for."""
+    culprit = culprit_of(record, anomaly)
+    is_about_order = anomaly.transactions and finding(anomaly.kind).severity > Severity.DIFFERENT
+    if culprit is None or is_about_order:
+        return None
+    done = (call for call in named_by(record, anomaly) if call.outcome is Outcome.OK)
+    writes = (call for call in done if not only_reads(call.call) and end_of(call) < culprit.start)
+    return max(writes, key=end_of, default=None)
+
+
+def name_in(anomaly: Anomaly, operation: Operation) -> str:
+    """What the proof calls one of its operations: ``①`` or ``T1``."""
+    names = {shown.index: shown.name for shown in anomaly.transactions}
+    place = [*dict.fromkeys((*anomaly.operations, operation.index))].index(operation.index)
+    return names.get(operation.index) or numeral(place + 1)
+
+
+@dataclass(frozen=True, slots=True)
+class FollowedWrite:
+    """The write of a proof with its copies, and the ``culprit``, which has the wrong answer."""
+
+    name: str
+    counted: WriteCopies
+    culprit_name: str
+    culprit: Operation
+    nodes: tuple[str, ...]
+    is_from_traces: bool
+
+    @classmethod
+    def of(cls, record: RunRecord, anomaly: Anomaly) -> FollowedWrite | None:
+        """None if the proof has no write whose copies were counted."""
+        write, culprit = write_of(record, anomaly), culprit_of(record, anomaly)
+        if not (write and culprit and (copies := copies_of(record))):
+            return None
+        if write.index not in copies.writes:
+            return None
+        return cls(
+            name_in(anomaly, write),
+            copies.writes[write.index],
+            name_in(anomaly, culprit),
+            culprit,
+            copies.nodes,
+            copies.source == TRACES,
+        )
+
+    @property
+    def losses(self) -> list[tuple[int, Copy]]:
+        """When nodes lost their last copy, up to the wrong answer."""
+        copies = self.counted.copies
+        last = {
+            (copy.removed_ns, copy.node): copy
+            for copy in copies
+            if copy.removed_ns is not None
+            and copy.removed_ns <= end_of(self.culprit)
+            and not any(one.node == copy.node and one.is_written(copy.removed_ns) for one in copies)
+        }
+        return [(at_ns, last[at_ns, node]) for at_ns, node in sorted(last)]
+
+    @property
+    def count(self) -> str:
+        """For example: ``1 of 5 disks``."""
+        return f"{len(self.counted.durable)} of {counted(len(self.nodes), 'disk')}"
+
+    @property
+    def words(self) -> str:
+        """Where the write was at its acknowledgement, and which nodes lost it."""
+        write = self.counted
+        holders = joined(tuple(sorted(write.durable)), "and")
+        seen = "the traces show it" if self.is_from_traces else "it was seen synced"
+        sentences = [
+            f"When write {self.name} was acknowledged at {instant(write.acknowledged_ns)}, {seen} "
+            f"on {self.count}{holders and f' ({holders})'}."
+        ]
+        if write.is_short and self.nodes[1:]:
+            sentences.append(f"A majority is {write.majority}.")
+        if unsynced := tuple(sorted(write.written - write.durable)):
+            sentences.append(f"{joined(unsynced, 'and')} had written it without a sync.")
+        losses = self.losses
+        for at_ns, copy in losses[:MOST_LOSSES]:
+            sentences.append(f"{copy.node} lost it at {instant(at_ns)}{through(copy)}.")
+        if more := len(losses[MOST_LOSSES:]):
+            sentences.append(f"It was lost {counted(more, 'more time')}.")
+        return clean(" ".join(sentences))
+
+
+def through(copy: Copy) -> str:
+    """The end of a clause about the loss of a copy. Empty if the reason is unknown."""
+    return copy.removed_by and f" through {copy.removed_by}"

@@ -1,0 +1,86 @@
+"""The first sentences about a passed run: what the faults did, and where the writes were."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Sequence
+from itertools import pairwise
+
+from harness.analysis.operation_context import how_ended, leaders_at
+from harness.core.fault_names import fault_name
+from harness.core.faults import FaultRecord
+from harness.core.outcome import RunOutcome
+from harness.core.run import RunRecord
+from harness.core.walks import tallies_of, walks_of
+from harness.reports.copies import copies_of, count_words
+from harness.reports.node_states import DOWN, absences_by, new_leaders
+from harness.reports.words import clean, counted, joined
+
+MOST_TOLD = 3
+"""With more faults, only the first failover has a sentence of its own."""
+
+
+def opening(record: RunRecord) -> list[str]:
+    """Up to two paragraphs. Empty if the run did not pass."""
+    plan = record.plan
+    if not plan or plan.searches_crashes or record.ending.outcome is not RunOutcome.PASSED:
+        return []
+    events = record.extras.attempt("story of the run", lambda: _events(record), "")
+    return [clean(text) for text in (events, count_words(copies_of(record))) if text]
+
+
+def _events(record: RunRecord) -> str:
+    faults = [fault for fault in record.ordinary_faults if fault.took_effect.holds]
+    faults.sort(key=lambda fault: fault.began_ns or 0)
+    if walks_of(record.faults):
+        hops = sum(tally.hops for tally in tallies_of(record.faults))
+        first = f"The walk made {counted(hops, 'hop')} between majorities." if hops else ""
+    elif len(faults) <= MOST_TOLD and all(told := [_told(record, fault) for fault in faults]):
+        return " Then ".join(told)
+    else:
+        first = next((_told(record, fault) for fault in faults if all(_leaders(record, fault))), "")
+    return " ".join(filter(None, (first, _kinds(faults), _leader_changes(record))))
+
+
+def _told(record: RunRecord, fault: FaultRecord) -> str:
+    """A sentence about a fault. Empty unless it took nodes away, all at once and in one way."""
+    away = [*absences_by(record, fault)]
+    if len({span.role for span in away}) != 1:
+        return ""
+    if max(span.start for span in away) > min(span.end for span in away):
+        return ""
+    how = how_ended(fault) if away[0].role == DOWN else away[0].role
+    old, new = _leaders(record, fault)
+    others = tuple(sorted({span.node for span in away} - {old}))
+    names = joined(others, "and")
+    if not old:
+        return f"{names} {'were' if others[1:] else 'was'} {how}."
+    company = f", as {'were' if others[1:] else 'was'} {names}" if others else ""
+    return f"{old} led and was {how}{company}{f', and {new} took over' if new else ''}."
+
+
+def _leaders(record: RunRecord, fault: FaultRecord) -> tuple[str, str]:
+    """The leader that a fault took away, and the next one during its absence. Each may be empty."""
+    away = [*absences_by(record, fault)]
+    leaders = leaders_at(record, min(span.start for span in away) - 1) if away else ()
+    if len(leaders) != 1 or not record.plan:
+        return "", ""
+    staying = {*fault.voters(record.plan.nodes)} - {span.node for span in away}
+    for old in (span for span in away if span.node == leaders[0].node):
+        during = (span for span in new_leaders(record) if old.start <= span.start < old.end)
+        return old.node, next((span.node for span in during if span.node in staying), "")
+    return "", ""
+
+
+def _kinds(faults: Sequence[FaultRecord]) -> str:
+    kinds = Counter(fault_name(fault.kind) for fault in faults).most_common()
+    listed = ", ".join(f"{kind} ({number:,})" for kind, number in kinds)
+    return listed and f"These faults took effect: {listed}."
+
+
+def _leader_changes(record: RunRecord) -> str:
+    pairs = pairwise(new_leaders(record))
+    changes = sum(old.node != new.node and new.start > max(0, old.start) for old, new in pairs)
+    least = "" if record.traces else "at least "  # Polling can miss a leader.
+    times = "once" if changes == 1 else counted(changes, "time")
+    return f"The leader changed {least}{times}." if changes else ""
