@@ -8,7 +8,7 @@ from typing import NamedTuple
 from harness.analysis.operation_context import culprit_of, end_of, named_by
 from harness.core.copies import TRACES, Copies, Copy, WriteCopies
 from harness.core.findings import Severity, finding
-from harness.core.operations import Operation, Outcome
+from harness.core.operations import Operation, Outcome, written
 from harness.core.run import RunRecord
 from harness.core.steps import only_reads
 from harness.core.verdict import Anomaly
@@ -43,6 +43,8 @@ def count_words(copies: Copies | None) -> str:
         where = f"at least {fewest} of {disks}" if copies.nodes[1:] else "disk"
         words = f"{every}{writes} {'were' if total > 1 else 'was'} on {where}"
         words += ", according to the traces." if copies.source == TRACES else "."
+        if 2 * fewest <= len(copies.nodes):
+            words += " Each was on a majority of the members of its time."
     if copies.uncounted:
         words += f" The copies of {counted(copies.uncounted, 'more write')} could not be seen."
     return words
@@ -71,14 +73,18 @@ def dots(copies: Copies, step_ns: int) -> list[Dot]:
 
 
 def write_of(record: RunRecord, anomaly: Anomaly) -> Operation | None:
-    """The last write of a proof that was acknowledged before the wrong answer was asked for."""
+    """The last write of a proof that was acknowledged before the wrong answer was asked for.
+
+    A write that this answer lacks is preferred.
+    """
     culprit = culprit_of(record, anomaly)
     is_about_order = anomaly.transactions and finding(anomaly.kind).severity > Severity.DIFFERENT
     if culprit is None or is_about_order:
         return None
     done = (call for call in named_by(record, anomaly) if call.outcome is Outcome.OK)
     writes = (call for call in done if not only_reads(call.call) and end_of(call) < culprit.start)
-    return max(writes, key=end_of, default=None)
+    shown = culprit.result if isinstance(culprit.result, tuple) else (culprit.result,)
+    return max(writes, key=lambda call: (written(call) not in shown, end_of(call)), default=None)
 
 
 def name_in(anomaly: Anomaly, operation: Operation) -> str:

@@ -40,7 +40,7 @@ MOST_FAULTS = 5
 MOST_PARTS = 2
 """With more faults in its time, the picture leaves those of a walk to the table of its steps."""
 
-MOST_VALUES = 3
+MOST_VALUES = 4
 LEFT_OUT = ("?",)
 """Stands for the values of a key if they are unknown, or too many to explain anything."""
 
@@ -262,7 +262,7 @@ def segment_words(values: tuple[str, ...], *, decisive: bool) -> str:
     """
     if values == LEFT_OUT:
         return "…"
-    words = clean(joined(values, most=MOST_VALUES)) or "nothing legal"
+    words = clean(joined(values, most=3)) or "nothing legal"
     return f"{words} only" if decisive and len(values) == 1 else words
 
 

@@ -100,17 +100,23 @@ def skewed_clocks(record: RunRecord) -> dict[str, list[tuple[int, int]]]:
 
     Without such a fault, a measured offset is only the delay of the node's answer.
     """
-    found, faults = {}, record.faults
+    found = {}
     for node, samples in record.clocks.items():
-        spans = [span for fault in faults for span in fault.spans(Effect.CLOCK_SKEWED, node=node)]
-        periods = [(span.start_ns, span.end_ns or math.inf) for span in spans]
+        faults = [fault for fault in record.faults if _skews(fault, node)]
         offsets = [
-            (at_ns, offset if any(start <= at_ns < end for start, end in periods) else 0)
+            (at_ns, offset if any(fault.in_force(at_ns) for fault in faults) else 0)
             for at_ns, offset in samples
         ]
         if any(abs(offset) > STEADY for _, offset in offsets):
             found[node] = offsets
     return found
+
+
+def _skews(fault: FaultRecord, node: str) -> bool:
+    if skewed := fault.nodes_with(Effect.CLOCK_SKEWED):
+        return node in skewed
+    # Earlier versions did not record this effect.
+    return fault_colour(fault.kind) == "clock" and (node in fault.hit or not fault.hit)
 
 
 def _copies(record: RunRecord) -> dict[str, object] | None:

@@ -23,7 +23,7 @@ from harness.reports.counterexample import Counterexample
 from harness.reports.isolation import Proof
 from harness.reports.model import ISSUE_FILE, UNCLEAR, Report, fault_summary, report_path
 from harness.reports.opening import opening
-from harness.reports.screen import Part, fit, height, title_line, wrapped
+from harness.reports.screen import Part, abridged, fit, height, title_line, wrapped
 from harness.reports.textline import WIDTH, sentences, timeline
 from harness.reports.words import (
     clean,
@@ -40,8 +40,8 @@ from harness.reports.words import (
 Row = tuple[str, str]
 """A label, and a path or a command."""
 
-REPORT, MORE = "Report", "Report with more"
-PROOF, WRITE, STEPS, NOTES, TOTALS = range(5)
+REPORT, MORE = "Report", "Full report"
+PROOF, STEPS, WRITE, NOTES, TOTALS = range(5)
 """The ranks of the evidence. A small screen has only the first ones."""
 
 LOG_LINES = 5
@@ -154,9 +154,9 @@ def _evidence(report: Report) -> list[Part]:
         *(Part(NOTES, wrapped(words)) for words in notes),
         Part(TOTALS, _settings(report) if has_settings else []),
         _story(report),
-        Part(PROOF, _violation(report)),
+        abridged(PROOF, _violation(report)),
         Part(WRITE, wrapped(report.write_words)),
-        Part(PROOF, crashes.lines(record)),
+        abridged(PROOF, crashes.lines(record)),
         Part(PROOF, ["", *_logs(report), *_traceback(report)]),
         Part(TOTALS, [*totals, *_checks(report)]),
         Part(NOTES, _places_in_file(report)),

@@ -106,7 +106,9 @@ def _whole(report: Report, bug_report: str) -> str:
         kinds=[(name, kind in kinds, kind not in hidden) for kind, name in enumerate(KINDS)],
         nodes=sorted({event.node for event in merged} - {""}),
         log_notes=log_notes,
-        clues=clues(merged, report.anomaly.nodes) if report.anomaly else (),
+        clues=clues(_before_tear_down(report, merged), report.anomaly.nodes)
+        if report.anomaly
+        else (),
         fault_name=fault_name,
         clock_words=clock_words(record),
         others=max(len(report.others), sum(map(_violations, record.results)) - 1),
@@ -115,6 +117,13 @@ def _whole(report: Report, bug_report: str) -> str:
         proofs=_proofs(report),
         level_words=LEVEL_WORDS,
     )
+
+
+def _before_tear_down(report: Report, events: Sequence[Event]) -> Sequence[Event]:
+    """What servers log while the harness stops them is new, but explains nothing."""
+    end_ns = max(report.record.duration_ns, report.violation_ns or 0)
+    is_after_answer = report.counterexample and report.record.phases
+    return [event for event in events if event.at <= end_ns] if is_after_answer else events
 
 
 def _red_line(report: Report) -> str:

@@ -20,7 +20,7 @@ from harness.core.walks import story_of, tried_situations, walks_of
 from harness.privacy.public import public_record
 from harness.reports import findings
 from harness.reports.isolation import Proof
-from harness.reports.model import Counts, report_path
+from harness.reports.model import report_path
 from harness.reports.words import path_words
 
 MOST_ANOMALIES = 20
@@ -37,7 +37,7 @@ def json_line(record: RunRecord) -> str:
     so values cannot control the terminal.
     """
     record = public_record(record)
-    counts = Counts(*record.history.outcomes())
+    ok, fail, info = record.history.outcomes()
     faults, noticed = record.ordinary_faults, record.noticed
     path = report_path(record)
     data = {
@@ -48,7 +48,7 @@ def json_line(record: RunRecord) -> str:
         "sentence": record.ending.sentence,
         "checkers": checkers_data(record),
         "stats": {
-            "operations": {"total": counts.total, **asdict(counts)},
+            "operations": {"total": ok + fail + info, "ok": ok, "fail": fail, "info": info},
             "faults": {
                 "planned": _planned(record),
                 "injected": sum(fault.began_ns is not None for fault in faults),

@@ -221,8 +221,8 @@ class Report:
 
     @property
     def write_words(self) -> str:
-        """What became of the write of the proof. Empty if its copies are unknown."""
-        if self.followed is None:
+        """What became of the write of the proof. If the disks have counted, the cause says it."""
+        if not (self.followed and self.followed.is_from_traces):
             return ""
         cause, called_ns = self.record.ending.cause, self.followed.counted.operation.start
         is_earlier = self.causes and cause and cause.at_ns is not None and cause.at_ns < called_ns

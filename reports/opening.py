@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from itertools import pairwise
 
 from harness.analysis.operation_context import how_ended, leaders_at
+from harness.core.copies import TRACES
 from harness.core.fault_names import fault_name
 from harness.core.faults import FaultRecord
 from harness.core.outcome import RunOutcome
@@ -26,7 +27,10 @@ def opening(record: RunRecord) -> list[str]:
     if not plan or plan.searches_crashes or record.ending.outcome is not RunOutcome.PASSED:
         return []
     events = record.extras.attempt("story of the run", lambda: _events(record), "")
-    return [clean(text) for text in (events, count_words(copies_of(record))) if text]
+    # If the disks have counted, the verdict has a remark with their count.
+    copies = copies_of(record)
+    count = count_words(copies) if copies and copies.source == TRACES else ""
+    return [clean(text) for text in (events, count) if text]
 
 
 def _events(record: RunRecord) -> str:

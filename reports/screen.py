@@ -12,6 +12,7 @@ from harness.reports.words import clean, outcome_style
 
 HEIGHT = 23
 """The shell's prompt takes the last row."""
+FEWEST_KEPT = 4
 
 
 def height(lines: Iterable[str]) -> int:
@@ -25,6 +26,12 @@ class Part(NamedTuple):
     rank: int
     lines: Sequence[str]
     shorter: Sequence[Sequence[str]] = ()
+
+
+def abridged(rank: int, lines: Sequence[str]) -> Part:
+    """A part that can lose the lines after its first two. A proof has its point at the end."""
+    kept = range(len(lines) - 4, FEWEST_KEPT - 1, -1)
+    return Part(rank, lines, [[*lines[:2], "  …", *lines[-number:]] for number in kept])
 
 
 def fit(parts: Sequence[Part], room: int = sys.maxsize) -> list[str]:

@@ -58,9 +58,10 @@ class StepTable:
                 _cell(states, node, scene.ended_ns, scene.roles.get(node, "")) for node in nodes
             ]
             rows.append(Row(place, scene, faults[place], marks[place], cells))
-        before = rows[: story.earlier + len(story.near)]
-        near = [row for row in before if row.marks or row.place >= story.earlier]
-        wrong_ns = report.anomaly.at_ns if report.anomaly else None
+        wrong_ns = report.violation_ns
+        # The walk can take further steps between the first sign and the answer in the proof.
+        before = [row for row in rows if wrong_ns is None or row.scene.began_ns <= wrong_ns]
+        near = [row for row in before if story.near and (row.marks or row.place >= story.earlier)]
         last = [Cell("", "") if wrong_ns is None else _cell(states, one, wrong_ns) for one in nodes]
         return cls(rows, near, last)
 

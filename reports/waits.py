@@ -8,8 +8,10 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
+from functools import cache
 from typing import Any, TypeVar
 
+from harness.core.copies import Copies, WriteCopies
 from harness.core.faults import FaultRecord
 from harness.core.node_logs import NodeLog
 from harness.core.run import RunRecord
@@ -62,6 +64,17 @@ class _Waits:
         moments = tuple(self.moved(moment, "at_ns") for moment in anomaly.moments)
         return self.moved(replace(anomaly, lane=lane, moments=moments), "at_ns")
 
+    def write(self, write: WriteCopies) -> WriteCopies:
+        copies = (self.moved(one, "written_ns", "durable_ns", "removed_ns") for one in write.copies)
+        call = self.moved(write.operation, "start", "end")
+        return self.moved(replace(write, operation=call, copies=(*copies,)), "acknowledged_ns")
+
+    def copies(self, copies: Copies | None) -> Copies | None:
+        if copies is None:
+            return None
+        writes = {index: self.write(write) for index, write in copies.writes.items()}
+        return replace(copies, writes=writes)
+
     def logs(self, logs: Mapping[str, NodeLog]) -> Mapping[str, NodeLog]:
         return {
             node: replace(log, received_ns=[*map(self.shown, log.received_ns)])
@@ -98,6 +111,6 @@ def without_waits(record: RunRecord) -> RunRecord:
         phases=tuple(waits.moved(phase, "start", "end") for phase in record.phases),
         duration_ns=waits.shown(record.duration_ns),
         load_ns=(record.load_ns[0], waits.shown(record.load_ns[1])),
-        read_copies=None,  # Their times include the waits.
+        read_copies=record.read_copies and cache(lambda: waits.copies(record.copies)),
         read_logs=read and (lambda around_ns: waits.logs(read(waits.stored(around_ns)))),
     )

@@ -6,7 +6,7 @@ Each node has a row with its copies. Below them, strips show when the node led o
 from __future__ import annotations
 
 from collections.abc import Sequence
-from itertools import pairwise
+from itertools import groupby, pairwise
 
 from markupsafe import Markup
 
@@ -33,8 +33,8 @@ def draw(record: RunRecord, write: FollowedWrite, name: str) -> Markup:
     picture, axis = Picture(name, "lanes copies"), _axis(record, write)
     bottom = TOP + PITCH * len(write.nodes)
     _draw_times(picture, axis, bottom)
-    leaders = [span for span in record.roles if span.role == LEADER and span.sure]
-    states = [*absences(record, CUT_OFF), *absences(record, PAUSED, DOWN), *leaders]
+    roles = [span for span in record.roles if span.role in (LEADER, DOWN) and span.sure]
+    states = [*absences(record, CUT_OFF, PAUSED), *roles]
     for row, node in enumerate(write.nodes):
         y = TOP + PITCH * row
         picture.line("tick", 8, y - 4, WIDTH - 8, y - 4)
@@ -72,13 +72,17 @@ def _draw_states(picture: Picture, axis: Scale, spans: Sequence[RoleSpan], y: fl
     first, last = axis.instants[0], axis.instants[-1]
     spans = [span for span in spans if span.start < last and span.end > first]
     edges = sorted({at_ns for span in spans for at_ns in (span.start, span.end)})
-    for start, end in pairwise(edges):
-        states = [span.role for span in reversed(spans) if span.start <= start < span.end]
-        states = [DOWN] if DOWN in states else states
-        left, right = axis.at(start), axis.at(end)
-        if states and left < right:
-            picture.rect("leads" if states == [LEADER] else "away", left, y, right - left, STRIP)
-            fitted(picture, "in", left + 4, y + 12, right - left - 6, ", ".join(states), "")
+    for words, group in groupby(pairwise(edges), lambda period: _state(spans, period[0])):
+        periods = [*group]
+        left, right = axis.at(periods[0][0]), axis.at(periods[-1][1])
+        if words and left < right:
+            picture.rect("leads" if words == LEADER else "away", left, y, right - left, STRIP)
+            fitted(picture, "in", left + 4, y + 12, right - left - 6, words, "")
+
+
+def _state(spans: Sequence[RoleSpan], at_ns: int) -> str:
+    states = [span.role for span in reversed(spans) if span.start <= at_ns < span.end]
+    return DOWN if DOWN in states else ", ".join(states)
 
 
 def _draw_copies(picture: Picture, axis: Scale, write: FollowedWrite, node: str, y: float) -> None:

@@ -25,4 +25,4 @@ def drag(page: Page, plot: str, start: float, end: float) -> None:
 
 
 def about(start: float, end: float) -> Any:
-    return [pytest.approx([start, end], abs=0.2)] * 5
+    return [pytest.approx([start, end], abs=0.2)] * 6

@@ -114,6 +114,7 @@ def test_a_click_on_a_plot_selects_what_it_hits(page):
     click("#plot-rate", 49.9, 0.5)
     expect(page.locator(SELECTED)).to_contain_text("50.000 s")
     page.keyboard.press("v")
+    page.locator("#processes summary").click()
     click("#plot-processes", 23.344, 0.74)
     expect(page.locator(SELECTED)).to_contain_text("③ process 7")
     page.keyboard.press("v")

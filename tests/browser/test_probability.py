@@ -47,7 +47,7 @@ def test_the_plot_is_above_the_nodes_and_zooms_with_them(open_report: Open) -> N
     assert curve[:2] == nodes[:2] and 0 < nodes[2] - curve[3] < 150
     assert drawn_at(opened, 2) == 0.05
     page.get_by_role("button", name="Zoom to jump 1").click()
-    assert opened.windows() == [pytest.approx([22.405, 22.415], abs=0.001)] * 6
+    assert opened.windows() == [pytest.approx([22.405, 22.415], abs=0.001)] * 7
     assert (drawn_at(opened, 22.409), drawn_at(opened, 22.411)) == (0.40, 0.96)
     page.locator(".plots .estimates summary").click()
     expect(page.get_by_role("row", name="48 of 50")).to_contain_text("n4 became leader")

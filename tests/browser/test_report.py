@@ -16,6 +16,8 @@ from harness.core.operations import Call, History
 from tests.browser.conftest import Open
 from tests.browser.plots import WIDE, about, drag
 from tests.unit.reports import records
+from tests.unit.reports.counted import lost_write, passed
+from tests.unit.reports.walks import walked
 
 pytestmark = pytest.mark.browser
 
@@ -210,3 +212,20 @@ def test_the_labels_of_overlapping_operations_do_not_overprint(open_report: Open
     page.locator("#theme").click()
     page.evaluate("new Promise(done => requestAnimationFrame(() => requestAnimationFrame(done)))")
     assert {*re.findall(r"label (\d)", " ".join(page.evaluate("texts")))} == {"0", "2"}
+
+
+def test_a_passed_run_has_its_copies_on_the_first_screen(open_report: Open) -> None:
+    opened = open_report(passed(), viewport=WIDE)
+    expect(opened.page.locator("#plot-copies canvas")).to_be_in_viewport(ratio=0.99)
+    assert opened.messages == []
+
+
+def test_a_walk_that_lost_a_write_opens_at_this_write(open_report: Open) -> None:
+    opened = open_report(walked(lost_write(), rounds=30), viewport=WIDE)
+    page, selected = opened.page, opened.page.locator("#list [aria-selected=true]")
+    expect(selected).to_contain_text("① process 5: write 4")
+    page.locator("#story tr", has_text="① write 4").first.locator("a").click()
+    expect(selected).to_contain_text("Step 116: ")
+    found = Axe().run(page)
+    assert found.violations_count == 0, found.generate_report()
+    assert opened.messages == []

@@ -12,6 +12,7 @@ import pytest
 
 from harness.core.dry_run import dry_run, skipped_steps
 from harness.core.units import SECOND
+from harness.reports import outline
 from harness.reports.words import spec_command
 from harness.runs.series.explorer import Explorer
 from harness.runtime.docker import compose
@@ -178,3 +179,12 @@ def test_a_compose_file_shows_its_commands_and_volumes(project, monkeypatch) -> 
     options = "--compose=compose.yml", "--client=client.py", "--nemesis=power,slow"
     launch = shown("run", *options, cwd=project)[1]["runs"][0]["nodes"][1]["launch"]
     assert (launch["command"], launch["data"]) == (["db", "--password", "***"], ["/data"])
+
+
+def test_a_narrow_terminal_breaks_no_word(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    command = "run", "--runtime", "sim", "--seed", "1", "--dry-run"
+    wide = harness(*command, cwd=tmp_path).stdout
+    monkeypatch.setattr("harness.cli.dry_run.lines", lambda plan, _: outline.lines(plan, 60))
+    narrow = harness(*command, cwd=tmp_path).stdout
+    assert max(map(len, narrow.splitlines())) <= 60 < max(map(len, wide.splitlines()))
+    assert narrow.replace("\\\n", "").split() == wide.split()

@@ -84,3 +84,8 @@ def test_the_help_is_short_and_help_all_is_complete(capsys: pytest.CaptureFixtur
 
     assert len(shown("--help")) == 14 and "--help-all" in shown("--help")
     assert shown("--help-all") > {option.opts[0] for option in run_command.params}
+
+
+def test_the_help_has_one_line_for_each_option(capsys: pytest.CaptureFixture[str]) -> None:
+    assert main(["run", "--help"]) == 0
+    assert len(capsys.readouterr().out.partition("Options:\n")[2].splitlines()) == 14

@@ -11,7 +11,7 @@
   process 2  ①├ write 3 ┤
   process 5                 ②├ write 4 ┤
   process 7                             ③├ read → 3 ┤ ✕   legal: 4
-  k7            ? or 3  │ 3 │  3 or 4  │   4 only
+  k7            3 or ?  │ 3 │  3 or 4  │   4 only
              during F2 partition n1 n2 | n3 n4 n5 (leader was n2)
 
   2,592 operations: 2,533 ok, 12 failed, 47 unknown. 5 faults: all took

@@ -162,7 +162,8 @@ def test_first_lines_are_seed_and_runtime() -> None:
 def test_a_terminal_gets_the_panel_and_a_ci_does_not() -> None:
     text = output_of(records.stale_read(), Utf8(terminal=True))
     assert "\x1b[" in text
-    assert "00:22.000  fault F2" not in text
+    assert "00:22.000  fault F2 partition n1 n2 | n3 n4 n5" in text
+    assert "00:30.000  fault F2" not in text
     plain = ESCAPES.sub("", text)
     assert "✕ BROKEN" in plain
     for env in ({"CI": "true"}, {"TERM": "dumb"}):
@@ -344,3 +345,19 @@ def test_all_views_show_when_the_load_was_stopped() -> None:
         "noticed_ns": 6 * SECOND,
         "stopped": True,
     }
+
+
+def test_the_panel_says_why_the_load_outlasts_its_limit() -> None:
+    active = {"F1": replace(FAULTS[0], ended_ns=None)}
+    stream = io.StringIO()
+    Terminal(file=stream, width=80).print(
+        live.panel(Progress(PLAN, 69 * SECOND, "load", faults=active))
+    )
+    assert stream.getvalue().splitlines()[0].endswith("69 s, finishing a fault")
+
+
+def test_a_terminal_gets_the_header_in_whole_items(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("COLUMNS", "80")
+    first, second, *_ = output_of(records.valid(), Utf8(terminal=True)).splitlines()
+    assert len(first) <= 80 and first.endswith("5 nodes ·")
+    assert second.startswith("    10 clients · ")

@@ -109,4 +109,4 @@ def test_missing_elements_of_a_read_are_counted(other: str, lacks: int) -> None:
 
 
 def test_too_many_values_are_not_shown_as_one():
-    assert segment_words(("?",), decisive=True) == "not listed"
+    assert segment_words(("?",), decisive=True) == "…"

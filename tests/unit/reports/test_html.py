@@ -271,8 +271,8 @@ def test_many_operations_stay_small() -> None:
 def test_plots_have_descriptions() -> None:
     found = page(records.stale_read())
     labels = [made["aria-label"] for tag, made in found.elements if made.get("class") == "plot"]
-    assert len(labels) == 5
-    assert "n3 was wrong by up to 2.5 s" in labels[4]
+    assert len(labels) == 6
+    assert "n3 was wrong by up to 2.5 s" in labels[5]
     assert "p99" in labels[1]
     # Without a plan there is no rate, so only the time of each operation counts.
     shown = figures(replace(records.stale_read(), plan=None), None, frozenset())

@@ -13,25 +13,34 @@ from harness.core.run import RunRecord
 from harness.core.settings import Settings
 from harness.reports import build, final, html, issue
 from tests.unit.reports import records
+from tests.unit.reports.walks import walked
 
 MANY_SETTINGS = Settings({f"setting {number}": "a long value " * 3 for number in range(20)})
 
 
 def last_screen(record: RunRecord) -> str:
     """The rows that a terminal of 80 x 24 shows above the prompt."""
-    lines = *final.verdict(record), *final.details(build(record))
+    lines = *final.verdict(record), *final.details(build(record), rows=23)
     rows = [line[start : start + 80] for line in lines for start in range(0, len(line) or 1, 80)]
-    return "\n".join(rows[-23:])
+    assert len(rows) <= 23
+    return "\n".join(rows)
 
 
 @pytest.mark.parametrize("settings", [0, 2, 4, 6, 8, 20])
 def test_the_verdict_and_the_cause_are_there_once(settings: int) -> None:
     values = dict([*MANY_SETTINGS.values.items()][:settings])
     screen = last_screen(replace(records.stale_read(), settings=Settings(values)))
-    for words in ("✕ BROKEN", "Process 7 read 3", "The answer came from n2", "Next: ", "  Report "):
+    for words in (
+        "✕ BROKEN",
+        "Process 7 read 3",
+        "The answer came from n2",
+        "Next: ",
+        "report.html",
+        "read → 3",
+    ):
         assert screen.count(words) == 1, words
     assert "harness check" not in screen
-    assert ("as shown above" in screen) == (settings > 0)
+    assert ("Full report" in screen) == (settings > 0)
 
 
 @pytest.mark.parametrize("number", [3, 9, 30])
@@ -70,3 +79,19 @@ def test_trace_records_are_only_below_the_verdict_of_the_page_and_in_the_bug_rep
     top, _, rest = html.render(report).partition("</header>")
     assert cause.trace in rest and cause.trace in issue.text(report)
     assert cause.trace not in top + " ".join(final.lines(report))
+
+
+def test_a_log_has_all_evidence_and_one_verdict() -> None:
+    text = "\n".join(final.lines(build(replace(records.stale_read(), settings=MANY_SETTINGS))))
+    assert text.count("BROKEN") == 1 and "setting 19" in text
+
+
+def test_a_walk_keeps_its_proof_and_its_last_step() -> None:
+    screen = last_screen(walked(records.stale_read(), suffix=" More." * 30))
+    assert "read → 3" in screen and "117  23.200 s" in screen
+
+
+def test_without_a_report_nothing_is_left_out() -> None:
+    report = build(records.foreign())
+    *lines, last = final.details(report, rows=5)
+    assert lines == [*final.details(report)] and last.startswith("✕ BROKEN, as shown above")

@@ -2,23 +2,30 @@
 
 from __future__ import annotations
 
+import xml.etree.ElementTree as ET
 from dataclasses import replace
 
 from harness.checker.causes.durability import crashes_of_all
 from harness.core.effects import Effect, EffectSpan
 from harness.core.faults import NO_DATA, Proof
 from harness.core.node_logs import NodeLog
-from harness.core.operations import History
+from harness.core.operations import MISMATCH, Call, History, Outcome
 from harness.core.run import RoleSpan, RunRecord
 from harness.core.setup import Setup
-from harness.core.verdict import Anomaly
-from harness.reports import build, final, html, issue
+from harness.core.verdict import Anomaly, LaneSegment
+from harness.reports import build, final, html, issue, timeline
+from harness.reports.embedded import skewed_clocks
 from harness.reports.events import merged_events
 from harness.reports.model import fault_summary
 from harness.reports.plain import fault_line
+from harness.reports.step_table import StepTable
+from harness.reports.svg import text_width
 from harness.runs.judge.adequacy import adequacy
+from harness.runs.judge.verdict import ending
 from tests.unit.reports import records
+from tests.unit.reports.pages import data_of, page, unpacked
 from tests.unit.reports.records import PLAN, STALE, ms
+from tests.unit.reports.walks import walked
 
 
 def with_anomaly(anomaly: Anomaly) -> RunRecord:
@@ -110,3 +117,83 @@ def test_a_legal_value_from_outside_the_proof_names_its_write() -> None:
     writer = next(call for call in records.WITNESSES if call.index == write)
     for text in texts(replace(STALE, operations=(first, read), steps=())):
         assert f"The legal value 4 was written by {writer.who}, at " in text
+
+
+def test_a_slow_answer_is_no_wrong_clock() -> None:
+    skew = EffectSpan(Effect.CLOCK_SKEWED, ("n1",), (), ms(1000), ms(3000))
+    fault = replace(records.fault("X1", "mine", 1, 3, "n1"), effects=(skew,))
+    samples = (ms(2000), ms(900)), (ms(5000), ms(-407))
+    record = replace(records.valid(), faults=(fault,), clocks={"n1": samples, "n2": samples})
+    assert skewed_clocks(record) == {"n1": [samples[0], (ms(5000), 0)]}
+    assert "Clock offset" not in page(replace(record, faults=())).text
+
+
+def test_the_table_and_the_headline_give_a_fault_one_length() -> None:
+    fault = replace(records.fault("P1", "partition", 1, 9, "n1 | n2"), healing_ns=ms(3600))
+    record = replace(records.valid(), faults=(fault,))
+    assert build(record).faults[0].during.ok == adequacy(record).figures["ok_during"] > 0
+    shown = page(record)
+    assert "1.0–3.6 s, healing until 9.0 s" in shown.text
+    assert data_of(shown)["faults"][0]["healing"] == 3.6
+
+
+def test_a_walk_is_reproduced_by_its_steps() -> None:
+    first = build(walked(records.stale_read())).commands[0]
+    assert (first.label, first.text.split()[1]) == ("Reproduce this run", "replay")
+
+
+def test_the_steps_show_terms_faults_and_the_nodes_at_the_violation() -> None:
+    record = walked(records.stale_read())
+    report = build(replace(record, faults=(*record.faults, records.FAULTS[1])))
+    assert report.story
+    table = StepTable.of(report, report.story)
+    assert table.at_violation[1] == ("away", "cut off", "leader, term 3")
+    assert table.at_violation[3] == table.near[-1].cells[3] == ("leader", "leader", "term 4")
+    assert [row.faults for row in table.rows[3:6]] == [[], ["WK1.3"], ["WK1.4"]]
+    assert [row.scene.step for row in table.near if row.marks] == [110, 116, 117]
+    late = replace(record.faults[1], began_ns=ms(61_000))
+    assert report.story.origin(late) == "after the last step"
+
+
+def test_legal_values_are_in_order_and_long_lists_are_left_out() -> None:
+    lists = ("?",), tuple("12345"), ("1", "10", "2")
+    lane = (LaneSegment(ms(22_000 + n), ms(22_001 + n), values) for n, values in enumerate(lists))
+    example = build(with_anomaly(replace(STALE, lane=(*lane,), legal=lists[2]))).counterexample
+    assert example and example.legal == "1, 2 or 10"
+    assert [segment.values for segment in example.lane] == [("?",), ("1", "2", "10")]
+
+
+def test_no_bar_covers_the_result_before_it() -> None:
+    read, (first, second, third) = Call("read", "k7"), STALE.operations
+    calls = (
+        records.op(first, 1, Call("write", "k7", 1), 0, 9000),
+        records.op(second, 2, read, 20_000, 20_100, "a rather long value"),
+        records.op(third, 2, read, 20_100.1, 20_200),
+    )
+    record = replace(with_anomaly(replace(STALE, lane=())), history=History(calls))
+    example = build(record).counterexample
+    assert example
+    _, (_, label), (bar, *_) = ET.fromstring(str(timeline.draw(example, "p"))).findall("g")
+    width = text_width(label.text or "", timeline.LABEL_SIZE, bold=True)
+    assert float(label.attrib["x"]) + width <= float(bar.attrib["x"])
+
+
+def test_a_mismatch_does_not_look_like_an_outage() -> None:
+    refused = records.op(1, 1, Call("cas", "k", (1, 2)), 1, 2, outcome=Outcome.FAIL)
+    calls = refused, replace(refused, index=2, error=MISMATCH)
+    shown = page(replace(records.valid(), history=History(calls)))
+    assert "2 failed (1 by a mismatch)" in shown.text
+    assert unpacked(shown)[0]["outcome"] == [1, 3]
+    assert [rates[0] for rates in data_of(shown)["buckets"]["rates"]] == [1, 1, 0]
+
+
+def test_a_package_is_not_taken_for_the_docker_engine() -> None:
+    record = replace(records.valid(), plan=replace(PLAN, versions={"docker": "7.2.0"}))
+    assert "Docker SDK for Python 7.2.0" in page(record).text
+
+
+def test_only_a_simulated_verdict_says_so() -> None:
+    for record in (records.valid(), records.stale_read()):
+        simulated = replace(record, plan=replace(PLAN, simulated=True))
+        real = ending(record, record.results).sentence
+        assert ending(simulated, record.results).sentence == f"In the simulation, {real}"
