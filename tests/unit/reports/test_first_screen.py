@@ -57,18 +57,13 @@ def test_every_view_has_the_settings_and_the_explanation():
     assert len(data["explanation"]["estimates"]) == len(record.explanation.estimates)
 
 
-def test_only_a_violation_asks_for_settings():
+def test_only_the_bug_report_asks_for_settings():
     advice, error = Settings(advice="Add them."), Settings(error="It raised.")
-    assert all("Add them." in it for it in views(replace(records.stale_read(), settings=advice)))
+    broken = replace(records.stale_read(), settings=advice)
+    assert not any("Settings" in it for it in views(broken))
+    assert "Add them." in html.render(build(broken)).partition("Text for a bug report")[2]
     assert not any("Settings" in it for it in views(replace(records.valid(), settings=advice)))
     assert all("It raised." in it for it in views(replace(records.valid(), settings=error))[:2])
-
-
-def test_an_old_run_asks_for_settings_only_if_the_client_is_the_users():
-    old = records.stale_read()
-    assert "settings()" not in first_screen(old)
-    own = with_plan(old, spec=replace(records.PLAN.spec, client="shop.py"))
-    assert "settings()" in first_screen(own)
 
 
 def test_texts_stay_texts():
@@ -227,7 +222,7 @@ def test_the_last_screen_names_a_take_over_beside_a_violation():
     def last_screen(record):
         liveness = replace(records.GOOD[0], figures={"taken_over_ns": 5_000_000_000})
         report = build(replace(record, results=(*record.results, liveness)))
-        return " ".join(final.details(report)).rpartition("as shown above")[2]
+        return " ".join(final.details(report, rows=23))
 
     assert "Fresh clients took over" in last_screen(records.stale_read())
     assert "Fresh clients" not in last_screen(records.valid())

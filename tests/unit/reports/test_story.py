@@ -47,13 +47,10 @@ def test_the_whole_walk_is_no_fault_in_any_view() -> None:
     )
 
 
-def test_a_part_has_the_colour_of_the_fault_that_it_resembles() -> None:
+def test_the_plot_has_steps_in_place_of_bands() -> None:
     page = html.render(build(walked(valid(), rounds=1)))
     data = json.loads(page.partition('id="data">')[2].partition("</script>")[0])
-    assert [(bar["name"], bar["colour"]) for bar in data["faults"]] == [
-        ("WK1.1 pause", "process"),
-        ("WK1.2 partition", "partition"),
-    ]
+    assert (data["faults"], [number for number, *_ in data["steps"]]) == ([], [1, 2, 3, 4])
     assert page.count('data-role="away"') == 4
 
 
