@@ -23,7 +23,7 @@ from harness.reports.words import counted, shorten
 
 HEIGHT = 170.0
 STILL_DOTS = 300
-"""So many dots fit side by side."""
+"""The number of dots that fit side by side."""
 LABEL = 18.0
 """The height of the row for the label of a jump."""
 

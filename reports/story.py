@@ -45,7 +45,7 @@ class Story:
         return cls(scenes, near, len(before) - len(near))
 
     def last(self, number: int) -> Story:
-        """The story with only so many of the steps in :attr:`near`."""
+        """The story with only the last steps in :attr:`near`."""
         return Story(self.scenes, self.near[-number:], self.earlier + len(self.near[:-number]))
 
     def place_at(self, at_ns: int) -> int | None:

@@ -25,7 +25,7 @@ TOP, PITCH, BAR, STRIP = 30.0, 44.0, 20.0, 15.0
 RIGHT = WIDTH - 150
 TIME_ROOM = 62.0
 MOST_LEADERS = 3
-"""So many new leaders get a place of their own on the time axis."""
+"""The number of new leaders that get a place of their own on the time axis."""
 
 
 def draw(record: RunRecord, write: FollowedWrite, name: str) -> Markup:
@@ -34,7 +34,7 @@ def draw(record: RunRecord, write: FollowedWrite, name: str) -> Markup:
     bottom = TOP + PITCH * len(write.nodes)
     _draw_times(picture, axis, bottom)
     roles = [span for span in record.roles if span.role in (LEADER, DOWN) and span.sure]
-    states = [*absences(record, CUT_OFF, PAUSED), *roles]
+    states = [*absences(record, CUT_OFF, PAUSED, DOWN), *roles]
     for row, node in enumerate(write.nodes):
         y = TOP + PITCH * row
         picture.line("tick", 8, y - 4, WIDTH - 8, y - 4)

@@ -16,7 +16,7 @@ EARLIER, WRITE, _ = WITNESSES
 
 
 def stored(call: Operation, nodes: int, majority: int = 3) -> WriteCopies:
-    """A write that so many nodes have synced in time."""
+    """A write that this number of nodes have synced in time."""
     copies = tuple(Copy(node, call.start, call.start) for node in PLAN.nodes[:nodes])
     return WriteCopies(call, call.end or 0, majority, copies)
 
