@@ -83,8 +83,15 @@ def write_of(record: RunRecord, anomaly: Anomaly) -> Operation | None:
         return None
     done = (call for call in named_by(record, anomaly) if call.outcome is Outcome.OK)
     writes = (call for call in done if not only_reads(call.call) and end_of(call) < culprit.start)
+    writes = (call for call in writes if not _is_summed(call, culprit))
     shown = culprit.result if isinstance(culprit.result, tuple) else (culprit.result,)
     return max(writes, key=lambda call: (written(call) not in shown, end_of(call)), default=None)
+
+
+def _is_summed(write: Operation, read: Operation) -> bool:
+    """A wrong sum does not show which of its parts is missing."""
+    is_amount = write.call.f == "add" and isinstance(read.result, int)
+    return is_amount or write.call.f in ("increment", "inc", "transfer")
 
 
 def name_in(anomaly: Anomaly, operation: Operation) -> str:

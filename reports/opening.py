@@ -8,6 +8,7 @@ from itertools import pairwise
 
 from harness.analysis.operation_context import how_ended, leaders_at
 from harness.core.copies import TRACES
+from harness.core.effects import DATA_LOSS, Effect
 from harness.core.fault_names import fault_name
 from harness.core.faults import FaultRecord
 from harness.core.outcome import RunOutcome
@@ -16,6 +17,9 @@ from harness.core.walks import tallies_of, walks_of
 from harness.reports.copies import copies_of, count_words
 from harness.reports.node_states import DOWN, absences_by, new_leaders
 from harness.reports.words import clean, counted, joined
+
+_GRAVER = Effect.MEMBERS_CHANGED, Effect.DISK_FAILING, *DATA_LOSS
+"""Faults with these effects take a node away only as a means."""
 
 MOST_TOLD = 3
 """With more faults, only the first failover has a sentence of its own."""
@@ -49,7 +53,7 @@ def _events(record: RunRecord) -> str:
 def _told(record: RunRecord, fault: FaultRecord) -> str:
     """A sentence about a fault. Empty unless it took nodes away, all at once and in one way."""
     away = [*absences_by(record, fault)]
-    if len({span.role for span in away}) != 1:
+    if len({span.role for span in away}) != 1 or fault.spans(*_GRAVER):
         return ""
     if max(span.start for span in away) > min(span.end for span in away):
         return ""

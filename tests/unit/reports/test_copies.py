@@ -9,6 +9,7 @@ import pytest
 
 from harness.core.copies import Copies, Copy
 from harness.core.faults import Effect, EffectSpan, FaultRecord, Proof
+from harness.core.operations import Call, History
 from harness.core.units import SECOND
 from harness.reports import build, final, write_picture
 from harness.reports.copies import count_words, dots
@@ -107,3 +108,9 @@ def test_in_a_search_the_copies_have_the_times_of_the_proof() -> None:
     )
     write = build(replace(lost_write(), plan=plan, faults=(crash,))).followed
     assert write and (write.counted.acknowledged_ns, write.losses[0][0]) == (ms(13_131), ms(25_000))
+
+
+def test_no_single_write_is_blamed_for_a_wrong_sum() -> None:
+    calls = replace(WRITE, call=Call("increment", "k7", 4)), lost_write().history.operations[-1]
+    report = build(replace(lost_write(), history=History(calls)))
+    assert (report.followed, report.lost) == (None, None)
