@@ -10,6 +10,7 @@ from typing import NamedTuple
 from harness.core.copies import TRACES, Copies, Copy, WriteCopies
 from harness.core.operations import Operation, Outcome
 from harness.core.run import RunRecord
+from harness.core.steps import only_reads
 from harness.traces.node import NodeView, quorums
 from harness.traces.reader import TraceDamage, merged
 from harness.traces.replay import Replay
@@ -107,7 +108,7 @@ def copies_in_traces(record: RunRecord) -> Copies | None:
     acknowledged = [
         operation
         for operation in record.history.operations
-        if operation.outcome is Outcome.OK and operation.call.function.changes
+        if operation.outcome is Outcome.OK and not only_reads(operation.call)
     ]
     writes = sorted(entries.writes(acknowledged), key=lambda write: write.acknowledged_ns)
     if acknowledged and not writes:
