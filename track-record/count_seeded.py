@@ -39,18 +39,24 @@ SERVER = (
 
 def search(out: Path, seed: int, bug: str) -> bool:
     """Runs the suite, and prints its result. Returns whether it reported a violation."""
-    out.mkdir(parents=True, exist_ok=True)
-    folder = Path(mkdtemp(prefix=f"{bug}.", dir=out))
     server = SERVER + ("" if bug == "none" else f" --bug {bug}")
-    client = str(SEEDED / "client.py")
+    return finds_violation(out, bug, server, SEEDED / "client.py", seed, LIMIT_S)
+
+
+def finds_violation(
+    out: Path, name: str, server: str, client: Path, seed: int, limit_s: float
+) -> bool:
+    """Gives a server one suite, which is stopped at its first violation or at the limit."""
+    out.mkdir(parents=True, exist_ok=True)
+    folder = Path(mkdtemp(prefix=f"{name}.", dir=out))
     (folder / "harness.toml").write_text(
-        f"[target]\nserver = {json.dumps(server)}\n[client]\nfile = {json.dumps(client)}\n"
+        f"[target]\nserver = {json.dumps(server)}\n[client]\nfile = {json.dumps(str(client))}\n"
     )
     command = [sys.executable, "-m", "harness", "suite", "--budget", "5m", "--seed", str(seed)]
     began = time.monotonic()
     with (folder / "output.txt").open("w") as output:
         suite = subprocess.Popen(command, cwd=folder, stdout=output, stderr=output)
-    while suite.poll() is None and time.monotonic() < began + LIMIT_S and not violation(folder):
+    while suite.poll() is None and time.monotonic() < began + limit_s and not violation(folder):
         time.sleep(1)
     found, took = violation(folder), time.monotonic() - began
     suite.terminate()

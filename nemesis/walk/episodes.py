@@ -69,7 +69,7 @@ Extra = Literal["restarts", "pauses", "bridges", "floods", "disk errors", "load"
 EXTRAS: Sequence[Collection[Extra]] = (
     *[()] * 3,
     *((extra,) for extra in get_args(Extra)),
-    ("restarts",),
+    *[("restarts",)] * 2,
     ("restarts", "floods"),
     ("pauses",),
     ("bridges",),
@@ -184,7 +184,7 @@ class Episodes:
         """Mostly one. A short walk has few episodes, so the first ones are not left to chance."""
         if not self.spent_ns[Hop]:
             return {"restarts", "floods"}
-        dealt = self._deal("extras", EXTRAS)
+        dealt = ["restarts"] if self._untried_stops else self._deal("extras", EXTRAS)
         return {*dealt, *(extra for extra in get_args(Extra) if self._chance(HARDLY))}
 
     def _ending_kind(self) -> EndsAfter:
@@ -195,11 +195,18 @@ class Episodes:
         kinds: list[EndsAfter] = ["", "", "opening", "serving", "serving", *[election] * 3]
         return self._deal("endings", kinds)
 
+    @property
+    def _untried_stops(self) -> list[str]:
+        """Kills come first, because a missing sync would hide what they show."""
+        allowed = (way for way in (ways.KILL, ways.POWER) if way in self.allowed)
+        return [way for way in allowed if not self.walker.tries[way]]
+
     def _stop_way(self) -> str:
+        if self._untried_stops:
+            return self._untried_stops[0]
         if self.walker.waking_ns + self.spent_ns[Stop] > RESTARTS_SHARE * self.spent_ns.total():
             return ""
-        first = "" if self.spent_ns[Stop] else self._one_of(1, [ways.POWER])
-        return first or self._one_of(1, [*ways.ENDS, ways.KILL, ways.POWER])
+        return self._one_of(1, [*ways.ENDS, ways.KILL, ways.POWER])
 
     def _ingredients(self, extras: Collection[Extra]) -> Ingredients:
         walker, is_slow, uses = self.walker, self._is_slow, self._uses

@@ -115,7 +115,7 @@ def test_a_walk_hops_between_bare_majorities(tmp_path, monkeypatch, nodes, led):
 
 
 def test_a_short_walk_has_power_losses_and_restarts_all_nodes(tmp_path):
-    record = walked(tmp_path, time_limit=5, rate=30)
+    record = walked(tmp_path, time_limit=14, rate=30)
     assert record.ending.exit_code is ExitCode.VALID, record.ending.sentence
     assert "power" in {part.resolved[LIKE] for part in parts(record)}
     kills = (part for part in parts(record) if part.resolved[LIKE] == "kill")
