@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Collection, Iterator, Mapping
+from functools import partial
 from typing import Literal, NamedTuple, Self
 
 from harness.core.cluster import Link
@@ -121,7 +122,7 @@ class _Hopping:
         self._others = [node for node in walker.order if node not in self._nodes]
         self._inner = between(self._nodes, self._nodes)
         self._ending = hop.ending if walker.gates.exist else None
-        self._was_open = walker.gates.opened
+        self._was_open, self._last_majority = walker.gates.opened, walker.majority
         self._links: set[Link] = set()
         """The links that this hop has connected."""
         self._overtaken: list[Link] = []
@@ -154,6 +155,7 @@ class _Hopping:
             await self._cut_short(ending)
         elif await self._serve() and ending:
             await self._gates.close()
+            self._opened_ns = walker.now()
             self._calls.read([walker.writer])
             self._calls.write(walker.writer)
             await self._cut_short(ending)
@@ -204,11 +206,15 @@ class _Hopping:
             server := await self._first_answer(self._star_until_ns)
         ):
             walker.say("That was not enough, so they reached each other too.")
+            self._opened_ns = walker.now()
             await self._connect(self._inner, is_stepwise=False)
         server = server or await self._first_answer(self._until_ns)
         served_ns = walker.now()
         # The questions come before the last write, so that the next hop can follow it at once.
-        walker.leader = await calls.leader(nodes, ASK_S[:1])
+        likely = [led if led in nodes else server] if server else nodes
+        walker.leader = await calls.leader(likely, ASK_S[:1])
+        if not walker.leader and (rest := {*nodes} - {*likely}):
+            walker.leader = await calls.leader(rest, ASK_S[:1])
         if server and calls.followers_serve:
             await calls.read_copies(nodes, walker.healed_ns, WAITING_S)
         if server and hop.writes:
@@ -268,12 +274,19 @@ class _Hopping:
 
     async def _await_election(self) -> bool:
         """Delivers messages round by round. Those of a new leader still wait when this returns."""
-        self._walker.leader = ""
+        walker, ask = self._walker, partial(self._calls.leader, limits_s=ASK_S[:1])
+        led, walker.leader = walker.leader, ""
+        # A node that returns may not have heard of its successor.
+        deposed = await ask({*self._nodes} - {led, *self._last_majority})
         while waiting := await self._await_messages(self._until_ns):
-            self._walker.leader = await self._calls.leader(self._nodes, ASK_S[:1])
-            if self._walker.leader:
+            senders = {sender for sender, _ in waiting}
+            deposed = await ask([deposed]) if deposed in senders else deposed
+            walker.leader = await ask(senders - {deposed})
+            if walker.leader:
                 return True
             await self._deliver(waiting)
+            if deposed and any(walker.context.seen.answers(self._opened_ns)):
+                deposed = ""
         return False
 
     async def _pass_messages(self, ending: Ending) -> int:
