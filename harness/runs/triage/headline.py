@@ -42,4 +42,5 @@ def sentence_of(record: RunRecord, anomaly: Anomaly) -> str:
         return anomaly.sentence
     alike = (one for one in result.anomalies if one.kind == anomaly.kind and one is not anomaly)
     name = record.plan.spec.subject(record.plan.spec.target)
+    name = f"In the simulation, {name}" if record.plan.simulated else name
     return headline(name, [replace(result, anomalies=(anomaly, *alike))], record.history)
