@@ -222,6 +222,7 @@ class Mount:
             only = sync.look.only if sync.look else sync.only
             self._disk.tree.sync(sync.inode, sync.began, data_only=sync.is_data_only, only=only)
             self._finished += 1
+            self._disk.sync_count += 1
             if sync.delayed_ns:
                 self._disk.time_sync(time.monotonic_ns() - sync.delayed_ns)
             self._reply(unique)

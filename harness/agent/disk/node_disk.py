@@ -62,6 +62,7 @@ class NodeDisk(Device):
         self.stalls: PointStalls = PointStalls(rng)
         self.set_up: SetUp | None = SetUp()
         self.bad_page: BadPage | None = None
+        self.sync_count = self.rereads = 0
         self._has_met_bad_page = False
         self._synced: Inode | None = None
         self.recording: Recording | None = None
@@ -100,6 +101,7 @@ class NodeDisk(Device):
         """See :meth:`harness.core.power.TracksFiles.end_set_up`."""
         tree, scripts = self.tree, self.set_up.scripts() if self.set_up else []
         self.set_up, self._served = None, tree.moment
+        self.sync_count = self.rereads = 0
         if self.recording:
             first = max((script.position for script in scripts), default=0)
             self.recording.end_set_up(len(self.recording.log) if settled else first)
@@ -253,6 +255,8 @@ class NodeDisk(Device):
             "words": _listed("change", undone, files),
             "of_first_start": _listed("file", sorted(early)),
             "was_used": self.tree.moment > self._filled,
+            "syncs": self.sync_count,
+            "rereads": self.rereads,
         }
 
     def wipe(self, keep: Collection[str] = ()) -> int:

@@ -305,6 +305,9 @@ class Operations:
     def _do_open(self, inode: Inode, request: Request) -> bytes:
         if self._disk.set_up and request.fields("I")[0] & os.O_ACCMODE:
             self._disk.set_up.program_of(request.thread).files.add(inode)
+        # The kernel's cache hides most reads. Many programs open a mere log with O_RDWR | O_APPEND.
+        if inode.content.size and not request.fields("I")[0] & (os.O_WRONLY | os.O_APPEND):
+            self._disk.rereads += not inode.is_original
         if inode.synchronous and inode not in self._open.values():
             self._tree.complete_writes(inode)
         handle = next(self._handles)
@@ -323,6 +326,7 @@ class Operations:
 
     def _do_read(self, file: Inode, request: Request) -> bytes:
         at, size = request.fields("8xQI")
+        self._disk.rereads += not (file.is_original or file is self.hidden)
         return (
             file.content.read(at, size) if file is self.hidden else self._disk.read(file, at, size)
         )
