@@ -20,11 +20,11 @@ from harness.core.verdict import ExitCode, Verdict, gravest
 from harness.engine.scripts import script_of
 from harness.reports.words import counted
 from harness.runs.execute import run_quietly
-from harness.runs.interruptible import noting_ctrl_c
 from harness.runs.plan.prepare import plan_of, prepare_again
 from harness.runs.shrink.shrinking import Failure, shrink
 from harness.runs.shrink.walk_failures import with_walk
 from harness.runs.shrink.walk_shrinking import shrink_walk
+from harness.runs.signals import noting_ctrl_c
 from harness.store.rehearsal import load_rehearsal
 
 TRIALS = 3
