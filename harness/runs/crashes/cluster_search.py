@@ -11,8 +11,10 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable
+from copy import copy
 from dataclasses import replace
 
+from harness.core import findings
 from harness.core.crash_states import CrashState
 from harness.core.verdict import Verdict
 from harness.runs.crashes import cluster_cases, spans
@@ -23,7 +25,16 @@ from harness.runs.crashes.lives import carry_out
 from harness.runs.crashes.risks import Risks
 from harness.runs.crashes.search import DATA_OUTSIDE, Search
 from harness.runs.crashes.servers import Servers
-from harness.runs.crashes.timeline import ALONE, JOIN, LONG_CATCH_UP, READ, WRITE, Life, Timeline
+from harness.runs.crashes.timeline import (
+    ALONE,
+    JOIN,
+    LONG_CATCH_UP,
+    READ,
+    WRITE,
+    Failure,
+    Life,
+    Timeline,
+)
 
 MOST_FALSE_EXITS = 2
 """After this many exits in a row that its peers have cured, a server is not started alone again."""
@@ -58,10 +69,19 @@ class ClusterSearch(Search):
             else:
                 self.tally.obstacle = failure.result.reason
             until_ns = max((at_ns for at_ns, step in tour.steps[:-1] if step == READ), default=0)
+        if self.servers.stale_read and not is_violation(tour):
+            await self._keep_stale_read(tour, self.servers.stale_read)
         if not changes:
             self.tally.obstacle = DATA_OUTSIDE
         elif until_ns and not self._is_too_slow():
             await self._list_tour(views, until_ns)
+
+    async def _keep_stale_read(self, tour: Timeline, stale_read: Failure) -> None:
+        """The tour has continued after it, so that crash states are still tried."""
+        failed = copy(tour)
+        failed.failure = stale_read
+        kind = findings.finding(stale_read.result.anomalies[0].kind)
+        await self._keep(failed, guess(f"{kind} without a fault"))
 
     async def _list_tour(self, views: list[Timeline], until_ns: int) -> None:
         servers, rare = self.servers, cluster_cases.rare_positions(views)

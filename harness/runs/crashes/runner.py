@@ -16,6 +16,7 @@ from operator import attrgetter
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
+from harness.core.columns import called_within
 from harness.core.crash_states import CrashState
 from harness.core.errors import HarnessError, UsageError
 from harness.core.plan import Plan
@@ -24,6 +25,7 @@ from harness.core.rng import derive
 from harness.core.run import RunRecord
 from harness.core.services import open_ports
 from harness.core.settings import Settings
+from harness.core.steps import only_reads
 from harness.core.tasks import shielded
 from harness.core.units import SECOND
 from harness.core.verdict import Verdict
@@ -36,6 +38,7 @@ from harness.runs.alarm import Alarm
 from harness.runs.crashes.cases import recorded_lives
 from harness.runs.crashes.causes import guess
 from harness.runs.crashes.cluster_search import ClusterSearch
+from harness.runs.crashes.cluster_steps import is_only_stale
 from harness.runs.crashes.description import Outline, outline
 from harness.runs.crashes.lives import carry_out
 from harness.runs.crashes.search import Search
@@ -228,6 +231,10 @@ class Runner:
         for node in nodes:
             await servers.disk.record(node, data[node])
             servers.new_output(node)
+        calm_ns = min((fault.asked_ns for fault in then.faults), default=0)
+        calm = called_within(then.history.operations, [(0, calm_ns)])
+        servers.note_readers([read for read in calm if only_reads(read.call)])
+        servers.skips_stale_reads = not is_only_stale(then.results)
         life = Life(CrashState(0), crash.steps, crash.error)
         timeline = Timeline(life, "replay", nodes, self.run.plan.spec.concurrency)
         timeline.origin_ns -= max((fault.ended_ns or 0 for fault in then.faults), default=0)
