@@ -24,10 +24,12 @@ runs:
       run: sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0
       shell: bash
     # Tests install packages and change users. These users must reach the files.
+    # The variables are named, because sudo-rs ignores a bare --preserve-env.
     - name: Run the tests as root
       run: |
         chmod o+x "$HOME"
-        sudo --preserve-env env "PATH=$PATH" "PYTHON=$(command -v python)" bash .ci/run "$TARGET"
+        sudo env "HOME=$HOME" "PATH=$PATH" "PYTHON=$(command -v python)" \
+          "MAMBA_ROOT_PREFIX=$MAMBA_ROOT_PREFIX" bash .ci/run "$TARGET"
       shell: bash
       env:
         TARGET: ${{ inputs.target }}

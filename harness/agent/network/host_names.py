@@ -13,9 +13,11 @@ import asyncio
 import os
 import re
 import tempfile
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
+from ipaddress import ip_address
 from pathlib import Path
+from typing import Any
 
 from harness.agent import linux
 
@@ -41,12 +43,22 @@ async def show_unknown_names(addresses: Mapping[str, str]) -> None:
     lookup = asyncio.get_running_loop().getaddrinfo
     lookups = (asyncio.wait_for(lookup(node, None), _LOOKUP_S) for node in addresses)
     answers = zip(addresses, await asyncio.gather(*lookups, return_exceptions=True))
-    if unknown := [node for node, answer in answers if isinstance(answer, Exception)]:
+    if unknown := [node for node, answer in answers if is_unknown(answer)]:
         with suppress(OSError):
             linux.unshare(linux.CLONE_NEWNS)
             # Otherwise the whole machine would see the mounts that follow.
             linux.mount("none", "/", "none", linux.MS_REC | linux.MS_SLAVE)
             show_names({node: addresses[node] for node in unknown})
+
+
+def is_unknown(answer: BaseException | Sequence[tuple[Any, ...]]) -> bool:
+    """Whether a result of getaddrinfo is of no use to a cluster.
+
+    Debian maps a machine's own name to 127.0.1.1, at which no peer could reach a server.
+    """
+    if isinstance(answer, BaseException):
+        return True
+    return any(ip_address(address[0]).is_loopback for *_, address in answer)
 
 
 def with_nodes(hosts: str, addresses: Mapping[str, str]) -> str:

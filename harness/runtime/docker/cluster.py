@@ -29,6 +29,8 @@ HOME = "/node"
 """The path of a node's home inside the node's container."""
 
 _PROXY = (PYTHON, "-I", "-S", f"{images.CODE}/harness/agent/network/tcp_proxy.py")
+_START = 'ulimit -Sn "$(ulimit -Hn)" 2>/dev/null; exec "$@" >>log.txt 2>&1 </dev/null'
+"""Since version 29, the engine gives containers a low soft limit of open files."""
 _EXIT_POLLS, _EXIT_POLL_S = 20, 0.05
 _PORT_S = 10.0
 _SUBNET_IN_USE = 403
@@ -209,11 +211,11 @@ class NodeProvisioner(Provisioner):
     async def _spawn(self, node: str, spec: ServerSpec) -> None:
         # Programs of this host are found through this host's PATH.
         path = {"PATH": os.environ.get("PATH", os.defpath)} if self.folders else {}
-        inherited = environment.inherited() if self._runs_own_server else {}
+        inherited = environment.inherited(node) if self._runs_own_server else {}
         self.executions[node] = await self.calls(
             self.engine.execute,
             self.containers[node],
-            ("sh", "-c", 'exec "$@" >>log.txt 2>&1 </dev/null', "sh", *spec.argv),
+            ("sh", "-c", _START, "sh", *spec.argv),
             env={"HOME": HOME, "LANG": "C.UTF-8", **path, **inherited, **spec.env},
             user=self.user,
             workdir=HOME,

@@ -40,7 +40,7 @@ from harness.core.dry_run import skips
 from harness.core.errors import UsageError, unknown
 from harness.runtime.docker import subnets
 from harness.runtime.docker.compose_config import File, command, error_in
-from harness.runtime.docker.compose_nodes import choose, replicas
+from harness.runtime.docker.compose_nodes import choose, has_container, replicas
 
 NOT_BUILT = "images cannot be built, so existing ones are used"
 """The start of the note of a run whose images may be older than their source files."""
@@ -62,6 +62,10 @@ def nodes(file: File, wanted: Sequence[str]) -> tuple[str, ...]:
             raise unknown("service", name, services)
     chosen = tuple(wanted) or choose(services).nodes
     for name in chosen:
+        if not has_container(services[name]):
+            raise UsageError(
+                f"service {name} has a provider and no container: choose other nodes with --nodes"
+            )
         mode = str(services[name].get("network_mode", ""))
         if mode and mode != "bridge":
             raise UsageError(
@@ -190,9 +194,10 @@ async def provide_images(
 ) -> str | None:
     """Builds the images of these services, and pulls the missing ones. Returns the first error."""
     services = {
-        name: {**service, "image": image_of(file, name)}
+        name: {**service, "image": image_of(file, name)} if has_container(service) else service
         for name, service in file["services"].items()
     }
+    names = [name for name in names if has_container(services[name])]
     absent = ", ".join(name for name in names if not has_image(services[name]["image"]))
     if skips(
         absent and f"the volumes in the images of {absent}, which are not built or pulled yet"

@@ -51,7 +51,9 @@ def choose(services: Services) -> Choice:
         groups[source_of(service)].append(name)
     reasons = {name: other_task(name, services) for name in services}
     if all(reasons.values()):
-        reasons = dict.fromkeys(services, "")
+        reasons = {
+            name: "" if has_container(services[name]) else reasons[name] for name in services
+        }
     for names in groups.values():
         reasons |= _other_programs([it for it in names if not reasons[it]], services)
     servers = [[it for it in names if not reasons[it]] for names in groups.values()]
@@ -85,11 +87,18 @@ def is_active(service: Mapping[str, Any]) -> bool:
     return not service.get("profiles")
 
 
+def has_container(service: Mapping[str, Any]) -> bool:
+    """A service with a provider has no image. Compose lets another program supply it."""
+    return not service.get("provider")
+
+
 def other_task(name: str, services: Services) -> str:
     """Why a service is no server of the cluster, judging by its own settings. May be empty."""
     service = services[name]
     if not is_active(service):
         return "its profile is not active"
+    if not has_container(service):
+        return "a provider supplies it"
     for other in services.values():
         needed = other.get("depends_on")
         condition = needed.get(name, {}).get("condition") if isinstance(needed, Mapping) else None

@@ -31,12 +31,12 @@ from harness.runtime.docker import (
 )
 from harness.runtime.docker.compose_config import File
 from harness.runtime.docker.compose_data import DATA, DataProcesses, DiskCluster, DiskProcesses
-from harness.runtime.docker.compose_nodes import is_active, sentinels
+from harness.runtime.docker.compose_nodes import has_container, is_active, sentinels
 from harness.runtime.docker.compose_services import join_networks
 from harness.runtime.docker.data_folders import Choice
 from harness.runtime.docker.engine import SERVICE, ContainerStatus, Engine
 from harness.runtime.docker.external import ExternalProvisioner, log_of
-from harness.runtime.docker.owner import RUN
+from harness.runtime.docker.owner import RUN, project_of
 
 _POLL_S = 0.1
 _TMPFS = {"type": "tmpfs", "device": "tmpfs"}
@@ -77,7 +77,9 @@ class ComposeProvisioner(ExternalProvisioner):
         file = compose.with_moved_subnets(file, moves)
         volumes = await self._user_volumes(file)
         active = [name for name, it in file["services"].items() if is_active(it)]
-        await self._provide_images(file, active)
+        await self._provide_images(
+            file, [name for name in active if has_container(file["services"][name])]
+        )
         choice = await self._choose_data(file)
         copies, data = await self._start_agent_and_copy(
             file, volumes, moves, keeps_data=bool(choice)
@@ -228,7 +230,7 @@ class ComposeProvisioner(ExternalProvisioner):
 
     async def _up(self, *arguments: str) -> None:
         path = self.request.folder.parent / "compose.json"
-        project, words = f"harness-{self.request.run_id}", ("up", "--no-build", *arguments)
+        project, words = project_of(self.request.run_id), ("up", "--no-build", *arguments)
         async with self.composing:
             error = await compose.execute(self.file, path, project, self.external.compose, *words)
         if error is not None:

@@ -7,17 +7,23 @@ called from any thread. Errors of the engine, the connection and the SDK are rai
 
 from __future__ import annotations
 
+import base64
 import json
 import os
 import socket
 import time
 import traceback
+from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
+from datetime import datetime
+from ipaddress import ip_network
+from itertools import chain, islice, zip_longest
 from typing import IO, TYPE_CHECKING, Any
 
 from harness.core.errors import EnvironmentFailure
+from harness.core.power import OtherFile
 
 if TYPE_CHECKING:
     from docker import DockerClient
@@ -25,6 +31,7 @@ if TYPE_CHECKING:
 SERVICE = "com.docker.compose.service"
 """The label with the name of a container's service."""
 
+_MOST_FILES = 100
 _TIMEOUT_S = 30
 """The time limit of a single call. A busy engine needs a few seconds to start a container."""
 
@@ -353,6 +360,19 @@ class Engine:
             if pool.get("Subnet")
         ]
 
+    def host_addresses(self, network: str) -> list[str]:
+        """The host's addresses in an internal bridge, whose containers may name no gateway."""
+        with _errors_named(f"inspecting network {network}"):
+            found = self._api.inspect_network(network)
+        is_isolated = "isolated" in (found.get("Options") or {}).values()
+        if found.get("Driver") != "bridge" or not found.get("Internal") or is_isolated:
+            return []
+        return [
+            pool.get("Gateway") or str(ip_network(pool["Subnet"], strict=False)[1])
+            for pool in (found.get("IPAM") or {}).get("Config") or ()
+            if pool.get("Gateway") or (pool.get("Subnet") and not pool.get("IPRange"))
+        ]
+
     def bridge(self) -> str | None:
         """The interface by which the engine's host reaches its containers. Podman names none."""
         with _errors_named("inspecting the default network"):
@@ -499,6 +519,29 @@ class Engine:
                 for name, it in networks.items()
             },
         )
+
+    def changed_files(self, container: str) -> list[OtherFile]:
+        """Files that differ from those of the image. Of many files, each folder gives some."""
+        with _errors_named("listing a container's changes"):
+            paths = sorted(change["Path"] for change in self._api.diff(container) or ())
+        folders = defaultdict[str, list[str]](list)
+        for path in paths:
+            folders[path.rpartition("/")[0]].append(path)
+        in_turn = chain(*zip_longest(*map(reversed, folders.values())))
+        files = islice((path for path in in_turn if path and path not in folders), _MOST_FILES)
+        return [file for path in files if (file := self._regular_file(container, path))]
+
+    def _regular_file(self, container: str, path: str) -> OtherFile | None:
+        api = self._api
+        url = f"{api.base_url}/v{api.api_version}/containers/{container}/archive"
+        with _errors_named("inspecting a container's file"):
+            answer = api.head(url, params={"path": path}, timeout=_TIMEOUT_S)
+        if not (header := answer.headers.get("X-Docker-Container-Path-Stat")):
+            return None  # It was removed.
+        status = json.loads(base64.b64decode(header))
+        changed = datetime.fromisoformat(status["mtime"]).timestamp()
+        # Go keeps the type of a file above its permissions.
+        return OtherFile(path, status["size"], changed) if status["mode"] <= 0o777 else None
 
     def kill(self, container: str) -> None:
         """Kills all processes of a container. Does nothing if the container has ended."""

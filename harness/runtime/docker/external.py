@@ -344,6 +344,8 @@ class ExternalProvisioner(Provisioner):
         statuses = [await processes.inspect(node) for node in request.nodes]
         _shared_networks(statuses, request.nodes, processes.ended_jobs)
         gateways = [at for it in statuses for name in shared for _, at in it.addresses_in(name)]
+        for name in () if all(gateways) else shared:
+            gateways += await self.calls(engine.host_addresses, name)
         senders = self.client_addresses(gateways)
         watching = await self.observers()
         observers = [at for it in watching for name in shared for at, _ in it.addresses_in(name)]

@@ -10,7 +10,7 @@ from functools import partial
 
 from harness.runtime.docker import images, programs
 from harness.runtime.docker.engine import DockerObject, Engine, EngineFailure, NotFound
-from harness.runtime.docker.owner import BUILT_ON, IMAGE, RESUME, ROLE, RUN, is_dead
+from harness.runtime.docker.owner import BUILT_ON, IMAGE, RESUME, ROLE, RUN, is_dead, project_of
 
 _REPOSITORIES = (programs.REPOSITORY, images.NODE_REPOSITORY, images.BASE_REPOSITORY)
 
@@ -43,6 +43,9 @@ def remove(engine: Engine, run_id: str) -> list[str]:
         EngineFailure: an object cannot be removed. All others are removed nevertheless.
     """
     objects = engine.objects(f"{RUN}={run_id}")
+    # The container of a hook has only Compose's labels, and stays if the hook fails.
+    of_project = engine.containers(f"com.docker.compose.project={project_of(run_id)}")
+    objects += [found for found in of_project if RUN not in found.labels]
     actions, failures = [describe(it) for it in objects], []
 
     def attempt(act: Callable[..., str | None], *arguments: object) -> None:

@@ -93,3 +93,8 @@ def is_dead(values: Mapping[str, str], agent_runs: bool) -> bool:
     owner = Owner.parse(values.get(OWNER, ""))
     alive = owner.alive() if owner else None
     return not (agent_runs if alive is None else alive)
+
+
+def project_of(run_id: str) -> str:
+    """The name of a run's Compose project."""
+    return f"harness-{run_id}"

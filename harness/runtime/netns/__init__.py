@@ -189,9 +189,9 @@ async def _build(
         request.say(await disks.mount(agent, inside))
 
     inherits = TargetTraits.of(request.target).inherits_environment
-    variables = environment.inherited() if inherits else {}
 
     async def spawn(node: str, spec: ServerSpec) -> None:
+        variables = environment.inherited(node) if inherits else {}
         await agent.request("spawn", node=node, argv=spec.argv, env={**variables, **spec.env})
 
     forwarder = PortForwarder(agent)

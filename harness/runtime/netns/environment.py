@@ -1,6 +1,7 @@
 """The environment variables that a user's server inherits from the harness.
 
 It inherits all except those for the home folder, temporary files, the locale and proxies.
+``HOSTNAME`` is the name of the node.
 """
 
 import os
@@ -14,6 +15,7 @@ _OF_THE_HOST = re.compile(
 )
 
 
-def inherited() -> dict[str, str]:
+def inherited(node: str) -> dict[str, str]:
     """The harness's variables, except those that would be wrong on another machine."""
-    return {name: value for name, value in os.environ.items() if not _OF_THE_HOST.fullmatch(name)}
+    kept = {name: value for name, value in os.environ.items() if not _OF_THE_HOST.fullmatch(name)}
+    return kept | {"HOSTNAME": node}

@@ -19,9 +19,15 @@ from harness.runtime.docker.provisioner import Provisioner
 class FakeEngine:
     def __init__(self, stuck=""):
         self.stuck, self.left = stuck, {"a": "container", "b": "container", "net": "network"}
+        self.left["hook"] = "container"
 
     def objects(self, label):
-        return [DockerObject(it, it, {}, kind=kind) for it, kind in self.left.items()]
+        labelled = ((name, kind) for name, kind in self.left.items() if name != "hook")
+        return [DockerObject(name, name, {}, kind=kind) for name, kind in labelled]
+
+    def containers(self, label):
+        assert label == "com.docker.compose.project=harness-x"
+        return [DockerObject("hook", "hook")]
 
     def remove(self, name, kind="container"):
         if name == self.stuck:
