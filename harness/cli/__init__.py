@@ -29,6 +29,7 @@ from harness.core.utf8 import restart_in_utf8
 from harness.core.verdict import ExitCode
 from harness.privacy.output import delivered
 from harness.privacy.redaction import Redactor
+from harness.runs.signals import noting_ctrl_c
 
 SHORT_HELP = """\
 harness tests whether a cluster, a library or an application keeps its promises
@@ -157,7 +158,7 @@ def _run(arguments: list[str]) -> int:
 
             import_module("harness.cli.completion")  # It replaces click's class for Bash.
             return shell_complete(cli, {}, "harness", COMPLETE, os.environ[COMPLETE])
-        with cli.make_context("harness", arguments) as context:
+        with noting_ctrl_c(), cli.make_context("harness", arguments) as context:
             return int(cli.invoke(context) or 0)
     except click.exceptions.Exit as done:
         return done.exit_code

@@ -9,7 +9,8 @@ import time
 from math import inf
 from typing import TYPE_CHECKING
 
-from harness.core.events import LOAD, PhaseBegan, RunEvent
+from harness.core.events import LOAD, PhaseBegan, RunEvent, RunStarted
+from harness.core.plan import VM
 from harness.core.protocols import Limits
 from harness.engine.prepared import Load
 
@@ -25,6 +26,9 @@ CHECKS_S = 2.0
 class Deadline(threading.Event):
     """Is set at the time ``until``, or by any message from ``parent``. The run is still checked.
 
+    A run whose load has begun finishes its recovery and its final reads, which have their own time
+    limits. Otherwise the budget would drop just those runs in which a server hangs.
+
     Attributes:
         phase: the phase in which the run was cut short. Otherwise its current phase.
     """
@@ -32,11 +36,12 @@ class Deadline(threading.Event):
     def __init__(self, until: float = inf, parent: Connection | None = None) -> None:
         super().__init__()
         self._until, self._parent = until, parent
-        self._has_cut_load = False
+        self._has_cut_load = self._has_recovery = self._must_finish = False
         self.phase = "set-up"
 
     def is_set(self) -> bool:
-        return self.is_over() or bool(self._parent and self._parent.poll())
+        is_late = self.is_over() and not self._must_finish
+        return is_late or bool(self._parent and self._parent.poll())
 
     def is_over(self) -> bool:
         """Whether the budget has ended."""
@@ -48,8 +53,11 @@ class Deadline(threading.Event):
 
     def observe(self, event: RunEvent) -> None:
         """Follows the phases of the run."""
-        if isinstance(event, PhaseBegan) and not self.has_cut():
-            self.phase = event.phase
+        if isinstance(event, RunStarted):
+            self._has_recovery = not (event.plan.searches_crashes or event.plan.runtime == VM)
+        if isinstance(event, PhaseBegan):
+            self._must_finish = self._has_recovery and event.phase not in ("set-up", "check")
+            self.phase = self.phase if self.has_cut() else event.phase
 
     def on_load(self, load: Load) -> None:
         """Sends this process's id to the parent, and sets the latest end of the load."""

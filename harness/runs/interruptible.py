@@ -5,37 +5,14 @@ from __future__ import annotations
 import asyncio
 import signal
 import threading
-from collections.abc import Awaitable, Callable, Iterator
-from contextlib import contextmanager
+from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from types import FrameType
 
 from harness.runs.alarm import Alarm
+from harness.runs.signals import CtrlC, raise_lost_ctrl_c
 
 STOP_POLL_S = 0.1
-
-
-@dataclass(frozen=True, slots=True)
-class _NotingHandler:
-    note: Callable[[], None]
-
-    def __call__(self, _number: int, _frame: FrameType | None) -> None:
-        self.note()
-        raise KeyboardInterrupt
-
-
-@contextmanager
-def noting_ctrl_c(note: Callable[[], None]) -> Iterator[None]:
-    """Calls ``note`` at a Ctrl-C between runs, because a finalizer can swallow the exception."""
-    is_main = threading.current_thread() is threading.main_thread()
-    if not is_main or signal.getsignal(signal.SIGINT) is not signal.default_int_handler:
-        yield
-        return
-    signal.signal(signal.SIGINT, _NotingHandler(note))
-    try:
-        yield
-    finally:
-        signal.signal(signal.SIGINT, signal.default_int_handler)
 
 
 @dataclass(slots=True)
@@ -58,11 +35,12 @@ class Interruptible:
         handled = [
             number
             for number, handler in before.items()
-            if handler in usual or isinstance(handler, _NotingHandler)
+            if handler in usual or isinstance(handler, CtrlC)
         ]
         if threading.current_thread() is not threading.main_thread():
             handled = []  # Python handles signals only in the main thread
         try:
+            raise_lost_ctrl_c()
             with asyncio.Runner(loop_factory=new_loop) as runner:
                 try:
                     runner.run(self._listening(work, handled))
@@ -99,16 +77,19 @@ class Interruptible:
             poll(self.stop)
         # asyncio itself would answer a second Ctrl-C with an exception, even during the clean-up.
         for number in signals:
+            before = signal.getsignal(number)
             task.get_loop().add_signal_handler(number, interrupt)
-            self._note_at_once(number)
+            self._note_at_once(number, before)
         await work()
 
-    def _note_at_once(self, number: signal.Signals) -> None:
+    def _note_at_once(self, number: signal.Signals, before: object) -> None:
         """An event loop drops the signals that arrive between its last poll and its end."""
         of_loop = signal.getsignal(number)
 
         def note(received: int, frame: FrameType | None) -> None:
             self.interrupted = True
+            if isinstance(before, CtrlC):
+                before.note()
             if callable(of_loop):
                 of_loop(received, frame)
 

@@ -1,8 +1,66 @@
-"""Keeps signals from interrupting steps that belong together."""
+"""Keeps signals from getting lost, and from interrupting steps that belong together.
+
+Python drops a KeyboardInterrupt that is raised in a finalizer. So a Ctrl-C also sets a flag, which
+each run and each check of a file reads before it begins.
+"""
+
+from __future__ import annotations
 
 import signal
-from collections.abc import Iterator
+import threading
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from types import FrameType
+
+
+class CtrlC:
+    """A signal handler that remembers its signal."""
+
+    def __init__(self, note: Callable[[], None], outer: object) -> None:
+        self._note, self._outer = note, outer
+        self.is_pending = False
+
+    def __call__(self, _number: int, _frame: FrameType | None) -> None:
+        self.is_pending = True
+        self.note()
+        raise KeyboardInterrupt
+
+    def note(self) -> None:
+        """Tells all enclosing blocks of :func:`noting_ctrl_c` about the signal."""
+        self._note()
+        if isinstance(self._outer, CtrlC):
+            self._outer.note()
+
+
+@contextmanager
+def noting_ctrl_c(note: Callable[[], None] = lambda: None) -> Iterator[None]:
+    """Remembers a Ctrl-C until the block ends, and calls ``note``. Other handlers stay."""
+    raise_lost_ctrl_c()
+    before = {
+        number: handler
+        for number, handler in _handlers().items()
+        if handler is signal.default_int_handler or isinstance(handler, CtrlC)
+    }
+    try:
+        for number, handler in before.items():
+            signal.signal(number, CtrlC(note, handler))
+        yield
+    finally:
+        for number, handler in before.items():
+            signal.signal(number, handler)
+
+
+def raise_lost_ctrl_c() -> None:
+    """Raises KeyboardInterrupt if the innermost :func:`noting_ctrl_c` has had a Ctrl-C."""
+    if any(isinstance(handler, CtrlC) and handler.is_pending for handler in _handlers().values()):
+        raise KeyboardInterrupt
+
+
+def _handlers() -> dict[signal.Signals, Callable[[int, FrameType | None], object] | int | None]:
+    """Python handles signals only in the main thread."""
+    if threading.current_thread() is not threading.main_thread():
+        return {}
+    return {number: signal.getsignal(number) for number in (signal.SIGINT, signal.SIGTERM)}
 
 
 @contextmanager

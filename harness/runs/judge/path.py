@@ -15,6 +15,7 @@ from harness.core.protocols import Limits
 from harness.histories.formats import read_history, read_merged
 from harness.runs.judge.history import judge_history
 from harness.runs.judge.run_checks import Choices, Judged
+from harness.runs.signals import raise_lost_ctrl_c
 
 LONGEST_TIMER_S = 1e8
 
@@ -30,6 +31,7 @@ def judge(path: Path, choices: Choices, merged: tuple[Path, ...] = ()) -> Judged
         OutOfTime: the time limit was reached while reading.
         KeyboardInterrupt: the user interrupted a check.
     """
+    raise_lost_ctrl_c()
     choices = replace(choices, limits=choices.limits.from_now())
     judged = _judge(path, choices, merged)
     record = replace(judged.record, limits=choices.limits, check_options=choices.flags())

@@ -6,9 +6,11 @@ import time
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 from math import inf
+from threading import Event
 from typing import Protocol
 
 from harness.core.plan import RunSpec
+from harness.runs.signals import noting_ctrl_c
 from harness.suites.campaign import RunSummary
 
 POLL_S = 0.25
@@ -79,30 +81,39 @@ def run_series(
     executor: Executor,
     budget: Budget = UNLIMITED,
     show: Callable[[Sequence[RunSpec]], None] = lambda _: None,
+    is_awaited: Callable[[RunSpec], bool] = lambda _: False,
 ) -> None:
     """Makes runs until the strategy has no more, or the budget ends. Closes the executor.
 
-    ``show`` gets the submitted runs that have not ended, the oldest first.
+    ``show`` gets the submitted runs that have not ended, the oldest first. A run that
+    ``is_awaited`` knows the budget, and may need longer for its recovery.
 
     Raises:
         KeyboardInterrupt: the user interrupted the series.
     """
-    is_enough, pending = False, list[RunSpec]()
+    is_enough, pending, interrupted = False, list[RunSpec](), Event()
+
+    def has_room() -> bool:
+        return budget.left_s() > 0 and not interrupted.is_set() and executor.has_room()
+
     try:
-        while budget.left_s() > 0:
-            while executor.has_room() and (spec := strategy.next()) is not None:
-                executor.submit(spec)
-                pending.append(spec)
-            show(pending)
-            if not len(executor):
-                return
-            for run in executor.ended():
-                pending = [spec for spec in pending if spec != run.spec]
-                is_enough = _deliver(run, strategy)
-                if run.interrupted:
-                    raise KeyboardInterrupt
-                if is_enough:
-                    return
+        with noting_ctrl_c(interrupted.set):
+            while not (is_enough or interrupted.is_set()):
+                while has_room() and (spec := strategy.next()) is not None:
+                    executor.submit(spec)
+                    pending.append(spec)
+                show(pending)
+                if not (len(executor) and (budget.left_s() > 0 or any(map(is_awaited, pending)))):
+                    break
+                for run in executor.ended():
+                    pending = [spec for spec in pending if spec != run.spec]
+                    is_enough = _deliver(run, strategy)
+                    if run.interrupted:
+                        raise KeyboardInterrupt
+                    if is_enough:
+                        break
+        if interrupted.is_set():
+            raise KeyboardInterrupt
     finally:
         for run in executor.close():
             if not is_enough:

@@ -68,13 +68,21 @@ class Exploration:
         choice = self._explorer.choose(left_s if self._is_real else inf) if left_s >= 0 else None
         return choice or (self._repeats.pop(0) if self._repeats else None)
 
-    def learn(self, run: RunSummary) -> None:
+    def learn(self, run: RunSummary) -> bool:
+        """Returns whether the run has a new finding."""
         choice = self._chosen.pop(run.spec.seed)
+        if "time_limit_s" not in run.spec.given:  # The suite derives it from its budget.
+            run = replace(
+                run, sentence=run.sentence.replace("Raise --time-limit", "Raise --budget")
+            )
         if not (run.cut or run.is_lost or run.interrupted or self._remember(choice, run)):
             name = label(choice.combination)
             self._log.say(f"{name} does not fit this system, and is left out.", run)
-        elif self._log.add(run, choice.combination) and not searches_states(run.spec):
+            return False
+        is_new = self._log.add(run, choice.combination)
+        if is_new and not searches_states(run.spec):
             self._repeats += [choice] * REPEATS
+        return is_new
 
     def _remember(self, choice: Choice, run: RunSummary) -> bool:
         """Learns from a run, and stores its turn. Returns whether the choice fits the system."""

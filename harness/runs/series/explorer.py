@@ -34,7 +34,16 @@ from harness.runs.series import swarm
 from harness.runs.series.lessons import Lessons
 from harness.runs.series.repertoire import Repertoire, unless_given
 from harness.runs.series.rotation import Rotation
-from harness.runs.series.themes import ALL, QUIET, READS, STATES, TRANSACTIONS, Theme, groups_for
+from harness.runs.series.themes import (
+    ALL,
+    LOSSES,
+    QUIET,
+    READS,
+    STATES,
+    TRANSACTIONS,
+    Theme,
+    groups_for,
+)
 from harness.runs.series.time_shares import TimeShares
 from harness.suites.accepted import NOTHING, Accepted
 from harness.suites.campaign import Combination, Suite
@@ -60,6 +69,8 @@ SAFE_PART = 0.9
 """The part of the remaining time that a load may plan, because its last fault extends it."""
 BACKGROUND_RATE = 1 / 8
 """A factor for the rates if the system works in the background. Each call then starts jobs."""
+RESTART_ALL = Theme("kill:all", SHORTEST_S, LOSSES)
+"""Shows a system that forgets everything. Walks, and ``all`` on one node, do this early too."""
 _SHOWN = ("nodes", "isolation", "dataset", "intensity", "rate", "concurrency", "time_limit_s")
 
 
@@ -113,6 +124,8 @@ class Explorer:
             group = self._shares.due(groups)
             groups.remove(group)
             themes = [self._adapted(theme) for theme in self._groups[group].themes]
+            if self._owes_restart():
+                themes.insert(0, RESTART_ALL)
             for theme in sorted(themes, key=lambda theme: turns[theme.name]):
                 spec = self._spec(theme, left_s if self._rotation.runs else inf)
                 if spec:
@@ -120,6 +133,11 @@ class Explorer:
                     self._rotation.count(theme.name, combination.spec)
                     return Choice(group, theme.name, combination)
         return None
+
+    def _owes_restart(self) -> bool:
+        can = self._can
+        is_covered = can.walks or can.system.simulated or can.sizes[0] == 1
+        return can.chooses_faults and not (is_covered or self._rotation.runs)
 
     def begin(self, group: str, spec: RunSpec) -> None:
         """Charges a run to a group. ``spec`` has the run's seed."""

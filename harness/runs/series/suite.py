@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import shutil
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from itertools import takewhile
 from operator import attrgetter
 from pathlib import Path
@@ -22,7 +22,7 @@ from harness.runs.plan.hosting import Hosting
 from harness.runs.plan.prepare import prepare
 from harness.runs.plan.system_name import system_name
 from harness.runs.series.dask_executor import DaskExecutor
-from harness.runs.series.driver import Budget, Executor, Listed, Strategy, run_series
+from harness.runs.series.driver import Budget, Executor, Listed, run_series
 from harness.runs.series.exploration import Exploration
 from harness.runs.series.explorer import Explorer
 from harness.runs.series.job import SuiteJob
@@ -99,17 +99,41 @@ class Matrix(Listed):
             if fits(spec) and not log.results.has(self._numbers[spec], seed)
         )
 
-    def learn(self, run: RunSummary) -> None:
-        self._log.add(run, self._log.made[self._numbers[replace(run.spec, seed=0)]])
+    def learn(self, run: RunSummary) -> bool:
+        """Returns whether the run has a new finding."""
+        return self._log.add(run, self._log.made[self._numbers[replace(run.spec, seed=0)]])
+
+
+@dataclass(slots=True)
+class _Stopping:
+    """A strategy that ends at a new finding only with ``fail_fast``."""
+
+    runs: Matrix | Exploration
+    fail_fast: bool
+    has_stopped: bool = False
+
+    def next(self) -> RunSpec | None:
+        return self.runs.next()
+
+    def learn(self, run: RunSummary) -> bool:
+        self.has_stopped |= self.runs.learn(run) and self.fail_fast
+        return self.has_stopped
 
 
 def run_suite(
-    log: SuiteLog, explorer: Explorer | None, budget: Budget, jobs: int, scheduler: str
+    log: SuiteLog,
+    explorer: Explorer | None,
+    budget: Budget,
+    jobs: int,
+    scheduler: str,
+    *,
+    fail_fast: bool = False,
 ) -> ExitCode:
     """Makes the runs that a suite still lacks.
 
     Call :func:`confirm_all` first. Returns VALID, or another code if the suite ended early. A full
-    disk ends it too, but only sets ``log.full_disk``.
+    disk ends it too, but only sets ``log.full_disk``. With ``fail_fast``, the first finding that is
+    not accepted ends it with VIOLATION.
     """
     scratch = log.out / UNDER_WAY
     shutil.rmtree(scratch, ignore_errors=True)  # left by a suite that was killed
@@ -118,7 +142,9 @@ def run_suite(
     def is_real(spec: RunSpec) -> bool:
         return spec.runtime not in simulators
 
-    def run(specs: Sequence[RunSpec], part: Budget) -> None:
+    def run(specs: Sequence[RunSpec], part: Budget) -> bool:
+        """Returns whether a finding has ended the suite."""
+
         def fits(spec: RunSpec) -> bool:
             is_late = is_real(spec) and log.duration_s(spec) > part.left_s()
             return not (is_late or log.full_disk) and spec not in log.dead_ends
@@ -134,14 +160,16 @@ def run_suite(
             executor = on_real_nodes(specs, job, jobs, log.progress.line, ordered=False)
         else:
             executor = on_all_cores(job, jobs)
-        strategy: Strategy
+        runs: Matrix | Exploration
         if explorer:
-            strategy = Exploration(log, explorer, fits, part, is_real=is_real(specs[0]))
+            runs = Exploration(log, explorer, fits, part, is_real=is_real(specs[0]))
         else:
-            strategy = Matrix(log, specs, fits)
+            runs = Matrix(log, specs, fits)
+        strategy = _Stopping(runs, fail_fast)
         # Simulations are submitted in advance, so only the oldest ones take place.
         most = None if scheduler or is_real(specs[0]) else jobs or cores()
-        run_series(strategy, executor, part, lambda pending: log.show(pending[:most]))
+        run_series(strategy, executor, part, lambda pending: log.show(pending[:most]), is_real)
+        return strategy.has_stopped
 
     try:
         with reporting_full_disk(scratch):
@@ -153,8 +181,8 @@ def run_suite(
         second = [spec for spec in every if spec not in first]
         turns = (first, len(first) / len(every)), (second, 1), (second and first, 1)
         for specs, share in turns:
-            if specs and not log.full_disk:
-                run(specs, budget.part(share))
+            if specs and not log.full_disk and run(specs, budget.part(share)):
+                return ExitCode.VIOLATION
     except KeyboardInterrupt:
         return ExitCode.INTERRUPTED
     except DiskFull as error:
