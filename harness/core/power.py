@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from typing import NamedTuple, Protocol, runtime_checkable
 
@@ -16,11 +16,31 @@ class LostFiles(NamedTuple):
         words: such as ``12 bytes of log``. Empty if nothing was lost.
         of_first_start: the files that lost data from before the cluster first served, as text.
         was_used: whether the server has ever changed its disk.
+        syncs: how often it has synced since the cluster first served.
+        rereads: how often it has turned to read a file of its own since then.
     """
 
     words: str
     of_first_start: str
     was_used: bool
+    syncs: int = 0
+    rereads: int = 0
+
+
+class OtherFile(NamedTuple):
+    """A file outside the data folders. ``changed`` is in seconds since the epoch."""
+
+    path: str
+    size: int
+    changed: float
+
+
+@runtime_checkable
+class SeesOtherFiles(Protocol):
+    """A cluster whose nodes have file systems of their own."""
+
+    async def other_files(self, node: str) -> Sequence[OtherFile]:
+        """The files that a node has changed outside its volumes."""
 
 
 @runtime_checkable
@@ -49,6 +69,11 @@ class KeepsBackups(Protocol):
 
     async def restore(self, node: str) -> None:
         """Restores all files as they were before the last damage. The server must not run."""
+
+
+def data_advice(*, is_compose: bool) -> str:
+    """How the user brings the servers' files within the reach of faults."""
+    return "Name the folder with --data" if is_compose else "Keep the data in {data}"
 
 
 def tracker_of(cluster: object) -> TracksFiles | None:

@@ -6,7 +6,7 @@ However the run ends, its faults are undone first, and then the cluster is remov
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from contextlib import AsyncExitStack, aclosing, suppress
 from dataclasses import dataclass, field
 from functools import partial
@@ -28,6 +28,7 @@ from harness.core.protocols import (
     Target,
 )
 from harness.core.reference_counts import NO_SAMPLES
+from harness.core.run import Noticed
 from harness.core.services import tested_disks
 from harness.core.simulation import ReportsExits
 from harness.core.tasks import shielded, task_group
@@ -37,6 +38,7 @@ from harness.core.units import SECOND
 from harness.core.verdict import EVENTUAL, LINEARIZABLE, UNJUDGED, CheckResult, Verdict
 from harness.engine.backlog import BacklogWatch
 from harness.engine.clients import Pace, Pacing, ReadAfterWrite, Worker
+from harness.engine.data_reach import data_reach
 from harness.engine.exits import Exits
 from harness.engine.extra_calls import ExtraCalls, Probes
 from harness.engine.final_reads import FinalReads
@@ -56,6 +58,7 @@ from harness.engine.recovery import (
     restart_or_give_up,
 )
 from harness.engine.refusals import unless_refused
+from harness.engine.requested_faults import RequestedFaults
 from harness.engine.routes import Route
 from harness.engine.scripts import Scripted
 from harness.engine.serves_again import ServesAgain
@@ -75,11 +78,11 @@ AGREE_S = 2.0
 class Watch(Protocol):
     """Checks the history while the load runs."""
 
-    async def until_stop(self, journal: Journal) -> None:
+    async def until_stop(self, journal: Journal, may_stop: Callable[[int], bool]) -> Noticed:
         """Checks the history and publishes findings in the journal.
 
         Returns only if the load should stop early. Otherwise the engine cancels this method when
-        the load is over.
+        the load is over. ``may_stop`` says whether a violation at some time stops it at once.
         """
 
 
@@ -99,6 +102,7 @@ class Recording:
         interrupted: whether the user ended the run.
         crashes: the result of the check for servers that exit. None if none has exited.
         outages: the result of the check for outages. None in a simulation.
+        data_folders: the result of the check of this name, if it has something to say.
         rehearsal: the calls of the :class:`SingleClient`.
         unused_disks: whether no tested service has written to its data folder.
     """
@@ -112,6 +116,7 @@ class Recording:
     crashes: CheckResult | None = None
     outages: CheckResult | None = None
     rehearsal: Sequence[Sequence[Operation]] = ()
+    data_folders: CheckResult | None = field(default=None, kw_only=True)
     unused_disks: bool = field(default=False, kw_only=True)
 
     @property
@@ -120,7 +125,7 @@ class Recording:
         found = [it for it in (self.crashes, self.liveness) if it is not None]
         kinds = [anomaly.kind for it in found for anomaly in it.anomalies]
         found = found[::-1] if findings.DOES_NOT_START_AGAIN in kinds else found
-        return [*found, self.outages] if self.outages else found
+        return [*found, *filter(None, (self.outages, self.data_folders))]
 
 
 async def conduct(
@@ -211,6 +216,8 @@ async def conduct(
                 if ready.single_client:
                     wrong = await ready.single_client.repeat(journal.operations)
                     recording.rehearsal = [*recording.rehearsal, *wrong]
+                if style.real_time:
+                    recording.data_folders = await data_reach(injector, plan.spec, since_ns)
             if style.checks_service and fresh.evidence.taken_over_ns:
                 recording.outages = await style.compute(outages.result, expected)
             if processes is not None:
@@ -278,6 +285,7 @@ async def _final_reads(
         hurry_ns=journal.now() + THOROUGH_S * SECOND if may_hurry else FOREVER,
         lag_s=plan.spec.recovery_timeout_s if lags else 0.0,
         agree_s=plan.spec.recovery_timeout_s if plan.spec.promise == EVENTUAL else AGREE_S,
+        settles=style.reads_everywhere,
         recovery_s=plan.spec.recovery_timeout_s,
         reuse=style.reads_everywhere,
         at_once=style.reads_everywhere,
@@ -343,7 +351,7 @@ async def _load(
         for worker in workers:
             calls = worker.run(spec.time_limit_s, injector.needs_load, load.stop.is_set)
             tasks.append(group.create_task(calls, name=f"client {worker.thread}"))
-        watches = [_stop_on_finding(watch, journal, load)] if watch else []
+        watches = [_stop_on_finding(watch, run, load)] if watch else []
         if (app := traits.application) and app.rules and spec.rate and isinstance(pace, Pace):
             client = partial(run.client, cluster)
             backlog = BacklogWatch(app, journal, client, spec.operation_timeout_s)
@@ -356,9 +364,14 @@ async def _load(
                 task.cancel()
 
 
-async def _stop_on_finding(watch: Watch, journal: Journal, load: Load) -> None:
-    """Runs the watch. When it returns, stops the clients and the faults."""
-    await watch.until_stop(journal)
+async def _stop_on_finding(watch: Watch, run: PreparedRun, load: Load) -> None:
+    """Stops the clients and the faults after a violation, once the requested faults are tried."""
+    injector = load.injector
+    requested = RequestedFaults(run.plan, injector.records, injector.wholes)
+    may_stop = requested.had_begun if run.style.awaits_faults else lambda _: True
+    if not (await watch.until_stop(injector.journal, may_stop)).stopped:
+        await requested.await_ends()
+        injector.journal.note("The load ends, because each requested fault has happened.")
     load.end()
 
 

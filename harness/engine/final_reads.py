@@ -51,6 +51,9 @@ READY_S = 10.0
 FIRST_PAUSE_S = 0.5
 """The pause before reads of old data are repeated. The time of waiting doubles with each pause."""
 
+SETTLE_S = 1.0
+"""Replicas that have the data after this time were only late, and have lost nothing."""
+
 NOT_SENT = "not sent, because no node had answered the calls before"
 """The error of a final read that was not sent."""
 
@@ -72,6 +75,7 @@ class FinalReads:
             reads of old data are then repeated at every node.
         lag_s: how long all nodes may return old data. Reads of such data are repeated until then.
         agree_s: for how much of this time reads are also repeated if the nodes differ.
+        settles: whether a cluster gets such reads a second time, even without ``lag_s``.
         recovery_s: how long a workload's ``catch_up`` or an application's eventual rules may wait.
         quiet_s: the longest wait before eventual rules are confirmed.
         reuse: whether one client makes all calls at a node. A real client may take long to start.
@@ -97,6 +101,7 @@ class FinalReads:
     hurry_ns: float = field(default=inf, kw_only=True)
     lag_s: float = 0.0
     agree_s: float = 0.0
+    settles: bool = field(default=False, kw_only=True)
     recovery_s: float = 0.0
     quiet_s: float = field(default=inf, kw_only=True)
     reuse: bool = False
@@ -158,19 +163,27 @@ class FinalReads:
         if self.journal.now() >= self.hurry_ns and len(self.nodes) > 1:
             outdated = outdated_reads(self.journal.operations)
             await self._make((call, self._serving()) for call in outdated)
+        settles = self.settles and len(self.nodes) > 1 and not self.lag_s
+        if settles and (old := self._to_repeat(must_agree=True)):
+            await self._repeat(old, SETTLE_S)
         waited_s = 0.0
-        while waited_s < self.lag_s and (old := self._to_repeat(waited_s)):
+        while waited_s < self.lag_s and (
+            old := self._to_repeat(must_agree=waited_s < self.agree_s)
+        ):
             pause_s = min(max(waited_s, FIRST_PAUSE_S), self.lag_s - waited_s)
-            await asyncio.sleep(pause_s)
             waited_s += pause_s
-            # The only node that has the data may have been silent. It gets one call in each round.
-            self.silent.clear()
-            await self._make((call, self._serving()) for call in old)
+            await self._repeat(old, pause_s)
         return waited_s >= self.lag_s > 0
 
-    def _to_repeat(self, waited_s: float) -> Sequence[Call]:
+    async def _repeat(self, reads: Sequence[Call], pause_s: float) -> None:
+        await asyncio.sleep(pause_s)
+        # The only node that has the data may have been silent. It gets one call in each round.
+        self.silent.clear()
+        await self._make((call, self._serving()) for call in reads)
+
+    def _to_repeat(self, *, must_agree: bool) -> Sequence[Call]:
         operations = self.journal.operations
-        waits = self.everywhere and waited_s < self.agree_s
+        waits = self.everywhere and must_agree
         differing = (it.read.call for it, _ in (final_differences(operations) if waits else ()))
         return [*dict.fromkeys((*outdated_reads(operations), *differing))]
 

@@ -85,6 +85,7 @@ class Injector:
     Attributes:
         paced: see :attr:`Observations.sets_pace`.
         records: the record of each fault that has begun or failed, by the fault's id.
+        wholes: the ids of the faults that have begun to inject parts.
         done: whether all faults are over.
         started: when the injection of each fault started. It may hit a node much later.
         closed: if this is set, no further fault starts. Active faults end as planned.
@@ -99,6 +100,7 @@ class Injector:
     paced: bool = False
     visits: Mapping[str, int] = field(default_factory=dict, kw_only=True)
     records: dict[str, FaultRecord] = field(default_factory=dict)
+    wholes: set[str] = field(default_factory=set, init=False)
     done: bool = False
     started: dict[str, int] = field(default_factory=dict)
     closed: bool = False
@@ -259,6 +261,7 @@ class Injector:
             if active.record.began_ns is None:
                 return
             if isinstance(fault, HasParts):
+                self.wholes.add(step.id)
                 await self._with_parts(step, fault, active.context)
             elif step.fault.for_ms:
                 # The fault is still in force while it proves its effect.

@@ -23,6 +23,7 @@ class Style:
         reads_everywhere: whether the final reads ask every node, with one client for each.
         checks_service: whether outages are searched, and every kind of call must work again.
         paced: whether faults in rounds follow the speed of the system, instead of fixed times.
+        awaits_faults: whether the load continues after a violation that precedes a requested fault.
         stop_s: how long a server may take to stop at the end, before it is killed.
     """
 
@@ -34,6 +35,7 @@ class Style:
     checks_service: bool = True
     paced: bool = True
     stop_s: float = 2.0
+    awaits_faults: bool = True
 
     async def compute(self, work: Callable[..., T], *arguments: object) -> T:
         """Does work that may take seconds. In real time, agents get their heartbeats meanwhile."""
@@ -49,5 +51,6 @@ SIMULATED = Style(
     reads_everywhere=False,
     checks_service=False,
     paced=False,
+    awaits_faults=False,
 )
 """Stored simulations must repeat exactly, so these values never change."""

@@ -62,6 +62,7 @@ class ComebackFault(SteeringFault):
     """
 
     what = "leaders are cut off with many calls under way, and lead again"
+    goal = "returns"
     achieved = "leaders that returned: {returns}, after a successor with a shorter log: {shorter}"
     keeps_messages = knows_logs = False
 

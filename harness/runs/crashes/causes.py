@@ -111,7 +111,7 @@ def cause_of(last: Timeline, *, syncs: bool) -> str:
             return f"{crash} during {phase_of(before, position)}{again}"
     kinds = (str(finding(anomaly.kind)) for anomaly in last.failure.result.anomalies)
     actions = [step.removeprefix(BESIDE) for _, step in last.steps if step.endswith("()")]
-    if last.life.is_tour:
+    if last.life.is_tour and last.faults:
         return f"{next(kinds, 'a violation')} while nodes left and returned"
     when = "after a restart" if lives else f"after {actions[-1]}" if actions else "without a fault"
     return f"{next(kinds, 'a violation')} {when}"

@@ -9,17 +9,27 @@ from typing import NoReturn
 
 from harness.analysis.exits import CRASH, Exited, Setting, kind_of
 from harness.analysis.restarts import START_PAUSE_S, STARTS, NotStarted, bring_all_back
+from harness.analysis.service import LEAST_CALLS, called_node
 from harness.core import findings
 from harness.core.errors import NodeFailure
+from harness.core.operations import is_answer
+from harness.core.verdict import CheckResult, gravest
+from harness.engine.clients import FAILURE_PAUSE_S
 from harness.runs.crashes import fault_records
 from harness.runs.crashes.servers import Servers
 from harness.runs.crashes.steps import Steps
-from harness.runs.crashes.timeline import ALONE, JOIN, READ, RESTART, START, Timeline
+from harness.runs.crashes.timeline import ALONE, JOIN, READ, RESTART, START, Failure, Timeline
 
 READING_S = 0.1
 """The least time that a server gets for its files after it has opened a port."""
 STOP_S = 1.0
 """The time for a shutdown. A leader may wait much longer for a successor that is leaving too."""
+
+
+def is_only_stale(results: Sequence[CheckResult]) -> bool:
+    """Whether the worst violation is that old data was returned."""
+    worst = gravest(results)
+    return worst is not None and findings.finding(worst[1].kind).severity is findings.Severity.OLD
 
 
 class Stalled(Exception):
@@ -65,7 +75,42 @@ class ClusterSteps(Steps):
             await super()._make(step)
         elif not self._must_skip_reads:
             await self._read()
+            await self._await_readers()
             await self._blame_crashes()
+
+    async def _await_readers(self) -> None:
+        """If all nodes run, as many must answer reads as at the start of the tour."""
+        readers, rounds = self.servers.readers, 1
+        while len(self.running) - len(errors := self._silent()) < len(readers):
+            if self.away or self.timeline.life.error or await self._gone():
+                return
+            if self._step_s() > self.wait_s and rounds >= LEAST_CALLS:
+                if self.timeline.life.is_tour:  # Each crash state would show it again.
+                    self.servers.readers = ()
+                node = min(errors.keys() & readers)
+                await self._unserved(
+                    f"read at {node}", errors[node], is_judged=not self.application
+                )
+            await asyncio.sleep(min(FAILURE_PAUSE_S + self._step_s() / 2, self.wait_s / 4))
+            self.timeline.end_final_reads()
+            await self._read()
+            rounds += 1
+
+    def _silent(self) -> dict[str, str | None]:
+        """The nodes that have answered none of the current reads, each with its first error."""
+        reads = [read for read in reversed(self.timeline.operations) if read.final]
+        answered = {called_node(read) for read in reads if is_answer(read.outcome, read.error)}
+        return {
+            called_node(read): read.error for read in reads if called_node(read) not in answered
+        }
+
+    def _ends_life(self, violation: CheckResult) -> bool:
+        servers, timeline = self.servers, self.timeline
+        if not is_only_stale([violation]):
+            return True
+        if timeline.life.is_tour and not (timeline.faults or self.away):
+            servers.stale_read, servers.skips_stale_reads = Failure(violation, True), True
+        return not servers.skips_stale_reads
 
     @property
     def away(self) -> list[str]:

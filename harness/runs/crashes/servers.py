@@ -7,19 +7,20 @@ from collections.abc import Collection, Sequence
 from statistics import median
 from typing import cast
 
+from harness.analysis.service import called_node
 from harness.core.client_watch import ClientWatch
 from harness.core.cluster import Cluster, DiskControl, DiskTrouble
 from harness.core.crash_states import CrashState, RecordsFiles
 from harness.core.errors import EnvironmentFailure
 from harness.core.node_logs import lines_since, log_size
-from harness.core.operations import Operation
+from harness.core.operations import Operation, is_answer
 from harness.core.operators import actions_of
 from harness.core.rng import derive
 from harness.core.units import MILLISECOND
 from harness.engine import PreparedRun
 from harness.engine.fresh_clients import FreshClients
 from harness.engine.overload import Starvation
-from harness.runs.crashes.timeline import READ, START, WRITE, Timeline
+from harness.runs.crashes.timeline import READ, START, WRITE, Failure, Timeline
 from harness.runs.plan import plugins
 from harness.store.layout import LOG
 
@@ -38,6 +39,9 @@ class Servers:
             overtakes a sync in the background. The first try of a case saves this time.
         stuck_clients: why the clients cannot continue, if the servers serve only fresh ones.
         needs_all: whether the cluster has failed to serve in its tour while a node was away.
+        readers: the nodes that answered all their reads at the start of this tour.
+        stale_read: one that this tour has seen without a fault.
+        skips_stale_reads: whether lives continue after them, because they would hide a loss.
         slowest_return_s: the longest time that a node has needed in this tour to serve again.
         exits_s: how long the latest servers that started alone have taken to exit.
         with_ports: the nodes of a cluster whose servers listen on TCP ports.
@@ -60,6 +64,9 @@ class Servers:
         self.has_slow_syncs = True
         self.stuck_clients = ""
         self.needs_all = False
+        self.readers: Collection[str] = ()
+        self.stale_read: Failure | None = None
+        self.skips_stale_reads = False
         self.slowest_return_s = 0.0
         self.exits_s = deque[float](maxlen=9)
         self.with_ports: Collection[str] = ()
@@ -70,6 +77,11 @@ class Servers:
     @property
     def are_cluster(self) -> bool:
         return len(self.nodes) > 1
+
+    def note_readers(self, reads: Collection[Operation]) -> None:
+        """Sets :attr:`readers` from reads before the first fault."""
+        refused = (read for read in reads if not is_answer(read.outcome, read.error))
+        self.readers = {*map(called_node, reads)} - {*map(called_node, refused)}
 
     def actions(self) -> list[str]:
         """The steps for the operators' actions that the system has."""

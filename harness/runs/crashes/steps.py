@@ -345,6 +345,7 @@ class Steps:
                 everywhere=self.servers.are_cluster,
                 lag_s=lag_s,
                 agree_s=lag_s if spec.promise == EVENTUAL else 0,
+                settles=True,
                 recovery_s=spec.recovery_timeout_s if self.is_patient else self.wait_s,
                 quiet_s=0,  # Each of thousands of crash states would have to wait.
                 reuse=True,
@@ -387,10 +388,13 @@ class Steps:
         )
         results = run_checks(self.servers.checkers, evidence, Limits())
         worst, _ = gravest(results) or (max(results, key=lambda result: result.verdict), None)
-        if worst.verdict is Verdict.INVALID:
+        if worst.verdict is Verdict.INVALID and self._ends_life(worst):
             self.timeline.failure = Failure(worst, self.is_patient or not may_lag)
             raise _Ended
         return worst
+
+    def _ends_life(self, violation: CheckResult) -> bool:  # noqa: ARG002
+        return True
 
     async def _not_ready(self, failure: NodeFailure) -> NoReturn:
         words = str(failure).partition("\n")[0].partition(": ")[2]

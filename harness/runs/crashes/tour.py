@@ -9,12 +9,16 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Collection, Sequence
 
+from harness.analysis.needed_followers import lag_words
+from harness.core.operations import is_answer
 from harness.core.operators import COMPACT, leader_of
 from harness.core.protocols import HasLeader
 from harness.core.rng import derive
+from harness.core.steps import only_reads
 from harness.core.tasks import task_group
 from harness.runs.crashes.cluster_steps import ClusterSteps, Stalled
 from harness.runs.crashes.servers import Servers
+from harness.runs.crashes.steps import DRAWS, TURN
 from harness.runs.crashes.timeline import (
     BESIDE,
     FORMER_LEADER,
@@ -34,6 +38,8 @@ FEW = 3
 """The number of writes between two events."""
 STATUS_S, TAIL_S = 1.0, 0.3
 """How long the nodes may take to name the leader, and how long its last calls wait."""
+GLANCE_S = 1.0
+"""How long a cluster gets at first for a write without one follower."""
 TIME_SHARE = 0.6
 """After this share of the time limit, the tour begins no further part."""
 
@@ -54,6 +60,7 @@ class Tour(ClusterSteps):
             await self._take(WRITE, slow_syncs=True)
         await self._take(TOGETHER, slow_syncs=True)
         await self._take(READ)
+        self.servers.note_readers([read for read in self.timeline.operations if read.final])
         parts = [
             (self._miss_many, LONG_CATCH_UP),
             (self._act_at_one_node, "the actions"),
@@ -76,6 +83,45 @@ class Tour(ClusterSteps):
                     )
                     await self._take(JOIN)
                 await self._take(READ)
+        if self.servers.needs_all and self._majority < len(self.servers.nodes):
+            await self._compare_followers()
+
+    async def _compare_followers(self) -> None:
+        """Ends the tour without a verdict if the cluster needs only some of its followers."""
+        leader = await self._leader()
+        nodes = [node for node in self.servers.nodes if node != leader]
+        needed = nodes
+        for limit_s in (min(GLANCE_S, self.wait_s), self.wait_s):
+            needed = [node for node in needed if not await self._serves_without(node, limit_s)]
+            doubt = lag_words(needed, {*nodes} - {*needed}, are_followers=bool(leader))
+            if not doubt:
+                return
+        self._end("", doubt)
+
+    async def _serves_without(self, absent: str, limit_s: float) -> bool:
+        await self._leave([absent])
+        self._begin(WRITE)
+        has_served = False
+        while not has_served and self._step_s() < limit_s:
+            await asyncio.sleep(self._step_s() / 2)
+            for node in self.running:
+                has_served = has_served or await self._takes_write(node, limit_s)
+        await self._take(JOIN)
+        await self._take(WRITE)
+        await self._take(READ)
+        return has_served
+
+    async def _takes_write(self, node: str, limit_s: float) -> bool:
+        """Makes the workload's calls up to the first change, or the first one without an answer."""
+        timeout_s = min(limit_s, self.spec.operation_timeout_s)
+        for draw in range(DRAWS):
+            thread = (1 + draw // TURN) % self.spec.concurrency
+            if (call := self.workload.next(thread)) is None:
+                break
+            done = await self._call(thread, call, node, timeout_s)
+            if not (is_served := is_answer(done.outcome, done.error)) or not only_reads(call):
+                return is_served
+        return False
 
     async def _miss_many(self) -> None:
         """A follower needs a snapshot, because the others have compacted their logs.
@@ -130,12 +176,15 @@ class Tour(ClusterSteps):
     def _majority(self) -> int:
         return len(self.servers.nodes) // 2 + 1
 
+    async def _leader(self) -> str:
+        if not isinstance(self.target, HasLeader):
+            return ""
+        status = leader_of(await self.target.statuses(self.cluster, STATUS_S))
+        return status.node if status else ""
+
     async def _by_role(self) -> list[str]:
         """The running nodes: first the leader, and last the follower that has just returned."""
-        leader = None
-        if isinstance(self.target, HasLeader):
-            status = leader_of(await self.target.statuses(self.cluster, STATUS_S))
-            leader = status and status.node
+        leader = await self._leader()
         shuffled = self._rng.sample(self.running, len(self.running))
         return sorted(shuffled, key=lambda node: (node != leader, node == self._returned))
 

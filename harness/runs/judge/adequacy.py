@@ -17,6 +17,7 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from itertools import permutations, zip_longest
 
+from harness.analysis.needed_followers import lag_doubt
 from harness.analysis.reachability import cut_links
 from harness.checker.anomalies.losses import successful
 from harness.checker.anomalies.results import counted
@@ -34,6 +35,7 @@ from harness.core.fault_names import parse_fault
 from harness.core.faults import AIM, PART_OF, SPARES_DATA, Effect, FaultRecord
 from harness.core.operations import History, Operation, Outcome, is_answer
 from harness.core.plan import RunSpec
+from harness.core.power import data_advice
 from harness.core.run import Adequacy, RunRecord
 from harness.core.services import Service, data_services, service_names
 from harness.core.steps import only_reads
@@ -98,6 +100,7 @@ def adequacy(record: RunRecord) -> Adequacy:
         return Adequacy((), figures)
     reasons = (
         *_about_history(record, figures),
+        *filter(None, [lag_doubt(record)]),
         *_about_faults(record, figures),
         *_about_services(record),
     )
@@ -159,6 +162,8 @@ def _about_faults(record: RunRecord, figures: dict[str, int]) -> Iterator[str]:
         fault.id: [] if _is_overshadowed(fault, record.faults) else [*_fault_reasons(fault)]
         for fault in faults
     }
+    for fault in (fault for fault in faults if fault.only_killed and doubts[fault.id]):
+        doubts[fault.id][0] += f". {data_advice(is_compose=bool(spec.compose))}"
     failed = [fault for fault in faults if doubts[fault.id]]
     is_optional = all(it.kind in spec.optional for it in failed)
     share = MAX_OPTIONAL_SHARE if is_optional else MAX_INEFFECTIVE_SHARE
@@ -209,9 +214,10 @@ def _about_services(record: RunRecord) -> Iterator[str]:
     is_store = any(one.serves_clients and one.name not in spec.trusted for one in holders)
     if is_store or takes_turns(spec):
         names = ", ".join(service.name for service in holders)
+        lacks_folder = spec.compose and not holders[0].has_folder
         yield (
             f"no fault reached a service that holds data ({names}). Add a fault such as "
-            f"kill@{holders[0].name}"
+            f"kill@{holders[0].name}{'. Faults of its disk need --data' if lacks_folder else ''}"
         )
 
 

@@ -10,7 +10,7 @@ because virtual time does not pass during a search.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Collection
+from collections.abc import Callable, Collection
 from dataclasses import dataclass, replace
 from math import inf
 from pathlib import Path
@@ -75,6 +75,10 @@ def isolation_level(checkers: Collection[str]) -> str:
     return next((name for name in checkers if name in ISOLATION_LEVELS), "")
 
 
+def _always(_at_ns: int) -> bool:
+    return True
+
+
 class InlineLiveChecker:
     """The live check of a simulated run.
 
@@ -101,17 +105,19 @@ class InlineLiveChecker:
                 self.so_far = self._search.check()
                 self._new.set()
 
-    async def until_stop(self, journal: Journal) -> None:
+    async def until_stop(
+        self, journal: Journal, may_stop: Callable[[int], bool] = _always
+    ) -> Noticed:
         """Returns when a violation is found, so that the load can end.
 
         Never returns if ``keep_going`` is set, because the load then continues after a violation.
         """
-        observer = LiveResults(journal, self.keep_going)
+        observer = LiveResults(journal, self.keep_going, may_stop)
         while True:
             await self._new.wait()
             self._new.clear()
-            if self.so_far and observer.take(self.so_far):
-                return
+            if self.so_far and (noticed := observer.take(self.so_far)):
+                return noticed
 
 
 @dataclass(frozen=True, slots=True)
@@ -123,7 +129,9 @@ class LiveChecker:
     keep_going: bool
     level: str = ""
 
-    async def until_stop(self, journal: Journal) -> None:
+    async def until_stop(
+        self, journal: Journal, may_stop: Callable[[int], bool] = _always
+    ) -> Noticed:
         """Returns when a violation is found, so that the load can end.
 
         Never returns if ``keep_going`` is set, because the load then continues after a violation.
@@ -135,14 +143,14 @@ class LiveChecker:
             journal.note(f"no live check: {error}")
         else:
             try:
-                observer = LiveResults(journal, self.keep_going)
+                observer = LiveResults(journal, self.keep_going, may_stop)
                 async for line in await child.reader():
-                    if observer.take(parse(line, LiveVerdict, "the search")):
-                        return
+                    if noticed := observer.take(parse(line, LiveVerdict, "the search")):
+                        return noticed
                 journal.note("the live check has ended early; the check after the run decides")
             finally:
                 await child.stop()
-        await asyncio.Event().wait()  # A return would stop the load.
+        return await asyncio.Future[Noticed]()  # It never ends, so the load continues.
 
 
 @dataclass(slots=True)
@@ -151,10 +159,11 @@ class LiveResults:
 
     journal: Journal
     keep_going: bool
+    may_stop: Callable[[int], bool] = _always
     _noticed: bool = False
 
-    def take(self, so_far: LiveVerdict) -> bool:
-        """Publishes a result. Returns whether the load must stop.
+    def take(self, so_far: LiveVerdict) -> Noticed | None:
+        """Publishes a result. Returns the violation if the load must end early.
 
         For the first violation, it also publishes a separate event.
         """
@@ -163,13 +172,12 @@ class LiveResults:
         lag_ns = max(0, now - so_far.at_ns) if behind else 0
         self.journal.publish(JudgedSoFar(now, so_far.verdict, so_far.checked, lag_ns, so_far.limit))
         if so_far.violation is None or self._noticed:
-            return False
+            return None
         self._noticed = True
         culprit = next(
             item for item in reversed(self.journal.operations) if item.index == so_far.violation
         )
-        noticed = Noticed(
-            culprit.index, culprit.call.key, culprit.end or 0, now, stopped=not self.keep_going
-        )
+        stops = not self.keep_going and self.may_stop(culprit.end or 0)
+        noticed = Noticed(culprit.index, culprit.call.key, culprit.end or 0, now, stopped=stops)
         self.journal.publish(ViolationNoticed(now, noticed))
-        return not self.keep_going
+        return None if self.keep_going else noticed

@@ -72,6 +72,11 @@ def plan_aimed(
             )
     for service in spec.services if capability_of(nemesis, variant) in NEEDS_DISKS else ():
         if service.trusted and {*service.nodes} & {*nodes}:
+            if spec.compose and service.name not in spec.trusted:
+                raise UsageError(
+                    f"{shown}: No data folder was found in the volumes of {service.name}. Name "
+                    "the folder in the container with --data."
+                )
             raise UsageError(
                 f"{shown}: {service.name} is trusted, so its disk is not tested. Use kill, or "
                 "remove it from --trusted."

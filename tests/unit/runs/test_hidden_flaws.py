@@ -1,0 +1,106 @@
+"""Tests the rules that keep a run from ending or passing before it has tested what was asked."""
+
+import asyncio
+from dataclasses import replace
+
+import pytest
+
+from harness.analysis.needed_followers import lag_doubt
+from harness.core.aims import EACH
+from harness.core.effects import EffectSpan
+from harness.core.faults import PART_OF, Effect, FaultRecord, FaultSpec, FaultStep
+from harness.core.plan import Plan, RunSpec
+from harness.core.power import LostFiles
+from harness.core.run import RoleSpan
+from harness.core.services import Service
+from harness.core.units import SECOND
+from harness.core.verdict import IDLE, REMARK, UNJUDGED
+from harness.engine.data_reach import Use, judged
+from harness.engine.requested_faults import RequestedFaults
+from tests.unit.check.make import INFO, OK, fault, operation, record
+
+NODES = ("n1", "n2", "n3")
+
+
+def kill(name, nodes, since, until, **resolved):
+    made = fault(name, since, until, kind="kill", resolved=resolved)
+    down = EffectSpan(Effect.DOWN, nodes, (), since, until)
+    return replace(made, asked_ns=since, healing_ns=until, effects=(down,))
+
+
+def planned(kind, *variants):
+    faults = (FaultSpec(kind, {"who": who}) for who in variants)
+    steps = tuple(FaultStep(f"F{number}", 0, 1, one) for number, one in enumerate(faults))
+    return Plan(RunSpec(nemeses=(kind,)), "netns", NODES, steps)
+
+
+def test_a_violation_stops_the_load_only_after_a_planned_kill_of_all_nodes():
+    records = {"F0": kill("F0", ("n1",), 10, 20)}
+    requested = RequestedFaults(planned("kill", "leader", "all", "one"), records, ())
+
+    async def has_ended():
+        task = asyncio.create_task(requested.await_ends())
+        await asyncio.sleep(0)
+        return task.done()
+
+    assert not requested.had_begun(25)
+    records["F1"] = kill("F1", NODES, 30, None)
+    assert requested.had_begun(35) and not requested.had_begun(25)
+    assert not asyncio.run(has_ended())
+    records["F1"] = kill("F1", NODES, 30, 40)
+    assert asyncio.run(has_ended())
+
+
+@pytest.mark.parametrize("down", [NODES[:2], NODES])
+def test_a_walk_counts_when_it_has_stopped_all_nodes(down):
+    records = {"F0": fault("F0", 1, None), "F0.1": kill("F0.1", down, 5, 9, **{PART_OF: "F0"})}
+    assert RequestedFaults(planned("walk", ""), records, {"F0"}).had_begun(10) == (down == NODES)
+
+
+@pytest.mark.parametrize(
+    ("needed", "leader", "length_s", "is_doubted"),
+    [
+        ("n1 n2", "n1", 15, True),
+        ("n1 n2", "", 15, True),
+        ("n2", "n1", 15, True),
+        ("n1 n2", "n1", 5, False),
+        ("n1", "n1", 15, False),
+        ("n1", "", 15, False),
+        ("n1 n2 n3", "n1", 15, False),
+    ],
+)
+def test_a_cluster_that_needs_only_some_followers_is_doubted(needed, leader, length_s, is_doubted):
+    faults, writes = list[FaultRecord](), []
+    for number, node in enumerate(NODES, 1):
+        since = 20 * number * SECOND
+        faults.append(kill(node, (node,), since, since + length_s * SECOND))
+        writes.append(operation("write", 1, since + 1, since + 2, INFO if node in needed else OK))
+    roles = (RoleSpan(leader, "leader", 1, 0, 99 * SECOND),) if leader else ()
+    doubt = lag_doubt(replace(record(writes, faults), roles=roles))
+    assert doubt.startswith("n3 may never have caught up") if is_doubted else not doubt
+
+
+STORE, API = Service("kv", NODES, talks_to=NODES), Service("api", ("api",))
+OTHER = Service("other", ("other",), serves_clients=False, has_folder=True)
+LOG, DATA = [LostFiles("", "", True)], [LostFiles("", "", True, rereads=1)]
+
+
+@pytest.mark.parametrize(
+    ("uses", "aim", "figure"),
+    [
+        ([Use(STORE, LOG, outside="/state")], EACH, UNJUDGED),
+        ([Use(STORE, LOG, has_restarted=True)], "n2", UNJUDGED),
+        ([Use(STORE), Use(OTHER, DATA)], EACH, UNJUDGED),
+        ([Use(STORE, outside="/state"), Use(OTHER, DATA, is_busy=True)], EACH, UNJUDGED),
+        ([Use(API, outside="/state"), Use(OTHER, DATA)], EACH, UNJUDGED),
+        ([Use(STORE, outside="/state"), Use(OTHER, DATA)], "other", REMARK),
+        ([Use(STORE, DATA, outside="/log", has_restarted=True)], EACH, REMARK),
+        ([Use(API, outside="/log"), Use(OTHER, DATA, is_busy=True)], EACH, REMARK),
+        ([Use(API), Use(OTHER, DATA)], EACH, None),
+        ([Use(STORE, DATA, has_restarted=True)], EACH, None),
+    ],
+)
+def test_a_requested_fault_of_a_disk_must_reach_the_data(uses, aim, figure):
+    result = judged(uses, {aim}, RunSpec(compose="compose.yaml"))
+    assert (result and {*result.figures}) == (figure and {IDLE, figure})
+    assert result is None or "--data" in result.reason
