@@ -60,7 +60,7 @@ class Use:
 
     Attributes:
         disks: the reports of its tested disks.
-        is_busy: whether they were synced about as often as clients wrote.
+        is_busy: whether their syncs kept pace with the clients' writes.
         outside: the largest file that it has changed outside of them.
         has_restarted: whether one of its servers had a reason to read its files.
     """

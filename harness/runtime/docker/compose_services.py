@@ -26,8 +26,8 @@ from itertools import combinations
 from os.path import commonprefix
 from typing import Any
 
-from harness.core.errors import unknown
-from harness.core.services import Service, replica_names
+from harness.core.errors import UsageError, unknown
+from harness.core.services import MOST_NODES, Service, replica_names
 from harness.runtime.docker.compose_nodes import (
     Services,
     choose,
@@ -48,7 +48,7 @@ def group_services(services: Services, wanted: Sequence[str]) -> tuple[Service, 
     """The groups of the ``wanted`` services or replicas, or else of all servers.
 
     Raises:
-        UsageError: there is no such service.
+        UsageError: there is no such service, or there are too many nodes.
     """
     nodes = {name: _nodes_of(name, services) for name in services}
     owners = {node: name for name in services for node in (name, *nodes[name])}
@@ -77,6 +77,11 @@ def group_services(services: Services, wanted: Sequence[str]) -> tuple[Service, 
             is_default=names[0] in default,
             may_end=len(own) == 1 or not declares_server(first),
             runs_like=next(other for other in services if _runs_same(services[other], first)),
+        )
+    if (count := sum(len(service.nodes) for service in found.values())) > MOST_NODES:
+        raise UsageError(
+            f"The services have {count} nodes. Use at most {MOST_NODES}: lower the number of "
+            "replicas, or choose services with --nodes."
         )
     return tuple(found.values())
 

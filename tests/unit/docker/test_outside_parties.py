@@ -7,6 +7,7 @@ import pytest
 from harness.agent.network.host_names import is_unknown
 from harness.core.errors import UsageError
 from harness.runtime.docker import compose
+from harness.runtime.docker.compose_services import group_services
 from harness.runtime.docker.engine import Engine
 from harness.runtime.netns.environment import inherited
 
@@ -36,3 +37,8 @@ def test_an_internal_network_has_an_address_of_the_host():
 )
 def test_a_name_with_a_loopback_address_is_replaced(host, unknown):
     assert is_unknown([(2, 1, 6, "", (host, 0))]) == unknown
+
+
+def test_too_many_replicas_are_refused():
+    with pytest.raises(UsageError, match="40 nodes"):
+        group_services({"kv": {"image": "kv", "deploy": {"replicas": 40}}}, ())

@@ -59,11 +59,6 @@ def test_no_workload_demands_more_than_the_methods_promise(client, methods, work
     assert Repertoire(spec).workloads == workloads
 
 
-def test_a_cluster_without_a_walk_first_restarts_all_nodes(client):
-    first, second = chosen(2, server=CLUSTER, client=client(), nodes=2)
-    assert (first.nemeses, second.asked_nemeses) == (("kill:all",), ("all",))
-
-
 def test_the_options_of_the_user_hold_for_all_runs(client):
     fixed = {"nodes": 4, "rate": 7, "concurrency": 3, "nemesis": "kill", "intensity": "calm"}
     specs = chosen(server=CLUSTER, client=client(), **fixed)

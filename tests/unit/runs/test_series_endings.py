@@ -11,10 +11,14 @@ from harness.core.plan import Plan, RunSpec
 from harness.runs.alarm import Alarm
 from harness.runs.deadline import Deadline
 from harness.runs.interruptible import Interruptible
+from harness.runs.plan.options import spec_from
 from harness.runs.series.driver import Budget, Listed, run_series
+from harness.runs.series.explorer import Explorer
 from harness.runs.series.worker_pool import InProcess
 from harness.runs.signals import noting_ctrl_c
+from tests.choices import specs_of
 from tests.cli.fake_runs import fail_on_seven
+from tests.custom import flawed_store
 
 
 @pytest.fixture
@@ -78,3 +82,10 @@ def test_fail_fast_ends_a_suite_at_its_first_finding(tmp_path, monkeypatch, caps
     assert main(["suite", "--seed=1", "--jobs=1"]) == 1
     assert "--fail-fast ended the suite" in " ".join(capsys.readouterr().out.split())
     assert len([*tmp_path.glob("runs/*/*/plan.json")]) == 1
+
+
+@pytest.mark.netns
+def test_a_cluster_without_a_walk_first_restarts_all_nodes():
+    spec = spec_from({"server": "sh {peers:7000}", "client": flawed_store.__file__, "nodes": 2})
+    first, second = specs_of(Explorer(spec, 600), 2)
+    assert (first.nemeses, second.asked_nemeses) == (("kill:all",), ("all",))
