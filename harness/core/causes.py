@@ -38,6 +38,10 @@ class Cause:
 UNREPLICATED = findings.ACKNOWLEDGED_TOO_EARLY
 NOT_ON_DISK = "not on disk"
 NEVER_SYNCS = "the system never syncs its writes"
+NEVER_STORED = "never stored"
+LEADER_WITHOUT_WRITE = "leader without the write"
+REMOVED = "removed from a log"
+NOT_RETURNED = "stored but not returned"
 LOST_DISK = "rejoined without its disk"
 OLD_LEADER = "read from an old leader"
 LAGGING_FOLLOWER = "read from a follower"
@@ -75,6 +79,10 @@ OF_TRACES = dict.fromkeys(
 TITLES = {
     UNREPLICATED: "writes are acknowledged before a majority has them",
     NOT_ON_DISK: "acknowledged data is not on disk",
+    NEVER_STORED: "an acknowledged write is never stored",
+    LEADER_WITHOUT_WRITE: "a node without an acknowledged write becomes the leader",
+    REMOVED: "an acknowledged write is removed from a log",
+    NOT_RETURNED: "a write is stored, but not returned",
     LOST_DISK: "a node rejoins as the same member after it lost its disk",
     OLD_LEADER: "a leader serves reads without a quorum",
     LAGGING_FOLLOWER: "a follower serves reads from an old copy",
@@ -98,6 +106,17 @@ TITLES = {
     UNPROTECTED_UPSERT: "a published bug of INSERT … ON CONFLICT",
 }
 """The names of the causes for people. Other causes have the name of their finding."""
+
+ADVICE = {
+    NEVER_STORED: "Check which paths answer a client before the write has left the server's memory.",
+    UNREPLICATED: "Check that the answer waits until a majority has stored this very entry.",
+    NOT_ON_DISK: "Check that each node syncs an entry before it confirms it or counts its own copy.",
+    LEADER_WITHOUT_WRITE: "Check that a node votes once, and only for a log as new as its own.",
+    REMOVED: "Check that truncation, compaction and recovery keep every committed entry.",
+    APPLIED_TWICE: "Check that a repeated request is recognised, also by a new leader.",
+    NOT_RETURNED: "Check that a node has loaded and applied all committed entries before it reads.",
+}
+"""What to check in the code, for the causes that the copies of a write can show."""
 
 LOSE_DATA = frozenset({UNREPLICATED, NOT_ON_DISK, LOST_DISK})
 """The causes that explain lost data, even if no run with this cause has shown a loss."""

@@ -6,12 +6,13 @@ A count is never a violation. Compression can hide a copy, and shards have other
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from harness.core.operations import Operation
 
 DISKS, TRACES = "disks", "traces"
 """The values of :attr:`Copies.source`."""
+POWER_LOSS = "a power loss"
 
 
 @dataclass(frozen=True, slots=True)
@@ -24,6 +25,7 @@ class Copy:
         removed_ns: when the node lost it. None if that was not seen.
         removed_by: a phrase such as ``a power loss`` or ``a truncation``.
         file: its path in the data folder. Empty for traces.
+        times: how often the server wrote it to that file. 0 if this is unknown.
     """
 
     node: str
@@ -32,6 +34,7 @@ class Copy:
     removed_ns: int | None = None
     removed_by: str = ""
     file: str = ""
+    times: int = 0
 
     def is_written(self, at_ns: int) -> bool:
         """Whether the node had the write at a time, synced or not."""
@@ -89,6 +92,7 @@ class Copies:
         writes: by the ``index`` of the operation, in the order of the acknowledgements.
         uncounted: the number of further acknowledged writes, whose copies could not be seen.
         unseen: why no copies could be seen, as a clause. ``writes`` is then empty.
+        doubtful: what little was seen of uncounted writes. It can still explain a loss.
     """
 
     source: str
@@ -96,6 +100,7 @@ class Copies:
     writes: Mapping[int, WriteCopies]
     uncounted: int = 0
     unseen: str = ""
+    doubtful: Mapping[int, WriteCopies] = field(default_factory=dict)
 
     @property
     def short(self) -> list[WriteCopies]:

@@ -394,6 +394,13 @@ class RunSpec:
         "--settled",
         "Protect what the servers wrote before the load from power losses.",
     )
+    copies: str = _named(
+        "auto",
+        "--copies",
+        "Count on how many disks each write is when it is acknowledged. Clients then get values "
+        "of nine or ten digits. 'auto' counts in runs with disk or power faults.",
+        choices=("auto", "on", "off"),
+    )
     keep_going: bool = _field(False, "--keep-going", "Continue after a violation is found.")
     seed: int = _field(
         0, "--seed", "The seed for all random choices. Default: a new one.", least=0, always=True
@@ -523,6 +530,7 @@ class Plan:
             begin later than planned.
         simulated: whether the runtime simulates the nodes and the time.
         searches_crashes: whether the run tries the crash states of a recording, without a schedule.
+        counts_copies: whether the nodes get the harness's disks, which look for marked values.
     """
 
     spec: RunSpec
@@ -538,6 +546,7 @@ class Plan:
     adapts: bool = False
     simulated: bool = False
     searches_crashes: bool = False
+    counts_copies: bool = field(default=False, kw_only=True)
 
     def __post_init__(self) -> None:
         if self.runtime == "sim":  # Plans of older versions have only the runtime's name.

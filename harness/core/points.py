@@ -92,6 +92,9 @@ class Points:
         return [*dict.fromkeys((*equal, *better))]
 
 
+COPY_SEARCH = "crash:copies"
+
+
 def searches_states(spec: RunSpec) -> bool:
     """Whether the options ask for a search of crash states, instead of crashes under load.
 
@@ -100,6 +103,8 @@ def searches_states(spec: RunSpec) -> bool:
     is_direct = spec.runtime not in ("sim", VM)
     nodes = len(spec.node_names)
     is_cluster = nodes >= 3 and not (spec.services or spec.is_remote or spec.containers)
+    if spec.nemeses == (COPY_SEARCH,):
+        return is_direct and is_cluster
     return is_direct and spec.nemeses == ("crash:every",) and (nodes == 1 or is_cluster)
 
 

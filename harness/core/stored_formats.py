@@ -105,6 +105,7 @@ STORED = {
     "setup.json": StoredFormat(),
     "repeats.json": StoredFormat(),
     "crash.json": StoredFormat(),
+    "marks.json": StoredFormat(),
     "vm.json": StoredFormat(),
     "verdict.json": StoredFormat(),
     "explanation.json": StoredFormat(),

@@ -36,12 +36,13 @@ class LargeValues(ClientWrapper):
         share = ELEMENT_SHARE if call.f in ("add", "append") else 1
         text = partial(self.payloads.text, call.key, share=share)
         if call.f != WATCH.name:  # Its argument is a revision.
-            call = replace(call, value=_each(call.value, int, text))
+            call = replace(call, value=each(call.value, int, text))
         done = await self.client.invoke(call, timeout_s)
-        return replace(done, value=_each(done.value, str, partial(self.payloads.number, call.key)))
+        return replace(done, value=each(done.value, str, partial(self.payloads.number, call.key)))
 
 
-def _each(value: Value, kind: type, convert: Callable[..., Value]) -> Value:
+def each(value: Value, kind: type, convert: Callable[..., Value]) -> Value:
+    """Converts the parts of a value that have a certain type."""
     if isinstance(value, tuple):
-        return tuple(_each(item, kind, convert) for item in value)
+        return tuple(each(item, kind, convert) for item in value)
     return convert(value) if type(value) is kind else value

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Callable, Iterator, Sequence
+from collections.abc import AsyncIterator, Callable, Iterator, Mapping, Sequence
 from contextlib import asynccontextmanager, suppress
 from dataclasses import replace
 from itertools import permutations
@@ -23,6 +23,7 @@ from harness.core.power import tracker_of
 from harness.core.protocols import (
     ChecksClient,
     HoldsResources,
+    Nemesis,
     Target,
     capability_of,
 )
@@ -106,8 +107,8 @@ def provision_for(run: PreparedRun, folder: Path, run_id: str) -> Provision:
         plan.spec.firewall,
         target,
         plan.spec.seed,
-        disks=not NEEDS_DISKS.isdisjoint(_capabilities(run)),
-        capabilities=frozenset(_capabilities(run)),
+        disks=uses_disks(run.plan, run.nemeses),
+        capabilities=frozenset(_capabilities(plan, run.nemeses)),
         fixed_homes=plan.searches_crashes,
     )
 
@@ -123,7 +124,9 @@ async def provisioned(
         in_control(cluster),
         releasing(cluster, run.target),
     ):
-        if CALLS in _capabilities(run) and isinstance(cluster.network, TrapsCalls):
+        if CALLS in _capabilities(run.plan, run.nemeses) and isinstance(
+            cluster.network, TrapsCalls
+        ):
             await cluster.network.follow_calls(cluster.nodes)
         yield cluster
 
@@ -151,14 +154,21 @@ async def releasing(cluster: Cluster, target: Target | None) -> AsyncIterator[No
             await shielded(target.release_resources(cluster))
 
 
-def _capabilities(run: PreparedRun) -> Iterator[str]:
-    for name in run.plan.spec.nemeses:
+def uses_disks(plan: Plan, nemeses: Mapping[str, Nemesis]) -> bool:
+    """Whether the nodes need the harness's disks."""
+    return not NEEDS_DISKS.isdisjoint(_capabilities(plan, nemeses))
+
+
+def _capabilities(plan: Plan, nemeses: Mapping[str, Nemesis]) -> Iterator[str]:
+    if plan.counts_copies:
+        yield "disk"
+    for name in plan.spec.nemeses:
         family, variant, *_ = parts = parse_fault(name)
-        yield from needed_by_values(parts, run.nemeses[family])
-        yield capability_of(run.nemeses[family], variant)
-        yield from NemesisTraits.of(run.nemeses[family]).also_needs
-    for step in run.plan.schedule:
-        yield from NemesisTraits.of(run.nemeses[step.fault.kind]).needs_of(step.fault)
+        yield from needed_by_values(parts, nemeses[family])
+        yield capability_of(nemeses[family], variant)
+        yield from NemesisTraits.of(nemeses[family]).also_needs
+    for step in plan.schedule:
+        yield from NemesisTraits.of(nemeses[step.fault.kind]).needs_of(step.fault)
 
 
 async def start(

@@ -17,6 +17,7 @@ from harness.core.cluster import DiskCounts, DiskTrouble
 from harness.core.cluster.disks import Aim
 from harness.core.crash_states import CrashState, FileOperation, SavedLog
 from harness.core.errors import EnvironmentFailure
+from harness.core.marks import DiskMarks, Sighting
 from harness.core.power import LostFiles
 from harness.runtime.transport import ANSWER_S, Agent
 
@@ -129,6 +130,13 @@ class Disks:
 
     async def archive(self, node: str) -> bytes:
         return base64.b64decode(await self._ask(node, "archive"))
+
+    async def watch_marks(self, node: str) -> None:
+        await self._ask(node, "watch_marks")
+
+    async def seen_marks(self, node: str) -> DiskMarks:
+        seen = await self._ask(node, "seen_marks")
+        return DiskMarks(tuple(map(Sighting._make, seen["sightings"])), seen["until_ns"])
 
     async def _ask(self, node: str, method: str, **arguments: object) -> Any:
         """See :meth:`harness.agent.disk.disks.Disks.ask_in_parts`."""

@@ -113,6 +113,9 @@ class Crash(Family):
         "kill": Variant("servers are killed between two file operations", loses_unsynced=False),
         "power": Variant("servers lose their power between two file operations"),
         "every": Variant("every crash state, or with other faults every crash point", by_name=True),
+        "copies": Variant(
+            "all lose their power when a write has the fewest copies", by_name=True, least_nodes=3
+        ),
         "function": Variant(
             "servers crash at a function, or while a thread is held there",
             by_name=True,
@@ -121,6 +124,11 @@ class Crash(Family):
     }
 
     def draw(self, draft: Draft) -> dict[str, Value]:
+        if draft.variant == "copies":
+            raise UsageError(
+                "crash:copies is a whole run on a cluster of real nodes, without values or other "
+                "faults. Otherwise pass --nemesis unsynced."
+            )
         return {
             "how": draft.variant,
             "order": draft.order(),

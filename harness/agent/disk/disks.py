@@ -87,6 +87,8 @@ class Disks:
 
         The last part of the arguments comes with the method.
         """
+        if node not in self._nodes:
+            raise Refused(f"{node} has no disk")
         self._received[node] = self._received[node][:at] + part
         if method:
             end_s = time.monotonic() + _WATCH_S

@@ -16,6 +16,7 @@ from harness.agent.disk.failure import BadPage, Failure
 from harness.agent.disk.in_memory import BLOCK, Damage, Device, draw_damage
 from harness.agent.disk.inode import RESIZE, Inode
 from harness.agent.disk.losses import Loss
+from harness.agent.disk.marks import MarkWatch
 from harness.agent.disk.recording import Recording
 from harness.agent.disk.set_up import SetUp
 from harness.agent.disk.stalls import PointStalls
@@ -65,6 +66,7 @@ class NodeDisk(Device):
         self._has_met_bad_page = False
         self._synced: Inode | None = None
         self.recording: Recording | None = None
+        self._marks: MarkWatch | None = None
         self._lost: dict[str, tuple[int, int]] = {}
         """Path → the bytes that the last power loss has undone, and the moment of the oldest."""
         self._undone: list[str] = []
@@ -120,6 +122,21 @@ class NodeDisk(Device):
             unpack(self.tree, base64.b64decode(archive))
         self.set_up, self.recording = SetUp(), Recording(self.tree)
         self.tree.observer = self.recording.add
+
+    def watch_marks(self) -> None:
+        """See :class:`harness.core.marks.FindsMarks`."""
+        self._marks = MarkWatch(self.tree)
+        self.tree.watcher = self._marks.changed
+
+    def seen_marks(self) -> dict[str, object]:
+        """See :class:`harness.core.marks.FindsMarks`."""
+        watch = self._marks or MarkWatch(self.tree)
+        self.tree.watcher = self._marks = None
+        return watch.result()
+
+    def _recount(self, reason: str, files: Collection[Inode] | None = None) -> None:
+        if self._marks:
+            self._marks.read_again(files, reason)
 
     def archive(self) -> str:
         """The files as a tar.gz file in Base64."""
@@ -216,6 +233,7 @@ class NodeDisk(Device):
             ],
         )
         sizes = {file: file.content.size for file in tree.dirty}
+        renamed = {inode for change in loss.undone(tree) for inode in change.inodes()}
         for file, left in loss.inflict(tree).items():
             if file.names and (writes := [step for step in left.lost if step.size]):
                 self._lost[file.path] = sum(step.size for step in writes), writes[0].moment
@@ -227,6 +245,7 @@ class NodeDisk(Device):
                     f"the {'extension' if has_grown else 'truncation'} of {file.path}"
                 )
         tree.settle()
+        self._recount("a power loss", {*sizes, *renamed})
         self._filled += 1  # The crash is no use of the disk.
         tree.do(Change("crash", tree.root))
         return sum(size for size, _ in self._lost.values())
@@ -262,6 +281,7 @@ class NodeDisk(Device):
             for name in tuple(folder.entries):
                 if not any(f"{it}/".startswith(f"{folder.below(name)}/") for it in keep):
                     folder.put(name, None)
+        self._recount("the loss of the disk")
         self.tree.sync_all()
         self._damaged, self._backup = [], None
         return size
@@ -314,6 +334,7 @@ class NodeDisk(Device):
             self.tree.restore(backup._replace(moment=self.tree.moment))
             self.tree.settle()
             self.repair()
+            self._recount("the return to a backup")
 
     def _overwrite(self, file: Inode, damage: Damage, size: int) -> None:
         changed = {"changed_ns": file.changed_ns, "touched_ns": file.touched_ns}
@@ -321,6 +342,7 @@ class NodeDisk(Device):
             Change("write", file, at=damage.at, data=damage.wrong, size=size, attributes=changed)
         )
         self.tree.sync(file, self.tree.moment)
+        self._recount("damage to the disk", [file])
 
 
 def _without_padding(content: Content) -> bytes:

@@ -114,7 +114,7 @@ class Tree:
         journal: the changes of names that are not durable, the oldest first.
         dirty: the files with unsynced steps.
         guard: returns the errno with which a new change fails, or 0.
-        observer: gets each new change.
+        observer, watcher: get each new change.
     """
 
     def __init__(self) -> None:
@@ -124,6 +124,7 @@ class Tree:
         self.dirty: dict[Inode, None] = {}
         self.guard: Callable[[Change], int] | None = None
         self.observer: Callable[[Change], None] | None = None
+        self.watcher: Callable[[Change], None] | None = None
         self._numbers = itertools.count(ROOT + 1)
 
     def files(self) -> dict[str, Inode]:
@@ -197,6 +198,8 @@ class Tree:
             raise OSError(error, change.path)
         self.apply(change)
         change.moment = self.moment
+        if self.watcher:
+            self.watcher(change)
         if self.observer:
             self.observer(change)
 

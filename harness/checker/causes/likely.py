@@ -15,6 +15,7 @@ from dataclasses import replace
 
 from harness.analysis.operation_context import culprit_of, in_traces
 from harness.checker.causes import calls, holds, losses, old_data, races, requests, servers, watches
+from harness.checker.causes.copies import with_copies
 from harness.checker.causes.transactions import in_single_steps, published, weaker_than_promised
 from harness.checker.explain.doubts import doubts
 from harness.core import causes, findings
@@ -39,7 +40,8 @@ def likely_cause(record: RunRecord, anomaly: Anomaly | None = None) -> Cause:
     empty = _empty_value(record, anomaly)
     if crash := record.crash:
         sentences = (incident.sentence for incident in crash.incidents)
-        return Cause(crash.cause, evidence=(f"{crash.cause}.", *sentences, *empty, *crash.advice))
+        evidence = f"{crash.cause}.", *sentences, *empty, *crash.advice
+        return with_copies(record, anomaly, Cause(crash.cause, evidence=evidence))
     cause = (
         weaker_than_promised(record, anomaly)
         or published(record, anomaly)
@@ -48,7 +50,7 @@ def likely_cause(record: RunRecord, anomaly: Anomaly | None = None) -> Cause:
         or _first_violation(record, anomaly)
         or calls.hit_at_call(record, anomaly)
         or races.race(record, anomaly)
-        or _seen_from_outside(record, anomaly)
+        or with_copies(record, anomaly, _seen_from_outside(record, anomaly))
     )
     return holds.with_holds(record, anomaly, replace(cause, evidence=(*empty, *cause.evidence)))
 

@@ -46,7 +46,7 @@ IN_FLIGHT_NS = SECOND // 50
 
 def without_majority(record: RunRecord, anomaly: Anomaly) -> Cause | None:
     """Rule: lost writes were acknowledged while a fault kept a majority from storing them."""
-    lost = _lost(record, anomaly)
+    lost = lost_changes(record, anomaly)
     for fault, watch in watches(record.faults):
         if fitting := [
             it for it in lost if watch.since_ns <= it.start <= end_of(it) <= watch.until_ns
@@ -68,7 +68,7 @@ def discarded_writes(record: RunRecord, anomaly: Anomaly) -> Cause | None:
     crashed = {(it.node, it.start) for it in record.roles if it.role == "down"}
     # Leaders that crashed are left out, because their writes are on disk.
     found = [it for it in _leaders_in_partitions(record) if (it.node, it.end) not in crashed]
-    lost = _lost(record, anomaly)
+    lost = lost_changes(record, anomaly)
     fitting: Sequence[Operation] = [
         item
         for item in lost
@@ -102,7 +102,7 @@ def acknowledged_while_cut_off(record: RunRecord, anomaly: Anomaly) -> Cause | N
     nodes = record.plan.nodes if record.plan else ()
     at_ns = record.duration_ns if anomaly.at_ns is None else anomaly.at_ns
     changes = acknowledged_changes(record)
-    last_lost_ns = max(map(end_of, _lost(record, anomaly)), default=at_ns)
+    last_lost_ns = max(map(end_of, lost_changes(record, anomaly)), default=at_ns)
     for period in isolations(record.faults, nodes):
         if last_lost_ns + BEFORE_CRASH_NS < period.since:
             continue  # The lost writes are much older than this partition.
@@ -159,7 +159,7 @@ def crash_before_replication(record: RunRecord, anomaly: Anomaly) -> Cause | Non
 
     The node that crashed had acknowledged them, or was the leader.
     """
-    lost = _lost(record, anomaly)
+    lost = lost_changes(record, anomaly)
     spans = [(fault, it) for fault in record.faults for it in fault.spans(Effect.DOWN)]
     crashes = [(fault, node, it.start_ns) for fault, it in spans for node in it.nodes]
 
@@ -245,7 +245,7 @@ def _leaders_in_partitions(record: RunRecord) -> Iterator[_Discarded]:
                 yield _Discarded(fault, new.node, new.start, new.end, old.node)
 
 
-def _lost(record: RunRecord, anomaly: Anomaly) -> Sequence[Operation]:
+def lost_changes(record: RunRecord, anomaly: Anomaly) -> Sequence[Operation]:
     """The acknowledged changes that are lost, as many as the headline counts.
 
     Empty if the anomaly is not a loss, if it is not known which changes are lost, or if no

@@ -167,7 +167,12 @@ def _crash(
         hit = [_words(files[index]) for index in sorted(fates) if fates[index] == fate]
         more = f", and {counted(len(hit) - 1, 'more change')}" if hit[1:] else ""
         sentence += f" The disk {fate}: {hit[0]}{more}." if hit else ""
-    if life.peers:
+    if life.life.moment:
+        first = joined(tuple(sorted((life.node, *life.peers[: len(life.logs) // 2]))), "and")
+        sentence = (
+            f"All nodes lost their power just after an acknowledgement. {first} started first."
+        )
+    elif life.peers:
         sentence += f" {joined(tuple(sorted(life.peers)), 'and')} went down too, and lost nothing."
     shown = {*harmed[:EARLIER], *range(max(before.offset, state.position - SHOWN), state.position)}
     known = {**dict.fromkeys(_dropped(files, state.position), "lost"), **fates}

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from harness.core.crash_states import CrashState, SavedLog
+from harness.core.crash_states import KILL, CrashState, SavedLog
 from harness.core.errors import EnvironmentFailure
 from harness.runs.crashes.cluster_steps import ClusterSteps
 from harness.runs.crashes.random_names import renamed
@@ -27,7 +27,7 @@ async def rewind(servers: Servers, parent: Timeline, life: Life) -> None:
     disk, state, cut_ns = servers.disk, parent.in_log(life.state), parent.crash_time(life)
     await disk.return_to(parent.node, parent.log, state, life.synced, is_early=life.is_early)
     for peer in () if life.is_alone else map(parent.of, parent.peers):
-        state = CrashState(peer.position_at(cut_ns))
+        state = CrashState(peer.position_at(cut_ns), life.state.kind if life.moment else KILL)
         await disk.return_to(peer.node, peer.log, peer.in_log(state))
 
 
@@ -40,6 +40,11 @@ async def carry_out(servers: Servers, timeline: Timeline, *, patient: bool) -> S
     if servers.are_cluster:
         kind = Tour if timeline.life.is_tour else ClusterSteps
     await kind(servers, timeline, patient=patient).run()
+    return await save_logs(servers, timeline)
+
+
+async def save_logs(servers: Servers, timeline: Timeline) -> SavedLog:
+    """Keeps the file operations of a life that has ended. Returns the victim's log."""
     for node in (*(() if timeline.life.is_alone else timeline.peers), timeline.node):
         asked_ns, offset = timeline.now(), timeline.logs[node].offset
         saved = await servers.disk.save_log(node, timeline.log, offset)

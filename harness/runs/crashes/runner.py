@@ -19,6 +19,7 @@ from tempfile import TemporaryDirectory
 from harness.core.crash_states import CrashState
 from harness.core.errors import HarnessError, UsageError
 from harness.core.plan import Plan
+from harness.core.points import COPY_SEARCH
 from harness.core.power import tracker_of
 from harness.core.rng import derive
 from harness.core.run import RunRecord
@@ -36,6 +37,7 @@ from harness.runs.alarm import Alarm
 from harness.runs.crashes.cases import recorded_lives
 from harness.runs.crashes.causes import guess
 from harness.runs.crashes.cluster_search import ClusterSearch
+from harness.runs.crashes.copy_search import CopySearch
 from harness.runs.crashes.description import Outline, outline
 from harness.runs.crashes.lives import carry_out
 from harness.runs.crashes.search import Search
@@ -112,8 +114,7 @@ class Runner:
                 first.output.append(Output(-journal.now(), node, text))
             journal.begin_load(run.workload.model, run.checkers, self.settings)
             first.origin_ns, first.ready_ns = journal.origin_ns, 0
-            kind = ClusterSearch if servers.are_cluster else Search
-            self.search = search = kind(servers, first, self.share)
+            self.search = search = self._search(servers, first)
             self.until = self.until or time.monotonic() + spec.time_limit_s
             load = Load(Injector(cluster, run.target, {}, journal), Pace(0, 1), asyncio.Event())
             if run.on_load:
@@ -142,6 +143,11 @@ class Runner:
                 journal.phase("tear-down")
                 self.ended_ns = journal.now()
 
+    def _search(self, servers: Servers, first: Timeline) -> Search:
+        if COPY_SEARCH in self.run.plan.spec.nemeses:
+            return CopySearch(servers, first, self.folder.parent)
+        return (ClusterSearch if servers.are_cluster else Search)(servers, first, self.share)
+
     async def _set_up(self, servers: Servers) -> None:
         run, cluster, spec = self.run, servers.cluster, self.run.plan.spec
         for node in servers.nodes:
@@ -152,7 +158,9 @@ class Runner:
         self.settings = ready.settings
         if servers.are_cluster:
             servers.with_ports = [node for node in servers.nodes if await open_ports(cluster, node)]
-        if spec.settled and (disks := tracker_of(cluster)):
+        if is_of_copies := COPY_SEARCH in spec.nemeses:
+            self.share = 0, 1
+        if (spec.settled or is_of_copies) and (disks := tracker_of(cluster)):
             await disks.end_set_up(settled=True)
         if run.plan.runtime == "netns" and not (spec.compose or servers.are_cluster):
             self.script = start_script(run.target, cluster.place(servers.nodes[0]))
@@ -224,6 +232,8 @@ class Runner:
             data = {node: (then.folder / crash.data_file(node)).read_bytes() for node in nodes}
         except OSError as error:
             raise UsageError(f"{error.filename}: {error.strerror}. Make a new run.") from None
+        if isinstance(search, CopySearch):
+            search.use_marks_of(then)
         await asyncio.gather(*map(servers.cluster.processes.kill, nodes))
         for node in nodes:
             await servers.disk.record(node, data[node])

@@ -59,6 +59,13 @@ END = -1
 """The position after the last operation of a life."""
 
 
+class Moment(NamedTuple):
+    """The exact time of a crash that hits the peers like the victim, and their order of start."""
+
+    at_ns: int
+    peers: tuple[str, ...]
+
+
 @dataclass(frozen=True, slots=True)
 class Life:
     """The plan of a life. The position of ``state`` counts from the start of the life before.
@@ -73,6 +80,7 @@ class Life:
     error: DiskError | None = None
     synced: frozenset[str] = frozenset()
     is_early: bool = False
+    moment: Moment | None = None
 
     @property
     def is_plain(self) -> bool:
@@ -176,6 +184,8 @@ class Timeline(Journal):
         """
         position, cut_ns = self.position_of(life.state), self.crash_time(life)
         peers = sorted(map(self.of, self.peers), key=lambda peer: peer.freshness(cut_ns))
+        if life.moment:
+            peers = [*map(self.of, life.moment.peers)]
         child = Timeline(life, log, [view.node for view in (self, *peers)], self.threads)
         child.parent, child.origin_ns = self, self.origin_ns
         child.logs[self.node] = DiskLog(self.offset + position + 1)
@@ -192,15 +202,20 @@ class Timeline(Journal):
         return child
 
     def _fault(self, child: Timeline, point: str) -> FaultRecord:
-        state, victim = child.life.state, (self.node,)
+        state, victim = child.life.state, tuple[str, ...]((self.node,))
         words, effects = f"SIGKILL at “{point}”", {Effect.DOWN: (*victim, *self.peers)}
         if child.is_orderly:
             words, effects[Effect.SHUT_DOWN] = "SIGTERM", victim
         elif child.life.loses_power:
             words, effects[Effect.POWER_LOST] = f"power lost at “{point}”", victim
+        if child.life.moment and child.life.loses_power:
+            words, victim = "power lost just after an acknowledgement", effects[Effect.DOWN]
+            effects[Effect.POWER_LOST] = victim
+        elif self.peers:
+            words = f"{self.node}: {words}; the others: SIGKILL"
         return fault_records.crash(
             self.faults,
-            f"{self.node}: {words}; the others: SIGKILL" if self.peers else words,
+            words,
             {"nodes": victim, "point": point, "state": state.kind, "file": state.file},
             effects,
             (max(0, child.cut_ns), child.began_ns),
@@ -291,6 +306,8 @@ class Timeline(Journal):
 
     def crash_time(self, following: Life) -> int:
         """When this life ends, if another one follows it."""
+        if following.moment:
+            return following.moment.at_ns
         position = self.position_of(following.state)
         return self._time_after(position) if following.is_early else self.time_of(position)
 

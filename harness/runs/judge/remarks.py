@@ -20,6 +20,7 @@ from harness.core.units import SECOND
 from harness.core.verdict import REMARK, CheckResult, Verdict, gravest
 from harness.core.walks import tallies_of
 from harness.reports.words import counted
+from harness.runs.judge.copies import copies_remark
 from harness.runs.judge.lost_files import lost_files
 
 MOST_PANICS = 10
@@ -37,6 +38,7 @@ def remarks(record: RunRecord, results: Sequence[CheckResult]) -> tuple[str, ...
         found += _commonest_failure(record)
     elif record.plan and record.plan.spec.client + record.plan.spec.embedded:
         found += _early_exception(record)
+    found.append(copies_remark(record, broken=bool(anomalies)))
     found += _documented_weakness(record, results)
     for tally in tallies_of(record.faults) if not anomalies else ():
         found += [f"In the walk, {words}."] if (words := slow_elections(tally)) else []

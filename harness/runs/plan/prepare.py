@@ -14,6 +14,7 @@ from harness.core.aims import takes_turns
 from harness.core.cluster import Cluster
 from harness.core.errors import EnvironmentFailure, UsageError
 from harness.core.fault_names import parse_fault
+from harness.core.operations import FIRST_FINAL
 from harness.core.payloads import LARGE, Payloads
 from harness.core.plan import Plan, RunSpec
 from harness.core.points import searches_states
@@ -29,8 +30,10 @@ from harness.engine.fresh_clients import Clients, StartClients
 from harness.engine.large_values import LargeValues
 from harness.engine.scripts import Scripted
 from harness.nemesis.upgrade import Upgrade
+from harness.runs.marks.counting import Counting
 from harness.runs.plan import plugins
 from harness.runs.plan.all_faults import left_out_notes, why_left_out
+from harness.runs.plan.copies import counting_of, counts_copies
 from harness.runs.plan.fresh_numbers import with_fresh_numbers
 from harness.runs.plan.misspellings import warn_of_misspellings
 from harness.runs.plan.plugins import variant_of
@@ -42,6 +45,7 @@ from harness.runs.plan.services import as_found
 from harness.runs.plan.system import ClientKind, System
 from harness.runs.plan.workload import make_workload, workload_kind
 from harness.runs.versions import versions
+from harness.store.copies import save_marks
 from harness.target.adapters.custom.replaceable_client import ReplaceableClient
 from harness.target.adapters.custom.target import CustomTarget, Progress
 
@@ -54,6 +58,7 @@ class SystemRun(PreparedRun):
     processes: int = 1
     is_stored: bool = False
     """Whether the plan is that of an earlier run."""
+    counting: Counting = field(default_factory=Counting)
     _elsewhere: list[MakeClient] = field(default_factory=list, init=False)
     """Makes clients in other processes, while these run. The last function is the current one."""
     _progress: list[Progress] = field(default_factory=list, init=False)
@@ -122,7 +127,11 @@ class SystemRun(PreparedRun):
         return self._wrapped(partial(ReplaceableClient, current) if self.fresh_clients() else make)
 
     def _wrapped(self, make: MakeClient) -> MakeClient:
-        wrapped, spec = self.system.wrapped(make, self._keys), self.plan.spec
+        unmarked, spec = self.system.wrapped(make, self._keys), self.plan.spec
+
+        def wrapped(cluster: Cluster, node: str, process: int) -> Client:
+            return self.counting.wrapped(unmarked(cluster, node, process))
+
         traits = WorkloadTraits.of(workload_kind(spec))
         if spec.dataset != LARGE or not traits.has_payloads:
             asks = any(NemesisTraits.of(one).needs_probes for one in self.nemeses.values())
@@ -131,8 +140,22 @@ class SystemRun(PreparedRun):
         # A client program names its type of values only after its start.
         return lambda *where: LargeValues(wrapped(*where), _payloads(spec, self.target))
 
+    async def begin_counting(self, cluster: Cluster) -> None:
+        """See :meth:`Counting.begin`."""
+
+        def client(node: str) -> Client:
+            return self.client(cluster, node, FIRST_FINAL)
+
+        if self.plan.counts_copies:
+            await self.counting.begin(cluster, self.plan, self.workload.functions, client)
+
+    async def _end_counting(self, cluster: Cluster) -> None:
+        if self.plan.counts_copies:
+            save_marks(cluster.home(cluster.nodes[0]).parents[1], await self.counting.end())
+
     @asynccontextmanager
     async def connected(self, cluster: Cluster) -> AsyncIterator[None]:
+        await self.begin_counting(cluster)
         if isinstance(self.target, CustomTarget):
             self._progress.append(self.target.progress())
         async with AsyncExitStack() as held:
@@ -147,6 +170,7 @@ class SystemRun(PreparedRun):
                 processes = client_processes(cluster, set_up, self.processes)
                 self._elsewhere.append(await held.enter_async_context(processes))
             yield
+        await self._end_counting(cluster)
 
 
 def _payloads(spec: RunSpec, target: Target) -> Payloads | None:
@@ -204,6 +228,13 @@ def prepare_again(plan: Plan) -> SystemRun:
     return prepare_on(system, plan.spec, plan)
 
 
+def without_marks(run: PreparedRun, refusal: str) -> SystemRun:
+    """A run that has not begun its load, for new servers and with small values."""
+    again = prepare_again(run.plan)
+    again.counting.refusal = refusal
+    return replace(again, on_load=run.on_load, own_style=run.own_style, visits=run.visits)
+
+
 def prepare_on(system: System, spec: RunSpec, stored: Plan | None = None) -> SystemRun:
     """Prepares a run of a system, with a new plan or with a stored one."""
     workload, nemeses = make_workload(spec, system.target), make_nemeses(spec.nemeses)
@@ -218,6 +249,7 @@ def prepare_on(system: System, spec: RunSpec, stored: Plan | None = None) -> Sys
     for name in plan.checkers:
         plugins.checker(name)
     system.require(plan.spec.nemeses)
+    counting = counting_of(system, spec, workload)
     if plan.script is not None:
         workload = Scripted(plan.script, workload)
         if system.application and (gone := workload.functions - system.application.methods.keys()):
@@ -233,6 +265,7 @@ def prepare_on(system: System, spec: RunSpec, stored: Plan | None = None) -> Sys
         system=system,
         processes=processes,
         is_stored=stored is not None,
+        counting=counting,
     )
 
 
@@ -245,7 +278,7 @@ def _plan(
     is_all = "all" in system.spec.asked_nemeses
     system.require_functions(workload)
     checkers = tuple(name for name in system.checks(workload) if not (searches and name in TRACED))
-    return Plan(
+    plan = Plan(
         spec=spec,
         runtime=system.runtime.name,
         nodes=spec.node_names,
@@ -263,6 +296,7 @@ def _plan(
         simulated=system.simulated,
         searches_crashes=searches,
     )
+    return replace(plan, counts_copies=counts_copies(system, plan, workload, nemeses))
 
 
 def _check_spelling(system: System, workload: Workload, nemeses: Mapping[str, Nemesis]) -> None:

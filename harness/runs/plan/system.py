@@ -27,6 +27,7 @@ from harness.core.nemesis_values import needed_by_values
 from harness.core.operations import Call
 from harness.core.operators import operator_of
 from harness.core.plan import REFERENCE, VM, RunSpec
+from harness.core.points import COPY_SEARCH
 from harness.core.process_clocks import PROCESS_CLOCKS
 from harness.core.protocols import (
     AcceptsExternalContainers,
@@ -215,7 +216,9 @@ class System(Hosting):
 
     @property
     def _restores_disks(self) -> bool:
-        is_searched = self.spec.is_embedded or "crash:every" in self.spec.nemeses
+        is_searched = self.spec.is_embedded or bool(
+            {"crash:every", COPY_SEARCH} & {*self.spec.nemeses}
+        )
         return is_searched and not self.servers.outlive_run
 
     @property

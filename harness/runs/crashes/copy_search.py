@@ -1,0 +1,200 @@
+"""``--nemesis crash:copies``: proves that a write with too few copies can be lost.
+
+All nodes return to the moment of its acknowledgement, and lose their power. A majority without the
+write starts first. Only the usual checks decide, so a wrong count causes no false alarm.
+
+Two repairs test the cause. If the same crash does no harm when all written data is kept, a sync is
+missing. If it does none a moment later, the answer has come before the copies.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from dataclasses import replace
+from pathlib import Path
+from typing import cast
+
+from harness.analysis.copies import copies_on_disks
+from harness.core import causes
+from harness.core.copies import POWER_LOSS, Copies, WriteCopies
+from harness.core.crash_findings import Diagnosis
+from harness.core.crash_states import KILL, UNSYNCED, CrashState
+from harness.core.findings import Severity, finding
+from harness.core.marks import DiskMarks, SeenMarks, Sighting
+from harness.core.run import RunRecord
+from harness.core.verdict import Verdict
+from harness.engine.recovery import LIVENESS
+from harness.runs.crashes.cases import Case
+from harness.runs.crashes.causes import guess
+from harness.runs.crashes.cluster_search import NO_RETURN
+from harness.runs.crashes.diagnoses import KILLS, POWER
+from harness.runs.crashes.lives import save_logs
+from harness.runs.crashes.search import DATA_OUTSIDE, Search
+from harness.runs.crashes.servers import Servers
+from harness.runs.crashes.slow_majority import Round, SlowMajority
+from harness.runs.crashes.timeline import JOIN, READ, START, WRITE, Life, Moment, Timeline
+from harness.runs.marks.counting import MarksRefused
+from harness.runs.marks.values import MarkTable
+from harness.runs.plan.prepare import SystemRun
+from harness.store.copies import load_marks, save_marks
+
+MOST_SUSPECTS = 3
+LEAST_START_S = 3.0
+"""A bare majority may need several elections, however fast the first start was."""
+
+UNSYNCED_ANSWER = Diagnosis(
+    "writes are acknowledged before a majority has synced them",
+    "sync at a majority before the answer",
+    "A write was acknowledged before a majority had synced it. The same crash does no harm if "
+    f"the disks keep all that was written. {causes.ADVICE[causes.NOT_ON_DISK]}",
+    POWER,
+)
+UNREPLICATED_ANSWER = Diagnosis(
+    causes.TITLES[causes.UNREPLICATED],
+    "write at a majority before the answer",
+    "A write was acknowledged before it had reached the files of a majority. The same crash does "
+    f"no harm a moment later. {causes.ADVICE[causes.UNREPLICATED]}",
+    KILLS,
+)
+
+
+class CopySearch(Search):
+    """The search on one cluster. ``folder`` is that of the run."""
+
+    def __init__(self, servers: Servers, first: Timeline, folder: Path) -> None:
+        super().__init__(servers, first, (0, 1))
+        self._folder, self._run = folder, cast(SystemRun, servers.run)
+        self._seen = SeenMarks()
+        self._suspects: list[Round] = []
+        servers.times_s[START].append(max(LEAST_START_S, -first.steps[0][0] / 1e9))
+
+    async def record(self, later: list[tuple[str, ...]], is_late: Callable[[], bool]) -> None:  # noqa: ARG002
+        """Makes the writes, and chooses those that had the fewest copies."""
+        servers, first = self.servers, self.recording[0]
+        try:
+            await self._run.begin_counting(servers.cluster)
+        except MarksRefused as error:
+            self.tally.obstacle = f"{error}. Pass --copies off"
+            return
+        await (steps := SlowMajority(servers, first)).run()
+        self._seen = await self._run.counting.end()
+        self._save(self._seen)
+        await save_logs(servers, first)
+        if first.failure and first.failure.result.verdict is Verdict.INVALID:
+            await self._keep(first, guess("a slow majority"))
+        elif first.failure:
+            self.tally.obstacle = first.failure.result.reason
+        elif not any(view.files[view.ready_position() :] for view in map(first.of, servers.nodes)):
+            self.tally.obstacle = DATA_OUTSIDE
+        else:
+            copies = copies_on_disks(self._seen, first.history().operations, first.origin_ns)
+            self._suspects = suspects(steps.rounds, copies, servers.nodes)
+            self.tally.states = len(self._suspects)
+
+    async def explore(self, is_over: Callable[[], bool]) -> None:
+        """Tries the suspects until one is lost. The time limit never prevents the first."""
+        for suspect in self._suspects:
+            crash = self._crash(suspect, UNSYNCED, (suspect.write.end or 0) + 1)
+            last = await self._try(crash, patient=True)
+            if last.failure and not _has_wrong_data(last):
+                self.tally.undecided.append(last.failure.result.reason)
+            else:
+                self.tally.tried += 1
+                if last.failure:
+                    await self._explain(suspect, last)
+            if self.tally.findings or self.tally.obstacle or is_over():
+                break
+        self.tally.states = self.tally.tried + len(self.tally.undecided)
+
+    def _crash(self, suspect: Round, kind: str, at_ns: int) -> Case:
+        victim, *peers = dict.fromkeys((*suspect.slow, *self.servers.nodes))
+        view = self.recording[0].of(victim)
+        state, steps = CrashState(view.position_at(at_ns), kind), (START, READ, WRITE, JOIN, READ)
+        return Case(view, (Life(state, steps, moment=Moment(at_ns, tuple(peers))),))
+
+    async def _explain(self, suspect: Round, last: Timeline) -> None:
+        """Keeps the finding, if a repair passes. Otherwise the return itself may do the harm."""
+        assert last.failure
+        kept = await self._try(self._crash(suspect, KILL, last.cut_ns), last, patient=True)
+        diagnosis = UNREPLICATED_ANSWER if kept.failure else UNSYNCED_ANSWER
+        is_tested = _lacks_data(last) and (not kept.failure or _lacks_data(kept))
+        if kept.failure:
+            later = await self._try(
+                self._crash(suspect, KILL, suspect.quiet_ns), last, patient=True
+            )
+            if later.failure:
+                self.tally.obstacle = NO_RETURN.replace("--nemesis crash", "--nemesis unsynced")
+                return
+        await self._keep(last, diagnosis if is_tested else guess("a power loss of all nodes"))
+        self._save(after_power_loss(self._seen, last.origin_ns + last.cut_ns))
+
+    def use_marks_of(self, then: RunRecord) -> None:
+        """Prepares the replay of a finding, whose stored files have marks."""
+        counting = self._run.counting
+        marks = load_marks(then.folder).marks if self._run.plan.counts_copies else {}
+        if marks:
+            counting.table = MarkTable(are_texts=counting.are_texts, marks=marks)
+        self._save(SeenMarks(marks, refusal="a replay begins after these writes"))
+
+    def _save(self, seen: SeenMarks) -> None:
+        if self._run.plan.counts_copies:
+            save_marks(self._folder, seen)
+
+
+def suspects(rounds: Sequence[Round], copies: Copies, nodes: Sequence[str]) -> list[Round]:
+    """The writes to try, each with the majority that knew least about it.
+
+    If the copies are unseen, the fastest answers are suspected. If all had a majority, one write is
+    still tried, because a server may not read its copy after a crash.
+    """
+
+    def counted(one: Round) -> WriteCopies | None:
+        return copies.writes.get(one.write.index)
+
+    def is_safe(one: Round) -> bool:
+        write = counted(one)
+        return write is not None and not write.is_short
+
+    def with_majority(one: Round) -> Round:
+        if not (write := counted(one)):
+            return one
+        order = sorted(nodes, key=lambda node: (node in write.durable, node not in one.slow))
+        return one._replace(slow=tuple(order[: len(one.slow)]))
+
+    def rank(one: Round) -> tuple[bool, bool, int]:
+        return is_safe(one), not one.is_paused, (one.write.end or 0) - one.write.start
+
+    ordered = sorted(rounds, key=rank)
+    chosen = [one for one in ordered[:MOST_SUSPECTS] if not is_safe(one)] or ordered[:1]
+    return [*map(with_majority, chosen)]
+
+
+def after_power_loss(seen: SeenMarks, at_ns: int) -> SeenMarks:
+    """What the disks would have seen if the recording had ended with a power loss."""
+
+    def cut(one: Sighting) -> Sighting:
+        if one.removed_ns is not None and one.removed_ns < at_ns:
+            return one
+        if one.durable_ns is not None and one.durable_ns < at_ns:
+            return one._replace(removed_ns=None, removed_by="")
+        return one._replace(durable_ns=None, removed_ns=at_ns, removed_by=POWER_LOSS)
+
+    disks = {
+        node: DiskMarks(
+            tuple(cut(one) for one in disk.sightings if one.written_ns < at_ns),
+            min(at_ns, disk.until_ns),
+        )
+        for node, disk in seen.disks.items()
+    }
+    return replace(seen, disks=disks)
+
+
+def _has_wrong_data(life: Timeline) -> bool:
+    """Whether servers start and serve after a crash is the question of ``crash:every``."""
+    result = life.failure.result if life.failure else None
+    return bool(result and result.verdict is Verdict.INVALID and result.checker != LIVENESS)
+
+
+def _lacks_data(life: Timeline) -> bool:
+    anomalies = life.failure.result.anomalies if life.failure else ()
+    return any(finding(one.kind).severity in (Severity.LOST, Severity.OLD) for one in anomalies)
