@@ -108,13 +108,13 @@ TITLES = {
 """The names of the causes for people. Other causes have the name of their finding."""
 
 ADVICE = {
-    NEVER_STORED: "Check which paths answer a client before the write has left the server's memory.",
+    NEVER_STORED: "Check which paths answer a client before the write is in a file.",
     UNREPLICATED: "Check that the answer waits until a majority has stored this very entry.",
-    NOT_ON_DISK: "Check that each node syncs an entry before it confirms it or counts its own copy.",
+    NOT_ON_DISK: "Check that each node syncs an entry before it confirms it or counts itself.",
     LEADER_WITHOUT_WRITE: "Check that a node votes once, and only for a log as new as its own.",
     REMOVED: "Check that truncation, compaction and recovery keep every committed entry.",
     APPLIED_TWICE: "Check that a repeated request is recognised, also by a new leader.",
-    NOT_RETURNED: "Check that a node has loaded and applied all committed entries before it reads.",
+    NOT_RETURNED: "Check that nodes apply all committed entries before a read, and replace none.",
 }
 """What to check in the code, for the causes that the copies of a write can show."""
 

@@ -94,6 +94,7 @@ class _Ledger:
         self.periods: dict[bytes, list[Period]] = {}
         self.files: dict[Inode, Counter[bytes]] = {}
         self.unsynced: dict[Inode, list[_Unsynced]] = {}
+        self._begun_in: dict[Inode, list[bytes]] = {}
         self._present: set[bytes] = set()
         self._at_risk: set[bytes] = set()
         self._lasting: set[bytes] = set()
@@ -103,6 +104,7 @@ class _Ledger:
         for raw in marks - self._present:
             if (mark := self.encoding.number(raw)) in MARKS:
                 self._begin(raw, Period(mark, self.encoding.name, _path(file), change.at_ns))
+                self._begun_in.setdefault(file, []).append(raw)
         if (known := self.files.get(file)) is None:
             known = self.files[file] = Counter()
         at_risk = marks & self._at_risk
@@ -135,6 +137,7 @@ class _Ledger:
 
     def keep_only(self, file: Inode, found: list[bytes], reason: str) -> None:
         """A file has only these marks now. The others are lost, unless another file has them."""
+        self._note_times(file)
         gone = set(self.files.pop(file, ())).difference(found)
         if found:
             self.files[file] = Counter(found)
@@ -154,11 +157,13 @@ class _Ledger:
         self._at_risk -= gone
 
     def listed(self) -> Iterable[Period]:
-        by_path = {_path(file): marks for file, marks in self.files.items()}
-        for raw, periods in self.periods.items():
-            if marks := by_path.get(periods[-1].file):
-                periods[-1].times = marks[raw]
-            yield from periods
+        for file in [*self._begun_in]:
+            self._note_times(file)
+        return (period for periods in self.periods.values() for period in periods)
+
+    def _note_times(self, file: Inode) -> None:
+        for raw in self._begun_in.pop(file, ()):
+            self.periods[raw][-1].times = self.files[file][raw]
 
 
 class MarkWatch:
@@ -211,7 +216,7 @@ class MarkWatch:
                 ledger.synced(file, at_ns)
 
     def read_again(self, files: Collection[Inode] | None, reason: str) -> None:
-        """Looks what is left of some files, or of all, after they may have lost or regained data."""
+        """Looks what is left of some files, or of all, which may have lost or regained data."""
         if self._ended_ns:
             return
         if files is None:

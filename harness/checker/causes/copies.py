@@ -19,8 +19,11 @@ from harness.core.run import RunRecord
 from harness.core.units import show_ms
 from harness.core.verdict import Anomaly
 
-NEARLY_ALL = 0.9
-"""The lack of a copy, or a second one, matters only if this share of the writes is ordinary."""
+NEARLY_ALL, MOST = 0.9, 2 / 3
+"""The lack of a copy, or a second one, matters only if this share of the writes is ordinary.
+
+The second is lower, because workloads repeat some values.
+"""
 FEWEST_ORDINARY = 10
 _UNDO_UNSYNCED = POWER_LOSS, "a failed sync"
 _FROM_TIMES = "", causes.UNREPLICATED, causes.NOT_ON_DISK
@@ -44,7 +47,9 @@ def with_copies(record: RunRecord, anomaly: Anomaly, cause: Cause) -> Cause:
     if record.crash or not own or not (is_better or cause.id in ("", own.id)):
         return replace(cause, evidence=(*cause.evidence, story))
     earlier = cause.evidence if cause.id in ("", own.id) else ()
-    return replace(own, evidence=(*earlier, *own.evidence, story, causes.ADVICE[own.id]))
+    evidence = *earlier, *own.evidence, story, causes.ADVICE[own.id]
+    # Every cause of stale reads fits a stored write, so suites must not group them by this one.
+    return replace(own if is_loss or own.id != causes.NOT_RETURNED else cause, evidence=evidence)
 
 
 def write_of(record: RunRecord, anomaly: Anomaly, copies: Copies) -> WriteCopies | None:
@@ -114,7 +119,10 @@ def _missed(record: RunRecord, write: WriteCopies, copies: Copies, at_ns: int) -
                 return Cause(causes.LEADER_WITHOUT_WRITE, span.node, span.start, (words,))
     holders = _holders(write, at_ns)
     if len(holders) >= write.majority:
-        words = f"The write was still in the files of {_names(holders)}, but a read lacked it."
+        words = (
+            f"The write was still in the files of {_names(holders)}, but a read lacked it. "
+            "It was not applied, or a later record has replaced it."
+        )
         return Cause(causes.NOT_RETURNED, None, at_ns, (words,))
     for copy in (cuts or removed)[:1]:
         words = f"{copy.node} had synced the write, and then lost it in {copy.removed_by}."
@@ -126,7 +134,7 @@ def _missed(record: RunRecord, write: WriteCopies, copies: Copies, at_ns: int) -
 def _too_early(write: WriteCopies, copies: Copies, removed: Sequence[Copy]) -> Cause | None:
     at_ns, is_alone = write.acknowledged_ns, len(copies.nodes) == 1
     others = [*copies.writes.values(), *copies.doubtful.values()]
-    if not write.written and not _is_usual([bool(one.copies) for one in others]):
+    if not write.written and not _is_usual([bool(one.copies) for one in others], NEARLY_ALL):
         return None  # The files hide many writes.
     if not write.copies:
         words = "The write was never seen in a file, unlike nearly all others."
@@ -146,14 +154,15 @@ def _doubled(write: WriteCopies, copies: Copies) -> Cause | None:
     """A server that writes whole pages or lists has each value many times, which shows nothing."""
     times = (copy.times for one in copies.writes.values() for copy in one.copies)
     twice = {copy.node for copy in write.copies if copy.times > 1}
-    if len(twice) < write.majority or not _is_usual([count == 1 for count in times if count]):
+    are_single = [count == 1 for count in times if count]
+    if len(twice) < write.majority or not _is_usual(are_single, MOST):
         return None
-    words = f"{_names(twice)} stored the write more than once, unlike nearly all others."
+    words = f"{_names(twice)} stored the write more than once, unlike most others."
     return Cause(causes.APPLIED_TWICE, write.operation.node, write.operation.start, (words,))
 
 
-def _is_usual(cases: Sequence[bool]) -> bool:
-    return sum(cases) >= max(FEWEST_ORDINARY, NEARLY_ALL * len(cases))
+def _is_usual(cases: Sequence[bool], share: float) -> bool:
+    return sum(cases) >= max(FEWEST_ORDINARY, share * len(cases))
 
 
 def _removed(write: WriteCopies, until_ns: int) -> list[Copy]:

@@ -6,8 +6,8 @@ A small column, a short buffer or arithmetic on the values would otherwise cause
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Collection, Iterator, Sequence
-from contextlib import aclosing
+from collections.abc import AsyncIterator, Callable, Collection, Iterator, Sequence
+from contextlib import asynccontextmanager
 
 from harness.agent.disk.marks import MARKS
 from harness.core.operations import Call, Completion, Outcome
@@ -44,10 +44,18 @@ class Trial:
     async def refusal(self, nodes: Sequence[str], table: MarkTable) -> str:
         """Why the values must stay small. Empty if they can have marks."""
         for node in nodes if self._f else ():  # The followers of many systems refuse all calls.
-            async with aclosing(self._client(node)) as client:
+            async with self._connected(node) as client:
                 if await self._store(client, None, SMALL):
                     return await self._try(node, client, table)
         return UNTRIED
+
+    @asynccontextmanager
+    async def _connected(self, node: str) -> AsyncIterator[Client]:
+        client = self._client(node)
+        try:
+            yield client
+        finally:
+            await client.close()
 
     async def _try(self, node: str, client: Client, table: MarkTable) -> str:
         # These values are beyond all marks, so no disk counts them.
@@ -58,7 +66,7 @@ class Trial:
             return REFUSED
 
         async def fill() -> None:
-            async with aclosing(self._client(node)) as other:
+            async with self._connected(node) as other:
                 await self._fill(other, values, LIMIT_S)
 
         async with task_group() as group:

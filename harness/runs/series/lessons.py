@@ -15,7 +15,7 @@ from harness.core.fault_names import fault_name, parse_fault
 from harness.core.isolation import ISOLATION_LEVELS
 from harness.core.payloads import SMALL
 from harness.core.plan import FLAGS, RunSpec
-from harness.core.points import searches_states
+from harness.core.points import COPY_SEARCH, searches_states
 from harness.core.verdict import ExitCode
 from harness.runs.crashes.results import FEWEST_STATES
 from harness.runs.plan.all_faults import loses_unsynced, needs_files
@@ -88,7 +88,7 @@ class Lessons:
         """Whether a fault would find no files, or lose unsynced data again."""
         if self._is_diskless and needs_files(fault):
             return True
-        if searches_states(replace(spec, nemeses=(fault,))):
+        if fault != COPY_SEARCH and searches_states(replace(spec, nemeses=(fault,))):
             return False
         if loses_unsynced(fault) and (self._never_syncs or "power" in self.avoided):
             return True
@@ -127,7 +127,7 @@ class Lessons:
         if is_inconclusive:
             is_hurried = spec.intensity == "brutal" and "intensity" not in spec.given
             self._inconclusive.add((turn.theme, is_hurried))
-        if searches_states(spec):
+        if searches_states(spec) and COPY_SEARCH not in spec.nemeses:
             self.thin_searches[spec.nodes] += is_inconclusive or 0 < turn.states < FEWEST_STATES
         return self._learn_start(turn, usual)
 

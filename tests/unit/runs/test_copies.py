@@ -1,0 +1,131 @@
+"""From marks to counts, remarks and causes."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+
+import harness
+from harness.agent.disk.marks import MARKS
+from harness.analysis.copies import NOT_FOUND, copies_on_disks
+from harness.checker.causes.copies import with_copies
+from harness.core import causes, findings
+from harness.core.causes import Cause
+from harness.core.copies import POWER_LOSS
+from harness.core.marks import MARKS_FILE, DiskMarks, SeenMarks, Sighting, label_of
+from harness.core.operations import Call, History, Operation, Outcome
+from harness.core.outcome import RunOutcome
+from harness.core.plan import Plan, RunSpec
+from harness.core.run import Ending, RoleSpan, RunRecord
+from harness.core.verdict import Anomaly
+from harness.runs.judge.copies import copies_remark
+from harness.runs.marks.values import MarkTable
+from harness.runs.plan.prepare import prepare
+from harness.store.copies import StoredCopies, save_marks
+from harness.store.load import load_run
+
+NODES = "n1", "n2", "n3"
+ADDS = [Operation(n, n, Call("add", "k", n), Outcome.OK, 0, 10) for n in range(20)]
+READ = Operation(20, 0, Call("read", "k"), Outcome.OK, 90, 100, tuple(range(1, 20)))
+SYNCED = Sighting(0, "text", "log", 1, 2, None, "", 1)
+UNSYNCED = SYNCED._replace(durable_ns=None, removed_ns=50, removed_by=POWER_LOSS)
+CUT = SYNCED._replace(removed_ns=50, removed_by="a truncation")
+LATE = SYNCED._replace(written_ns=20, durable_ns=21)
+
+
+def marks_of(first, others=(SYNCED,) * 3) -> SeenMarks:
+    """The arguments have what the nodes saw of the first addition, and of each other one."""
+    disks = {node: [] for node in NODES}
+    for add in ADDS:
+        for node, one in zip(NODES, others if add.index else first, strict=False):
+            disks[node].append(one._replace(mark=add.index))
+    marks = {label_of(add): add.index for add in ADDS}
+    return SeenMarks(marks, {node: DiskMarks(tuple(disks[node]), 200) for node in NODES})
+
+
+def record_of(folder: Path, seen: SeenMarks, leader: str = "n1") -> RunRecord:
+    save_marks(folder, seen)
+    plan = Plan(RunSpec(nodes=3), "netns", NODES, (), counts_copies=True)
+    history, ending = History((*ADDS, READ)), Ending.of(RunOutcome.PASSED, "")
+    roles = (RoleSpan(leader, "leader", 2, 30, 200),)
+    record = RunRecord(folder, plan, "", history, (), (), ending, 200, roles=roles)
+    return replace(record, read_copies=StoredCopies(record))
+
+
+@pytest.mark.parametrize(
+    ("copies", "words"),
+    [
+        ((SYNCED, SYNCED, LATE), "Each of 20 writes was synced on at least 2 of 3 disks"),
+        ((SYNCED, UNSYNCED), "(20 written, but not synced). This alone is no violation."),
+        ((SYNCED, LATE, LATE), "To prove a loss, run again with --nemesis crash:copies."),
+        ((LATE, LATE, LATE), NOT_FOUND),
+        ((), "could not see the copies"),
+    ],
+)
+def test_the_verdict_states_the_count(copies, words, tmp_path) -> None:
+    assert words in copies_remark(record_of(tmp_path, marks_of(copies, copies)), broken=False)
+
+
+@pytest.mark.parametrize("first", [(SYNCED,), (), (UNSYNCED._replace(written_ns=-5),) * 3])
+def test_one_hidden_or_accidental_copy_is_not_counted(first) -> None:
+    copies = copies_on_disks(marks_of(first), ADDS, 0)
+    assert (len(copies.writes), copies.uncounted, copies.short) == (19, 1, [])
+
+
+def test_a_damaged_file_only_hides_the_copies(tmp_path) -> None:
+    record = record_of(tmp_path, SeenMarks())
+    (tmp_path / MARKS_FILE).write_text("{")
+    assert "damaged" in record.copies.unseen
+
+
+@pytest.mark.parametrize(
+    ("first", "leader", "expected"),
+    [
+        ((), "n1", causes.NEVER_STORED),
+        ((SYNCED,), "n3", causes.UNREPLICATED),
+        ((SYNCED, UNSYNCED), "n3", causes.NOT_ON_DISK),
+        ((CUT, CUT), "n3", causes.LEADER_WITHOUT_WRITE),
+        ((SYNCED, CUT), "n1", causes.REMOVED),
+        ((SYNCED, SYNCED), "n1", causes.NOT_RETURNED),
+        ((SYNCED._replace(times=2),) * 2, "n1", causes.APPLIED_TWICE),
+    ],
+)
+def test_the_copies_tell_causes_apart(first, leader, expected, tmp_path) -> None:
+    is_twice = expected == causes.APPLIED_TWICE
+    kind = findings.DUPLICATE_ELEMENT if is_twice else findings.LOST_ELEMENT
+    anomaly = Anomaly(kind, "", (0, READ.index), READ.index, key="k")
+    cause = with_copies(record_of(tmp_path, marks_of(first), leader), anomaly, Cause())
+    assert cause.id == expected
+    assert "“add 0” on k was acknowledged" in cause.words
+    assert cause.evidence[-1].startswith("Check ")
+
+
+@pytest.mark.parametrize("are_texts", [False, True])
+def test_a_stored_table_gives_the_same_numbers(are_texts) -> None:
+    table = MarkTable(are_texts=are_texts)
+    sent = table.marked("k1", 1), table.marked("k2", 1), table.marked("k1", 2)
+    assert len({*sent}) == 3
+    again = MarkTable(are_texts=are_texts, marks=table.marks)
+    assert again.unmarked((*sent, MARKS[7], "junk")) == (1, 1, 2, MARKS[7], "junk")
+    assert again.marked("k2", 1) == sent[1]
+
+
+def test_values_stay_small_when_the_marks_run_out() -> None:
+    table = MarkTable(are_texts=False)
+    assert max(table.marked("k", number) for number in range(len(MARKS))) < 2**31
+    assert table.marked("other", 5) == table.unmarked(5) == 5
+
+
+@pytest.mark.parametrize("workload", ["counter", "bank", "lock", "list-append"])
+def test_values_with_a_meaning_get_no_marks(workload) -> None:
+    assert workload in prepare(RunSpec(runtime="sim", workload=workload)).counting.refusal
+
+
+@pytest.mark.parametrize("bugs", [[], ["early-ack"]])
+def test_traces_give_the_copies(bugs, tmp_path) -> None:
+    result = harness.run(runtime="sim", bug=bugs, time_limit=5, seed=1, out=tmp_path)
+    copies = load_run(result.folder).copies
+    assert copies.writes
+    assert bool(copies.short) == bool(bugs)
