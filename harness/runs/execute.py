@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import asyncio
 import secrets
+import shutil
 import threading
 from collections.abc import Awaitable, Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
@@ -55,8 +56,10 @@ from harness.runs.judge.full_disk import keep_sound, with_full_disk
 from harness.runs.judge.live_check import InlineLiveChecker, live_checker
 from harness.runs.judge.run_checks import run_checks
 from harness.runs.judge.verdict import ending, with_doubt
+from harness.runs.marks.counting import MarksRefused
 from harness.runs.permission import confirm_run
 from harness.runs.plan import plugins
+from harness.runs.plan.prepare import without_marks
 from harness.runs.setup.recorder import SetupRecorder
 from harness.store.digest import digest
 from harness.store.full_disk import reporting_full_disk
@@ -234,7 +237,13 @@ def _conduct(
         watch = live_checker(prepared, folder.path / HISTORY)
         inline = [watch] if isinstance(watch, InlineLiveChecker) else []
         subscribers: tuple[Subscriber, ...] = (folder, *inline, setup, observer)
-        await conduct(prepared, folder.nodes, secrets.token_hex(4), subscribers, done, watch)
+        try:
+            await conduct(prepared, folder.nodes, secrets.token_hex(4), subscribers, done, watch)
+        except MarksRefused as refusal:
+            for home in folder.nodes.iterdir():
+                shutil.rmtree(home, ignore_errors=True)
+            again = without_marks(prepared, str(refusal))
+            await conduct(again, folder.nodes, secrets.token_hex(4), subscribers, done, watch)
 
     _in_loop(run, prepared, folder, done, loop)
     return done
