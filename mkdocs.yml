@@ -38,6 +38,7 @@ nav:
       - nemeses.md
       - walk.md
       - crashes.md
+      - copies.md
       - calls.md
       - threads.md
       - logs.md

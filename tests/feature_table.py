@@ -136,7 +136,8 @@ def page() -> str:
         "client supports the workload's operations. Every run with `--sql` also has the check "
         "`critical-errors`. "
         "With `--server`, the checks of Raft also run if the server writes "
-        "[traces](trace-format.md).\n",
+        "[traces](trace-format.md). Without traces, the disks [count the copies](copies.md) of "
+        "each write in the place of `majority-commit`.\n",
         *table("check", {name: tuple(name in it for it in used) for some in used for name in some}),
     ]
     return "\n".join(lines)

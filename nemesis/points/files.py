@@ -114,7 +114,9 @@ class Crash(Family):
         "power": Variant("servers lose their power between two file operations"),
         "every": Variant("every crash state, or with other faults every crash point", by_name=True),
         "copies": Variant(
-            "all lose their power when a write has the fewest copies", by_name=True, least_nodes=3
+            "a power loss at an early answer, or with other faults like power",
+            by_name=True,
+            least_nodes=3,
         ),
         "function": Variant(
             "servers crash at a function, or while a thread is held there",
@@ -124,13 +126,8 @@ class Crash(Family):
     }
 
     def draw(self, draft: Draft) -> dict[str, Value]:
-        if draft.variant == "copies":
-            raise UsageError(
-                "crash:copies is a whole run on a cluster of real nodes, without values or other "
-                "faults. Otherwise pass --nemesis unsynced."
-            )
         return {
-            "how": draft.variant,
+            "how": "power" if draft.variant == "copies" else draft.variant,
             "order": draft.order(),
             "round_ms": draft.rng.randint(250, 700),
             "seed": draft.rng.getrandbits(30),

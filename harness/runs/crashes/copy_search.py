@@ -22,6 +22,7 @@ from harness.core.crash_states import KILL, UNSYNCED, CrashState
 from harness.core.findings import Severity, finding
 from harness.core.marks import DiskMarks, SeenMarks, Sighting
 from harness.core.run import RunRecord
+from harness.core.units import SECOND
 from harness.core.verdict import Verdict
 from harness.engine.recovery import LIVENESS
 from harness.runs.crashes.cases import Case
@@ -66,7 +67,7 @@ class CopySearch(Search):
         self._folder, self._run = folder, cast(SystemRun, servers.run)
         self._seen = SeenMarks()
         self._suspects: list[Round] = []
-        servers.times_s[START].append(max(LEAST_START_S, -first.steps[0][0] / 1e9))
+        servers.times_s[START].append(max(LEAST_START_S, -first.steps[0][0] / SECOND))
 
     async def record(self, later: list[tuple[str, ...]], is_late: Callable[[], bool]) -> None:  # noqa: ARG002
         """Makes the writes, and chooses those that had the fewest copies."""
@@ -104,7 +105,10 @@ class CopySearch(Search):
                     await self._explain(suspect, last)
             if self.tally.findings or self.tally.obstacle or is_over():
                 break
-        self.tally.states = self.tally.tried + len(self.tally.undecided)
+        tally = self.tally
+        if not (tally.is_complete or tally.findings or tally.obstacle):
+            tally.remarks.append("To try further suspected writes, raise --time-limit.")
+        tally.states = tally.tried + len(tally.undecided)
 
     def _crash(self, suspect: Round, kind: str, at_ns: int) -> Case:
         victim, *peers = dict.fromkeys((*suspect.slow, *self.servers.nodes))

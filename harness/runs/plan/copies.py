@@ -30,7 +30,7 @@ def counts_copies(
     Raises:
         UsageError, EnvironmentFailure: ``--copies on`` is not possible.
     """
-    spec, is_proof = plan.spec, COPY_SEARCH in plan.spec.nemeses
+    spec, is_proof = plan.spec, plan.searches_crashes and COPY_SEARCH in plan.spec.nemeses
     if spec.copies == "off" or plan.simulated or (plan.searches_crashes and not is_proof):
         return False
     is_local = not (system.remote or plan.runtime == VM)

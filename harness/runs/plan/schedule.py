@@ -14,7 +14,6 @@ from harness.core.nemesis_values import example_of, parse_values
 from harness.core.payloads import SMALL
 from harness.core.periods import lay_out, shifted
 from harness.core.plan import RunSpec
-from harness.core.points import COPY_SEARCH, searches_states
 from harness.core.protocols import Nemesis
 from harness.core.rng import derive
 from harness.core.traits import WorkloadTraits
@@ -147,8 +146,6 @@ def _timetable(
 
 def can_plan(spec: RunSpec, names: tuple[str, ...]) -> bool:
     """Whether a run has enough nodes and time for these nemeses."""
-    if names == (COPY_SEARCH,):
-        return searches_states(replace(spec, nemeses=names))
     try:
         make_schedule(replace(spec, nemeses=names, branches=()), make_nemeses(names))
     except UsageError:

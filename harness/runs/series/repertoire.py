@@ -12,6 +12,7 @@ from harness.core.errors import HarnessError
 from harness.core.fault_names import fault_name
 from harness.core.isolation import READ_COMMITTED, SNAPSHOT_ISOLATION
 from harness.core.plan import RunSpec
+from harness.core.points import COPY_SEARCH, searches_states
 from harness.core.protocols import HasFunctions, HasLeader
 from harness.core.traits import NemesisTraits, WorkloadTraits
 from harness.core.transactions import LIST_APPEND, TRANSACTION_MODELS
@@ -110,6 +111,11 @@ class Repertoire:
 
     def allows(self, fault: str, spec: RunSpec) -> bool:
         """Whether a run with these options can have a fault."""
+        if fault == COPY_SEARCH:
+            alone = replace(self.with_nodes(spec), nemeses=(fault,))
+            lacks_data = spec.server and "{data}" not in spec.server
+            if lacks_data or spec.upgrade or not searches_states(alone):
+                return False
         return not self.system.refusal(fault) and can_plan(self.with_nodes(spec), (fault,))
 
     def with_nodes(self, spec: RunSpec) -> RunSpec:
