@@ -38,6 +38,7 @@ GROUPS = {
     "Faults": (
         "intensity",
         "settled",
+        "copies",
         "trusted",
         "actions",
         "rejoin",
