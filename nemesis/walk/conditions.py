@@ -13,9 +13,10 @@ from harness.analysis.exits import Exited
 from harness.analysis.restarts import START_PAUSE_S, STARTS, Serving, bring_all_back
 from harness.analysis.service import called_node
 from harness.core.cluster import SeesConnections
-from harness.core.operators import leader_of
+from harness.core.operators import leader_of, only_asking
 from harness.core.protocols import FaultContext, HasLeader
 from harness.core.reference_counts import NO_NEW_CALLS
+from harness.core.tasks import cancel_all
 from harness.core.units import SECOND
 from harness.nemesis.faults import REFUSED, in_state, until
 from harness.nemesis.rejoin import changed_nodes, start_exited
@@ -33,6 +34,7 @@ ASK_S = (0.08, 0.3, 1.0)
 READ_S = 3.0
 USUAL_WRITES, USUAL_S = 15, 1.5
 """A busy hop lasts for this number of writes, or for this time."""
+FLOOD_WRITERS = 6
 MANY_WRITES, MOST_WRITES, FLOOD_S = 60, 2000, 4.0
 """A flood makes at least the first number of writes. It ends with a new file, or at a limit."""
 
@@ -115,9 +117,10 @@ class Conditions:
     async def leader(self, present: Collection[str], limits_s: Sequence[float] = ASK_S) -> str:
         """The present node that leads. Empty if there is none, or if the client cannot tell."""
         context = self._context
-        for limit_s in limits_s if context.led else ():
+        for limit_s in limits_s if context.led and present else ():
             assert isinstance(context.target, HasLeader)
-            statuses = await context.target.statuses(context.cluster, limit_s)
+            with only_asking(present):
+                statuses = await context.target.statuses(context.cluster, limit_s)
             if leader := leader_of({node: statuses[node] for node in present if node in statuses}):
                 return leader.node
         return ""
@@ -238,7 +241,8 @@ class Conditions:
         if self._has_answered(node, since_ns):
             return True
         if isinstance(context.target, HasLeader):
-            return node in await context.target.statuses(context.cluster, ASK_S[1])
+            with only_asking([node]):
+                return node in await context.target.statuses(context.cluster, ASK_S[1])
         if context.seen.sets_pace and await listens(context, node):
             return True
         return self._seen.now() > since_ns + READ_S * SECOND
@@ -252,10 +256,10 @@ class Conditions:
 
         await until(is_over, USUAL_S)
 
-    async def flood(self, present: Sequence[str]) -> tuple[int, bool]:
+    async def flood(self, present: Sequence[str]) -> int:
         """Writes until a server has made a new file, such as a snapshot or a part of its log.
 
-        Returns the number of writes, and whether there was such a file or no files are visible.
+        Returns the number of writes.
         """
         context, since_ns = self._context, self._seen.now()
         running = await in_state(context, present, "running")
@@ -268,18 +272,30 @@ class Conditions:
             writes = len([*self._seen.acknowledged(present, since_ns)])
             if writes >= MANY_WRITES:
                 is_new = is_new or bool(await self._files(folders) - before)
-            if (is_new and writes >= MANY_WRITES) or writes >= MOST_WRITES or self._is_stopped():
-                return True
-            context.burst(self._writers(present, since_ns)[0], 2, 16)
-            return False
+            if not self.can_be_quiet:
+                context.burst(self._writers(present, since_ns)[0], 2, 16)
+            return (is_new and writes >= MANY_WRITES) or writes >= MOST_WRITES or self._is_stopped()
 
-        await until(is_enough, FLOOD_S, POLL_S)
-        return writes, is_new
+        async def keep_writing() -> None:
+            while self._calls and self.can_be_quiet:
+                write = self._calls.write(self._writers(present, 0)[0], overwrites=True)
+                await asyncio.sleep(MOMENT_S)
+                await asyncio.wait([write], timeout=LOOK_S)
 
-    async def _files(self, folders: Sequence[Path]) -> set[Path]:
-        def files() -> set[Path]:
+        writers = [asyncio.create_task(keep_writing()) for _ in range(FLOOD_WRITERS)]
+        try:
+            await until(is_enough, FLOOD_S, POLL_S)
+        finally:
+            await cancel_all(writers)
+        return writes
+
+    async def _files(self, folders: Sequence[Path]) -> set[tuple[Path, int]]:
+        """Each with its inode, because a new file may replace one of the same name."""
+
+        def files() -> set[tuple[Path, int]]:
             with suppress(OSError):  # A server may remove a folder meanwhile.
-                return {path for folder in folders for path in folder.rglob("*")}
+                paths = (path for folder in folders for path in folder.rglob("*"))
+                return {(path, path.lstat().st_ino) for path in paths}
             return set()
 
         return await asyncio.to_thread(files) if self._seen.sets_pace else set()

@@ -1,16 +1,18 @@
 """Draws the steps of a walk. An episode is a row of hops, after which the cluster heals.
 
 Each episode has a random part of the ingredients, as in swarm testing (Groce et al., 2012). Leaving
-an ingredient out matters as much as using it. For example, a snapshot repairs a diverged log.
+an ingredient out matters as much as using it. For example, a snapshot repairs a diverged log. The
+ingredients are dealt like cards, so that even a short walk gets each of them.
 """
 
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass, field
 from itertools import permutations
 from random import Random
+from typing import Any, Literal, TypeVar, get_args
 
 from harness.core.operators import MEMBERS, operator_of
 from harness.nemesis.rejoin import member_operator
@@ -19,6 +21,7 @@ from harness.nemesis.walk import ways
 from harness.nemesis.walk.steps import (
     Act,
     Add,
+    Bridge,
     Compact,
     EmptyDisk,
     Ending,
@@ -35,11 +38,11 @@ from harness.nemesis.walk.steps import (
 )
 from harness.nemesis.walk.walker import Walker
 
-HOPS = 4, 12
-"""The fewest and the most hops of an episode. Even a short walk has the first number."""
+HOPS = 3, 6, 6, 9
+"""The numbers of hops in an episode. Even a short walk has the first number."""
 CANDIDATES = 30
 """The next majority is the best of this number of random ones."""
-OFTEN, SOMETIMES, RARELY = 0.7, 0.4, 0.15
+OFTEN, SOMETIMES, RARELY, HARDLY = 0.7, 0.4, 0.15, 0.06
 """The chances of an ingredient in an episode, and of its use in a hop."""
 TIME_SHARE = 0.08
 """A kind of step that is not needed for the hops gets at most this share of the time."""
@@ -54,6 +57,24 @@ PATIENCE, LEAST_PATIENCE_S = 2.5, 1.0
 """A hop waits this many times as long as slow majorities have taken, but at least this time."""
 CHANGE_HOP_MS = 3000
 """The longest hop during a change of the members, which has its own time limit."""
+TAILS = 1, 3, 6, 6, 10, 20
+ROUNDS = (0, 0, 0, 0, 0, 1, 2), (1, 2, 2, 3, 4, 4, 4, 4, 6)
+"""Those of a short and of a longer hop, after their elections. A request and its answer are two."""
+ELECTION_ROUNDS = 2, 2, 3, 4
+"""Guesses for the length of an election that the walk cannot see."""
+
+Card = TypeVar("Card")
+EndsAfter = Literal["", "opening", "election", "serving"]
+Extra = Literal["restarts", "pauses", "bridges", "floods", "disk errors", "load"]
+EXTRAS: Sequence[Collection[Extra]] = (
+    *[()] * 3,
+    *((extra,) for extra in get_args(Extra)),
+    ("restarts",),
+    ("restarts", "floods"),
+    ("pauses",),
+    ("bridges",),
+)
+"""These ingredients undo the states that the others build up, so most episodes have at most one."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,6 +85,8 @@ class Ingredients:
         way, port: how the nodes are separated.
         deposes: whether each majority lacks the last leader.
         lag: one follower after the other stays away for this number of hops, unless it is 0.
+        pauses_leader: whether a leader is paused while it is away, so that it cannot step down.
+        endings: how each hop is cut short.
         stop, disk_error, action: what happens to the shared node between two hops.
     """
 
@@ -74,7 +97,9 @@ class Ingredients:
     has_stars: bool
     has_tails: bool
     has_late_messages: bool
-    cuts_short: bool
+    has_bridges: bool
+    pauses_leader: bool
+    endings: Iterator[Ending | None]
     floods: bool
     overwrites: bool
     is_busy: bool
@@ -100,6 +125,7 @@ class Episodes:
     spent_ns: Counter[type[Step]]
     _leaders: list[str] = field(default_factory=list)
     _failover_s: float = 0.0
+    _decks: dict[str, list[Any]] = field(default_factory=dict)
 
     def steps(self, until_ns: int) -> Iterator[Step]:
         walker, began_ns = self.walker, self.walker.now()
@@ -107,6 +133,9 @@ class Episodes:
         self._failover_s = max(walker.waits_s, default=0)
         until_ns -= min(walker.now() - began_ns, (until_ns - began_ns) // 8)
         yield from self._episode(until_ns)
+        if ways.KILL in self.allowed:
+            yield Stop(nodes=walker.places_of(walker.order), way=ways.KILL)
+            yield Heal()
         while walker.now() < until_ns:
             yield from self._on_healed_cluster()
             yield from self._episode(until_ns)
@@ -126,6 +155,16 @@ class Episodes:
     def _chance(self, share: float) -> bool:
         return self.rng.random() < share
 
+    def _deal(self, deck: str, cards: Sequence[Card]) -> Card:
+        """The next card of a shuffled deck."""
+        rest: list[Card] = self._decks.setdefault(deck, [])
+        if not rest:
+            rest += self.rng.sample(cards, len(cards))
+        return rest.pop()
+
+    def _uses(self, ingredient: str, times: int, of: int) -> bool:
+        return self._deal(ingredient, [turn < times for turn in range(of)])
+
     def _has_time_for(self, *kinds: type[Step]) -> bool:
         return sum(self.spent_ns[kind] for kind in kinds) <= TIME_SHARE * self.spent_ns.total()
 
@@ -141,42 +180,64 @@ class Episodes:
         usable = [*filter(self._works, [*(way for way in wanted if way in self.allowed), *actions])]
         return self.rng.choice(usable) if usable and self._chance(share) else ""
 
-    def _ingredients(self) -> Ingredients:
-        walker, chance = self.walker, self._chance
+    def _extras(self) -> set[Extra]:
+        """Mostly one. A short walk has few episodes, so the first ones are not left to chance."""
+        if not self.spent_ns[Hop]:
+            return {"restarts", "floods"}
+        dealt = self._deal("extras", EXTRAS)
+        return {*dealt, *(extra for extra in get_args(Extra) if self._chance(HARDLY))}
+
+    def _ending_kind(self) -> EndsAfter:
+        walker = self.walker
+        if not walker.gates.exist or (self._is_slow and not self._chance(RARELY)):
+            return ""
+        election: EndsAfter = "election" if walker.context.led else "opening"
+        kinds: list[EndsAfter] = ["", "", "opening", "serving", "serving", *[election] * 3]
+        return self._deal("endings", kinds)
+
+    def _stop_way(self) -> str:
+        if self.walker.waking_ns + self.spent_ns[Stop] > RESTARTS_SHARE * self.spent_ns.total():
+            return ""
+        first = "" if self.spent_ns[Stop] else self._one_of(1, [ways.POWER])
+        return first or self._one_of(1, [*ways.ENDS, ways.KILL, ways.POWER])
+
+    def _ingredients(self, extras: Collection[Extra]) -> Ingredients:
+        walker, is_slow, uses = self.walker, self._is_slow, self._uses
         operator = operator_of(walker.context.target)
         actions = operator.named if operator and ways.ACTION in self.allowed else ()
         ports = [port for port in self.ports if self._works(f"{ways.PORT} {port}")]
         has_spares = len(walker.order) - majority(len(walker.order)) > 1
-        is_slow = self._is_slow
-        way = self._one_of(1 - RARELY if is_slow else RARELY, [ways.RESET])
+        way = self._one_of(1 - RARELY if is_slow else HARDLY, [ways.RESET])
         way = way or self._one_of(RARELY, [ways.PORT] * bool(ports)) or walker.usual_way
-        restarts_ns = walker.waking_ns + self.spent_ns[Stop]
-        may_restart = restarts_ns <= RESTARTS_SHARE * self.spent_ns.total()
-        ends = [*ways.ENDS, ways.KILL, ways.POWER] if may_restart else []
-        # A short walk has few episodes, so chance alone would often leave out all restarts.
-        untried = [way for way in (ways.KILL, ways.POWER) if not walker.tries[way]]
-        stop = self._one_of(1, untried) or self._one_of(SOMETIMES, ends)
+        ends_after = self._ending_kind()
+        pauses_leader = bool(self._one_of("pauses" in extras and not is_slow, [ways.PAUSE]))
+        has_bridges = "bridges" in extras and bool(walker.usual_way) and not is_slow
+        needs_elections = ends_after == "election" or pauses_leader or has_bridges
+        stop = self._stop_way() if "restarts" in extras else ""
         return Ingredients(
             way=way,
             port=self.rng.choice(ports) if way == ways.PORT else 0,
-            deposes=chance(OFTEN),
-            lag=self.rng.randint(2, 3) if chance(OFTEN if has_spares else RARELY) else 0,
-            has_stars=len(walker.order) > 3 and not is_slow and chance(SOMETIMES),
-            has_tails=chance(OFTEN),
-            has_late_messages=walker.gates.exist and chance(OFTEN),
-            cuts_short=walker.gates.exist and chance(RARELY if is_slow else OFTEN),
-            floods=chance(RARELY),
-            overwrites=chance(SOMETIMES),
-            is_busy=chance(RARELY),
-            stop=stop or self._one_of(RARELY, [ways.PAUSE]),
-            disk_error=self._one_of(RARELY, ways.DISK_ERRORS),
+            deposes=needs_elections or self._chance(OFTEN if is_slow else SOMETIMES),
+            lag=self.rng.randint(2, 3) if self._chance(OFTEN if has_spares else HARDLY) else 0,
+            has_stars=len(walker.order) > 3 and not is_slow and uses("stars", 1, 2),
+            has_tails=uses("tails", 4, 5),
+            has_late_messages=walker.gates.exist
+            and (ends_after == "serving" or uses("late", 1, 2)),
+            has_bridges=has_bridges,
+            pauses_leader=pauses_leader,
+            endings=self._endings(ends_after),
+            floods="floods" in extras or not (walker.most_missed or is_slow),
+            overwrites=uses("overwrites", 1, 2),
+            is_busy="load" in extras,
+            stop=stop or self._one_of(HARDLY, [ways.PAUSE]),
+            disk_error=self._one_of("disk errors" in extras, ways.DISK_ERRORS),
             action=self._one_of(SOMETIMES, [ways.COMPACT], actions),
         )
 
     def _on_healed_cluster(self) -> Iterator[Step]:
         """Perhaps moves the leader, or replaces a member or its disk."""
         walker, nodes = self.walker, (self.rng.randrange(len(self.walker.order)),)
-        way = self._one_of(SOMETIMES, [*ways.CHANGES, ways.EMPTY, ways.TRANSFER])
+        way = self._one_of(OFTEN, [*ways.CHANGES, ways.EMPTY, ways.TRANSFER])
         if not (way and self._has_time_for(Remove, Add, EmptyDisk, Transfer)):
             return
         if way == ways.TRANSFER:
@@ -184,8 +245,17 @@ class Episodes:
         elif way == ways.EMPTY:
             yield EmptyDisk(nodes=nodes)
         else:
-            yield Remove(nodes=nodes, way=way, hops=self._during_change())
+            yield self._removal(nodes, way)
             yield Add(hops=self._during_change()) if walker.removal else Heal()
+
+    def _removal(self, nodes: tuple[int, ...], way: str) -> Remove:
+        """Mostly two followers are to leave, and then form a majority without the leader."""
+        hops, count = self._during_change(), len(self.walker.order)
+        if not (hops and way == ways.REMOVE and self._chance(OFTEN)):
+            return Remove(nodes=nodes, way=way, hops=hops)
+        rivals = self.rng.sample(range(1, count), majority(count))
+        hop = Hop(nodes=tuple(sorted(rivals)), way=self.walker.usual_way, tail=1)
+        return Remove(nodes=tuple(rivals[:2]), way=way, hops=(hop.but(limit_ms=hops[0].limit_ms),))
 
     def _during_change(self) -> tuple[Hop, ...]:
         """Without ``members()``, the outcome of an interrupted change would be unknown."""
@@ -193,15 +263,15 @@ class Episodes:
         is_possible = (
             walker.leader and walker.usual_way and not (operator and operator.lacks(MEMBERS))
         )
-        using, size = self._ingredients(), majority(len(walker.order))
-        count = self.rng.randint(0, 2) if is_possible else 0
+        using, size = self._ingredients(()), majority(len(walker.order))
+        count = self.rng.choice((0, 1, 1, 2)) if is_possible else 0
         hops = (self._hop(using, self.rng.sample(walker.order, size)) for _ in range(count))
         return tuple(hop.but(limit_ms=min(hop.limit_ms, CHANGE_HOP_MS)) for hop in hops)
 
     def _episode(self, until_ns: int) -> Iterator[Step]:
-        walker, using, hops = self.walker, self._ingredients(), self.rng.randint(*HOPS)
-        stalls, laggard = 0, ""
-        for number in range(hops):
+        walker, using = self.walker, self._ingredients(self._extras())
+        stalls, laggard, flooded_ns = 0, "", self.spent_ns[Flood]
+        for number in range(self.rng.choice(HOPS)):
             if (walker.now() >= until_ns or stalls >= 2) and walker.tally.hops >= HOPS[0]:
                 break
             self._leaders.append(walker.leader)
@@ -212,9 +282,10 @@ class Episodes:
             nodes = self._next_majority(using, laggard)
             shared = self.rng.choice([node for node in nodes if node in walker.majority] or nodes)
             yield from self._between_hops(using, shared)
+            yield from self._before_hop(using, nodes)
             yield (hop := self._hop(using, nodes))
             stalls += not (hop.ending or walker.is_serving)
-        yield Heal()
+        yield Heal(floods=self.spent_ns[Flood] > flooded_ns and self._has_time_for(Flood))
         if stalls and self._has_time_for(Without):
             yield from self._without_each()
 
@@ -231,16 +302,20 @@ class Episodes:
                 laggard in nodes,
                 using.deposes and walker.leader in nodes,
                 shared * is_far,
+                using.has_stars and not self._former_leaders({*nodes} & {*walker.majority}),
                 self.rng.random(),
             )
 
         size = majority(len(walker.order))
         return min((self.rng.sample(walker.order, size) for _ in range(CANDIDATES)), key=rank)
 
+    def _former_leaders(self, nodes: Collection[str]) -> list[str]:
+        return [node for node in self._leaders[-len(self.walker.order) :] if node in nodes]
+
     def _between_hops(self, using: Ingredients, shared: str) -> Iterator[Step]:
         walker, chance = self.walker, self._chance
         place = (walker.order.index(shared),)
-        if using.floods and chance(SOMETIMES) and self._has_time_for(Flood):
+        if using.floods and not walker.is_healed and chance(OFTEN) and self._has_time_for(Flood):
             yield Flood()
         acts = using.action and self._works(using.action)
         if acts and chance(SOMETIMES) and self._has_time_for(Compact, Act):
@@ -256,14 +331,28 @@ class Episodes:
             writes = self._tail() if using.has_tails and chance(SOMETIMES) else 0
             yield Stop(nodes=walker.places_of(nodes), way=using.stop, writes=writes)
 
+    def _before_hop(self, using: Ingredients, nodes: Sequence[str]) -> Iterator[Step]:
+        """What happens while a leader that will be left out still leads."""
+        walker = self.walker
+        if walker.leader in nodes:
+            return
+        if using.has_bridges and self._chance(OFTEN):
+            shared = walker.places_of({*nodes} & {*walker.majority})
+            length_ms = round(1000 * self._failover_s * self.rng.uniform(0.5, 1.5))
+            yield Bridge(nodes=shared, way=walker.usual_way, length_ms=length_ms)
+        if using.pauses_leader and walker.leader not in ("", *nodes) and self._chance(OFTEN):
+            yield Stop(nodes=walker.places_of([walker.leader]), way=ways.PAUSE)
+
     def _tail(self) -> int:
-        return 1 if self._is_slow else self.rng.choice((1, 3, 6, 10))
+        return 1 if self._is_slow else self.rng.choice(TAILS)
 
     def _hop(self, using: Ingredients, nodes: Sequence[str]) -> Hop:
         walker, chance, rng = self.walker, self._chance, self.rng
         places = walker.places_of(nodes)
-        former = [node for node in self._leaders[-HOPS[0] :] if node in nodes]
-        centre = rng.choice(former if former and chance(OFTEN) else nodes)
+        # After a write, a correct system lets only a shared node win.
+        shared = [node for node in nodes if node in walker.majority]
+        likely = shared if walker.is_serving else self._former_leaders(nodes) or shared
+        centre = rng.choice(likely if likely and chance(OFTEN) else nodes)
         links = permutations(places, 2) if using.has_late_messages else ()
         waits_s = sorted(walker.waits_s) or [0]
         slow_s = max(self._failover_s, waits_s[len(waits_s) * 9 // 10])
@@ -272,10 +361,10 @@ class Episodes:
             way=using.way,
             port=using.port,
             centre=walker.order.index(centre) if using.has_stars else None,
-            tail=self._tail() if using.has_tails and chance(OFTEN) else 0,
+            tail=self._tail() if using.has_tails and not chance(RARELY) else 0,
             late=tuple(self._late(*link) for link in links if chance(OFTEN)),
             writes=rng.choice((0, 1, 1, 1, 5)),
-            ending=self._ending() if using.cuts_short and chance(OFTEN) else None,
+            ending=next(using.endings),
             overwrites=using.overwrites,
             is_busy=using.is_busy,
             limit_ms=round(1000 * max(LEAST_PATIENCE_S, PATIENCE * slow_s)),
@@ -286,10 +375,21 @@ class Episodes:
         few = Late(sender, receiver, self.rng.randint(1, 3), "lost")
         return self.rng.choice((every, every, few, Late(sender, receiver, 0, "overtaken")))
 
-    def _ending(self) -> Ending:
+    def _endings(self, after: EndsAfter) -> Iterator[Ending | None]:
+        """A short hop, a longer one and a whole one take turns.
+
+        So two leaders leave unfinished work, and the third hop shows what has become of it.
+        """
         rng = self.rng
-        if self.walker.context.led and self._chance(SOMETIMES):
-            return Ending("election", 0 if self._chance(SOMETIMES) else rng.randint(1, 5))
-        if self._chance(OFTEN if self.walker.context.led else SOMETIMES):
-            return Ending("serving", rng.choice((1, 1, 2)))
-        return Ending("opening", messages=rng.randint(2, 4 * len(self.walker.order)))
+        while True:
+            if after == "serving":
+                yield from (Ending(after, rng.choice((1, 1, 2))) for _ in range(2))
+            elif after == "election":
+                yield from (Ending(after, rng.choice(rounds)) for rounds in ROUNDS)
+            elif after and self._chance(SOMETIMES):
+                counts = rng.sample(range(1, 4 * len(self.walker.order)), 2)
+                yield from (Ending(after, messages=count) for count in sorted(counts))
+            elif after:
+                election = rng.choice(ELECTION_ROUNDS)
+                yield from (Ending(after, election + rng.choice(rounds)) for rounds in ROUNDS)
+            yield None
