@@ -8,6 +8,7 @@ from dataclasses import replace
 
 from harness.core.payloads import LARGE, SMALL
 from harness.core.plan import RunSpec
+from harness.core.points import COPY_SEARCH
 from harness.core.transactions import LIST_APPEND, TRANSACTION_MODELS
 from harness.runs.series.repertoire import WEIGHTS, Repertoire, unless_given
 from harness.runs.series.themes import LOSSES, READS, Theme
@@ -33,8 +34,10 @@ class Rotation:
 
     def count(self, theme: str, spec: RunSpec) -> None:
         """Counts a run of the theme with this name."""
-        self.runs += 1
         self.turns[theme] += 1
+        if COPY_SEARCH in spec.nemeses:
+            return  # Its few writes are no test of the workload.
+        self.runs += 1
         for context in ("any", theme, spec.dataset):
             self._uses[context, spec.workload] += 1
         self._uses[spec.isolation] += 1

@@ -123,6 +123,8 @@ _NETWORK_WALK = replace(
 )
 _CLUSTER_STATES = Theme("crash:every", 75, LOSSES, datasets=LARGE_FIRST, shortest_s=45)
 """Large data comes first, because only then are keys deleted, which a compaction can remove."""
+_COPIES = Theme("crash:copies", 10, ("append", "set", "register"), datasets=(SMALL,))
+"""It takes only seconds, and tests the cause of a loss that a walk could only guess."""
 _CLUSTER_THEMES = (
     QUIET,
     ALL,
@@ -140,6 +142,7 @@ _CLUSTER_THEMES = (
 )
 
 CLUSTER = (
+    Group("copies", 1, (_COPIES,), least_budget_s=120),
     Group("walk", 38, (_WALK,)),
     Group("network walk", 27, (_NETWORK_WALK,)),
     Group("cluster states", 19, (_CLUSTER_STATES,), least_budget_s=120),

@@ -25,7 +25,7 @@ MAIN = [(("walk",), 3), (("walk:network",), 5), (("crash:every",), 3)]
 
 
 @pytest.fixture
-def explorer(tmp_path):
+def new_explorer(tmp_path):
     methods = ("__init__", "read", "write", "add", "delete", "leader")
     body = "".join(f"    def {name}(self, *_): ...\n" for name in methods)
     (tmp_path / "shop.py").write_text(f"class Shop:\n{body}")
@@ -35,6 +35,25 @@ def explorer(tmp_path):
 
 def kinds_of(specs):
     return [*dict.fromkeys((spec.nemeses, spec.nodes) for spec in specs)]
+
+
+@pytest.fixture
+def explorer(new_explorer):
+    """Makes explorers whose short first run, which counts copies, has passed."""
+
+    def make(*budget_s, **options):
+        chooser = new_explorer(*budget_s, **options)
+        has_counted = next(turns(chooser)).group == "copies"
+        return chooser if has_counted else new_explorer(*budget_s, **options)
+
+    return make
+
+
+def test_a_cluster_with_a_data_folder_begins_with_its_copies(new_explorer):
+    groups = [turn.group for turn in turns(new_explorer(), budget_s=300, overhead_s=10)]
+    assert groups[:2] == ["copies", "walk"]
+    assert groups.count("copies") == 1
+    assert next(turns(new_explorer(server="sh {peers:7000}"))).group == "walk"
 
 
 def fails(faults, *steps):
