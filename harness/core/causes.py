@@ -110,7 +110,7 @@ TITLES = {
 ADVICE = {
     NEVER_STORED: "Check which paths answer a client before the write is in a file.",
     UNREPLICATED: "Check that the answer waits until a majority has stored this very entry.",
-    NOT_ON_DISK: "Check that each node syncs an entry before it confirms it or counts itself.",
+    NOT_ON_DISK: "Check that nodes confirm only synced entries, and that answers wait for this.",
     LEADER_WITHOUT_WRITE: "Check that a node votes once, and only for a log as new as its own.",
     REMOVED: "Check that truncation, compaction and recovery keep every committed entry.",
     APPLIED_TWICE: "Check that a repeated request is recognised, also by a new leader.",

@@ -3,13 +3,16 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Awaitable, Callable, Sequence
+from math import inf
 from typing import NamedTuple, cast
 
 from harness.core.cluster import DiskControl, DiskTrouble
+from harness.core.marks import STORING
 from harness.core.operations import Call, Completion, Operation
 from harness.core.steps import only_reads
 from harness.core.tasks import task_group
+from harness.core.traits import WorkloadTraits
 from harness.core.units import MILLISECOND
 from harness.runs.crashes.cluster_steps import ClusterSteps
 from harness.runs.crashes.servers import Servers
@@ -18,6 +21,8 @@ from harness.runs.crashes.timeline import READ, WRITE, Timeline
 SLOW_SYNC_NS = 120 * MILLISECOND
 PAUSE_S = 0.15
 """A longer pause would often cause an election."""
+TRIES = 3
+"""A round needs another write after a refused one, or one that repeats a value."""
 QUIET_S = 0.15
 """The time in which the nodes catch up after a write."""
 
@@ -45,25 +50,37 @@ class SlowMajority(ClusterSteps):
         self.rounds: list[Round] = []
         self._pauses: Sequence[str] = ()
         self._resumed_ns = 0
+        self._has_labels = WorkloadTraits.of(self.workload).has_payloads
 
     async def _follow(self, step: str, *, is_near_end: bool) -> None:  # noqa: ARG002
         nodes = self.servers.nodes
-        for hinder in (self._with_slow_syncs, self._with_pause):
-            for place in range(len(nodes)):
-                order = (*nodes[place:], *nodes[:place])
-                self.running, slow = [*order], order[(len(nodes) - 1) // 2 :]
-                await self._take(WRITE)  # This connects the client.
-                await asyncio.sleep(QUIET_S)
-                began_ns = self.timeline.now()
-                paused_until_ns = await hinder(slow)
-                await asyncio.sleep(QUIET_S)
-                self.rounds += [
-                    Round(write, slow, (write.end or 0) < paused_until_ns, self.timeline.now())
-                    for write in self.timeline.acknowledged()
-                    if write.start >= began_ns
-                ]
+        orders = [(*nodes[place:], *nodes[:place]) for place in range(len(nodes))]
+        took_ns = {order: await self._round(order, self._with_slow_syncs) for order in orders}
+        # A node that answers early comes first, because a pause may end its leadership.
+        for order in sorted(orders, key=took_ns.__getitem__):
+            await self._round(order, self._with_pause)
         await self._take(WRITE)
         await self._take(READ)
+
+    async def _round(
+        self, order: tuple[str, ...], hinder: Callable[[Sequence[str]], Awaitable[int]]
+    ) -> float:
+        """Writes at the first node, and hinders the last ones. Returns the time of the answer."""
+        self.running, slow = [*order], order[(len(order) - 1) // 2 :]
+        await self._take(WRITE)  # This connects the client.
+        await asyncio.sleep(QUIET_S)
+        for _ in range(TRIES):
+            earlier = [write.call for write in self.timeline.acknowledged()]
+            paused_until_ns = await hinder(slow)
+            await asyncio.sleep(QUIET_S)
+            for write in self.timeline.acknowledged()[len(earlier) :]:
+                if write.end and not (
+                    write.call.f in STORING and self._has_labels and write.call in earlier
+                ):
+                    is_paused = write.end < paused_until_ns
+                    self.rounds.append(Round(write, slow, is_paused, self.timeline.now()))
+                    return write.end - write.start
+        return inf
 
     async def _with_slow_syncs(self, nodes: Sequence[str]) -> int:
         disks = cast(DiskControl, self.servers.disk)
