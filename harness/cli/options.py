@@ -53,6 +53,7 @@ GROUPS = {
     "Faults": (
         "intensity",
         "settled",
+        "copies",
         "trusted",
         "actions",
         "rejoin",

@@ -113,6 +113,11 @@ class Crash(Family):
         "kill": Variant("servers are killed between two file operations", loses_unsynced=False),
         "power": Variant("servers lose their power between two file operations"),
         "every": Variant("every crash state, or with other faults every crash point", by_name=True),
+        "copies": Variant(
+            "a power loss at an early answer, or with other faults like power",
+            by_name=True,
+            least_nodes=3,
+        ),
         "function": Variant(
             "servers crash at a function, or while a thread is held there",
             by_name=True,
@@ -122,7 +127,7 @@ class Crash(Family):
 
     def draw(self, draft: Draft) -> dict[str, Value]:
         return {
-            "how": draft.variant,
+            "how": "power" if draft.variant == "copies" else draft.variant,
             "order": draft.order(),
             "round_ms": draft.rng.randint(250, 700),
             "seed": draft.rng.getrandbits(30),
