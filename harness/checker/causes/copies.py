@@ -53,7 +53,7 @@ def with_copies(record: RunRecord, anomaly: Anomaly, cause: Cause) -> Cause:
 
 
 def write_of(record: RunRecord, anomaly: Anomaly, copies: Copies) -> WriteCopies | None:
-    """The write that is lost, doubled or missed. Of several lost ones, it is the first."""
+    """The write that is lost, doubled or missed. Of several in a proof, it is the last."""
     known = {**copies.doubtful, **copies.writes}
     named = [call for call in named_by(record, anomaly) if call.index in known]
     suspects: Sequence[Operation] = ()
@@ -71,6 +71,8 @@ def write_of(record: RunRecord, anomaly: Anomaly, copies: Copies) -> WriteCopies
                 if written(call) not in shown
             ]
         lost = (call for call in lost_changes(record, anomaly) if call.call.key == anomaly.key)
+        # A register may rightly have lost the earlier ones to the last one.
+        suspects = sorted(suspects, key=end_of)[-1:]
         suspects = suspects or [call for call in lost if call.index in known]
     return known[min(suspects, key=end_of).index] if suspects else None
 

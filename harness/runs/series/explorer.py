@@ -103,7 +103,8 @@ class Explorer:
         self._scale = min(1.0, budget_s / full_s)
         self._groups = {group.name: group for group in groups_for(can, self._budget_s)}
         shares = {name: group.share for name, group in self._groups.items()}
-        self._shares = TimeShares(shares, min(budget_s, full_s) if can.walks else 0.0)
+        urgent = [name for name, group in self._groups.items() if group.is_urgent]
+        self._shares = TimeShares(shares, min(budget_s, full_s) if can.walks else 0.0, urgent)
         self._rotation = Rotation(can)
         self._lessons = Lessons(can, accepted.of_system(can.system.spec))
         self._overheads_s = defaultdict[int, list[float]](list)

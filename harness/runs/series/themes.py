@@ -74,12 +74,14 @@ class Group:
     Attributes:
         share: it counts in proportion to the shares of the other groups that have a possible run.
         least_budget_s: a suite with a smaller budget leaves the group out.
+        is_urgent: whether it gets the second run, however small its share is.
     """
 
     name: str
     share: float
     themes: tuple[Theme, ...]
     least_budget_s: float = 0.0
+    is_urgent: bool = False
 
 
 ALL = Theme("all", 20, LOSSES, shortest_s=15)
@@ -142,8 +144,8 @@ _CLUSTER_THEMES = (
 )
 
 CLUSTER = (
-    Group("copies", 1, (_COPIES,), least_budget_s=120),
     Group("walk", 38, (_WALK,)),
+    Group("copies", 1, (_COPIES,), least_budget_s=120, is_urgent=True),
     Group("network walk", 27, (_NETWORK_WALK,)),
     Group("cluster states", 19, (_CLUSTER_STATES,), least_budget_s=120),
     Group("cluster", 9, _CLUSTER_THEMES),

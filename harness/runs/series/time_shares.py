@@ -12,10 +12,13 @@ class TimeShares:
     Args:
         horizon_s: the shares refer to at least this much time. So the large shares come first, and
             a group whose run has ended early continues before the small shares begin.
+        urgent: these groups follow the first run.
     """
 
-    def __init__(self, shares: Mapping[str, float], horizon_s: float = 0.0) -> None:
-        self._shares = shares
+    def __init__(
+        self, shares: Mapping[str, float], horizon_s: float = 0.0, urgent: Sequence[str] = ()
+    ) -> None:
+        self._shares, self._urgent = shares, urgent
         self._horizon_s = horizon_s
         self._used_s = defaultdict[str, float](float)
         self._running: dict[int, tuple[str, float]] = {}
@@ -40,6 +43,8 @@ class TimeShares:
             used_s[group] += pace * time_limit_s
         if not used_s:
             return groups[0]
+        if waiting := [group for group in self._urgent if group in groups and group not in used_s]:
+            return waiting[0]
         whole_s = max(self._horizon_s, sum(used_s[group] for group in groups))
         unit_s = whole_s / sum(self._shares[group] for group in groups)
         return max(groups, key=lambda group: self._shares[group] * unit_s - used_s[group])

@@ -25,7 +25,7 @@ MAIN = [(("walk",), 3), (("walk:network",), 5), (("crash:every",), 3)]
 
 
 @pytest.fixture
-def new_explorer(tmp_path):
+def explorer(tmp_path):
     methods = ("__init__", "read", "write", "add", "delete", "leader")
     body = "".join(f"    def {name}(self, *_): ...\n" for name in methods)
     (tmp_path / "shop.py").write_text(f"class Shop:\n{body}")
@@ -34,26 +34,18 @@ def new_explorer(tmp_path):
 
 
 def kinds_of(specs):
-    return [*dict.fromkeys((spec.nemeses, spec.nodes) for spec in specs)]
+    return [
+        *dict.fromkeys(
+            (spec.nemeses, spec.nodes) for spec in specs if spec.nemeses != ("crash:copies",)
+        )
+    ]
 
 
-@pytest.fixture
-def explorer(new_explorer):
-    """Makes explorers whose short first run, which counts copies, has passed."""
-
-    def make(*budget_s, **options):
-        chooser = new_explorer(*budget_s, **options)
-        has_counted = next(turns(chooser)).group == "copies"
-        return chooser if has_counted else new_explorer(*budget_s, **options)
-
-    return make
-
-
-def test_a_cluster_with_a_data_folder_begins_with_its_copies(new_explorer):
-    groups = [turn.group for turn in turns(new_explorer(), budget_s=300, overhead_s=10)]
-    assert groups[:2] == ["copies", "walk"]
+def test_a_cluster_with_a_data_folder_tests_its_copies_after_the_first_walk(explorer):
+    groups = [turn.group for turn in turns(explorer(), budget_s=300, overhead_s=10)]
+    assert groups[:2] == ["walk", "copies"]
     assert groups.count("copies") == 1
-    assert next(turns(new_explorer(server="sh {peers:7000}"))).group == "walk"
+    assert specs_of(explorer(server="sh {peers:7000}"), 2)[1].nemeses != ("crash:copies",)
 
 
 def fails(faults, *steps):
@@ -88,8 +80,8 @@ def test_a_minute_has_a_whole_walk_and_no_search_that_could_not_end(explorer):
 
 
 def test_a_long_run_is_shortened_to_the_rest_of_the_budget(explorer):
-    made = [*turns(explorer(), budget_s=130, overhead_s=20)]
-    assert [turn.spec.time_limit_s for turn in made] == [40, 42]
+    made = [*turns(explorer(), budget_s=160, overhead_s=20)]
+    assert [turn.spec.time_limit_s for turn in made] == [40, 10, 42]
 
 
 def test_a_fixed_size_holds_for_all_themes(explorer):
@@ -133,8 +125,8 @@ def test_the_first_search_has_large_registers_if_the_client_can_delete(explorer)
 @pytest.mark.parametrize(("step", "following"), [("power", "walk:disks"), ("kill", "walk")])
 def test_a_failed_walk_gets_its_time_back_and_avoids_power_losses(explorer, step, following):
     chooser = explorer()
-    specs = specs_of(chooser, 2, fails("walk", "partition", step))
-    assert specs[1].nemeses == (following,)
+    specs = specs_of(chooser, 3, fails("walk", "partition", step))
+    assert specs[2].nemeses == (following,)
     assert any("more runs of walk" in hint for hint in chooser.hints) == (step == "power")
 
 
