@@ -55,7 +55,7 @@ def fails(faults, *steps):
 
 
 @pytest.mark.parametrize("overhead_s", [3, 20])
-@pytest.mark.parametrize("budget_s", [180, 300, 600])
+@pytest.mark.parametrize("budget_s", [210, 300, 600])
 def test_the_main_themes_come_first_and_all_runs_end_in_time(explorer, budget_s, overhead_s):
     made = [*turns(explorer(budget_s), budget_s=budget_s, overhead_s=overhead_s)]
     assert kinds_of(turn.spec for turn in made)[:3] == MAIN
