@@ -24,7 +24,7 @@ from harness.core.marks import DiskMarks, SeenMarks, Sighting
 from harness.core.run import RunRecord
 from harness.core.units import SECOND
 from harness.core.verdict import Verdict
-from harness.engine.recovery import LIVENESS
+from harness.engine.recovery import LIVENESS, exited_nodes
 from harness.runs.crashes.cases import Case
 from harness.runs.crashes.causes import guess
 from harness.runs.crashes.cluster_search import NO_RETURN
@@ -75,8 +75,9 @@ class CopySearch(Search):
         try:
             await self._run.begin_counting(servers.cluster)
         except MarksRefused as error:
-            self.tally.obstacle = f"{error}. Pass --copies off"
-            return
+            if await exited_nodes(servers.cluster):  # Otherwise small values will do.
+                self.tally.obstacle = f"{error}. Pass --copies off"
+                return
         await (steps := SlowMajority(servers, first)).run()
         self._seen = await self._run.counting.end()
         self._save(self._seen)
