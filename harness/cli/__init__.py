@@ -22,6 +22,7 @@ from typing import Any
 import click
 
 from harness import __version__
+from harness.cli.help_all import help_all_option, wants_all
 from harness.core.errors import HarnessError
 from harness.core.gc_control import gc_disabled
 from harness.core.settings import without_secrets_of
@@ -35,13 +36,17 @@ SHORT_HELP = """\
 harness tests whether a cluster, a library or an application keeps its promises
 while faults are injected.
 
-  harness run --nemesis partition   test the reference Raft with network partitions
+  harness run --nemesis partition   test the included Raft cluster
   harness new client NAME           write a client for your own system
-  harness check FILE                check a recorded history (JSON lines, Jepsen, Porcupine)
-  harness doctor                    show what works on this machine
+  harness suite --budget 10m        let the harness choose the faults
+  harness shrink runs/latest        reduce a failed run to the steps that matter
+  harness accept ID --reason TEXT   let CI pass despite a known finding
 
-`harness --help` lists all commands. `harness COMMAND --help` describes one of them.
+`harness --help` lists more commands. `harness COMMAND --help` describes one.
 """
+
+SELDOM_NEEDED = "More commands"
+"""The section that only ``--help-all`` shows."""
 
 TASKS = {
     "Test a system": {
@@ -49,30 +54,28 @@ TASKS = {
         "suite": "Test a system with many workloads and faults.",
         "check": "Check recorded histories or stored runs.",
     },
-    "Understand a failure": {
-        "replay": "Repeat a stored run.",
+    "After a failure": {
         "shrink": "Find the smallest run that still fails in the same way.",
-        "explain": "Find the moment at which a violation became inevitable.",
-        "bisect": "Find the first commit in which a run's violation occurs.",
+        "replay": "Repeat a stored run.",
         "accept": "Accept a finding, so that it no longer fails runs and suites.",
-    },
-    "Show results": {
-        "report": "Write the report of a stored run again.",
-        "serve": "Show all runs and reports on a web page.",
     },
     "Set up and clean up": {
         "new": "Write an example of a client or a plug-in.",
         "list": "List systems, workloads, faults, models, checks and runs.",
         "doctor": "Show what works on this machine, and how to install the rest.",
-        "get": "Install programs that a target needs.",
         "clean": "Remove what killed runs have left behind.",
     },
-    "See what the harness finds": {
+    SELDOM_NEEDED: {
+        "explain": "Find the moment at which a violation became inevitable.",
+        "bisect": "Find the first commit in which a run's violation occurs.",
+        "report": "Write the report of a stored run again.",
+        "serve": "Show all runs and reports on a web page.",
+        "get": "Install programs that a target needs.",
         "museum": "Demonstrate known bugs of real systems.",
         "zoo": "Count the reference Raft's seeded bugs that the harness finds.",
     },
 }
-"""The sections of ``harness --help``."""
+"""The sections of ``harness --help-all``."""
 
 COMMANDS = {name: words for commands in TASKS.values() for name, words in commands.items()}
 """The commands, each with its short help.
@@ -106,16 +109,19 @@ class Command(click.Command):
 class Group(click.Group):
     """A group whose help orders the commands by task."""
 
-    def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:  # noqa: ARG002
+    def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
         """Writes a section for each task."""
         width = max(map(len, COMMANDS))
         for task, commands in TASKS.items():
+            if task == SELDOM_NEEDED and not wants_all(ctx):
+                continue
             with formatter.section(task):
                 formatter.write_dl([(name.ljust(width), it) for name, it in commands.items()])
 
 
 @click.group(
     cls=Group,
+    params=[help_all_option("Show all commands.")],
     commands=[Command(name, short_help=words) for name, words in COMMANDS.items()],
     invoke_without_command=True,
     epilog='Tab completion: eval "$(_HARNESS_COMPLETE=bash_source harness)"',

@@ -47,7 +47,13 @@ RESULTS = {True: "violation", False: "not this violation", None: "no result"}
     "The maximum number of runs per moment. "
     f"Default: {SIMULATED_COUNT} in simulation, {REAL_COUNT} on real nodes.",
 )
-@click.option("--timeout", type=SECONDS, help="How long to search, in seconds. Default: no limit.")
+@click.option(
+    "--budget",
+    "--timeout",
+    "timeout",
+    type=SECONDS,
+    help="How long to search, in seconds. Default: no limit.",
+)
 @click.option(
     "--check",
     help="The check whose violation to explain, such as linearizable. Default: the one with the "

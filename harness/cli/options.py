@@ -12,6 +12,7 @@ import click
 from click.core import ParameterSource
 
 from harness.cli.completion import complete
+from harness.cli.help_all import help_all_option, wants_all
 from harness.cli.option_types import Promise, checked
 from harness.core.compose_paths import join_paths
 from harness.core.dry_run import dry_run
@@ -76,17 +77,7 @@ GROUPS = {
 }
 """The sections of ``--help-all``. All other options are in one more section at the end."""
 
-
-def _show_all(context: click.Context, _: click.Parameter, wanted: bool) -> None:
-    if wanted and not context.resilient_parsing:
-        context.meta["help_all"] = True
-        click.echo(context.get_help())
-        context.exit()
-
-
-_HELP_ALL = click.Option(
-    ["--help-all"], is_flag=True, is_eager=True, callback=_show_all, help="Show all options."
-)
+_HELP_ALL = help_all_option("Show all options.")
 
 
 def _brief(option: click.Option) -> click.Option:
@@ -106,11 +97,11 @@ class GroupedCommand(click.Command):
     def format_options(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
         """Writes one section for each group."""
         options = (param for param in self.get_params(ctx) if isinstance(param, click.Option))
-        if "help_all" not in ctx.meta:
+        if not wants_all(ctx):
             options = (_brief(option) for option in options)
         rows = {option.name: option.get_help_record(ctx) for option in options}
         groups = {**GROUPS, "Runs and output": tuple(rows)}
-        for title, names in groups.items() if "help_all" in ctx.meta else [("Options", (*CORE,))]:
+        for title, names in groups.items() if wants_all(ctx) else [("Options", (*CORE,))]:
             if shown := [row for name in names if (row := rows.pop(name, None))]:
                 with formatter.section(title):
                     formatter.write_dl(shown, col_max=20)

@@ -36,10 +36,16 @@ GROUPS = {
     "Network": "partition slow rate loss duplicate reorder corrupt late answers awkward-clients",
     "Durability": "power crash disk unsynced unreplicated",
     "Operators' actions": "membership transfer snapshot upgrade action",
-    "Elections": "churn unaware deposed comeback survivors stalemate steady handover",
-    "Replication": "laggard bounce backlog rivals idle shuffle",
 }
-BUILT_IN = " ".join(GROUPS.values()).split()
+"""The sections of ``harness list nemeses``."""
+
+SPECIALISED = (
+    "churn unaware deposed comeback survivors stalemate steady handover "
+    "laggard bounce backlog rivals idle shuffle"
+)
+"""Faults of elections and replication. They overlap with ``walk``, so only full lists have them."""
+
+BUILT_IN = " ".join((*GROUPS.values(), SPECIALISED)).split()
 """The ids, beginning with the most common faults."""
 
 

@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from harness.core.fault_names import BUILT_IN, NAMES, fault_id, fault_name
+from harness.core.fault_names import BUILT_IN, NAMES, SPECIALISED, fault_id, fault_name
 from harness.core.plugins import PLUGGED
 from harness.hypothesis.faults import kinds_of
 from harness.runs.plan import plugins
@@ -33,12 +33,20 @@ def test_a_plug_in_keeps_its_name(monkeypatch):
     assert (fault_id("bandwidth"), fault_name("rate")) == ("bandwidth", "rate")
 
 
-def test_each_fault_has_one_short_line(tmp_path):
+def test_each_common_fault_has_one_short_line(tmp_path):
     assert sorted(BUILT_IN) == [*plugins.found("nemeses")]
     lines = harness("list", "nemeses", cwd=tmp_path).stdout.splitlines()
     listed = [line.split()[0] for line in lines if line.startswith("    ")]
-    assert listed == [*map(fault_name, BUILT_IN), "crash:every", "pause:threads"]
+    common = [fault_name(name) for name in BUILT_IN if name not in SPECIALISED.split()]
+    assert listed == [*common, "crash:copies", "crash:every", "pause:threads"]
     assert max(map(len, lines)) <= 80
+    assert "`harness list nemeses all`" in lines[-1]
+
+
+def test_the_full_list_has_every_fault(tmp_path):
+    lines = harness("list", "nemeses", "all", cwd=tmp_path).stdout.splitlines()
+    titles = {line.split()[0].rstrip(":") for line in lines if line[:1].isalpha()}
+    assert titles == {*map(fault_name, BUILT_IN)}
 
 
 @pytest.mark.parametrize(

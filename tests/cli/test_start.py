@@ -9,7 +9,7 @@ import sys
 
 import pytest
 
-from harness.cli import COMMANDS, main
+from harness.cli import COMMANDS, cli, main
 from harness.cli.run import run_command
 from tests.cli.commands import environment
 
@@ -38,11 +38,34 @@ def test_without_a_command_no_slow_module_is_imported(arguments: tuple[str, ...]
 def test_the_help_groups_all_commands_and_begins_with_run(
     capsys: pytest.CaptureFixture[str],
 ) -> None:
-    assert main(["--help"]) == 0
+    assert main(["--help-all"]) == 0
     sections = capsys.readouterr().out.split("\n\n")
     groups = [names for it in sections if (names := re.findall(r"(?m)^  ([a-z]+)  ", it))]
     assert len(groups) > 1 and groups[0][0] == "run"
     assert sorted(name for it in groups for name in it) == sorted(COMMANDS)
+
+
+def test_the_short_help_leaves_out_rare_commands(capsys: pytest.CaptureFixture[str]) -> None:
+    assert main(["--help"]) == 0
+    shown = {*re.findall(r"(?m)^  ([a-z-]+)  ", capsys.readouterr().out)}
+    assert shown >= {"run", "suite", "shrink", "accept", "--help-all"}
+    assert "zoo" not in shown
+
+
+def test_the_short_list_names_the_other_lists(capsys: pytest.CaptureFixture[str]) -> None:
+    assert main(["list"]) == 0
+    output = capsys.readouterr().out
+    assert re.findall(r"(?m)^(\w+): ", output) == ["targets", "workloads", "nemeses"]
+    assert output.endswith("runtimes, models, checkers, findings, bugs, runs\n")
+
+
+@pytest.mark.parametrize(("name", "older"), [("shrink", "--time"), ("explain", "--timeout")])
+def test_a_search_takes_its_budget_under_both_names(name: str, older: str) -> None:
+    new, old = (
+        cli.commands[name].make_context(name, ["RUN", flag, "2m"]).params
+        for flag in ("--budget", older)
+    )
+    assert new == old and 120 in new.values()
 
 
 @pytest.mark.parametrize("name", COMMANDS)

@@ -132,7 +132,7 @@ def why_no_script(record: RunRecord, run: SystemRun, signature: Signature) -> st
             signature.checker in TRACED or signature.checker not in plan.checkers
         ),
         f"a script cannot name the fault {' '.join(unnamed[:1])}": bool(unnamed),
-        f"{calls:,} calls are too many for a script. Raise --time": calls > MOST_CALLS,
+        f"{calls:,} calls are too many for a script. Raise --budget": calls > MOST_CALLS,
     }
     return next(filter(reasons.get, reasons), "")
 
