@@ -18,51 +18,54 @@ nav:
   - Start:
       - index.md
       - how-it-works.md
-      - jepsen.md
-      - limits.md
   - Tutorials:
       - tutorials/cluster.md
       - tutorials/library.md
       - tutorials/application.md
-  - Connect:
+  - Guide:
       - your-system.md
       - clients.md
-      - sql.md
-      - embedded.md
-      - application.md
-      - services.md
-      - remote.md
-      - maelstrom.md
-  - Choose:
-      - workloads.md
-      - nemeses.md
-      - walk.md
-      - crashes.md
-      - copies.md
-      - calls.md
-      - threads.md
-      - logs.md
-      - watch.md
-      - load.md
-  - Understand:
       - verdicts.md
-      - transactions.md
-      - debugging.md
-      - vm.md
-      - troubleshooting.md
-  - Automate:
       - ci.md
-      - python.md
-      - checking.md
-      - extending.md
+      - debugging.md
+      - troubleshooting.md
   - Reference:
-      - Commands and options: options.md
-      - api.md
-      - What works where: features.md
-      - history-format.md
-      - trace-format.md
-      - reference-raft.md
-      - compatibility.md
+      - The harness:
+          - Commands and options: options.md
+          - limits.md
+          - What works where: features.md
+          - compatibility.md
+          - jepsen.md
+      - Systems:
+          - sql.md
+          - embedded.md
+          - application.md
+          - services.md
+          - remote.md
+          - maelstrom.md
+      - Faults:
+          - nemeses.md
+          - walk.md
+          - copies.md
+          - crashes.md
+          - calls.md
+          - threads.md
+      - Workloads:
+          - workloads.md
+          - transactions.md
+          - logs.md
+          - watch.md
+      - Python:
+          - python.md
+          - extending.md
+          - api.md
+      - Recorded data:
+          - checking.md
+          - history-format.md
+          - trace-format.md
+      - Repeatable runs:
+          - vm.md
+          - reference-raft.md
   - Evidence:
       - track-record.md
       - real-systems.md

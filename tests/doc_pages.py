@@ -25,7 +25,7 @@ def follow(name: str, folder: Path) -> Iterator[tuple[str, str]]:
 
     A ``sh`` block is a script, and a ``text`` block directly after it is its output. Any other
     block belongs to the file that the text before it names last. A ``diff`` block changes this
-    file, and other blocks are added to its end.
+    file, and other blocks are added to its end, unless they quote the file.
     """
     parts = BLOCK.split(PAGES[name].read_text())
     found = list(zip(parts[::3], parts[1::3], parts[2::3], strict=False))
@@ -38,7 +38,10 @@ def follow(name: str, folder: Path) -> Iterator[tuple[str, str]]:
             path = folder / files[-1]
             path.parent.mkdir(parents=True, exist_ok=True)
             old = path.read_text() if path.exists() else ""
-            path.write_text(patched(old, code) if language == "diff" else f"{old}\n{code}".lstrip())
+            if language == "diff":
+                path.write_text(patched(old, code))
+            elif code not in old:
+                path.write_text(f"{old}\n{code}".lstrip())
 
 
 def patched(text: str, diff: str) -> str:

@@ -29,7 +29,7 @@ ENDING = """\
 | variable | meaning |
 |---|---|
 | `HARNESS_SQL_PASSWORD` | The database's [password](sql.md#passwords), which stored runs omit. |
-| `HARNESS_SHARED_CORE=0` | Lets the [threads of clients](load.md) use all cores. |
+| `HARNESS_SHARED_CORE=0` | Lets the [threads of clients](clients.md#more-load) use all cores. |
 | `HARNESS_FORK=0` | Restarts [a library](embedded.md) in a new Python interpreter, not in a fork. |
 | `HARNESS_DEBIAN_MIRROR` | The Debian mirror that has the kernel for [`--runtime vm`](vm.md). |
 | `HARNESS_TRACEBACK=1` | Prints a traceback if a part of the report fails. |

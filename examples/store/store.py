@@ -6,7 +6,7 @@ leader. When the partition heals, the writes that this second leader acknowledge
 
     python3 store.py --me a:8000 --nodes a:8000,b:8000,c:8000
 
-GET /KEY → {"value": …} · POST /KEY {"value": …} → {} · GET /leader → {"leader": "a:8000"}
+GET /KEY → {"value": …} · PUT or POST /KEY {"value": …} → {} · GET /leader → {"leader": "a:8000"}
 """
 
 import argparse
@@ -87,6 +87,10 @@ class Handler(BaseHTTPRequestHandler):
             return {}
 
         self.at_leader(write, body)
+
+    def do_PUT(self) -> None:
+        """Does the same as POST."""
+        self.do_POST()
 
     def at_leader(self, act: Any, body: Any = None) -> None:
         """Handles the request here if this node is the leader, and forwards it otherwise."""

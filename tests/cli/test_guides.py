@@ -34,7 +34,8 @@ def first_example(name: str, folder: Path) -> tuple[str, str]:
 
 
 @pytest.mark.parametrize(
-    "name", ["workloads", "verdicts", "transactions", "debugging", "extending", "checking"]
+    "name",
+    ["nemeses", "workloads", "verdicts", "transactions", "debugging", "extending", "checking"],
 )
 def test_a_repeatable_example_prints_what_the_guide_shows(name: str, tmp_path: Path) -> None:
     commands, shown = first_example(name, tmp_path)

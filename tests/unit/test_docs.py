@@ -41,6 +41,12 @@ def test_the_site_lists_every_page() -> None:
     assert sorted(listed) == sorted(pages)
 
 
+def test_the_readme_or_the_quick_start_links_to_every_page() -> None:
+    text = PAGES["README.md"].read_text() + PAGES["index.md"].read_text()
+    linked = {*re.findall(r"([\w-]+\.md)[)#]", text)}
+    assert {path.name for path in (ROOT / "docs").rglob("*.md")} <= linked
+
+
 def test_the_package_and_the_docs_name_the_same_version() -> None:
     assert tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["version"] == __version__
     assert re.findall(r"(?m)^## (\d\S*)", PAGES["CHANGELOG.md"].read_text())[0] == __version__
