@@ -426,7 +426,8 @@ async def all_vote(context: FaultContext) -> Proof:
     finally:
         context.release(CHANGING)
     if operator and (late := await operator.unfinished(REMOVE)):
-        return Proof(False, late)
+        # The system may have lost or postponed the change, which is no failure of the machine.
+        return Proof(False, late, {NOT_DONE: done})
     if done:
         return Proof(True, state)
     gone = await in_state(context, context.cluster.nodes, "gone")

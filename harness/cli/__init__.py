@@ -25,11 +25,11 @@ from harness import __version__
 from harness.core.errors import HarnessError
 from harness.core.gc_control import gc_disabled
 from harness.core.settings import without_secrets_of
+from harness.core.signals import noting_ctrl_c
 from harness.core.utf8 import restart_in_utf8
 from harness.core.verdict import ExitCode
 from harness.privacy.output import delivered
 from harness.privacy.redaction import Redactor
-from harness.runs.signals import noting_ctrl_c
 
 SHORT_HELP = """\
 harness tests whether a cluster, a library or an application keeps its promises

@@ -16,7 +16,7 @@ from typing import Any, NoReturn, TypeAlias
 
 from harness.core.children import Lifeline
 from harness.core.errors import EnvironmentFailure
-from harness.runs.signals import delayed
+from harness.core.signals import delayed
 
 Work: TypeAlias = Callable[[Callable[[Any], None]], None]
 """A function that runs in a worker. Its argument sends a result to the parent."""

@@ -12,10 +12,10 @@ from pathlib import Path
 
 from harness.core.errors import OutOfTime, UsageError
 from harness.core.protocols import Limits
+from harness.core.signals import raise_lost_ctrl_c
 from harness.histories.formats import read_history, read_merged
 from harness.runs.judge.history import judge_history
 from harness.runs.judge.run_checks import Choices, Judged
-from harness.runs.signals import raise_lost_ctrl_c
 
 LONGEST_TIMER_S = 1e8
 

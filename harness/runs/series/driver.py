@@ -10,7 +10,7 @@ from threading import Event
 from typing import Protocol
 
 from harness.core.plan import RunSpec
-from harness.runs.signals import noting_ctrl_c
+from harness.core.signals import noting_ctrl_c
 from harness.suites.campaign import RunSummary
 
 POLL_S = 0.25

@@ -16,6 +16,7 @@ from harness.core.errors import DiskFull, EnvironmentFailure, UsageError
 from harness.core.operations import Operation
 from harness.core.plan import Plan
 from harness.core.run import RunRecord
+from harness.core.signals import noting_ctrl_c
 from harness.core.values import freeze
 from harness.core.verdict import ExitCode, Verdict, gravity
 from harness.engine.scripts import script_of
@@ -25,7 +26,6 @@ from harness.runs.plan.prepare import plan_of, prepare_again
 from harness.runs.shrink.shrinking import Failure, shrink
 from harness.runs.shrink.walk_failures import with_walk
 from harness.runs.shrink.walk_shrinking import shrink_walk
-from harness.runs.signals import noting_ctrl_c
 from harness.runs.triage.steps import triage
 from harness.store.rehearsal import load_rehearsal
 

@@ -21,9 +21,9 @@ from typing import IO
 
 from harness.core.errors import EnvironmentFailure, HarnessError
 from harness.core.events import Noted, PhaseBegan, RunEvent, Subscriber
+from harness.core.signals import delayed
 from harness.engine import PreparedRun, Recording
 from harness.runs.judge.live_check import InlineLiveChecker, isolation_level, judged_live
-from harness.runs.signals import delayed
 from harness.runs.vm import mirror, snapshots
 from harness.runs.vm.messages import LEAD_TICKS, PLAN, SECRETS, SET_UP, TICK_NS, Order, Report
 from harness.runs.vm.recipe import Recipe, Repetition, outputs_of

@@ -63,7 +63,10 @@ def test_a_power_loss_without_files_can_lose_data_but_proves_nothing() -> None:
     assert fault_summary(record) == ("1 fault", "only a kill, undone")
     assert "WAS ONLY A KILL" in fault_line(fault)
     assert [found for _, found in crashes_of_all(record)] == [fault]
-    assert "W1 power (all) was only a kill: no files" in adequacy(record).reasons
+    assert (
+        "W1 power (all) was only a kill: no files. Keep the data in {data}"
+        in adequacy(record).reasons
+    )
 
 
 def test_the_time_of_a_search_is_no_outage() -> None:

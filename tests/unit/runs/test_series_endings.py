@@ -8,6 +8,7 @@ import pytest
 from harness.cli import main
 from harness.core.events import PhaseBegan, RunStarted
 from harness.core.plan import Plan, RunSpec
+from harness.core.signals import noting_ctrl_c
 from harness.runs.alarm import Alarm
 from harness.runs.deadline import Deadline
 from harness.runs.interruptible import Interruptible
@@ -15,7 +16,6 @@ from harness.runs.plan.options import spec_from
 from harness.runs.series.driver import Budget, Listed, run_series
 from harness.runs.series.explorer import Explorer
 from harness.runs.series.worker_pool import InProcess
-from harness.runs.signals import noting_ctrl_c
 from tests.choices import specs_of
 from tests.cli.fake_runs import fail_on_seven
 from tests.custom import flawed_store

@@ -154,6 +154,8 @@ def rename_system(db: sqlite3.Connection) -> sqlite3.Connection:
 
     The conversion changes the name of the tested system from ``old`` to ``new``.
     """
+    for column in ("faults", "operations"):  # The real converters add them too.
+        db.execute(f"alter table runs add column {column}")
     return db.execute(
         """update combinations set spec = replace(spec, '"old"', '"new"')"""
     ).connection
