@@ -295,9 +295,9 @@ impl<M: Mask> OpenOperations<M> {
         unanswered: &mut Vec<(usize, u32)>,
     ) {
         let any_state = !self.reads.others.is_zero()
-            || !(self.queries.is_empty()
-                && self.by_table.is_empty()
-                && self.unanswered_by_table.is_empty());
+            || !self.queries.is_empty()
+            || !self.by_table.is_empty()
+            || !self.unanswered_by_table.is_empty();
         let is_wanted = |state: &u32| {
             any_state
                 || self.reads.at.get(*state).is_some_and(Option::is_some)

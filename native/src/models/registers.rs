@@ -9,12 +9,14 @@ use crate::problem::{Kind, NONE};
 /// The state for all values that no operation observes.
 const UNSEEN: u32 = 0;
 
+/// The kind of an operation, the value that it observes, and the one that it writes.
+type Shape = (Kind, Option<Value>, Option<Value>);
+
 pub fn pose(model: &Model, table: &Table, rows: &[u32]) -> Option<Posed> {
     // For a map, the empty text is the same as nil.
     let empty = table.values.find(Data::Text(b"")).filter(|_| model.object == Object::KeyValue);
     let plain = |value| if Some(value) == empty { NIL } else { compared(value) };
-    // The kind of an operation, the value that it observes, and the one that it writes.
-    let shape = |row: u32| -> Option<Option<(Kind, Option<Value>, Option<Value>)>> {
+    let shape = |row: u32| -> Option<Option<Shape>> {
         let value = table.value[row as usize];
         let pair = || table.values.pair(value).map(|(old, new)| (plain(old), plain(new)));
         let owned = model.object == Object::OwnedMutex;

@@ -8,6 +8,7 @@ use crate::history::table::Table;
 use crate::history::values::{compared, Data, Value, Values, NIL};
 use crate::problem::{Kind, NONE};
 use rustc_hash::FxHashMap;
+use std::collections::hash_map::Entry;
 use std::ops::Range;
 
 /// The state for all sequences with which no observed sequence begins.
@@ -105,10 +106,10 @@ pub fn pose(model: &Model, table: &Table, rows: &[u32]) -> Option<Posed> {
     let mut bytes = Vec::with_capacity(256);
     let mut states = FxHashMap::with_capacity_and_hasher(seen.len(), Default::default());
     let mut state = |value: Value| -> Option<u32> {
-        if !states.contains_key(&value) {
+        if let Entry::Vacant(entry) = states.entry(value) {
             bytes.clear();
             whole(values, value, texts, &mut bytes)?;
-            states.insert(value, all.after(EMPTY, &bytes));
+            entry.insert(all.after(EMPTY, &bytes));
         }
         Some(states[&value])
     };
