@@ -1,20 +1,21 @@
 """Makes samples of everything that a version of the harness stores.
 
     mkdir samples && cd samples
-    PYTHONPATH=<checkout of the version> python <path>/tests/stored/make.py <version>.tar.xz
+    PYTHONPATH=<checkout of the version> python <path>/tests/stored/make.py <commit>.tar.xz
 
 The archive also contains the values that the same version reads from the samples.
 ``test_samples.py`` reads every archive with the current version, and compares the values. Add an
 archive to this folder for each release. This file has to run with all versions, so it imports no
 other test module.
 
-The runs on real nodes need network namespaces, FUSE and ptrace. The run with ``--runtime vm`` is
-made only if QEMU is installed. ``vm.json`` names every file that the guest reads, so install that
-version in a neutral folder, and set ``HOME`` and ``PATH``.
+The runs on real nodes need network namespaces, FUSE and ptrace. ``--no-nodes`` leaves them out.
+The run with ``--runtime vm`` is made only if QEMU is installed. ``vm.json`` names every file that
+the guest reads, so install that version in a neutral folder, and set ``HOME`` and ``PATH``.
 """
 
 from __future__ import annotations
 
+import argparse
 import dataclasses
 import io
 import json
@@ -26,7 +27,7 @@ import sys
 import tarfile
 import time
 from collections.abc import Callable, Mapping
-from contextlib import closing, redirect_stdout
+from contextlib import chdir, closing, redirect_stdout
 from enum import Enum
 from importlib.util import find_spec
 from pathlib import Path
@@ -295,6 +296,19 @@ def describe_real() -> dict[str, Any]:
     }
 
 
+def describe_walks() -> dict[str, Any]:
+    """Like :func:`describe`, for the samples of :func:`make_walks`."""
+    from harness.store.accepted import accepted_for
+
+    runs = sorted(str(path.parent) for path in Path().glob("*/*/2*/plan.json"))
+    return {
+        "records": {run: load_run(Path(run)) for run in runs},
+        "evidence": {run: load_evidence(Path(run)) for run in runs},
+        "entries": accepted_for().entries,
+        "checked": {run: check(run) for run in runs},
+    }
+
+
 def harness(*arguments: str, until: Callable[[], bool] | None = None, end: int = 0) -> None:
     """Runs a command of the harness. Sends it the signal ``end`` as soon as ``until()`` is true."""
     process = subprocess.Popen([sys.executable, "-m", "harness", *arguments])
@@ -324,13 +338,13 @@ def a_failure_is_kept() -> bool:
         return False
 
 
-def make_later() -> None:
+def make_later(with_nodes: bool) -> None:
     """Makes samples of the formats that the first two releases lack."""
     run = ("run", "--out", "later", "--seed", "5", "--rate", "20", "--concurrency", "3")
     Path("tickets.py").write_text(APPLICATION)
     for workload in ("list-append", "tickets.py"):
         harness(*run, "--time-limit", "2", "--sql", "sqlite:///test.db", "--workload", workload)
-    if shutil.which("qemu-system-x86_64"):
+    if with_nodes and shutil.which("qemu-system-x86_64"):
         harness(*run, "--time-limit", "1", "--runtime", "vm", "--nodes", "1", "--nemesis", "none")
     harness(*run, "--time-limit", "4", *SMALL, "20", "--nemesis", "kill", "--bug", "early-ack")
     failed = str(next(Path("later").glob("*-kill/2*")))
@@ -369,19 +383,37 @@ def make_real() -> None:
             path.unlink()
 
 
-def make(archive: Path) -> None:
+def make_walks() -> None:
+    """Makes samples of walks, of an accepted finding, and of faults with values."""
+    run = ("run", *SMALL, "20", "--time-limit", "12")
+    harness(*run, "--nemesis", "kill:for=1s,slow:delay=30ms", "--out", "values")
+    harness(*run, "--nemesis", "walk", "--out", "passed")
+    failing = (*run, "--nemesis", "walk", "--bug", "early-ack")
+    harness(*failing, "--out", "failed")
+    for finding in load_run(Path("failed/latest")).ending.defects:
+        harness("accept", finding.id, "--reason", "A seeded bug", "--out", "failed")
+    harness(*failing, "--out", "accepted")
+
+
+def make(archive: Path, with_nodes: bool) -> None:
     """Makes the samples in the working folder, and packs them."""
     # In the background of a shell, the commands would inherit an ignored SIGINT.
     signal.signal(signal.SIGINT, signal.default_int_handler)
     names = ["harness.toml", "history.jsonl", "runs", "suite", "expected.json"]
     if find_spec("harness.runs.vm"):
-        make_later()
+        make_later(with_nodes)
         Path("later.json").write_text(json.dumps(plain(describe_later())))
         names += ["later", "explored/results.sqlite", "tickets.py", "later.json"]
-    if find_spec("harness.core.crash_findings"):
+    if with_nodes and find_spec("harness.core.crash_findings"):
         make_real()
         Path("real.json").write_text(json.dumps(plain(describe_real())))
         names += ["real", "search", "real.json", *USER_FILES]
+    if find_spec("harness.store.accepted"):
+        Path("walks").mkdir()
+        with chdir("walks"):  # The other samples must not see the accepted findings.
+            make_walks()
+            Path("expected.json").write_text(json.dumps(plain(describe_walks())))
+        names.append("walks")
     short, long = ("--time-limit", "4"), ("--time-limit", "300")
     harness("run", *SMALL, "20", *short, "--nemesis", "partition")
     harness("run", *SMALL, "20", *short, "--nemesis", "kill", "--bug", "early-ack")
@@ -411,4 +443,8 @@ def make(archive: Path) -> None:
 
 
 if __name__ == "__main__":
-    make(Path(sys.argv[1]).absolute())
+    parser = argparse.ArgumentParser(description="Makes the samples of a release.")
+    parser.add_argument("archive", type=Path)
+    parser.add_argument("--no-nodes", action="store_true", help="leave out the runs on real nodes")
+    options = parser.parse_args()
+    make(options.archive.absolute(), with_nodes=not options.no_nodes)

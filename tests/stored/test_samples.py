@@ -17,6 +17,7 @@ from typing import Any
 
 import pytest
 
+from harness.cli import main
 from harness.core.causes import UNREPLICATED
 from harness.core.crash_findings import DATA_FILE
 from harness.core.plan import Plan
@@ -24,24 +25,43 @@ from harness.core.stored_formats import STORED
 from harness.core.verdict import ExitCode
 from harness.runs.plan import plugins
 from harness.runs.plan.prepare import plan_of
+from harness.runs.triage.steps import STORED as STORED_RUN
+from harness.runs.triage.steps import triage
 from harness.store import digest, load_run
+from harness.store.accepted import accepted_for
 from harness.store.results import Results
 from harness.suites.campaign import Combination, RunSummary
 from harness.suites.novelty import Novelty, Tested
 from tests.cli.commands import harness, last_json, need
-from tests.stored.make import describe, describe_later, describe_real, has_rare_steps, plain
+from tests.stored.make import (
+    describe,
+    describe_later,
+    describe_real,
+    describe_walks,
+    has_rare_steps,
+    plain,
+)
 
 ARCHIVES = sorted(Path(__file__).parent.glob("*.tar.xz"))
 WITH_REAL_NODES = [
-    path for path in ARCHIVES if not path.name.startswith(("1b79867", "2b3c89e8", "2a847398"))
+    path
+    for path in ARCHIVES
+    if not path.name.startswith(("1b79867", "2b3c89e8", "2a847398", "22fd4e7a"))
+]
+WITH_WALKS = [
+    path
+    for path in ARCHIVES
+    if not path.name.startswith(("1b79867", "2b3c89e8", "2a847398", "ebad24c6"))
 ]
 WITH_LATER_FORMATS = [
     path for path in ARCHIVES if not path.name.startswith(("1b79867", "2b3c89e8"))
 ]
 LACKED_FORMATS = {
-    "2a847398.tar.xz": {"crash.json"},  # This release did not have the format.
-    "ebad24c6.tar.xz": {"vm.json"},  # It is the same as in the release before.
+    "2a847398.tar.xz": {"crash.json", "harness-accepted.toml", "marks.json"},
+    "ebad24c6.tar.xz": {"harness-accepted.toml", "marks.json", "vm.json"},
+    "22fd4e7a.tar.xz": {"crash.json", "marks.json", "vm.json"},
 }
+"""The formats that came after a release, or for which only an earlier release has a sample."""
 WITH_STEPS = ("register-crash", "register-crash-function", "register-pause-threads", "set-calls")
 """The names of the runs whose faults record their steps, so that a replay can repeat them."""
 MADE_BY_READERS = {"warnings"}
@@ -112,10 +132,9 @@ def test_every_value_is_read(samples: Path, monkeypatch: pytest.MonkeyPatch) -> 
 )
 def test_every_value_of_later_formats_is_read(samples, lacked, monkeypatch):
     monkeypatch.chdir(samples)
-    # Only nodes on other machines have clock readings. No release has accepted findings yet.
+    # Only nodes on other machines have clock readings.
     assert STORED.keys() - {path.name for path in samples.rglob("*")} == {
         "clock-readings.jsonl",
-        "harness-accepted.toml",
         *lacked,
     }
     then = json.loads(Path("later.json").read_text())
@@ -128,6 +147,48 @@ def test_every_value_of_later_formats_is_read(samples, lacked, monkeypatch):
     for run in then["records"]:
         done = harness("report", run, cwd=samples)
         assert (done.returncode, done.stderr) == (0, "")
+
+
+with_walks = pytest.mark.parametrize(
+    "samples", WITH_WALKS, indirect=True, ids=lambda path: path.name
+)
+
+
+@with_walks
+def test_every_value_of_walks_and_accepted_findings_is_read(
+    samples: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.chdir(samples / "walks")
+    then = json.loads(Path("expected.json").read_text())
+    now = describe_walks()
+    drop_new_checks(then, now)
+    (later,) = (run for run in then["records"] if run.startswith("accepted/"))
+    if then["records"][later]["plan"]["versions"]["quorum-harness"] == "0.5.0":
+        # This release let an entry for stale reads hide the lost writes of this run.
+        assert then["checked"][later]["exit_code"] == ExitCode.VALID
+        then["checked"][later]["exit_code"] = ExitCode.VIOLATION
+    assert then["entries"] and list(differences(then, now)) == []
+    for run in then["records"]:
+        assert main(["report", run]) == 0
+        assert 'id="' in Path(run, "report.html").read_text(), "This is only the plain page."
+
+
+@with_walks
+@pytest.mark.parametrize(
+    ("name", "verdict"), [("passed", "valid"), ("failed", "invalid"), ("values", "valid")]
+)
+def test_walks_and_faults_with_values_are_replayed(samples: Path, name: str, verdict: str) -> None:
+    (run,) = samples.glob(f"walks/{name}/*/2*")
+    answer = last_json(harness("replay", "--json", str(run), cwd=samples))
+    assert answer["verdict"] == load_run(run).ending.word == verdict
+
+
+@with_walks
+def test_a_stored_entry_still_accepts_its_finding(samples: Path) -> None:
+    (run,) = samples.glob("walks/failed/*/2*")
+    accepted = accepted_for(samples / "walks" / "harness.toml")
+    findings = triage(load_run(run), accepted, STORED_RUN).ending.defects
+    assert {finding.accepted for finding in findings} == {"A seeded bug"}
 
 
 with_real_nodes = pytest.mark.parametrize(
