@@ -14,7 +14,7 @@ COMPUTING := $(PYTEST) --numprocesses 2
 # The tests start thousands of Python processes, which are faster with compiled files.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: run test lint tests test-slow test-newcomer test-core test-ci test-remote soak-remote museum isolation published clean soak native wheel repair docs
+.PHONY: run test lint lint-rust rustfmt tests test-slow test-newcomer test-core test-ci test-remote soak-remote museum isolation published clean soak soak-parts constraints native wheel repair docs
 
 run: $(VENV)/.installed
 	$(BIN)/harness run --nemesis partition $(ARGS)
@@ -45,7 +45,7 @@ test-core: $(VENV)/.installed-dev
 
 # Each kind of test keeps two cores busy. Side by side, they would only starve the real nodes.
 test-ci:
-	$(MAKE) --no-print-directory --jobs 2 test-newcomer $(VENV)/.installed-dev
+	$(MAKE) --no-print-directory --jobs 2 test-newcomer $(VENV)/.installed-dev lint-rust
 	$(MAKE) --no-print-directory test-core test-slow
 
 # Tests on SSH machines and on Kubernetes, each in a lab of tests/remote/labs. Needs root, Debian 12
@@ -92,11 +92,22 @@ docs: $(VENV)/.installed
 	$(BIN)/python -m tests.feature_table > docs/features.md
 	$(BIN)/python -m tests.config_schema > docs/harness.schema.json
 
-lint: $(VENV)/.installed-dev
+lint: $(VENV)/.installed-dev rustfmt
 	$(BIN)/ruff check .
 	$(BIN)/ruff format --check .
 	nice -n 3 $(BIN)/mypy
 	$(BIN)/lint-imports
+
+# Runs a command of cargo, if it is installed. cargo must not see the closed pipes in MAKEFLAGS.
+cargo_or_skip = $(if $(shell cargo $(1) --version 2>/dev/null), \
+    cd native && MAKEFLAGS= nice cargo $(1) $(2),@echo "Not run: cargo $(1), which is not installed.")
+
+rustfmt:
+	$(call cargo_or_skip,fmt,--check)
+
+# Clippy compiles the dependencies, so `make test` leaves it out.
+lint-rust: rustfmt
+	$(call cargo_or_skip,clippy,--quiet --locked -- --deny warnings)
 
 # The compiled core in Rust. Without it everything works, but slower.
 native: $(VENV)/.installed
@@ -109,11 +120,40 @@ wheel: $(BIN)/pip
 	$(BIN)/python -m build --outdir dist .
 	$(BIN)/python -m build --outdir dist native
 
-# The long tests, those that depend on chance, and all properties with many new examples. Then the
-# reference cluster with all faults on each runtime, even if a test has failed.
-soak: $(VENV)/.installed-dev
-	HYPOTHESIS_PROFILE=soak $(WAITING) -m '(soak or hypothesis) and not remote' --timeout 7200; \
-	    status=$$?; $(BIN)/python benchmarks/soak.py $(ARGS) && exit $$status
+# The long tests, those that depend on chance, and all properties with many new examples. Each part
+# is a target, such as soak-sim. `rest` has all files that no other part names.
+SOAK_diagnosis   := tests/property/test_diagnosis.py
+SOAK_properties  := $(filter-out $(SOAK_diagnosis),$(wildcard tests/property/test_*.py))
+SOAK_seeded-bugs := tests/sim/test_seeded_bugs.py tests/sim/test_triage.py
+SOAK_sim         := $(filter-out $(SOAK_seeded-bugs),$(wildcard tests/sim/test_*.py))
+SOAK_unit        := tests/unit
+SOAK_manual      := tests/cli/test_manual.py tests/cli/test_guides.py
+SOAK_cli         := $(filter-out $(SOAK_manual),$(wildcard tests/cli/test_*.py))
+SOAK_conformance := tests/conformance
+SOAK_crashes     := $(patsubst %,tests/custom/test_netns_%.py,causes cluster_states copies crash_states)
+SOAK_netns       := $(filter-out $(SOAK_crashes),$(wildcard tests/custom/test_netns_*.py))
+SOAK_docker      := $(wildcard tests/custom/test_docker_*.py)
+SOAK_databases   := $(patsubst %,tests/systems/test_%.py,mongodb orders played_scripts postgresql transactions)
+SOAK_systems     := $(filter-out $(SOAK_databases),$(wildcard tests/systems/test_*.py))
+NAMED_PARTS := diagnosis properties seeded-bugs sim unit manual cli conformance crashes netns docker databases systems
+SOAK_rest := tests $(addprefix --ignore=,$(foreach part,$(NAMED_PARTS),$(SOAK_$(part))))
+SOAK_TESTS := $(addprefix soak-,$(NAMED_PARTS) rest)
+SOAK_RUNS  := soak-raft-docker soak-raft-netns
+.PHONY: $(SOAK_TESTS) $(SOAK_RUNS)
+
+# All parts, one after another, even if one has failed.
+soak:
+	$(MAKE) --no-print-directory --jobs 1 --keep-going $(SOAK_TESTS) $(SOAK_RUNS)
+
+soak-parts:
+	@printf '%s\n' $(SOAK_TESTS) $(SOAK_RUNS)
+
+$(SOAK_TESTS): soak-%: $(VENV)/.installed-dev
+	HYPOTHESIS_PROFILE=soak $(WAITING) -m '(soak or hypothesis) and not remote' --timeout 7200 $(SOAK_$*) $(ARGS)
+
+# The correct reference cluster under the basic faults, on one runtime.
+$(SOAK_RUNS): soak-raft-%: $(VENV)/.installed-dev
+	$(BIN)/python benchmarks/soak.py --runtimes $* $(RAFT_ARGS)
 
 # Removes what runs left, the images of the nodes, and everything that was installed here.
 # Docker lists the newest image first, so each one goes before the image that it was built from.
@@ -142,12 +182,29 @@ BUILDS_CORE = $(or $(filter true,$(CI)),$(shell cargo --version 2>/dev/null))
 NO_CORE := Rust is missing, so the compiled core is not built. Without it, its tests are skipped. \
     Install Rust, then run: make native
 
+# Other platforms and versions of Python may lack a pinned package, so they get the newest ones.
+# So does a new environment with `make test CONSTRAINTS=`.
+PINNED_ABI := cpython-311-x86_64-linux-gnu
+is_pinned = $(filter $(PINNED_ABI),$(shell $(1) -c \
+    'import sysconfig; print(sysconfig.get_config_var("SOABI"))' 2>/dev/null))
+CONSTRAINTS ?= $(if $(call is_pinned,$(BIN)/python),constraints.txt)
+
+# Pins the newest versions that pyproject.toml allows.
+constraints:
+	$(if $(call is_pinned,$(PYTHON)),,$(error The pins are for $(PINNED_ABI). Pass such a PYTHON))
+	$(PYTHON) -m venv --clear build/newest
+	build/newest/bin/pip install --quiet --no-compile --editable '.[dev]'
+	{ grep '^#' constraints.txt; build/newest/bin/pip freeze --exclude-editable; } > build/newest/pins
+	mv build/newest/pins constraints.txt
+	rm -rf build/newest
+
 # The Rust part is compiled while pip installs the rest. pip closes the pipes that MAKEFLAGS names,
 # so cargo must not see them. Python compiles the few modules that are used when it imports them.
-$(VENV)/.installed-dev: pyproject.toml | $(BIN)/pip
+$(VENV)/.installed-dev: pyproject.toml constraints.txt | $(BIN)/pip
 	rm -rf $(VENV)/native
 	$(if $(BUILDS_CORE),MAKEFLAGS= $(BIN)/pip wheel --quiet --no-deps --wheel-dir $(VENV)/native ./native &) \
-	    $(BIN)/pip install --quiet --no-compile --editable '.[dev]'; status=$$?; wait; exit $$status
+	    $(BIN)/pip install --quiet --no-compile $(CONSTRAINTS:%=--constraint %) --editable '.[dev]'; \
+	    status=$$?; wait; exit $$status
 	touch $(VENV)/.installed
 	-$(if $(BUILDS_CORE),$(BIN)/pip install --quiet --no-deps --force-reinstall $(VENV)/native/*.whl,@echo "$(NO_CORE)")
 	touch $@

@@ -18,14 +18,39 @@ jobs:
           config: .github/nightly.toml
           budget: 60m
 
-  soak:
+  # Users get the newest packages, not those of constraints.txt.
+  newest-packages:
     runs-on: ubuntu-latest
-    timeout-minutes: 300
+    timeout-minutes: 60
     steps:
       - uses: actions/checkout@v7
       - uses: ./.github/actions/ci
         with:
-          target: soak
+          target: test test-slow CONSTRAINTS=
+
+  soak-parts:
+    runs-on: ubuntu-latest
+    timeout-minutes: 5
+    outputs:
+      targets: ${{ steps.list.outputs.targets }}
+    steps:
+      - uses: actions/checkout@v7
+      - id: list
+        run: echo "targets=$(make soak-parts | jq -Rnc '[inputs]')" >>"$GITHUB_OUTPUT"
+
+  soak:
+    needs: soak-parts
+    runs-on: ubuntu-latest
+    timeout-minutes: 300
+    strategy:
+      fail-fast: false
+      matrix:
+        target: ${{ fromJSON(needs.soak-parts.outputs.targets) }}
+    steps:
+      - uses: actions/checkout@v7
+      - uses: ./.github/actions/ci
+        with:
+          target: ${{ matrix.target }}
 
   # The labs are written for Debian 12, so they run in a container. They have not been tested on
   # GitHub's runners, which have cgroup v2.

@@ -1,5 +1,5 @@
 # Publishes a tag such as v1.2.3 on PyPI: the harness, and its compiled core for the usual platforms
-# and as source code.
+# and as source code. Nothing is published unless the tests pass.
 name: release
 on:
   push:
@@ -9,6 +9,9 @@ permissions:
   contents: read
 
 jobs:
+  tests:
+    uses: ./.github/workflows/tests.yml
+
   harness:
     runs-on: ubuntu-latest
     steps:
@@ -51,7 +54,7 @@ jobs:
           path: native/dist
 
   publish:
-    needs: [harness, native]
+    needs: [tests, harness, native]
     runs-on: ubuntu-latest
     environment: pypi
     permissions:

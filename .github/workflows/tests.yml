@@ -1,7 +1,9 @@
 name: tests
 on:
   push:
+    branches: ["**"]
   pull_request:
+  workflow_call:  # release.yml tests each tag.
 
 permissions:
   contents: read
@@ -21,6 +23,17 @@ jobs:
         with:
           target: ${{ matrix.target }}
           python-version: ${{ matrix.python-version }}
+
+  # The version is fixed, because new rules could fail an unchanged commit.
+  rust:
+    runs-on: ubuntu-latest
+    timeout-minutes: 10
+    env:
+      RUSTUP_TOOLCHAIN: "1.95.0"
+    steps:
+      - uses: actions/checkout@v7
+      - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal --component clippy,rustfmt
+      - run: make lint-rust
 
   verdict:
     runs-on: ubuntu-latest

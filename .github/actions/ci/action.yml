@@ -1,8 +1,8 @@
 name: ci
-description: Prepares a runner for the project's own tests, and runs one target of make as root.
+description: Prepares a runner for the project's own tests, and runs make as root.
 inputs:
   target:
-    description: The target of make.
+    description: The targets of make. Variables may follow, as in "test CONSTRAINTS=".
     required: true
   python-version:
     description: The version of Python.
@@ -29,7 +29,7 @@ runs:
       run: |
         chmod o+x "$HOME"
         sudo env "HOME=$HOME" "PATH=$PATH" "PYTHON=$(command -v python)" \
-          "MAMBA_ROOT_PREFIX=$MAMBA_ROOT_PREFIX" bash .ci/run "$TARGET"
+          "MAMBA_ROOT_PREFIX=$MAMBA_ROOT_PREFIX" bash .ci/run $TARGET
       shell: bash
       env:
         TARGET: ${{ inputs.target }}
