@@ -100,7 +100,8 @@ lint: $(VENV)/.installed-dev rustfmt
 
 # Runs a command of cargo, if it is installed. cargo must not see the closed pipes in MAKEFLAGS.
 cargo_or_skip = $(if $(shell cargo $(1) --version 2>/dev/null), \
-    cd native && MAKEFLAGS= nice cargo $(1) $(2),@echo "Not run: cargo $(1), which is not installed.")
+    cd native && MAKEFLAGS= PYO3_PYTHON=$(PYTHON) nice cargo $(1) $(2), \
+    @echo "Not run: cargo $(1), which is not installed.")
 
 rustfmt:
 	$(call cargo_or_skip,fmt,--check)
