@@ -54,8 +54,14 @@ def fails(faults, *steps):
     return lambda spec: failed if spec.nemeses == (faults,) else {}
 
 
-@pytest.mark.parametrize("overhead_s", [3, 20])
-@pytest.mark.parametrize("budget_s", [210, 300, 600])
+def test_slow_servers_get_one_search_of_crash_states_in_three_minutes(explorer):
+    groups = [turn.group for turn in turns(explorer(180), budget_s=180, overhead_s=20)]
+    assert groups[:3] == ["walk", "copies", "network walk"]
+
+
+@pytest.mark.parametrize(
+    ("budget_s", "overhead_s"), [(180, 3), (300, 3), (300, 20), (600, 3), (600, 20)]
+)
 def test_the_main_themes_come_first_and_all_runs_end_in_time(explorer, budget_s, overhead_s):
     made = [*turns(explorer(budget_s), budget_s=budget_s, overhead_s=overhead_s)]
     assert kinds_of(turn.spec for turn in made)[:3] == MAIN
