@@ -61,7 +61,7 @@ USUAL_BUDGET_S, LARGER_BUDGET = 600.0, 3
 SHORTEST_S = 5.0
 OVERHEAD_S = 20.0
 """What set-up, recovery and final reads take on slow servers. It counts until a run has ended."""
-STRETCH = 5
+STRETCH = 8
 LONGEST_STRETCH_S = 70
 """A theme that stretches gets a load of this many times the overhead, up to this length."""
 SAFE_PART = 0.9
