@@ -11,7 +11,7 @@ from harness.core.plan import RunSpec
 from harness.core.points import COPY_SEARCH
 from harness.core.transactions import LIST_APPEND, TRANSACTION_MODELS
 from harness.runs.series.repertoire import WEIGHTS, Repertoire, unless_given
-from harness.runs.series.themes import LOSSES, READS, Theme
+from harness.runs.series.themes import LOSSES, PLAIN_LOSSES, READS, Theme
 from harness.sql.variety import GROUPS
 
 DEFAULT_LEVEL_WEIGHT = 2
@@ -83,7 +83,7 @@ class Rotation:
         if theme.is_walk:
             is_other_turn = not wanted and self.turns[theme.name] % 6 == 2
             wanted = [name for name in workloads if name in READS] if is_other_turn else wanted
-            wanted = [name for name in wanted if name not in TRANSACTION_MODELS] or wanted
+            wanted = [name for name in wanted if name in PLAIN_LOSSES] or wanted
 
         def use(name: str) -> tuple[float, float, bool]:
             own = self.uses(theme, name) / WEIGHTS.get(name, 1)

@@ -17,6 +17,8 @@ from harness.runs.series.repertoire import WALK, Repertoire
 
 LOSSES = ("list-append", "append", "set", "log", "job-queue")
 """Workloads in which no later write can hide a lost one."""
+PLAIN_LOSSES = ("append", "set")
+"""Those in which one request is a write, and one read shows it. They give the fastest hops."""
 STREAMS = ("watch", "log", "watch-latest")
 """Their readers depend on the history that a snapshot removes."""
 WATCHES = ("watch", "watch-progress", "log")
@@ -125,7 +127,7 @@ _NETWORK_WALK = replace(
 )
 _CLUSTER_STATES = Theme("crash:every", 75, LOSSES, datasets=LARGE_FIRST, shortest_s=45)
 """Large data comes first, because only then are keys deleted, which a compaction can remove."""
-_COPIES = Theme("crash:copies", 10, ("append", "set", "register"), datasets=(SMALL,))
+_COPIES = Theme("crash:copies", 10, (*PLAIN_LOSSES, *READS), datasets=(SMALL,))
 """It takes only seconds, and tests the cause of a loss that a walk could only guess."""
 _CLUSTER_THEMES = (
     QUIET,
