@@ -87,7 +87,7 @@ class Ingredients:
         lag: one follower after the other stays away for this number of hops, unless it is 0.
         pauses_leader: whether a leader is paused while it is away, so that it cannot step down.
         endings: how each hop is cut short.
-        stop, disk_error, action: what happens to the shared node between two hops.
+        stop, fails_disks, action: what happens to the shared node between two hops.
     """
 
     way: str
@@ -104,7 +104,7 @@ class Ingredients:
     overwrites: bool
     is_busy: bool
     stop: str
-    disk_error: str
+    fails_disks: bool
     action: str
 
 
@@ -184,7 +184,9 @@ class Episodes:
         """Mostly one. A short walk has few episodes, so the first ones are not left to chance."""
         if not self.spent_ns[Hop]:
             return {"restarts", "floods"}
-        dealt = ["restarts"] if self._untried_stops else self._deal("extras", EXTRAS)
+        if self._untried_stops:
+            return {"restarts", "disk errors"}
+        dealt = self._deal("extras", EXTRAS)
         return {*dealt, *(extra for extra in get_args(Extra) if self._chance(HARDLY))}
 
     def _ending_kind(self) -> EndsAfter:
@@ -237,7 +239,7 @@ class Episodes:
             overwrites=uses("overwrites", 1, 2),
             is_busy="load" in extras,
             stop=stop or self._one_of(HARDLY, [ways.PAUSE]),
-            disk_error=self._one_of("disk errors" in extras, ways.DISK_ERRORS),
+            fails_disks="disk errors" in extras,
             action=self._one_of(SOMETIMES, [ways.COMPACT], actions),
         )
 
@@ -328,8 +330,9 @@ class Episodes:
         if acts and chance(SOMETIMES) and self._has_time_for(Compact, Act):
             is_own = using.action != ways.COMPACT
             yield Act(nodes=place, action=using.action) if is_own else Compact(nodes=place)
-        if using.disk_error and chance(SOMETIMES) and self._has_time_for(FailDisk):
-            yield FailDisk(nodes=place, way=using.disk_error)
+        may_fail = using.fails_disks and walker.is_serving and self._has_time_for(FailDisk)
+        if may_fail and (error := self._one_of(OFTEN, [self._deal("errors", ways.DISK_ERRORS)])):
+            yield FailDisk(nodes=place, way=error)
         if walker.failing and (way := self._one_of(OFTEN, [ways.KILL, ways.POWER])):
             yield Stop(nodes=walker.places_of([walker.failing]), way=way)
         elif using.stop and chance(OFTEN):

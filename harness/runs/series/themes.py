@@ -76,7 +76,7 @@ class Group:
     Attributes:
         share: it counts in proportion to the shares of the other groups that have a possible run.
         least_budget_s: a suite with a smaller budget leaves the group out.
-        is_urgent: whether it gets the second run, however small its share is.
+        is_urgent: whether it follows the first run, however small its share is.
     """
 
     name: str
@@ -129,6 +129,8 @@ _CLUSTER_STATES = Theme("crash:every", 75, LOSSES, datasets=LARGE_FIRST, shortes
 """Large data comes first, because only then are keys deleted, which a compaction can remove."""
 _COPIES = Theme("crash:copies", 10, (*PLAIN_LOSSES, *READS), datasets=(SMALL,))
 """It takes only seconds, and tests the cause of a loss that a walk could only guess."""
+_CONFLICTS = replace(TRANSACTIONS, seconds=6)
+"""Walks get transactions late, and have too little load for their conflicts."""
 _CLUSTER_THEMES = (
     QUIET,
     ALL,
@@ -215,6 +217,7 @@ def groups_for(can: Repertoire, budget_s: float) -> list[Group]:
             *CLUSTER,
             Group("services", BESIDE_CLUSTER if can.services else 0, SERVICE_THEMES),
             Group("transactions", BESIDE_CLUSTER if has_levels else 0, (TRANSACTIONS,)),
+            Group("conflicts", bool(transactions), (_CONFLICTS,), is_urgent=True),
         ]
     else:
         is_simple = can.sizes == [1] and not has_levels
