@@ -48,8 +48,8 @@ RESULTS = {True: "violation", False: "not this violation", None: "no result"}
     f"Default: {SIMULATED_COUNT} in simulation, {REAL_COUNT} on real nodes.",
 )
 @click.option(
-    "--budget",
     "--timeout",
+    "--budget",
     "timeout",
     type=SECONDS,
     help="How long to search, in seconds. Default: no limit.",

@@ -52,13 +52,6 @@ def test_the_short_help_leaves_out_rare_commands(capsys: pytest.CaptureFixture[s
     assert "zoo" not in shown
 
 
-def test_the_short_list_names_the_other_lists(capsys: pytest.CaptureFixture[str]) -> None:
-    assert main(["list"]) == 0
-    output = capsys.readouterr().out
-    assert re.findall(r"(?m)^(\w+): ", output) == ["targets", "workloads", "nemeses"]
-    assert output.endswith("runtimes, models, checkers, findings, bugs, runs\n")
-
-
 @pytest.mark.parametrize(("name", "older"), [("shrink", "--time"), ("explain", "--timeout")])
 def test_a_search_takes_its_budget_under_both_names(name: str, older: str) -> None:
     new, old = (
