@@ -91,3 +91,13 @@ def test_containers_that_run_are_left_running(engine: Engine, tmp_path: Path) ->
     assert not [it["words"] for it in proofs if not it["holds"]]
     found = engine.containers(f"com.docker.compose.project={PROJECT}")
     assert len(found) == 3 and all(it.state == "running" for it in found)
+
+
+@pytest.mark.soak
+def test_a_walk_hops_between_the_containers_of_a_compose_file(engine, tmp_path):
+    system = "--compose", str(STORE / "docker-compose.yml"), "--client", str(STORE / "client.py")
+    walk = "--nemesis", "walk:servers", "--time-limit", "10"
+    done = harness_process("run", *system, *walk, SLOW_START, cwd=tmp_path)
+    assert done.returncode == 1 and "lost data" in done.stdout, done.stdout
+    parts = load_run(tmp_path / "runs/latest").ordinary_faults
+    assert {"partition", "kill"} <= {part.kind for part in parts if part.proven}
