@@ -123,6 +123,13 @@ class Group:
         """
         if self.cause == causes.UNPROTECTED_UPSERT:  # Its rule names it in each run that it fits.
             return False
+        symptoms = {own.symptom for own in self.signs}
+        if (
+            self.cause == causes.EXITS
+            and signs.harm == NO_SERVICE
+            and signs.symptom not in symptoms
+        ):
+            return False  # A run would have noticed a server that exits.
         harms = {it.harm for it in self.signs}
         if signs.is_independent and not harms <= {*_FOLLOWING}:
             return False

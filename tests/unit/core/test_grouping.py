@@ -7,7 +7,7 @@ from itertools import permutations
 
 import pytest
 
-from harness.core import causes
+from harness.core import causes, findings
 from harness.core.defects import Defect, Harm
 from harness.core.findings import COMMITTED_ENTRY_FORGOTTEN as FORGOTTEN
 from harness.suites.grouping import Signs, group
@@ -123,3 +123,10 @@ def test_the_finding_has_the_tested_cause_and_the_worst_symptom() -> None:
     (failure,) = group([UNSYNCED, replace(stale, symptom="lost element")])
     assert (failure.defect.id, failure.defect.cause) == (stale.cause, "Sync it.")
     assert failure.defect.is_tested and failure.defect.harm is Harm.LOST
+
+
+def test_a_server_that_does_not_start_hides_no_outage_of_running_servers():
+    faults = frozenset({"partition", "kill"})
+    exits = Signs("store", "invalid", "", findings.DOES_NOT_START_AGAIN, causes.EXITS, faults)
+    stall = Signs("store", "invalid", "", findings.NO_PROGRESS_AFTER_THE_HEAL, "", faults)
+    assert len(group([exits, stall])) == 2
