@@ -39,8 +39,8 @@ while faults are injected.
   harness run --nemesis partition   test the included Raft cluster
   harness new client NAME           write a client for your own system
   harness suite --budget 10m        let the harness choose the faults
-  harness shrink runs/latest        reduce a failed run to the steps that matter
-  harness accept ID --reason TEXT   let CI pass despite a known finding
+  harness check FILE                check a recorded history
+  harness doctor                    show what works on this machine
 
 `harness --help` lists more commands. `harness COMMAND --help` describes one.
 """
