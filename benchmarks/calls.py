@@ -13,7 +13,7 @@ import sys
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from harness.core.calls import TrapsCalls
+from harness.core.capabilities.calls import TrapsCalls
 from harness.core.cluster import Provision, ServerSpec
 from harness.runs.plan import plugins
 

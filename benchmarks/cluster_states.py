@@ -13,7 +13,7 @@ import sys
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from harness.core.crash_findings import CRASH_STATES
+from harness.core.results.crash_findings import CRASH_STATES
 from harness.store import load_run
 
 SEARCH = "--nemesis crash:every --nodes 3 --time-limit 75 --seed 1"

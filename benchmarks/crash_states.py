@@ -16,7 +16,7 @@ from math import nan
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from harness.core.crash_findings import CRASH_STATES
+from harness.core.results.crash_findings import CRASH_STATES
 from harness.runs.sharing import family
 from harness.store import load_run
 

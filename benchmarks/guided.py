@@ -23,7 +23,7 @@ from tempfile import TemporaryDirectory
 import click
 
 from harness.core.plan import RunSpec
-from harness.core.processors import cores
+from harness.core.util.processors import cores
 from harness.core.verdict import ExitCode
 from harness.runs.plan.prepare import prepare
 from harness.runs.series.guided import GuidedSearch

@@ -14,7 +14,7 @@ from random import Random
 from tempfile import TemporaryDirectory
 from typing import Any
 
-from harness.core import logs
+from harness.core.history import logs
 from harness.core.operations import FIRST_FINAL, Call, Complete, Completion, Invoke, Outcome
 from harness.core.protocols import WorkloadOptions
 from harness.core.values import Value

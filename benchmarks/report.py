@@ -23,7 +23,7 @@ from tempfile import TemporaryDirectory
 from playwright.sync_api import sync_playwright
 
 from harness import reports
-from harness.core.node_logs import save_times
+from harness.core.cluster.node_logs import save_times
 from harness.core.operations import Call, History, Operation, Outcome
 from harness.core.run import RunRecord
 from harness.core.units import MILLISECOND, SECOND

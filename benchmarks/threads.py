@@ -12,8 +12,8 @@ import sys
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
+from harness.core.capabilities.threads import holds_of
 from harness.core.operations import Outcome
-from harness.core.threads import holds_of
 from harness.core.units import SECOND
 from harness.store import load_run
 

@@ -26,12 +26,12 @@ from harness.core.errors import EnvironmentFailure, UsageError, unknown
 from harness.core.operations import Call, Operation
 from harness.core.plan import RunSpec
 from harness.core.protocols import HasLeader, Target
+from harness.core.util.alarm import Alarm
 from harness.core.values import freeze
 from harness.core.verdict import CheckResult
 from harness.engine import start
 from harness.engine.set_up import releasing
 from harness.nemesis.faults import until
-from harness.runs.alarm import Alarm
 from harness.runs.permission import confirm
 from harness.runs.plan import plugins
 from harness.runs.plan.system import System

@@ -8,11 +8,11 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from harness import reports
-from harness.core.defects import Defect
 from harness.core.errors import EnvironmentFailure, HarnessError
 from harness.core.faults import FaultRecord
 from harness.core.isolation import ISOLATION_LEVELS
 from harness.core.operations import History
+from harness.core.results.defects import Defect
 from harness.core.run import Ending, RunRecord
 from harness.core.values import Value
 from harness.core.verdict import LINEARIZABLE, Anomaly, CheckResult, ExitCode, Verdict, worst

@@ -18,8 +18,8 @@ import msgspec
 from harness.core.cluster import CLIENTS, LinkBehaviour
 from harness.core.faults import Effect, Proof
 from harness.core.protocols import FaultContext, Resolved, Variant
-from harness.core.reference_counts import NO_SAMPLES
 from harness.core.units import MILLISECOND
+from harness.core.util.reference_counts import NO_SAMPLES
 from harness.core.values import Value
 from harness.nemesis.faults import Ms, having, until
 from harness.nemesis.lost_responses import EFFECT_LIMIT_S, OFF_S, Answers

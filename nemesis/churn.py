@@ -14,11 +14,11 @@ from dataclasses import dataclass, replace
 from random import Random
 from typing import Literal
 
-from harness.core.clock import here
 from harness.core.cluster import CutsBetweenMessages
 from harness.core.errors import EnvironmentFailure, UsageError
 from harness.core.faults import NOT_BACK, Effect, Proof
 from harness.core.protocols import FaultContext, Resolved, Variant
+from harness.core.util.clock import here
 from harness.core.values import Value
 from harness.nemesis.faults import REFUSED, give_up_if_late, having, state_of, until
 from harness.nemesis.kill import KillFault

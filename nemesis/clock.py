@@ -15,17 +15,17 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import Literal
 
-from harness.core.clock import here
+from harness.core.capabilities.process_clocks import SkewsProcesses
 from harness.core.cluster import ClockSkew
 from harness.core.errors import UsageError
-from harness.core.fault_names import FaultName
-from harness.core.fault_values import DAY_MS, FaultValue, milliseconds
 from harness.core.faults import FaultRecord, FaultSpec, Proof
+from harness.core.nemeses.names import FaultName
+from harness.core.nemeses.values import DAY_MS, FaultValue, milliseconds
 from harness.core.nemesis_values import shown_values
-from harness.core.process_clocks import SkewsProcesses
 from harness.core.protocols import FaultContext, HasClockFile, HasLeader, Resolved, Variant
 from harness.core.traits import ClusterTraits
 from harness.core.units import MILLISECOND, show_ms
+from harness.core.util.clock import here
 from harness.core.values import Value, freeze
 from harness.nemesis.faults import REFUSED, in_state, on_all, reasons, state_of, stop, until
 from harness.nemesis.planner import Draft, Family

@@ -15,7 +15,7 @@ from itertools import chain, count, islice
 from random import Random
 
 from harness.core.faults import FaultStep
-from harness.core.periods import numbered
+from harness.core.nemeses.periods import numbered
 from harness.core.protocols import Nemesis
 from harness.core.traits import NemesisTraits
 from harness.core.units import SECOND, whole_ms

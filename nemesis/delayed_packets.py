@@ -14,11 +14,11 @@ from dataclasses import dataclass, replace
 
 from harness.core.cluster import HoldsPackets, Link
 from harness.core.errors import EnvironmentFailure
-from harness.core.fault_values import FaultValue
 from harness.core.faults import Proof
+from harness.core.nemeses.values import FaultValue
 from harness.core.protocols import FaultContext, Resolved, Variant
-from harness.core.reference_counts import NO_NEW_CALLS
 from harness.core.units import MILLISECOND
+from harness.core.util.reference_counts import NO_NEW_CALLS
 from harness.core.values import Value
 from harness.nemesis.faults import ASK_S, Times, stop
 from harness.nemesis.links import LinkFault, Links, grown

@@ -17,17 +17,17 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import Literal
 
-from harness.core.clock import here
+from harness.core.capabilities.power import KeepsBackups
 from harness.core.cluster import DiskControl, DiskCounts, DiskTrouble, HasDisks
 from harness.core.errors import UsageError
-from harness.core.fault_names import FaultName
-from harness.core.fault_values import FaultValue, Text, milliseconds
 from harness.core.faults import Effect, FaultRecord, FaultSpec, Proof
+from harness.core.nemeses.names import FaultName
+from harness.core.nemeses.values import FaultValue, Text, milliseconds
 from harness.core.nemesis_values import shown_values
-from harness.core.power import KeepsBackups
 from harness.core.protocols import FaultContext, Resolved, Variant
-from harness.core.reference_counts import MAY_EXIT_LATER
 from harness.core.units import MILLISECOND, show_ms
+from harness.core.util.clock import here
+from harness.core.util.reference_counts import MAY_EXIT_LATER
 from harness.core.values import Value, freeze
 from harness.nemesis.faults import (
     having,

@@ -14,7 +14,7 @@ import msgspec
 from harness.core.errors import EnvironmentFailure, HarnessError, LoadOver, UsageError
 from harness.core.faults import NOT_BACK, Effect, EffectSpan, FaultSpec, Proof
 from harness.core.protocols import Fault, FaultContext, HasLeader
-from harness.core.tasks import cancel_all
+from harness.core.util.tasks import cancel_all
 
 T = TypeVar("T")
 

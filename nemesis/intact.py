@@ -13,7 +13,7 @@ from typing import cast
 
 from harness.core import operators
 from harness.core.protocols import FaultContext, HasMembership
-from harness.core.reference_counts import MAY_EXIT_LATER
+from harness.core.util.reference_counts import MAY_EXIT_LATER
 from harness.nemesis.faults import REFUSED
 
 DAMAGED = "damaged"

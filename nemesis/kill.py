@@ -10,15 +10,15 @@ from collections.abc import Mapping
 from functools import partial
 from random import Random
 
-from harness.core.clock import here
+from harness.core.capabilities.power import tracker_of
 from harness.core.cluster import PowerControl, ProcessControl, ProcessState, Supervised
 from harness.core.errors import EnvironmentFailure
 from harness.core.faults import NO_DATA, SILENT, Effect, Proof
 from harness.core.operations import Outcome
-from harness.core.power import tracker_of
 from harness.core.protocols import Fault, FaultContext, Resolved
-from harness.core.reference_counts import NO_WRITES
 from harness.core.units import MILLISECOND, SECOND
+from harness.core.util.clock import here
+from harness.core.util.reference_counts import NO_WRITES
 from harness.core.values import Value, freeze
 from harness.nemesis.faults import (
     let_go,

@@ -7,8 +7,8 @@ from math import sqrt
 from statistics import fmean
 
 from harness.core.cluster import Link
-from harness.core.fault_values import Amount, FaultValue, milliseconds
 from harness.core.faults import Proof
+from harness.core.nemeses.values import Amount, FaultValue, milliseconds
 from harness.core.units import MILLISECOND
 from harness.core.values import Value
 

@@ -11,15 +11,15 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, replace
 from typing import Any, Literal
 
-from harness.core.clock import here
 from harness.core.cluster import Link, LinkBehaviour, LinkCounts, NetworkControl, SeesConnections
 from harness.core.errors import UsageError
-from harness.core.fault_names import FaultName
-from harness.core.fault_values import FaultValue
 from harness.core.faults import Effect, FaultRecord, FaultSpec, Proof
+from harness.core.nemeses.names import FaultName
+from harness.core.nemeses.values import FaultValue
 from harness.core.nemesis_values import shown_values
 from harness.core.protocols import Fault, FaultContext, Resolved, Variant
 from harness.core.units import MILLISECOND, SECOND
+from harness.core.util.clock import here
 from harness.core.values import Value
 from harness.nemesis.faults import having
 from harness.nemesis.link_values import GIVEN, RATE, SHARE, measured_rate, measured_share

@@ -21,8 +21,8 @@ import msgspec
 from harness.core.cluster import CLIENTS, LinkBehaviour
 from harness.core.faults import Effect, Proof
 from harness.core.protocols import Fault, FaultContext, Resolved, Target, Variant
-from harness.core.reference_counts import NO_SAMPLES
 from harness.core.units import MILLISECOND
+from harness.core.util.reference_counts import NO_SAMPLES
 from harness.core.values import Value
 from harness.nemesis.faults import Ms, having, stop, until
 from harness.nemesis.planner import Draft, Family, log_uniform

@@ -22,9 +22,9 @@ from harness.analysis.quorum_watch import HELD_SYNCS, VOTERS_ASSUMED, QuorumWatc
 from harness.core.cluster import CountsTraffic, HoldsSyncs
 from harness.core.errors import EnvironmentFailure
 from harness.core.faults import Effect, Proof
+from harness.core.history.steps import only_reads
 from harness.core.operations import Call, Operation, Outcome
 from harness.core.protocols import Fault, FaultContext, Resolved, Target, Variant
-from harness.core.steps import only_reads
 from harness.core.units import SECOND
 from harness.core.values import Value
 from harness.nemesis.disk import disks_of

@@ -35,7 +35,7 @@ from harness.core.protocols import (
     Variant,
     harness_files,
 )
-from harness.core.reference_counts import MAY_EXIT
+from harness.core.util.reference_counts import MAY_EXIT
 from harness.core.values import Value, freeze
 from harness.nemesis.faults import (
     POLL_S,

@@ -13,8 +13,8 @@ from typing import Literal
 
 from harness.core.cluster import CLIENTS, Link, NetworkControl, SeesConnections
 from harness.core.errors import UsageError
-from harness.core.fault_values import FaultValue, Text
 from harness.core.faults import Effect, EffectSpan, FaultSpec, Proof
+from harness.core.nemeses.values import FaultValue, Text
 from harness.core.protocols import Fault, FaultContext, HasLeader, Resolved, Variant
 from harness.core.values import Value, freeze
 from harness.nemesis import shapes

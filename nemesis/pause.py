@@ -9,12 +9,12 @@ from __future__ import annotations
 from collections.abc import Mapping
 from functools import partial
 
-from harness.core.clock import here
+from harness.core.capabilities.threads import THREADS
 from harness.core.errors import EnvironmentFailure
 from harness.core.faults import SILENT, Effect, FaultSpec, Proof
 from harness.core.protocols import Fault, FaultContext, Resolved, Variant
-from harness.core.threads import THREADS
 from harness.core.units import MILLISECOND
+from harness.core.util.clock import here
 from harness.core.values import Value, freeze
 from harness.nemesis.faults import (
     in_state,

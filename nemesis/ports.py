@@ -17,11 +17,11 @@ from typing import TypeVar
 
 from harness.core.cluster import Link, LinkBehaviour, LinkCounts, NetworkControl
 from harness.core.cluster.network import PORTS, SeesPorts, at_port
-from harness.core.fault_values import Amount, FaultValue
+from harness.core.cluster.views import view_of
 from harness.core.faults import Effect, FaultSpec, Proof
+from harness.core.nemeses.values import Amount, FaultValue
 from harness.core.protocols import Fault, FaultContext, Resolved
 from harness.core.traits import FaultTraits
-from harness.core.views import view_of
 from harness.nemesis.faults import REFUSED, having, until
 
 T = TypeVar("T")

@@ -15,9 +15,9 @@ from itertools import chain, count, cycle, islice
 from random import Random
 from typing import cast
 
-from harness.core.fault_names import parse_fault
 from harness.core.faults import FaultStep
-from harness.core.periods import Period, interleave, short_period
+from harness.core.nemeses.names import parse_fault
+from harness.core.nemeses.periods import Period, interleave, short_period
 from harness.core.plan import RunSpec
 from harness.core.protocols import Nemesis
 from harness.core.units import SECOND

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from functools import partial
 
 from harness.analysis.restarts import Serving, bring_back
-from harness.core.power import KeepsBackups
+from harness.core.capabilities.power import KeepsBackups
 from harness.core.protocols import FaultContext
 from harness.nemesis.faults import serving, state_of, until
 from harness.nemesis.intact import is_ready

@@ -8,7 +8,7 @@ from functools import partial
 
 from harness.core.faults import Effect, Proof
 from harness.core.protocols import FaultContext, Resolved
-from harness.core.reference_counts import MAY_EXIT
+from harness.core.util.reference_counts import MAY_EXIT
 from harness.core.values import Value, freeze
 from harness.nemesis.faults import (
     POLL_S,

@@ -9,8 +9,8 @@ from typing import cast
 
 from harness.core.cluster import Link, NetworkControl
 from harness.core.errors import UsageError
-from harness.core.fault_values import FaultValue
 from harness.core.faults import Proof
+from harness.core.nemeses.values import FaultValue
 from harness.core.protocols import Fault, FaultContext
 from harness.core.units import MILLISECOND
 from harness.core.values import Value

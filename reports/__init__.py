@@ -7,8 +7,8 @@ All views show the same :class:`~harness.reports.model.Report`, which :func:`bui
 
 from pathlib import Path
 
-from harness.core.files import replace_file
 from harness.core.run import RunRecord
+from harness.core.util.files import replace_file
 from harness.privacy.private_files import protect
 from harness.reports.isolation import SCRIPT_FILE
 from harness.reports.json_output import json_line

@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import TextIO
 
-from harness.core.outcome import RunOutcome
+from harness.core.results.outcome import RunOutcome
 from harness.core.run import RunRecord
 from harness.core.verdict import severity
 from harness.reports import findings

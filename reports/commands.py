@@ -6,14 +6,14 @@ import shlex
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from harness.core.crash_findings import START_FILE
 from harness.core.findings import BROKEN_INVARIANT, UNLIKE_THE_MODEL, Severity, finding
+from harness.core.history.steps import only_reads
 from harness.core.isolation import SERIALIZABLE
 from harness.core.operations import Outcome
-from harness.core.outcome import RunOutcome
 from harness.core.plan import VM, Plan, RunSpec
+from harness.core.results.crash_findings import START_FILE
+from harness.core.results.outcome import RunOutcome
 from harness.core.run import RunRecord
-from harness.core.steps import only_reads
 from harness.core.verdict import Verdict
 from harness.core.walks import story_of, walks_of
 from harness.privacy.public import has_secret

@@ -6,11 +6,11 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from harness.analysis.operation_context import culprit_of, end_of, named_by
-from harness.core.copies import TRACES, Copies, Copy, WriteCopies
 from harness.core.findings import Severity, finding
+from harness.core.history.steps import only_reads
 from harness.core.operations import Operation, Outcome, written
+from harness.core.results.copies import TRACES, Copies, Copy, WriteCopies
 from harness.core.run import RunRecord
-from harness.core.steps import only_reads
 from harness.core.verdict import Anomaly
 from harness.reports.words import clean, counted, instant, joined, numeral
 

@@ -8,8 +8,8 @@ import json
 import math
 from collections.abc import Sequence
 
-from harness.core.fault_names import fault_name
 from harness.core.faults import Effect, FaultRecord
+from harness.core.nemeses.names import fault_name
 from harness.core.operations import Operation
 from harness.core.run import RunRecord
 from harness.core.units import MILLISECOND, SECOND

@@ -13,8 +13,8 @@ from typing import NamedTuple
 
 from harness.analysis.log_entries import Level, level_of, shape_of
 from harness.analysis.service import called_node
+from harness.core.cluster.node_logs import ESCAPE, NodeLog
 from harness.core.faults import FaultRecord
-from harness.core.node_logs import ESCAPE, NodeLog
 from harness.core.operations import Operation, Outcome
 from harness.core.run import RunRecord
 from harness.core.values import show

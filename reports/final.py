@@ -12,10 +12,10 @@ from itertools import chain
 from pathlib import Path
 
 from harness.analysis.crash_log import telling_line
-from harness.core.outcome import RunOutcome
+from harness.core.clients.user_code import TRACEBACK
+from harness.core.results.outcome import RunOutcome
 from harness.core.run import RunRecord
 from harness.core.units import show_ms
-from harness.core.user_code import TRACEBACK
 from harness.core.verdict import IDLE, TAKEN_OVER, Verdict
 from harness.privacy.public import public, redactor_for
 from harness.reports import crashes, findings, sequence, story

@@ -6,7 +6,7 @@ import shlex
 from collections.abc import Iterable
 from pathlib import Path
 
-from harness.core.defects import Absent, Defect
+from harness.core.results.defects import Absent, Defect
 from harness.core.run import Ending
 from harness.reports.words import clean, path_words, shorten
 from harness.suites.accepted import FILE

@@ -15,10 +15,10 @@ from importlib.resources import files
 from jinja2 import Environment, PackageLoader, StrictUndefined
 from markupsafe import Markup
 
-from harness.core.fault_names import fault_name
+from harness.core.cluster.node_logs import ESCAPE
 from harness.core.findings import finding
 from harness.core.isolation import describe_level
-from harness.core.node_logs import ESCAPE
+from harness.core.nemeses.names import fault_name
 from harness.core.units import show_ms
 from harness.core.verdict import Anomaly, CheckResult
 from harness.reports import (

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from urllib.parse import quote
 
-from harness.core.outcome import ACCEPTED, RunOutcome
+from harness.core.results.outcome import ACCEPTED, RunOutcome
 from harness.core.run import Listed
 from harness.reports import suites
 from harness.reports.html import page

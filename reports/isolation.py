@@ -10,12 +10,12 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from harness.core.columns import having
-from harness.core.extras import Extras
 from harness.core.faults import FaultRecord
 from harness.core.findings import finding
+from harness.core.history.columns import having
 from harness.core.isolation import ISOLATION_LEVELS, SESSION
 from harness.core.operations import Operation, Outcome
+from harness.core.results.extras import Extras
 from harness.core.run import RunRecord
 from harness.core.transactions import ShownTransaction
 from harness.core.verdict import Anomaly, CheckResult, Verdict, gravity

@@ -16,8 +16,8 @@ from harness.analysis.crash_log import quoted
 from harness.core.effects import Effect
 from harness.core.findings import finding
 from harness.core.plan import FLAGS, VM, Plan
-from harness.core.settings import HIDDEN
-from harness.core.setup import CLIENT, REPLAYS, SEEDS, SERVER, SHRUNK, SUITE, Setup, Source
+from harness.core.results.settings import HIDDEN
+from harness.core.results.setup import CLIENT, REPLAYS, SEEDS, SERVER, SHRUNK, SUITE, Setup, Source
 from harness.core.units import SECOND
 from harness.core.verdict import REMARK, Anomaly
 from harness.reports import crashes, log_excerpt, markdown, sequence, steps

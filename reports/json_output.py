@@ -10,9 +10,9 @@ from __future__ import annotations
 import json
 from dataclasses import asdict
 
-from harness.core.explanation import Explanation
-from harness.core.extras import NOT_SHOWN
 from harness.core.faults import PART_OF
+from harness.core.results.explanation import Explanation
+from harness.core.results.extras import NOT_SHOWN
 from harness.core.run import RunRecord
 from harness.core.values import Value, show, thaw
 from harness.core.verdict import Anomaly, CheckResult

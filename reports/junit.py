@@ -11,7 +11,7 @@ from __future__ import annotations
 import textwrap
 import xml.etree.ElementTree as ET
 
-from harness.core.outcome import ACCEPTED, RunOutcome
+from harness.core.results.outcome import ACCEPTED, RunOutcome
 from harness.core.verdict import IDLE, CheckResult, Verdict
 from harness.reports import findings
 from harness.reports.final import lines

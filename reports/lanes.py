@@ -11,9 +11,9 @@ from markupsafe import Markup
 
 from harness.analysis.operation_context import end_of
 from harness.analysis.service import called_node
-from harness.core.fault_names import fault_name
 from harness.core.faults import FaultRecord
-from harness.core.outcome import RunOutcome
+from harness.core.nemeses.names import fault_name
+from harness.core.results.outcome import RunOutcome
 from harness.core.run import RoleSpan, RunRecord
 from harness.core.units import MILLISECOND, SECOND
 from harness.core.verdict import Anomaly

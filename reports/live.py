@@ -22,8 +22,8 @@ from harness.core.events import (
     StepTaken,
     ViolationNoticed,
 )
-from harness.core.fault_names import fault_name
 from harness.core.faults import FaultRecord
+from harness.core.nemeses.names import fault_name
 from harness.core.units import show_ms
 from harness.core.verdict import Verdict
 from harness.core.walks import ordinary_faults

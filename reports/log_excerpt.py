@@ -7,7 +7,7 @@ from collections.abc import Callable
 
 from harness.analysis.crash_log import quoted
 from harness.analysis.log_entries import Entry, Level, parse, rank
-from harness.core.node_logs import ESCAPE
+from harness.core.cluster.node_logs import ESCAPE
 from harness.core.run import RunRecord
 from harness.reports.logs import run_time
 from harness.reports.words import counted

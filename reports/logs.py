@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Sequence
 
-from harness.core.node_logs import NodeLog
+from harness.core.cluster.node_logs import NodeLog
 from harness.core.run import RunRecord
 from harness.core.units import MILLISECOND, SECOND, show_ms
 from harness.reports.skewed_times import SLACK_NS, true_times

@@ -8,18 +8,18 @@ from pathlib import Path
 
 from harness.analysis.operation_context import circumstances, culprit_of, end_of, restarted_by
 from harness.core.aims import takes_turns
-from harness.core.causes import TITLES, Cause
-from harness.core.columns import between, of_form
-from harness.core.defects import Defect, leading_violation
-from harness.core.fault_names import FaultName, fault_name
 from harness.core.faults import FaultRecord, called_during
 from harness.core.findings import Severity, finding
+from harness.core.history.columns import between, of_form
 from harness.core.isolation import ISOLATION_LEVELS
+from harness.core.nemeses.names import FaultName, fault_name
 from harness.core.operations import History, Operation
-from harness.core.outcome import RunOutcome
 from harness.core.plan import Plan
+from harness.core.results.causes import TITLES, Cause
+from harness.core.results.defects import Defect, leading_violation
+from harness.core.results.outcome import RunOutcome
+from harness.core.results.settings import Settings
 from harness.core.run import RunRecord
-from harness.core.settings import Settings
 from harness.core.units import show_ms
 from harness.core.verdict import Anomaly, CheckResult, Verdict
 from harness.core.walks import story_of, tried_situations, walks_of

@@ -7,7 +7,7 @@ import sys
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 
-from harness.core.outline import FaultOutline, NodeOutline, Outline, RunOutline
+from harness.core.results.outline import FaultOutline, NodeOutline, Outline, RunOutline
 from harness.reports.screen import folded
 from harness.reports.words import columns, counted
 

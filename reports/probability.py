@@ -7,9 +7,9 @@ from dataclasses import dataclass, replace
 from itertools import pairwise
 from math import inf
 
-from harness.core.explanation import NARROW_NS, Estimate, Explanation, Jump
 from harness.core.findings import finding
 from harness.core.plan import VM
+from harness.core.results.explanation import NARROW_NS, Estimate, Explanation, Jump
 from harness.core.run import RunRecord
 from harness.core.units import SECOND
 from harness.core.verdict import Anomaly

@@ -12,6 +12,7 @@ from itertools import groupby
 from string import ascii_uppercase
 
 from harness.core.errors import UsageError
+from harness.core.history.steps import as_steps
 from harness.core.isolation import (
     ASKABLE,
     SERIALIZABLE,
@@ -20,7 +21,6 @@ from harness.core.isolation import (
 )
 from harness.core.operations import Operation, Outcome, step_words
 from harness.core.plan import Plan, RunSpec
-from harness.core.steps import as_steps
 from harness.core.transactions import APPEND, DELETE, READ, SELECT, WRITE, Step
 from harness.core.values import Value, show
 from harness.core.verdict import Anomaly

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-from harness.core.sequences import Cell, Row
+from harness.core.history.sequences import Cell, Row
 from harness.core.verdict import Anomaly
 from harness.reports.textline import WIDTH
 from harness.reports.words import columns, numeral, shorten, without_middle

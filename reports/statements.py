@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 
-from harness.core.columns import having
+from harness.core.history.columns import having
+from harness.core.history.steps import as_steps, changed_keys
 from harness.core.operations import Operation, Outcome, step_words
 from harness.core.run import RunRecord
-from harness.core.steps import as_steps, changed_keys
 from harness.core.transactions import READ, ShownTransaction, Step
 from harness.core.transcripts import SentStep
 from harness.core.values import Value

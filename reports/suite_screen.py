@@ -8,8 +8,8 @@ from dataclasses import dataclass
 from enum import IntEnum
 from pathlib import Path
 
-from harness.core.causes import Cause
-from harness.core.outcome import RunOutcome
+from harness.core.results.causes import Cause
+from harness.core.results.outcome import RunOutcome
 from harness.core.verdict import ExitCode
 from harness.reports import findings, suites
 from harness.reports.screen import HEIGHT, height, title_line, wrapped

@@ -10,10 +10,10 @@ from dataclasses import asdict, replace
 from datetime import datetime
 from pathlib import Path
 
-from harness.core.fault_names import fault_name
 from harness.core.findings import finding
-from harness.core.outcome import ACCEPTED, RunOutcome
+from harness.core.nemeses.names import fault_name
 from harness.core.points import searches_states
+from harness.core.results.outcome import ACCEPTED, RunOutcome
 from harness.core.walks import SITUATION
 from harness.reports import findings
 from harness.reports.annotations import fenced, inline

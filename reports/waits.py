@@ -11,9 +11,9 @@ from dataclasses import dataclass, replace
 from functools import cache
 from typing import Any, TypeVar
 
-from harness.core.copies import Copies, WriteCopies
+from harness.core.cluster.node_logs import NodeLog
 from harness.core.faults import FaultRecord
-from harness.core.node_logs import NodeLog
+from harness.core.results.copies import Copies, WriteCopies
 from harness.core.run import RunRecord
 from harness.core.units import MILLISECOND
 from harness.core.verdict import Anomaly

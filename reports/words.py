@@ -10,14 +10,14 @@ from decimal import Decimal
 from math import ceil
 from pathlib import Path
 
-from harness.core.compose_paths import split_paths
-from harness.core.defects import Defect
+from harness.core.cluster.compose_paths import split_paths
 from harness.core.events import JudgedSoFar
-from harness.core.fault_names import fault_name
 from harness.core.faults import PART_OF, FaultRecord
 from harness.core.findings import finding
-from harness.core.outcome import ACCEPTED, RunOutcome
+from harness.core.nemeses.names import fault_name
 from harness.core.plan import Option, Plan, RunSpec
+from harness.core.results.defects import Defect
+from harness.core.results.outcome import ACCEPTED, RunOutcome
 from harness.core.run import Noticed
 from harness.core.units import SECOND, show_ms
 from harness.core.verdict import IDLE, CheckResult, Verdict

@@ -14,7 +14,7 @@ import click
 
 from harness.cli.run import run_command
 from harness.cli.suite import OF_THE_SYSTEM, suite_command
-from harness.core.services import MOST_NODES
+from harness.core.cluster.services import MOST_NODES
 from harness.runs.plan.config import FILE, KEYS, SUITE_LISTS
 from harness.runs.plan.options import FIELDS, TYPES, option_of
 

@@ -18,7 +18,6 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any, NoReturn, TypeVar, cast
 
-from harness.core.clock import here
 from harness.core.cluster import (
     CLIENTS,
     ClockSkew,
@@ -34,7 +33,8 @@ from harness.core.cluster import (
     ServerSpec,
 )
 from harness.core.protocols import FaultContext, NodeStatus, Target
-from harness.core.reference_counts import ReferenceCounts
+from harness.core.util.clock import here
+from harness.core.util.reference_counts import ReferenceCounts
 
 T = TypeVar("T")
 

@@ -6,7 +6,7 @@ from collections import defaultdict
 from collections.abc import Iterator, Mapping
 from unittest.mock import Mock, patch
 
-from harness.core.fault_names import fault_name
+from harness.core.nemeses.names import fault_name
 from harness.runs.plan.options import spec_from
 from harness.runs.plan.requirements import Picked
 from harness.runs.plan.schedule import can_plan

@@ -24,8 +24,8 @@ from harness.checker.transactions.levels import MAIN, levels_for
 from harness.checker.transactions.projection import only_acknowledged
 from harness.checker.transactions.replay import replays
 from harness.checker.transactions.steps import steps_of, with_steps
-from harness.core.columns import Columns
 from harness.core.errors import UsageError
+from harness.core.history.columns import Columns
 from harness.core.isolation import READ_UNCOMMITTED, STRICT_SERIALIZABLE
 from harness.core.operations import FIRST_FINAL, History, Outcome
 from harness.core.protocols import Limits

@@ -19,8 +19,8 @@ from pathlib import Path
 from typing import Any
 from unittest.mock import patch
 
-from harness.core import columns
 from harness.core.errors import HarnessError
+from harness.core.history import columns
 from harness.histories.formats import read_history, read_in_python
 from harness.histories.source import read_bytes
 from harness.runs.judge.history import judge_history

@@ -15,8 +15,8 @@ from dataclasses import replace
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from harness.core.explanation import NARROW_NS
 from harness.core.plan import RunSpec
+from harness.core.results.explanation import NARROW_NS
 from harness.core.run import RunRecord
 from harness.runs.execute import run_quietly
 from harness.runs.explain.inquiry import MOMENTS, Inquiry, store

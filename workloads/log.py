@@ -8,8 +8,8 @@ from collections.abc import Sequence
 from itertools import count
 from typing import Any
 
-from harness.core import logs
-from harness.core.logs import COMMIT, COMMITTED, CONSUME, POLL, SEND, TRANSACT
+from harness.core.history import logs
+from harness.core.history.logs import COMMIT, COMMITTED, CONSUME, POLL, SEND, TRANSACT
 from harness.core.operations import Call, Completion, Outcome
 from harness.core.protocols import WorkloadOptions
 from harness.core.values import Value

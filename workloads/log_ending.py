@@ -6,8 +6,8 @@ from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from typing import Any
 
-from harness.core import logs
-from harness.core.logs import COMMIT, COMMITTED, CONSUME, POLL, SEND
+from harness.core.history import logs
+from harness.core.history.logs import COMMIT, COMMITTED, CONSUME, POLL, SEND
 from harness.core.operations import Call, Completion, Operation, Outcome
 from harness.core.values import Value
 

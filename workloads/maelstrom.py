@@ -12,7 +12,7 @@ from __future__ import annotations
 import random
 from collections.abc import Mapping, Sequence
 
-from harness.core.logs import CONSUME, TRANSACT
+from harness.core.history.logs import CONSUME, TRANSACT
 from harness.core.operations import Call, Completion
 from harness.core.protocols import WorkloadOptions
 from harness.workloads.keys import streams

@@ -6,9 +6,9 @@ import random
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 
+from harness.core.history.steps import steps_of
 from harness.core.operations import Call, Completion, Outcome
 from harness.core.protocols import WorkloadOptions
-from harness.core.steps import steps_of
 from harness.core.transactions import CLOSED_PREDICATE, INSERT, READ, SELECT, WRITE, Step
 from harness.core.values import Value
 from harness.workloads.transactions import Transactional, Zipf

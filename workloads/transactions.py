@@ -13,10 +13,10 @@ from dataclasses import dataclass
 from itertools import accumulate, count
 
 from harness.core.errors import UsageError
+from harness.core.history.steps import read_of
 from harness.core.isolation import STRICT_SERIALIZABLE
 from harness.core.operations import Call, Completion
 from harness.core.protocols import WorkloadOptions
-from harness.core.steps import read_of
 from harness.core.transactions import APPEND, LIST_APPEND, READ, RW_REGISTER, TXN, WRITE, Step
 from harness.workloads import TRACE_CHECKS
 from harness.workloads.keys import is_reader, spread, streams

@@ -7,10 +7,10 @@ from collections import deque
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 
+from harness.core.history.watches import LISTEN, REQUEST_PROGRESS, WATCH, compacted_of, events_of
 from harness.core.operations import Call, Completion, Function, Outcome
 from harness.core.protocols import WorkloadOptions
 from harness.core.values import Value
-from harness.core.watches import LISTEN, REQUEST_PROGRESS, WATCH, compacted_of, events_of
 from harness.workloads import TRACE_CHECKS
 from harness.workloads.keys import RECENT, is_reader, spread, streams
 

@@ -30,9 +30,9 @@ import psycopg
 
 from benchmarks.load import clients
 from harness import Failed
-from harness.core.gc_control import gc_disabled
+from harness.core.history.steps import steps_of
 from harness.core.operations import Outcome
-from harness.core.steps import steps_of
+from harness.core.util.gc_control import gc_disabled
 from harness.store import load_run
 
 CLIENTS = 10

@@ -21,7 +21,7 @@ from harness.analysis.crash_log import (
 )
 from harness.analysis.signals import fatal_signal, is_deliberate, may_be_on_purpose
 from harness.core.cluster import Cluster
-from harness.core.node_logs import lines_since
+from harness.core.cluster.node_logs import lines_since
 
 CRASH = "crash"
 """An exit that is a violation."""

@@ -11,11 +11,11 @@ from collections.abc import Collection, Sequence
 
 from harness.analysis.reachability import spared_majority
 from harness.analysis.service import called_node
-from harness.core.columns import FOREVER, called_within
 from harness.core.faults import PART_OF, FaultRecord
+from harness.core.history.columns import FOREVER, called_within
+from harness.core.history.steps import only_reads
 from harness.core.operations import Operation, Outcome, is_answer
 from harness.core.run import RunRecord
-from harness.core.steps import only_reads
 from harness.core.units import SECOND
 from harness.core.walks import tallies_of
 

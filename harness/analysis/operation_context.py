@@ -6,8 +6,8 @@ from collections.abc import Sequence
 
 from harness.analysis.reachability import isolations
 from harness.core import findings
-from harness.core.columns import having, of_form
 from harness.core.faults import Effect, FaultRecord
+from harness.core.history.columns import having, of_form
 from harness.core.operations import Operation, Outcome
 from harness.core.run import RoleSpan, RunRecord
 from harness.core.units import show_ms

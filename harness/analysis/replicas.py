@@ -6,9 +6,9 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from operator import eq
 
-from harness.core.columns import of_form, samples
+from harness.core.history.columns import of_form, samples
+from harness.core.history.steps import as_steps, changed_keys, only_reads
 from harness.core.operations import READS, Operation, Outcome
-from harness.core.steps import as_steps, changed_keys, only_reads
 from harness.core.transactions import READ, TXN
 from harness.core.units import SECOND, show_ms
 from harness.core.values import Value, show

@@ -12,8 +12,8 @@ from dataclasses import dataclass
 
 from harness.analysis.exits import Exited
 from harness.core.cluster import Cluster
+from harness.core.cluster.node_logs import log_size
 from harness.core.errors import HarnessError
-from harness.core.node_logs import log_size
 
 POLL_S = 0.05
 STARTS = 3

@@ -8,8 +8,10 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from itertools import pairwise
 
-from harness.core.columns import FOREVER
 from harness.core.faults import FaultRecord
+from harness.core.history.columns import FOREVER
+from harness.core.history.payloads import LARGE
+from harness.core.history.steps import only_reads
 from harness.core.operations import (
     CHANGES,
     MISMATCH,
@@ -20,9 +22,7 @@ from harness.core.operations import (
     Outcome,
     written,
 )
-from harness.core.payloads import LARGE
 from harness.core.plan import RunSpec
-from harness.core.steps import only_reads
 from harness.core.transactions import TXN
 from harness.core.units import SECOND, show_ms
 from harness.core.values import Value

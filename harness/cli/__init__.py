@@ -24,10 +24,10 @@ import click
 from harness import __version__
 from harness.cli.help_all import help_all_option, wants_all
 from harness.core.errors import HarnessError
-from harness.core.gc_control import gc_disabled
-from harness.core.settings import without_secrets_of
-from harness.core.signals import noting_ctrl_c
-from harness.core.utf8 import restart_in_utf8
+from harness.core.results.settings import without_secrets_of
+from harness.core.util.gc_control import gc_disabled
+from harness.core.util.signals import noting_ctrl_c
+from harness.core.util.utf8 import restart_in_utf8
 from harness.core.verdict import ExitCode
 from harness.privacy.output import delivered
 from harness.privacy.redaction import Redactor
@@ -177,7 +177,7 @@ def _run(arguments: list[str]) -> int:
     except KeyboardInterrupt:
         return _complain("Interrupted.", ExitCode.INTERRUPTED)
     except Exception as error:
-        from harness.core.user_code import blamed
+        from harness.core.clients.user_code import blamed
 
         if isinstance(mistake := blamed(error), HarnessError):
             return _complain(str(mistake), mistake.exit_code, arguments)

@@ -9,7 +9,7 @@ import click
 from harness.cli import options
 from harness.cli.meter import say, say_json
 from harness.core.errors import UsageError, unknown
-from harness.core.fault_names import BUILT_IN, fault_name
+from harness.core.nemeses.names import BUILT_IN, fault_name
 from harness.reports.screen import wrapped
 from harness.reports.words import path_words, shorten
 from harness.store.accepted import accepted_for, add_entries

@@ -8,7 +8,7 @@ import re
 import click
 from click.shell_completion import BashComplete, CompletionItem, add_completion_class
 
-from harness.core.fault_names import fault_id, fault_name
+from harness.core.nemeses.names import fault_id, fault_name
 from harness.runs.plan import plugins
 
 KINDS = {"--target": "targets", "--workload": "workloads", "--runtime": "runtimes"}

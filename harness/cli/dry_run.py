@@ -13,9 +13,9 @@ from pathlib import Path
 import click
 
 from harness.cli.meter import say
-from harness.core.dry_run import skipped_steps
-from harness.core.outline import Outline
 from harness.core.plan import RunSpec
+from harness.core.results.outline import Outline
+from harness.core.util.dry_run import skipped_steps
 from harness.core.verdict import ExitCode
 from harness.privacy.public import public, redactor_for
 from harness.reports.outline import lines

@@ -17,7 +17,7 @@ import click
 from harness.cli.meter import Meter, say, say_json
 from harness.cli.option_types import SECONDS
 from harness.cli.options import count_option, json_option, yes_option
-from harness.core.explanation import Explanation
+from harness.core.results.explanation import Explanation
 from harness.core.units import SECOND
 from harness.core.verdict import ExitCode
 from harness.reports.words import columns, counted, instant, kind_words, path_words

@@ -14,9 +14,9 @@ from click.core import ParameterSource
 from harness.cli.completion import complete
 from harness.cli.help_all import help_all_option, wants_all
 from harness.cli.option_types import Promise, checked
-from harness.core.compose_paths import join_paths
-from harness.core.dry_run import dry_run
+from harness.core.cluster.compose_paths import join_paths
 from harness.core.plan import Option
+from harness.core.util.dry_run import dry_run
 from harness.runs.plan.options import FIELDS, TYPES, option_of, parse, texts
 
 Command = TypeVar("Command", bound=Callable[..., Any])

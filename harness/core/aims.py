@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from itertools import chain
 
+from harness.core.cluster.services import Service, data_services
 from harness.core.errors import UsageError, unknown
-from harness.core.fault_names import parse_fault
+from harness.core.nemeses.names import parse_fault
 from harness.core.plan import RunSpec
 from harness.core.protocols import Nemesis
-from harness.core.services import Service, data_services
 from harness.core.traits import NemesisTraits
 
 EACH = "each"

@@ -11,9 +11,9 @@ from harness.core.faults import FaultRecord
 from harness.core.operations import Complete, Invoke, Operation
 from harness.core.plan import Plan
 from harness.core.protocols import NodeStatus
-from harness.core.record import record
+from harness.core.results.settings import Settings
 from harness.core.run import Noticed
-from harness.core.settings import Settings
+from harness.core.util.record import record
 from harness.core.verdict import CheckResult, Verdict
 from harness.core.walks import Scene
 

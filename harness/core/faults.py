@@ -11,10 +11,10 @@ from dataclasses import dataclass, field, replace
 from typing import Any
 
 from harness.core.cluster import Cluster
-from harness.core.columns import FOREVER, called_within
 from harness.core.effects import DATA_LOSS, UNTIL_UNDONE
 from harness.core.effects import Effect as Effect  # noqa: PLC0414
 from harness.core.effects import EffectSpan as EffectSpan  # noqa: PLC0414
+from harness.core.history.columns import FOREVER, called_within
 from harness.core.old_effects import OLD_EFFECTS
 from harness.core.operations import OR_PEER, Operation, Outcome
 from harness.core.values import Record, Value, thaw

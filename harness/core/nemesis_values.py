@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from harness.core.errors import UsageError
-from harness.core.fault_names import FaultName, fault_name
-from harness.core.fault_values import FOR, FaultValue
+from harness.core.nemeses.names import FaultName, fault_name
+from harness.core.nemeses.values import FOR, FaultValue
 from harness.core.traits import NemesisTraits
 from harness.core.values import Value
 

@@ -14,8 +14,8 @@ from functools import partial
 from itertools import repeat
 from typing import TypeAlias
 
-from harness.core.record import record
 from harness.core.transcripts import Transcript
+from harness.core.util.record import record
 from harness.core.values import Record, Value, show
 
 
@@ -61,7 +61,7 @@ class Function:
             has already received.
         method, parameters: the names of an application's own method, and of its arguments. The
             value of a call is then a record of the arguments.
-        eventual: whether the method is an eventual rule (:mod:`harness.core.eventual`).
+        eventual: whether the method is an eventual rule (:mod:`harness.core.clients.eventual`).
     """
 
     name: str
@@ -417,7 +417,7 @@ class Versions:
 
 
 class Compact(Sequence[Operation]):
-    """Operations that are not kept as Python objects (:class:`harness.core.columns.Columns`)."""
+    """Operations that are not kept as Python objects (:class:`.history.columns.Columns`)."""
 
     __slots__ = ()
 

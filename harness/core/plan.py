@@ -8,11 +8,11 @@ from dataclasses import dataclass, field, fields, replace
 from pathlib import PurePath
 from typing import Any
 
+from harness.core.cluster.services import Service, entry_nodes
 from harness.core.faults import FaultStep
+from harness.core.history.payloads import FILLING_SHARE, LARGE, SMALL
 from harness.core.isolation import ASKABLE, ISOLATION_LEVELS, level_words
 from harness.core.operations import Call
-from harness.core.payloads import FILLING_SHARE, LARGE, SMALL
-from harness.core.services import Service, entry_nodes
 from harness.core.verdict import LINEARIZABLE, OBJECT_PROMISES
 
 REFERENCE = "raft"

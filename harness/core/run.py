@@ -6,21 +6,21 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from harness.core.causes import Cause
-from harness.core.copies import Copies
-from harness.core.crash_findings import CrashFinding
-from harness.core.defects import Absent, Defect
-from harness.core.explanation import Explanation
-from harness.core.extras import NOT_SHOWN, Extras
+from harness.core.cluster.machine_clocks import MachineClock, uncertainty_ns
+from harness.core.cluster.node_logs import NodeLog
 from harness.core.faults import FaultRecord
-from harness.core.machine_clocks import MachineClock, uncertainty_ns
-from harness.core.node_logs import NodeLog
 from harness.core.operations import History
-from harness.core.outcome import ACCEPTED, RunOutcome
 from harness.core.plan import Plan
 from harness.core.protocols import Limits
-from harness.core.settings import Settings
-from harness.core.setup import Repeats, Setup
+from harness.core.results.causes import Cause
+from harness.core.results.copies import Copies
+from harness.core.results.crash_findings import CrashFinding
+from harness.core.results.defects import Absent, Defect
+from harness.core.results.explanation import Explanation
+from harness.core.results.extras import NOT_SHOWN, Extras
+from harness.core.results.outcome import ACCEPTED, RunOutcome
+from harness.core.results.settings import Settings
+from harness.core.results.setup import Repeats, Setup
 from harness.core.transcripts import Transcripts
 from harness.core.values import Value
 from harness.core.verdict import CheckResult, ExitCode
@@ -89,7 +89,7 @@ class Ending:
     """How a run ended.
 
     Attributes:
-        word: the outcome's word in JSON (:class:`~harness.core.outcome.RunOutcome`).
+        word: the outcome's word in JSON (:class:`~harness.core.results.outcome.RunOutcome`).
         sentence: the headline of the report. The console shows it below the outcome.
         needed: the faults without which the violation did not occur. To find them, the run was
             repeated several times, each time without one fault.

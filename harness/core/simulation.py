@@ -163,7 +163,7 @@ class OwnsEventLoop(Protocol):
     def new_loop(self) -> asyncio.AbstractEventLoop:
         """Creates the event loop for one run.
 
-        The loop is also a :class:`harness.core.clock.Timekeeper`.
+        The loop is also a :class:`harness.core.util.clock.Timekeeper`.
         """
 
 

@@ -21,17 +21,17 @@ from types import EllipsisType
 from typing import Any, Protocol, Self
 
 from harness.core.application import Application
+from harness.core.capabilities.threads import ThreadControl
 from harness.core.cluster import Cluster, Place, Provision, ServerSpec
-from harness.core.fault_names import FaultName
-from harness.core.fault_values import FaultValue
+from harness.core.cluster.services import Service
 from harness.core.faults import FaultRecord, FaultSpec
 from harness.core.findings import Finding
+from harness.core.nemeses.names import FaultName
+from harness.core.nemeses.values import FaultValue
 from harness.core.operations import Call, Completion, Function, Operation
-from harness.core.outline import Launch
 from harness.core.protocols import Containers, Target
-from harness.core.services import Service
-from harness.core.settings import Settings
-from harness.core.threads import ThreadControl
+from harness.core.results.outline import Launch
+from harness.core.results.settings import Settings
 from harness.core.values import Value
 
 

@@ -8,7 +8,7 @@ from enum import Enum
 from functools import total_ordering
 
 from harness.core.findings import finding
-from harness.core.sequences import SequenceView
+from harness.core.history.sequences import SequenceView
 from harness.core.transactions import Dependency, ShownTransaction
 from harness.core.values import Value
 

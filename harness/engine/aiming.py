@@ -12,18 +12,18 @@ from itertools import product
 from typing import Any, cast
 
 from harness.core import aims
+from harness.core.capabilities.power import tracker_of
 from harness.core.cluster import Cluster, CountsTraffic, Link
+from harness.core.cluster.services import data_services, service_names
+from harness.core.cluster.views import view_of
 from harness.core.errors import HarnessError
 from harness.core.faults import AIM, SPARES_DATA, VOTERS, FaultSpec, Proof
 from harness.core.observations import Observations
 from harness.core.operators import operator_of
 from harness.core.plan import RunSpec
-from harness.core.power import tracker_of
 from harness.core.protocols import FaultContext, HasLeader, Nemesis, NodeStatus, Target
-from harness.core.services import data_services, service_names
 from harness.core.traits import NemesisTraits
 from harness.core.values import Value
-from harness.core.views import view_of
 
 SURVEY_S = 1.5
 """How long packets are counted at the start of the load."""

@@ -15,7 +15,7 @@ from dataclasses import dataclass
 from itertools import cycle
 
 from harness.core.application import Application
-from harness.core.eventual import WithCalls, calls_by_key
+from harness.core.clients.eventual import WithCalls, calls_by_key
 from harness.core.operations import FIRST_FINAL, Call, Outcome
 from harness.core.protocols import Client
 from harness.core.units import SECOND

@@ -6,8 +6,8 @@ import asyncio
 from collections.abc import Awaitable, Callable
 
 from harness.core.operations import Call, Completion
-from harness.core.tasks import together
 from harness.core.traits import CatchUp
+from harness.core.util.tasks import together
 
 SHORTEST_PAUSE_S, LONGEST_PAUSE_S = 0.02, 0.5
 

@@ -6,7 +6,7 @@ from dataclasses import dataclass, field, replace
 
 from harness.analysis.service import Outage
 from harness.core import findings
-from harness.core.client_watch import Blockage, ClientWatch, Stuck
+from harness.core.clients.client_watch import Blockage, ClientWatch, Stuck
 from harness.core.units import SECOND, show_ms
 from harness.core.verdict import REMARK, TAKEN_OVER, UNJUDGED, CheckResult, Verdict
 from harness.engine.journal import Journal

@@ -16,14 +16,14 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import Protocol
 
+from harness.core.clients.user_code import returned
 from harness.core.cluster import Cluster
+from harness.core.history.steps import changed_keys, only_reads, read_of
 from harness.core.operations import Call, Completion, Outcome, is_answer
 from harness.core.protocols import Client, Workload
-from harness.core.steps import changed_keys, only_reads, read_of
-from harness.core.tasks import task_group
-from harness.core.timers import TimeLimit, Timer
 from harness.core.traits import ClientTraits, WorkloadTraits
-from harness.core.user_code import returned
+from harness.core.util.tasks import task_group
+from harness.core.util.timers import TimeLimit, Timer
 from harness.core.values import Value
 from harness.engine.journal import Journal
 from harness.engine.routes import Route

@@ -16,25 +16,25 @@ from typing import Protocol
 from harness.analysis.replicas import SETTLED_NS
 from harness.analysis.service import owed_reads, services
 from harness.core import findings
+from harness.core.capabilities.power import has_unused_disks
 from harness.core.cluster import Cluster
-from harness.core.columns import FOREVER
+from harness.core.cluster.services import tested_disks
 from harness.core.errors import EnvironmentFailure
 from harness.core.events import Subscriber
+from harness.core.history.columns import FOREVER
 from harness.core.operations import Operation, function
-from harness.core.power import has_unused_disks
 from harness.core.protocols import (
     ExternalContainers,
     HasLeader,
     Target,
 )
-from harness.core.reference_counts import NO_SAMPLES
 from harness.core.run import Noticed
-from harness.core.services import tested_disks
 from harness.core.simulation import ReportsExits
-from harness.core.tasks import shielded, task_group
 from harness.core.traits import NemesisTraits, WorkloadTraits
 from harness.core.transactions import TXN
 from harness.core.units import SECOND
+from harness.core.util.reference_counts import NO_SAMPLES
+from harness.core.util.tasks import shielded, task_group
 from harness.core.verdict import EVENTUAL, LINEARIZABLE, UNJUDGED, CheckResult, Verdict
 from harness.engine.backlog import BacklogWatch
 from harness.engine.clients import Pace, Pacing, ReadAfterWrite, Worker

@@ -14,16 +14,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from harness.core.aims import EACH, NEEDS_DISKS, names_in
-from harness.core.cluster import Cluster
-from harness.core.errors import HarnessError
-from harness.core.fault_names import parse_fault
-from harness.core.faults import Effect
-from harness.core.machine_clocks import READINGS, REMOTE_TRACE
-from harness.core.nemesis_values import parse_values
-from harness.core.node_logs import LOG_TIMES
-from harness.core.operations import Outcome
-from harness.core.plan import RunSpec
-from harness.core.power import (
+from harness.core.capabilities.power import (
     LostFiles,
     OtherFile,
     SeesOtherFiles,
@@ -31,8 +22,17 @@ from harness.core.power import (
     data_advice,
     tracker_of,
 )
+from harness.core.cluster import Cluster
+from harness.core.cluster.machine_clocks import READINGS, REMOTE_TRACE
+from harness.core.cluster.node_logs import LOG_TIMES
+from harness.core.cluster.services import Service, data_services
+from harness.core.errors import HarnessError
+from harness.core.faults import Effect
+from harness.core.nemeses.names import parse_fault
+from harness.core.nemesis_values import parse_values
+from harness.core.operations import Outcome
+from harness.core.plan import RunSpec
 from harness.core.protocols import capability_of
-from harness.core.services import Service, data_services
 from harness.core.units import SECOND
 from harness.core.verdict import IDLE, REMARK, UNJUDGED, CheckResult, Verdict
 from harness.engine.injection import Injector

@@ -12,9 +12,9 @@ from collections.abc import Awaitable, Callable, Iterable, Sequence
 from dataclasses import replace
 from itertools import cycle
 
-from harness.core.eventual import LAST
+from harness.core.clients.eventual import LAST
 from harness.core.operations import Call, Completion, Outcome
-from harness.core.tasks import task_group
+from harness.core.util.tasks import task_group
 from harness.engine.catch_up import LONGEST_PAUSE_S, SHORTEST_PAUSE_S
 
 QUIET = 1 / 6

@@ -16,15 +16,15 @@ from harness.analysis.crash_log import quoted, telling_line
 from harness.analysis.exits import CRASH, EXPECTED, UNEXPLAINED, Exited, Setting, kind_of
 from harness.core import findings
 from harness.core.cluster import ExplainsExits, Supervised
+from harness.core.cluster.node_logs import log_size
+from harness.core.cluster.services import possible_jobs, service_names
 from harness.core.effects import Effect
 from harness.core.faults import FaultRecord
-from harness.core.node_logs import log_size
 from harness.core.operations import Outcome
 from harness.core.protocols import StaysUp
-from harness.core.reference_counts import MAY_EXIT, MAY_EXIT_LATER
-from harness.core.services import possible_jobs, service_names
 from harness.core.traits import NemesisTraits
 from harness.core.units import SECOND, show_ms
+from harness.core.util.reference_counts import MAY_EXIT, MAY_EXIT_LATER
 from harness.core.values import Value, freeze
 from harness.core.verdict import CRASHES, REMARK, UNEXPLAINED_EXITS, Anomaly, CheckResult, Verdict
 from harness.engine.injection import Injector

@@ -9,9 +9,9 @@ from dataclasses import dataclass
 from itertools import islice
 
 from harness.core.faults import FaultRecord
+from harness.core.history.steps import only_reads
 from harness.core.observations import OwnCalls
 from harness.core.operations import Call, Outcome
-from harness.core.steps import only_reads
 from harness.core.traits import WorkloadTraits
 from harness.engine.clients import Worker
 from harness.engine.last_writes import LastWrites

@@ -16,11 +16,11 @@ from typing import Any
 
 from harness.analysis.reachability import spared_majority
 from harness.core.aims import takes_turns
-from harness.core.fault_names import parse_fault
 from harness.core.faults import FaultRecord, FaultSpec, FaultStep
+from harness.core.nemeses.names import parse_fault
+from harness.core.nemeses.periods import periods_of, shifted
 from harness.core.observations import Observations, is_acknowledged
 from harness.core.operations import Operation
-from harness.core.periods import periods_of, shifted
 from harness.core.plan import Plan, RunSpec
 from harness.core.points import STEPS
 from harness.core.units import MILLISECOND, SECOND, show_ms

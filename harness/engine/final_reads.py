@@ -19,15 +19,15 @@ from math import inf
 
 from harness.analysis.replicas import final_differences
 from harness.analysis.service import LEAST_CALLS
+from harness.core.clients.eventual import WithCalls, calls_by_key
 from harness.core.cluster import Cluster
 from harness.core.errors import NodeFailure
-from harness.core.eventual import WithCalls, calls_by_key
+from harness.core.history.steps import only_reads
 from harness.core.operations import FIRST_FINAL, Call, Completion, Outcome, is_answer
 from harness.core.protocols import Client, FaultContext, Target, Workload
-from harness.core.steps import only_reads
-from harness.core.tasks import together
 from harness.core.traits import WorkloadTraits
 from harness.core.units import SECOND
+from harness.core.util.tasks import together
 from harness.core.values import Value
 from harness.engine.catch_up import catch_up
 from harness.engine.clients import MakeClient, perform

@@ -25,12 +25,12 @@ from itertools import count
 from typing import Any, NamedTuple
 
 from harness.core.cluster import Cluster
+from harness.core.cluster.services import called_nodes
 from harness.core.errors import EnvironmentFailure, HarnessError, NodeFailure
+from harness.core.history.steps import only_reads
 from harness.core.operations import FIRST_FINAL, Call, Completion, is_answer
-from harness.core.services import called_nodes
-from harness.core.steps import only_reads
-from harness.core.tasks import cancel_all, together
 from harness.core.units import SECOND
+from harness.core.util.tasks import cancel_all, together
 from harness.engine.client_evidence import ClientEvidence
 from harness.engine.clients import GRACE_S, MakeClient, perform
 from harness.engine.journal import Journal

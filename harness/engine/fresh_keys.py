@@ -5,9 +5,9 @@ from __future__ import annotations
 from dataclasses import dataclass
 from random import Random
 
-from harness.core.client_wrapper import ClientWrapper
+from harness.core.clients.client_wrapper import ClientWrapper
+from harness.core.history.steps import as_steps
 from harness.core.operations import Call, Completion
-from harness.core.steps import as_steps
 from harness.core.transactions import APPEND, SELECT, TXN
 from harness.core.values import EXACT, Value
 from harness.engine.clients import MakeClient

@@ -16,6 +16,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
 from contextlib import AbstractAsyncContextManager, AsyncExitStack, asynccontextmanager
 from dataclasses import dataclass, field, replace
 
+from harness.core.clients.user_code import returned
 from harness.core.cluster import Cluster, CountsTraffic, Link, Supervised
 from harness.core.effects import EffectLog
 from harness.core.errors import HarnessError, LoadOver
@@ -40,11 +41,10 @@ from harness.core.protocols import (
     Resolved,
     Target,
 )
-from harness.core.reference_counts import NO_NEW_CALLS, NO_WRITES, ReferenceCounts
-from harness.core.tasks import is_set_within, shielded
 from harness.core.traits import FaultTraits, NemesisTraits
 from harness.core.units import MILLISECOND, SECOND, show_ms
-from harness.core.user_code import returned
+from harness.core.util.reference_counts import NO_NEW_CALLS, NO_WRITES, ReferenceCounts
+from harness.core.util.tasks import is_set_within, shielded
 from harness.core.values import Value
 from harness.engine.aiming import Aiming
 from harness.engine.extra_calls import NO_CALLS, ExtraCalls

@@ -10,7 +10,6 @@ from __future__ import annotations
 from collections.abc import Mapping
 from itertools import count
 
-from harness.core.clock import here
 from harness.core.events import (
     FaultChanged,
     LoadBegan,
@@ -33,7 +32,8 @@ from harness.core.operations import (
 )
 from harness.core.plan import Plan
 from harness.core.protocols import NodeStatus
-from harness.core.settings import Settings
+from harness.core.results.settings import Settings
+from harness.core.util.clock import here
 
 
 class Journal:

@@ -14,11 +14,11 @@ from collections.abc import Callable
 from dataclasses import dataclass, replace
 from functools import partial
 
-from harness.core.client_wrapper import ClientWrapper
+from harness.core.clients.client_wrapper import ClientWrapper
+from harness.core.history.payloads import ELEMENT_SHARE, Payloads
+from harness.core.history.watches import WATCH
 from harness.core.operations import Call, Completion
-from harness.core.payloads import ELEMENT_SHARE, Payloads
 from harness.core.values import Value
-from harness.core.watches import WATCH
 
 
 @dataclass(frozen=True, slots=True)

@@ -13,9 +13,9 @@ from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field
 
 from harness.analysis.reachability import spared_majority
+from harness.core.cluster.services import called_nodes
 from harness.core.faults import FaultRecord
 from harness.core.operations import Call, is_answer
-from harness.core.services import called_nodes
 from harness.core.units import SECOND
 from harness.engine.clients import POLL_S, Worker
 

@@ -11,12 +11,18 @@ from contextlib import suppress
 from dataclasses import replace
 
 from harness.core.cluster import Cluster, CountsTraffic, Link, ServerSpec
+from harness.core.cluster.services import (
+    HasServices,
+    Service,
+    open_ports,
+    possible_jobs,
+    services_of,
+)
+from harness.core.cluster.views import view_of
 from harness.core.errors import HarnessError, NodeFailure
 from harness.core.protocols import ExternalContainers, Target
-from harness.core.services import HasServices, Service, open_ports, possible_jobs, services_of
-from harness.core.tasks import task_group
 from harness.core.traits import ClusterTraits
-from harness.core.views import view_of
+from harness.core.util.tasks import task_group
 from harness.engine.recovery import WATCH_PERIOD_S, check_alive
 
 SILENT_SHARE = 1 / 3

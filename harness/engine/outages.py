@@ -8,9 +8,9 @@ from dataclasses import dataclass
 
 from harness.analysis.service import Outage, Service, called_node
 from harness.core import findings
-from harness.core.columns import FOREVER
-from harness.core.fault_names import fault_name
 from harness.core.faults import FaultRecord
+from harness.core.history.columns import FOREVER
+from harness.core.nemeses.names import fault_name
 from harness.core.operations import OR_PEER, Outcome
 from harness.core.plan import Plan
 from harness.core.transactions import TXN

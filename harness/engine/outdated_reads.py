@@ -6,8 +6,8 @@ from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from typing import Any
 
+from harness.core.history.steps import as_steps, changed_keys
 from harness.core.operations import Call, Operation, Outcome
-from harness.core.steps import as_steps, changed_keys
 from harness.core.transactions import APPEND, INSERT, READ, TXN, WRITE
 from harness.core.values import Value
 

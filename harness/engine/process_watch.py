@@ -20,10 +20,10 @@ from pathlib import Path
 from typing import Any
 
 from harness.core.cluster import Cluster, ProcessState, Supervised
+from harness.core.cluster.node_logs import log_size, save_times
+from harness.core.cluster.views import view_of
 from harness.core.errors import HarnessError
-from harness.core.node_logs import log_size, save_times
-from harness.core.tasks import shielded
-from harness.core.views import view_of
+from harness.core.util.tasks import shielded
 from harness.engine.exits import Exits
 
 POLL_S = 0.25

@@ -12,10 +12,10 @@ from dataclasses import replace
 from functools import partial
 from typing import Any, TypeVar
 
+from harness.core.capabilities.power import tracker_of
 from harness.core.cluster import ClockSkew, Cluster, DiskTrouble, HasDisks, Link
+from harness.core.cluster.views import view_of
 from harness.core.effects import Effect, EffectLog, EffectSpan
-from harness.core.power import tracker_of
-from harness.core.views import view_of
 
 T = TypeVar("T")
 Act = Callable[..., Awaitable[Any]]

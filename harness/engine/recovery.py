@@ -10,11 +10,11 @@ from harness.analysis.exits import Exited
 from harness.analysis.restarts import STARTS, bring_back
 from harness.core import findings
 from harness.core.cluster import Cluster, HasDisks, Supervised
+from harness.core.cluster.services import possible_jobs
 from harness.core.errors import EnvironmentFailure, NodeFailure, named_in
 from harness.core.faults import Effect, FaultRecord
-from harness.core.reference_counts import MAY_EXIT_LATER
-from harness.core.services import possible_jobs
 from harness.core.units import SECOND
+from harness.core.util.reference_counts import MAY_EXIT_LATER
 from harness.core.verdict import Anomaly, CheckResult, Verdict
 from harness.core.walks import as_ordinary
 from harness.engine.fresh_clients import FreshClients

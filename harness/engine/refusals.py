@@ -7,8 +7,8 @@ from __future__ import annotations
 
 from harness.core import findings
 from harness.core.operations import is_answer
-from harness.core.reference_counts import MAY_EXIT_LATER
 from harness.core.units import SECOND
+from harness.core.util.reference_counts import MAY_EXIT_LATER
 from harness.core.verdict import Anomaly, CheckResult, Verdict
 from harness.engine.injection import Injector
 

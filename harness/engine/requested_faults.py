@@ -9,8 +9,8 @@ import asyncio
 from collections import defaultdict
 from collections.abc import Collection, Mapping
 
-from harness.core.fault_names import parse_fault
 from harness.core.faults import PART_OF, Effect, FaultRecord
+from harness.core.nemeses.names import parse_fault
 from harness.core.plan import Plan
 
 POLL_S = 0.1

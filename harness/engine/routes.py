@@ -10,8 +10,8 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 
+from harness.core.history.steps import only_reads
 from harness.core.operations import Call
-from harness.core.steps import only_reads
 from harness.core.transactions import TXN
 
 RETURN_S = 1.0

@@ -20,12 +20,12 @@ from harness.analysis.crash_log import quoted
 from harness.analysis.service import LEAST_CALLS, READ, Service, services
 from harness.core import findings
 from harness.core.cluster import Supervised
-from harness.core.columns import FOREVER
+from harness.core.cluster.services import called_nodes
+from harness.core.history.columns import FOREVER
 from harness.core.operations import FIRST_FINAL, PLAIN_READS, Call, Completion, Operation, Outcome
 from harness.core.plan import RunSpec
 from harness.core.protocols import Workload
 from harness.core.run import RunRecord
-from harness.core.services import called_nodes
 from harness.core.units import MILLISECOND, SECOND, show_ms
 from harness.core.values import Value, show
 from harness.core.verdict import IDLE, UNJUDGED, Anomaly, CheckResult, Verdict

@@ -11,15 +11,15 @@ from pathlib import Path
 from typing import NamedTuple
 
 from harness.core.aims import NEEDS_DISKS
-from harness.core.calls import CALLS, TrapsCalls
-from harness.core.client_watch import ClientWatch, Stuck
+from harness.core.capabilities.calls import CALLS, TrapsCalls
+from harness.core.capabilities.power import tracker_of
+from harness.core.clients.client_watch import ClientWatch, Stuck
 from harness.core.cluster import Cluster, Provision, SeesConnections
 from harness.core.errors import HarnessError, NodeFailure
-from harness.core.fault_names import parse_fault
+from harness.core.nemeses.names import parse_fault
 from harness.core.nemesis_values import needed_by_values
 from harness.core.operations import Operation
 from harness.core.plan import Plan
-from harness.core.power import tracker_of
 from harness.core.protocols import (
     ChecksClient,
     HoldsResources,
@@ -27,10 +27,10 @@ from harness.core.protocols import (
     Target,
     capability_of,
 )
-from harness.core.settings import Settings
-from harness.core.tasks import shielded, task_group
+from harness.core.results.settings import Settings
 from harness.core.traits import ClusterTraits, NemesisTraits
 from harness.core.units import SECOND
+from harness.core.util.tasks import shielded, task_group
 from harness.engine.client_evidence import ClientEvidence
 from harness.engine.fresh_clients import Clients, FreshClients
 from harness.engine.journal import Journal

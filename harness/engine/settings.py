@@ -9,7 +9,7 @@ from collections.abc import Awaitable, Callable
 from typing import Any
 
 from harness.core.cluster import Cluster
-from harness.core.settings import ADVICE, LIMIT_S, Settings, has_settings
+from harness.core.results.settings import ADVICE, LIMIT_S, Settings, has_settings
 from harness.core.traits import TargetTraits
 
 POLL_S = 0.005

@@ -8,9 +8,9 @@ from dataclasses import dataclass, field
 from functools import partial
 
 from harness.analysis.service import WRITE, Service
-from harness.core.client_watch import Stuck
-from harness.core.columns import FOREVER
+from harness.core.clients.client_watch import Stuck
 from harness.core.faults import FaultRecord
+from harness.core.history.columns import FOREVER
 from harness.core.operations import Call, Completion, Outcome, function
 from harness.core.plan import Plan
 from harness.engine.clients import GRACE_S, Worker

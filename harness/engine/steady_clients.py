@@ -14,8 +14,8 @@ from functools import partial
 from itertools import takewhile
 
 from harness.analysis.service import called_node
+from harness.core.history.steps import changed_keys, only_reads, read_of
 from harness.core.operations import Call, Completion, Outcome, function, is_answer
-from harness.core.steps import changed_keys, only_reads, read_of
 from harness.core.traits import WorkloadTraits
 from harness.engine.clients import Worker
 

@@ -10,11 +10,11 @@ from ipaddress import ip_address
 
 from harness.analysis.crash_log import fatal_line, quoted
 from harness.core.cluster import Cluster, SeesConnections
+from harness.core.cluster.node_logs import lines_since
+from harness.core.cluster.services import HasServices, accepts, called_nodes
+from harness.core.cluster.views import view_of
 from harness.core.errors import HarnessError, NodeFailure
-from harness.core.node_logs import lines_since
 from harness.core.protocols import Target
-from harness.core.services import HasServices, accepts, called_nodes
-from harness.core.views import view_of
 
 NOTE_S = 5.0
 """When the user gets a hint. The wait continues, because some servers open their port late."""

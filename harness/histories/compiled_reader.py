@@ -1,7 +1,7 @@
 """Reads long histories quickly with the compiled core, which does not know what events mean.
 
 The core pairs calls with completions, and keeps a *sample* of the file: the text of one operation
-of each form (:mod:`harness.core.columns`). The reader in Python interprets the sample. Then the
+of each form (:mod:`.history.columns`). The reader in Python interprets the sample. Then the
 core treats each operation as Python has treated that of the same form. For example, it takes the
 key from the same field.
 
@@ -41,11 +41,11 @@ from itertools import chain
 from operator import attrgetter
 from typing import TYPE_CHECKING, BinaryIO, Literal, NamedTuple, TypeAlias
 
-from harness.core.columns import Columns, having, of_file
 from harness.core.errors import FormatError
-from harness.core.native import COMPILED
+from harness.core.history.columns import Columns, having, of_file
 from harness.core.operations import History, Operation
 from harness.core.transactions import INIT, TXN
+from harness.core.util.native import COMPILED
 from harness.histories.entry import process_of
 from harness.histories.field_names import (
     is_unimportant,

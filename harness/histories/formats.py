@@ -12,11 +12,11 @@ from io import BytesIO
 from pathlib import Path
 from typing import BinaryIO, get_args
 
-from harness.core.depth import TOO_DEEP
 from harness.core.errors import FormatError, UsageError
-from harness.core.gc_control import gc_disabled
-from harness.core.native import COMPILED
 from harness.core.operations import History
+from harness.core.util.depth import TOO_DEEP
+from harness.core.util.gc_control import gc_disabled
+from harness.core.util.native import COMPILED
 from harness.histories.assemble import EventError
 from harness.histories.compiled_reader import Syntax, read_own, read_plain
 from harness.histories.guesses import kafka

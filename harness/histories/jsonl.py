@@ -8,7 +8,7 @@ from typing import Any, BinaryIO, Literal
 import msgspec
 
 from harness.core.operations import Event, Invoke
-from harness.core.stored_formats import STORED
+from harness.core.results.stored_formats import STORED
 from harness.core.values import freeze, thaw
 
 FORMAT = "quorum-harness-history"

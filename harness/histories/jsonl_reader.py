@@ -15,12 +15,12 @@ from typing import Any
 
 import msgspec
 
-from harness.core.depth import MAX_DEPTH, TOO_DEEP, is_too_deep
 from harness.core.errors import FormatError
-from harness.core.gc_control import gc_disabled
 from harness.core.operations import MISMATCH, History
-from harness.core.stored_formats import STORED
+from harness.core.results.stored_formats import STORED
 from harness.core.transactions import TXN
+from harness.core.util.depth import MAX_DEPTH, TOO_DEEP, is_too_deep
+from harness.core.util.gc_control import gc_disabled
 from harness.histories.assemble import EventError, assemble, pair
 from harness.histories.field_names import version_names
 from harness.histories.guesses.clients import numbers_with_final_reads, process_numbers

@@ -16,7 +16,7 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 
 from harness.core.errors import UsageError
-from harness.core.memory import resident
+from harness.core.util.memory import resident
 
 PROC, CGROUPS = Path("/proc"), Path("/sys/fs/cgroup")
 _CONTROLLERS = {"": ("memory.max", "anon"), "memory": ("memory.limit_in_bytes", "total_rss")}

@@ -12,12 +12,12 @@ from hypothesis import strategies as st
 
 from harness.checker.models.registry import parse_model
 from harness.core.errors import UsageError
+from harness.core.history.steps import changed_keys, read_of
 from harness.core.operations import BLIND, PLAIN_READS, Call, known_functions
 from harness.core.plan import RunSpec, Script, ScriptedCall
-from harness.core.record import record
-from harness.core.steps import changed_keys, read_of
 from harness.core.transactions import TXN
 from harness.core.units import MILLISECOND, SECOND
+from harness.core.util.record import record
 from harness.core.values import Value
 from harness.hypothesis.faults import SLOT_NS
 from harness.hypothesis.summary import Summarized

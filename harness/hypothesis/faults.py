@@ -14,14 +14,14 @@ from functools import partial
 from hypothesis import strategies as st
 
 from harness.core.errors import EnvironmentFailure, UsageError
-from harness.core.fault_names import fault_id, parse_fault
-from harness.core.fault_values import FOR
 from harness.core.faults import FaultStep
+from harness.core.nemeses.names import fault_id, parse_fault
+from harness.core.nemeses.values import FOR
 from harness.core.nemesis_values import parse_values
 from harness.core.plan import RunSpec, node_names
 from harness.core.protocols import Nemesis
-from harness.core.rng import derive
 from harness.core.units import MILLISECOND, SECOND
+from harness.core.util.rng import derive
 from harness.core.values import Value
 from harness.hypothesis.summary import Summarized
 from harness.reports.words import counted

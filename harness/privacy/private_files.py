@@ -5,8 +5,8 @@ from __future__ import annotations
 from contextlib import suppress
 from pathlib import Path
 
-from harness.core.files import PRIVATE, is_private
 from harness.core.run import RunRecord
+from harness.core.util.files import PRIVATE, is_private
 from harness.privacy.public import has_secret, redactor_for
 from harness.privacy.redaction import Redactor
 

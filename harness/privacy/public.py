@@ -13,12 +13,12 @@ from dataclasses import fields, is_dataclass, replace
 from functools import cache
 from typing import Any, TypeVar
 
-from harness.core.node_logs import ESCAPE, NodeLog
-from harness.core.outcome import RunOutcome
-from harness.core.outline import Launch
+from harness.core.cluster.node_logs import ESCAPE, NodeLog
 from harness.core.plan import RunSpec
+from harness.core.results.outcome import RunOutcome
+from harness.core.results.outline import Launch
+from harness.core.results.settings import HIDDEN
 from harness.core.run import RunRecord
-from harness.core.settings import HIDDEN
 from harness.privacy.redaction import PLAIN, REMEMBERED, Redactor
 
 T = TypeVar("T")

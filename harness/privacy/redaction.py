@@ -13,7 +13,7 @@ from contextlib import suppress
 from functools import lru_cache
 from urllib.parse import quote, quote_plus, unquote
 
-from harness.core.settings import HIDDEN, SECRET
+from harness.core.results.settings import HIDDEN, SECRET
 
 SHORTEST = 6
 """A shorter value is hidden only beside its name, because it occurs by chance elsewhere."""

@@ -20,7 +20,7 @@ from operator import attrgetter, methodcaller
 from types import SimpleNamespace
 from typing import Any, TypeAlias, cast
 
-from harness.core.client_watch import Blockage, ClientWatch
+from harness.core.clients.client_watch import Blockage, ClientWatch
 from harness.core.cluster import Cluster
 from harness.core.errors import Failed, HarnessError
 from harness.core.operations import Call, Completion

@@ -13,7 +13,7 @@ from importlib import import_module
 from operator import attrgetter
 
 from harness.agent.servers.forks import serve_forks
-from harness.core.user_code import add_user_class, import_file
+from harness.core.clients.user_code import add_user_class, import_file
 from harness.target.adapters.custom.shared_program import SharedProgram
 from harness.target.adapters.embedded.host import EmbeddedNode, crash, exit_like, serve
 from harness.target.adapters.embedded.sql import UrlDatabase

@@ -20,6 +20,7 @@ from typing import TypeVar
 from harness import reports
 from harness.checker.raft.invariants.checks import unplanned
 from harness.core.application import Application
+from harness.core.clients.user_code import blamed, save_details
 from harness.core.errors import UsageError
 from harness.core.events import (
     Checked,
@@ -30,14 +31,15 @@ from harness.core.events import (
     RunStarted,
     Subscriber,
 )
-from harness.core.outcome import RunOutcome
 from harness.core.plan import VM
 from harness.core.protocols import Limits
+from harness.core.results.outcome import RunOutcome
 from harness.core.run import RunRecord
 from harness.core.simulation import OwnsEventLoop
-from harness.core.tasks import running_loop
 from harness.core.traits import WorkloadTraits
-from harness.core.user_code import blamed, save_details
+from harness.core.util.alarm import Alarm
+from harness.core.util.interruptible import Interruptible
+from harness.core.util.tasks import running_loop
 from harness.core.verdict import CheckResult, Verdict
 from harness.engine import PreparedRun, Recording, conduct
 from harness.engine.journal import Journal
@@ -45,10 +47,8 @@ from harness.engine.overload import unless_unfinished
 from harness.histories.source import LATEST
 from harness.reports.console import Console
 from harness.reports.words import folder_command
-from harness.runs.alarm import Alarm
 from harness.runs.deadline import Deadline
 from harness.runs.homes import tidy_homes
-from harness.runs.interruptible import Interruptible
 from harness.runs.judge.descriptions import described
 from harness.runs.judge.full_disk import keep_sound, with_full_disk
 from harness.runs.judge.live_check import InlineLiveChecker, live_checker

@@ -23,7 +23,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from harness.core.errors import UsageError
-from harness.core.utf8 import restart_in_utf8
+from harness.core.util.utf8 import restart_in_utf8
 from harness.runs.plan.config import read_suite
 from harness.store.sharing import is_shared
 

@@ -4,8 +4,8 @@ import shutil
 from contextlib import suppress
 from pathlib import Path
 
-from harness.core.machine_clocks import READINGS, REMOTE_TRACE
-from harness.core.node_logs import LOG_TIMES
+from harness.core.cluster.machine_clocks import READINGS, REMOTE_TRACE
+from harness.core.cluster.node_logs import LOG_TIMES
 from harness.runtime.disks import LISTING
 from harness.target.adapters.custom.client_errors import CLIENT_LOG
 

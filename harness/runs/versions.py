@@ -10,8 +10,8 @@ from functools import cache
 from importlib.metadata import PackageNotFoundError, version
 
 from harness import __version__
-from harness.core.dry_run import skips
-from harness.core.sources import sources
+from harness.core.util.dry_run import skips
+from harness.core.util.sources import sources
 
 DECISIVE = ("quorum-harness", "code", "python", "msgspec")
 """Versions that can change a simulated run."""

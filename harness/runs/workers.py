@@ -11,8 +11,8 @@ from concurrent.futures import BrokenExecutor, Future, ProcessPoolExecutor
 from multiprocessing.util import get_temp_dir
 from typing import TypeVar
 
-from harness.core.children import die_with_parent
 from harness.core.errors import EnvironmentFailure
+from harness.core.util.children import die_with_parent
 from harness.privacy.output import delivered
 from harness.privacy.redaction import REMEMBERED
 

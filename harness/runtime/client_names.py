@@ -15,7 +15,7 @@ from contextlib import contextmanager, suppress
 from functools import cache, wraps
 from typing import Any, TypeAlias
 
-from harness.core.sockets import network_of
+from harness.core.util.sockets import network_of
 
 Names: TypeAlias = Mapping[str, Sequence[str]]
 """A name in lower case → its addresses."""

@@ -29,7 +29,7 @@ from harness.agent.network.client_network import request_socket
 from harness.core.cluster import Provision
 from harness.core.errors import EnvironmentFailure
 from harness.core.protocols import HasDrivers
-from harness.core.tasks import shielded
+from harness.core.util.tasks import shielded
 from harness.runtime import client_names, socket_redirect
 from harness.runtime.transport import HARNESS, Agent
 

@@ -22,14 +22,14 @@ from itertools import count
 from multiprocessing.connection import Connection, Pipe
 from typing import Any
 
-from harness.core.children import Child
 from harness.core.cluster import Cluster, client_loop
 from harness.core.errors import EnvironmentFailure
 from harness.core.operations import Call, Completion, Outcome
 from harness.core.plan import Plan
 from harness.core.protocols import Client
-from harness.core.sockets import network_of
-from harness.core.tasks import shielded, together
+from harness.core.util.children import Child
+from harness.core.util.sockets import network_of
+from harness.core.util.tasks import shielded, together
 from harness.runtime.messages import Messages
 
 _PROGRAM = (

@@ -16,7 +16,9 @@ from pathlib import Path
 from typing import TypeAlias
 
 from harness.agent.network.tcp_proxy import Streams
-from harness.core.calls import CALLS, Catch, Seen, Trap
+from harness.core.capabilities.calls import CALLS, Catch, Seen, Trap
+from harness.core.capabilities.process_clocks import PROCESS_CLOCKS, ClockErrors
+from harness.core.capabilities.threads import THREADS, ThreadControl
 from harness.core.cluster import (
     CLIENTS,
     ClockControl,
@@ -38,8 +40,6 @@ from harness.core.cluster import (
 from harness.core.cluster.network import PORTS, GateOrder, node_of
 from harness.core.errors import EnvironmentFailure
 from harness.core.operators import COMMAND, extended
-from harness.core.process_clocks import PROCESS_CLOCKS, ClockErrors
-from harness.core.threads import THREADS, ThreadControl
 from harness.runtime.client_network import ClientNetwork
 from harness.runtime.detours import Paths
 from harness.runtime.disks import Disks
@@ -173,7 +173,7 @@ class Network(Paths):
     """Controls the links between nodes by requests to the agent.
 
     Implements :class:`~harness.core.cluster.NetworkControl`,
-    :class:`~harness.core.cluster.SeesConnections`, :class:`~harness.core.calls.TrapsCalls`,
+    :class:`~harness.core.cluster.SeesConnections`, :class:`~.calls.TrapsCalls`,
     :class:`~harness.core.cluster.CountsTraffic` and :class:`~harness.core.cluster.HoldsPackets`.
     """
 
@@ -401,7 +401,7 @@ class Clocks:
     """Changes the clocks of servers.
 
     Implements :class:`~harness.core.cluster.ClockControl` for servers that read their skew from a
-    file in their home, and :class:`~harness.core.process_clocks.SkewsProcesses` for all others.
+    file in their home, and :class:`~.process_clocks.SkewsProcesses` for all others.
     """
 
     def __init__(self, agent: Requests) -> None:

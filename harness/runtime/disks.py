@@ -13,12 +13,12 @@ from pathlib import Path
 from typing import Any
 
 from harness.agent.disk.disks import PART, RECORDING_S
+from harness.core.capabilities.crash_states import CrashState, FileOperation, SavedLog
+from harness.core.capabilities.marks import DiskMarks, Sighting
+from harness.core.capabilities.power import LostFiles
 from harness.core.cluster import DiskCounts, DiskTrouble
 from harness.core.cluster.disks import Aim
-from harness.core.crash_states import CrashState, FileOperation, SavedLog
 from harness.core.errors import EnvironmentFailure
-from harness.core.marks import DiskMarks, Sighting
-from harness.core.power import LostFiles
 from harness.runtime.transport import ANSWER_S, Agent
 
 DATA = "data"
@@ -34,7 +34,7 @@ class Disks:
     """Injects disk faults by requests to the agent.
 
     Implements :class:`~harness.core.cluster.DiskControl` and
-    :class:`~harness.core.crash_states.RecordsFiles`.
+    :class:`~harness.core.capabilities.crash_states.RecordsFiles`.
     """
 
     def __init__(self, agent: Agent) -> None:

@@ -12,9 +12,9 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from harness.core.children import last_lines
 from harness.core.errors import EnvironmentFailure, UsageError
 from harness.core.programs import CONDA, Program, kept
+from harness.core.util.children import last_lines
 
 _VERSION_S = 10.0
 

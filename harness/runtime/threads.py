@@ -15,7 +15,7 @@ from contextlib import suppress
 from pathlib import Path, PurePath
 from typing import Any
 
-from harness.core.threads import Held, Hold, HoldOrder
+from harness.core.capabilities.threads import Held, Hold, HoldOrder
 from harness.runtime.transport import Requests
 
 PLACES_S = 3.0
@@ -25,7 +25,7 @@ RELEASE_S = 55.0
 
 
 class Threads:
-    """Implements :class:`~harness.core.threads.ThreadControl`."""
+    """Implements :class:`~harness.core.capabilities.threads.ThreadControl`."""
 
     def __init__(self, agent: Requests) -> None:
         self._agent = agent

@@ -17,9 +17,9 @@ from typing import Any, Protocol
 
 import harness
 from harness.agent import PROTOCOL
-from harness.core.children import Child
 from harness.core.errors import EnvironmentFailure
-from harness.core.tasks import shielded
+from harness.core.util.children import Child
+from harness.core.util.tasks import shielded
 
 ANSWER_S = 15.0
 """The default time limit of a request."""

@@ -5,8 +5,8 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass
 
-from harness.core import causes
-from harness.core.causes import Cause
+from harness.core.results import causes
+from harness.core.results.causes import Cause
 from harness.sql.variety import GROUPS, WITHOUT, WRITING_READS
 
 
@@ -15,7 +15,7 @@ class PublishedBug:
     """A bug that needs one form of SQL.
 
     Attributes:
-        cause: its id in :mod:`harness.core.causes`.
+        cause: its id in :mod:`harness.core.results.causes`.
         variety: the name in ``--sql-variety`` of the form that it needs.
         fixed_in: the first release with the fix, for each branch in which we have tested one.
         last_seen: the newest release in which we have seen it.

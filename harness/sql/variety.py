@@ -41,11 +41,11 @@ from itertools import product
 from random import Random
 
 from harness.core.errors import unknown
+from harness.core.history.payloads import Payloads
+from harness.core.history.steps import READING
 from harness.core.isolation import READ_COMMITTED, READ_UNCOMMITTED
-from harness.core.payloads import Payloads
-from harness.core.rng import derive
-from harness.core.steps import READING
 from harness.core.transactions import CLOSED_PREDICATE, LIST_APPEND, TRANSACTION_MODELS, Step
+from harness.core.util.rng import derive
 from harness.core.values import Value
 from harness.sql import forms
 from harness.sql.dialects import Dialect, Table

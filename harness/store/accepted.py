@@ -10,11 +10,11 @@ from dataclasses import fields
 from pathlib import Path
 from typing import Any
 
-from harness.core.defects import ID_LENGTH, Harm
 from harness.core.errors import UsageError, unknown
-from harness.core.fault_names import fault_name
-from harness.core.files import replace_file
-from harness.core.stored_formats import STORED
+from harness.core.nemeses.names import fault_name
+from harness.core.results.defects import ID_LENGTH, Harm
+from harness.core.results.stored_formats import STORED
+from harness.core.util.files import replace_file
 from harness.suites.accepted import FILE, SCOPE, Accepted, Entry
 
 ID = re.compile(f"[0-9a-f]{{{ID_LENGTH}}}")

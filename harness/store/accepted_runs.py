@@ -7,7 +7,7 @@ from collections import defaultdict
 from collections.abc import Mapping
 from dataclasses import replace
 
-from harness.core.defects import Defect
+from harness.core.results.defects import Defect
 from harness.privacy.public import public, redactor_for
 from harness.store.codec import parse, to_json
 from harness.suites.campaign import AcceptedFinding, Combination, Example, RunSummary

@@ -16,7 +16,7 @@ from typing import Any, TypeVar
 import msgspec
 
 from harness.core.errors import FormatError
-from harness.core.stored_formats import STORED
+from harness.core.results.stored_formats import STORED
 from harness.core.values import Record, freeze, thaw
 from harness.histories.jsonl import SCALARS
 
@@ -47,7 +47,7 @@ def encode(thing: object) -> object:
 def to_json(thing: object, *, format: str = "", indent: bool = False) -> bytes:
     """Converts an object to JSON that ends with a newline: one line, or indented for people.
 
-    ``format`` is the name of a stored format (:data:`~harness.core.stored_formats.STORED`). Its
+    ``format`` is the name of a stored format (:data:`~.results.stored_formats.STORED`). Its
     version is stored, unless it is 1.
     """
     data = encode(thing)

@@ -10,11 +10,11 @@ from pathlib import Path
 import msgspec
 
 from harness.analysis.copies import copies_on_disks
-from harness.core.copies import DISKS, Copies
+from harness.core.capabilities.marks import MARKS_FILE, SeenMarks
 from harness.core.errors import FormatError
-from harness.core.files import replace_file
-from harness.core.marks import MARKS_FILE, SeenMarks
+from harness.core.results.copies import DISKS, Copies
 from harness.core.run import RunRecord
+from harness.core.util.files import replace_file
 from harness.store.codec import parse
 from harness.traces.copies import copies_in_traces
 

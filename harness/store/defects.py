@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import sqlite3
 
-from harness.core.defects import Defect
+from harness.core.results.defects import Defect
 from harness.privacy.public import public, redactor_for
 from harness.store.codec import parse, to_json
 from harness.suites.campaign import RunSummary

@@ -7,8 +7,8 @@ import re
 from contextlib import suppress
 from pathlib import Path
 
+from harness.core.cluster.machine_clocks import READINGS
 from harness.core.errors import FormatError
-from harness.core.machine_clocks import READINGS
 from harness.store.layout import FAULTS, HISTORY, NODES, SAMPLES
 from harness.store.load import find_traces, load_judgement
 from harness.traces.reader import without_messages

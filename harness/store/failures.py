@@ -8,9 +8,9 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import lru_cache
 
-from harness.core.defects import Harm
-from harness.core.fault_names import parse_fault
+from harness.core.nemeses.names import parse_fault
 from harness.core.plan import RunSpec
+from harness.core.results.defects import Harm
 from harness.privacy.public import public_spec
 from harness.store.codec import parse
 from harness.store.defects import defects, key_beside

@@ -7,8 +7,8 @@ from dataclasses import dataclass
 from harness.core.faults import FaultRecord
 from harness.core.operations import Function
 from harness.core.protocols import NodeStatus
+from harness.core.results.settings import Settings
 from harness.core.run import Ending, Noticed
-from harness.core.settings import Settings
 from harness.core.verdict import CheckResult
 
 PLAN = "plan.json"

@@ -9,19 +9,19 @@ from functools import partial
 from pathlib import Path
 from typing import TypeVar
 
-from harness.core.crash_findings import CRASH_FILE, CrashFinding
+from harness.core.cluster.machine_clocks import READINGS, REMOTE_TRACE, ClockReading, MachineClock
 from harness.core.errors import HarnessError, UsageError
-from harness.core.explanation import Explanation
 from harness.core.faults import Effect, FaultRecord
-from harness.core.machine_clocks import READINGS, REMOTE_TRACE, ClockReading, MachineClock
-from harness.core.native import COMPILED
 from harness.core.operations import History, register
-from harness.core.outcome import RunOutcome
 from harness.core.plan import Plan
 from harness.core.protocols import Evidence
+from harness.core.results.crash_findings import CRASH_FILE, CrashFinding
+from harness.core.results.explanation import Explanation
+from harness.core.results.outcome import RunOutcome
+from harness.core.results.setup import Repeats, Setup
+from harness.core.results.stored_formats import STORED
 from harness.core.run import Ending, Listed, PhaseSpan, RunRecord
-from harness.core.setup import Repeats, Setup
-from harness.core.stored_formats import STORED
+from harness.core.util.native import COMPILED
 from harness.histories.compiled_reader import read_own
 from harness.histories.guesses.order import for_model
 from harness.histories.jsonl import Header

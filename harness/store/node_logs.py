@@ -7,7 +7,7 @@ from bisect import bisect_left
 from itertools import accumulate
 from pathlib import Path
 
-from harness.core.node_logs import LOG_TIMES, NodeLog
+from harness.core.cluster.node_logs import LOG_TIMES, NodeLog
 from harness.store.layout import LOG, NODES
 
 MOST_BYTES, MOST_LINES = 40_000_000, 250_000

@@ -5,7 +5,7 @@ from __future__ import annotations
 import sqlite3
 from collections import defaultdict
 
-from harness.core.outcome import ACCEPTED
+from harness.core.results.outcome import ACCEPTED
 from harness.core.verdict import ExitCode, Verdict
 from harness.privacy.public import public, redactor_for
 from harness.suites.campaign import Promise, RunSummary

@@ -6,8 +6,8 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from harness.core.files import replace_file
 from harness.core.operations import Operation
+from harness.core.util.files import replace_file
 from harness.store.codec import parse, to_json
 from harness.store.layout import REHEARSAL
 

@@ -30,12 +30,12 @@ from pathlib import Path
 from typing import Concatenate, ParamSpec, TypeVar
 
 from harness.core.errors import DiskFull, EnvironmentFailure, FormatError, UsageError
-from harness.core.files import PRIVATE, replace_file
-from harness.core.outcome import ACCEPTED, RunOutcome
 from harness.core.plan import RunSpec
 from harness.core.points import searches_states
-from harness.core.settings import HIDDEN
-from harness.core.stored_formats import STORED
+from harness.core.results.outcome import ACCEPTED, RunOutcome
+from harness.core.results.settings import HIDDEN
+from harness.core.results.stored_formats import STORED
+from harness.core.util.files import PRIVATE, replace_file
 from harness.privacy.public import has_secret, public, public_spec, redactor_for
 from harness.store.accepted_runs import ACCEPTED_RUNS, accepted_findings, add_accepted
 from harness.store.codec import parse, to_json
@@ -86,7 +86,7 @@ create index if not exists of_suite on combinations (suite);
 create index if not exists twice on runs (at) where before != ''
 """
 """The tables of the current version. A change needs a new version of results.sqlite, with a
-converter, in :mod:`harness.core.stored_formats`. A table that only a suite reads needs none."""
+converter, in :mod:`.results.stored_formats`. A table that only a suite reads needs none."""
 
 _SUMMARY = ("word", "sentence", "kind", "symptom", "cause", "shape", "wall_s", "digest", "before")
 """Columns of the table ``runs`` that store a field of :class:`RunSummary`.

@@ -11,8 +11,8 @@ from itertools import chain
 from operator import attrgetter
 from pathlib import Path
 
+from harness.core.cluster.machine_clocks import MachineClock
 from harness.core.faults import Effect, FaultRecord
-from harness.core.machine_clocks import MachineClock
 from harness.core.protocols import NodeStatus
 from harness.core.run import RoleSpan
 from harness.traces.node import role_after

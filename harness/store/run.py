@@ -17,7 +17,6 @@ from math import inf
 from pathlib import Path
 from typing import Any, BinaryIO, TypeVar
 
-from harness.core.clock import HOST, here
 from harness.core.errors import DiskFull, EnvironmentFailure
 from harness.core.events import (
     FaultChanged,
@@ -29,11 +28,12 @@ from harness.core.events import (
     RunEvent,
     ViolationNoticed,
 )
-from harness.core.files import replace_file
 from harness.core.operations import Complete, Function, Invoke
 from harness.core.plan import Plan, RunSpec
+from harness.core.results.stored_formats import STORED
 from harness.core.run import Ending
-from harness.core.stored_formats import STORED
+from harness.core.util.clock import HOST, here
+from harness.core.util.files import replace_file
 from harness.core.verdict import CheckResult
 from harness.histories.jsonl import Header, HistoryWriter
 from harness.privacy.public import has_secret

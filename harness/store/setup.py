@@ -7,8 +7,8 @@ from contextlib import suppress
 from mmap import ACCESS_READ, mmap
 from pathlib import Path
 
-from harness.core.files import replace_file
-from harness.core.setup import Repeats, Setup
+from harness.core.results.setup import Repeats, Setup
+from harness.core.util.files import replace_file
 from harness.privacy.private_files import raw_files
 from harness.store.codec import to_json
 from harness.store.layout import PLAN, REPEATS, SETUP, VERDICT

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from harness.core.files import is_private
+from harness.core.util.files import is_private
 from harness.store.layout import VERDICT
 from harness.store.load import is_run_folder
 

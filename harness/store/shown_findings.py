@@ -8,9 +8,9 @@ from dataclasses import dataclass
 from operator import itemgetter
 from pathlib import Path
 
-from harness.core.defects import Defect
 from harness.core.errors import UsageError
 from harness.core.plan import Plan
+from harness.core.results.defects import Defect
 from harness.store.codec import parse
 from harness.store.layout import PLAN
 from harness.store.load import is_run_folder, list_runs, load_judgement

@@ -21,10 +21,10 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, fields, replace
 
 from harness.core import findings
-from harness.core.causes import LOSE_DATA, RACE
-from harness.core.defects import Absent, Defect, Harm, Sighting
-from harness.core.fault_names import fault_name
+from harness.core.nemeses.names import fault_name
 from harness.core.plan import RunSpec
+from harness.core.results.causes import LOSE_DATA, RACE
+from harness.core.results.defects import Absent, Defect, Harm, Sighting
 from harness.suites.grouping import DIFFERENT, Group, Signs
 
 FILE = "harness-accepted.toml"
@@ -44,7 +44,7 @@ class Entry:
     """A table ``[[finding]]`` of the file (docs/ci.md). Several entries can have the same id.
 
     Attributes:
-        harm: the worst harm that is accepted, as :class:`~harness.core.defects.Harm` names it.
+        harm: the worst harm that is accepted, as :class:`~.results.defects.Harm` names it.
         guess: the entry covers the runs with this id, which a suite has counted as the finding.
         found_with: the values of ``--nemesis`` that have shown it. They do not limit the entry.
         avoid: the faults that would show it again without a test of its cause. A suite that chooses

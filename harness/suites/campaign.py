@@ -9,9 +9,9 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 from statistics import median
 
-from harness.core.defects import Absent, Defect
-from harness.core.outcome import ACCEPTED
 from harness.core.plan import RunSpec
+from harness.core.results.defects import Absent, Defect
+from harness.core.results.outcome import ACCEPTED
 from harness.core.run import Ending
 from harness.core.verdict import ExitCode
 from harness.core.walks import Tally
@@ -42,7 +42,7 @@ class RunSummary:
         kind: for a violation, the check that found the first one, and the most severe finding of
             this check. For other failures, the outcome. Empty if the run passed.
         symptom: the most severe finding of all checks. Empty without a violation.
-        cause: the likely cause of the violation (:mod:`harness.core.causes`). Empty if it is
+        cause: the likely cause of the violation (:mod:`.results.causes`). Empty if it is
             unknown. Only suites determine it.
         shape: the kinds of faults that are enough to cause the failure. Empty if they were not
             determined.
@@ -63,7 +63,7 @@ class RunSummary:
         tally: what the run's walk has learnt, if it has one. Only suites determine it.
         checks: the name, the promise and the result of each check. Only suites determine them.
         defect: the run's own finding. Only suites determine it.
-        further: its other findings, by :attr:`~harness.core.defects.Defect.place`.
+        further: its other findings, by :attr:`~harness.core.results.defects.Defect.place`.
         judged: the run's ending, if the user's file has accepted some of its findings.
     """
 
@@ -325,7 +325,7 @@ class Failure:
         system: the system under test.
         word: the outcome of the runs.
         title: the cause for people, or else the harm. Empty without a violation.
-        cause: the id of the cause (:mod:`harness.core.causes`). Empty if it is unknown.
+        cause: the id of the cause (:mod:`harness.core.results.causes`). Empty if it is unknown.
         symptoms: for each finding, the number of runs in which it was the most severe one.
         kind: the kind of the first run, see :class:`RunSummary`.
         shape: the most frequent shape of the runs, see :class:`RunSummary`.

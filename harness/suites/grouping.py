@@ -9,9 +9,10 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import dataclass, field, replace
 
-from harness.core import causes, findings
-from harness.core.defects import UNSERVED, Defect, Harm, id_of
+from harness.core import findings
 from harness.core.findings import Severity, finding
+from harness.core.results import causes
+from harness.core.results.defects import UNSERVED, Defect, Harm, id_of
 
 LOST, EXTRA, INCONSISTENT, NO_SERVICE = "lost", "extra", "inconsistent", "no service"
 """The harms: data is gone, data should not exist, answers disagree, or there are no answers."""

@@ -10,10 +10,10 @@ from typing import Any
 
 import msgspec
 
+from harness.core.cluster.machine_clocks import MachineClock
 from harness.core.errors import FormatError
-from harness.core.machine_clocks import MachineClock
-from harness.core.record import record
-from harness.core.stored_formats import STORED
+from harness.core.results.stored_formats import STORED
+from harness.core.util.record import record
 from harness.traces.shapes import flaw_of
 
 _decode = msgspec.json.Decoder().decode

@@ -10,11 +10,11 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mappin
 from contextlib import asynccontextmanager
 from itertools import count
 
-from harness.core.calls import Catch, Trap, TrapsCalls, telling_values
+from harness.core.capabilities.calls import Catch, Trap, TrapsCalls, telling_values
 from harness.core.cluster import Link
+from harness.core.cluster.services import service_names
 from harness.core.observations import Observations
 from harness.core.protocols import FaultContext
-from harness.core.services import service_names
 from harness.nemesis.faults import required, until
 
 POLL_S = 0.04

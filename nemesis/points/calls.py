@@ -22,14 +22,14 @@ from random import Random
 from typing import Literal
 
 from harness.analysis.restarts import bring_back
-from harness.core.calls import AFTER, BEFORE, CALLS, HITS, KILLS, Catch, Hit, Step
+from harness.core.capabilities.calls import AFTER, BEFORE, CALLS, HITS, KILLS, Catch, Hit, Step
 from harness.core.cluster import Link
 from harness.core.faults import TOO_LATE, Effect, Proof
 from harness.core.points import POINT_KIND
 from harness.core.protocols import FaultContext, Resolved, Target, Variant
-from harness.core.rng import derive
-from harness.core.tasks import task_group
 from harness.core.units import MILLISECOND
+from harness.core.util.rng import derive
+from harness.core.util.tasks import task_group
 from harness.core.values import Value, freeze
 from harness.nemesis.faults import (
     give_up_if_late,

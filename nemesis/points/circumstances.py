@@ -8,7 +8,7 @@ from functools import partial
 from typing import NamedTuple
 
 from harness.core.protocols import FaultContext
-from harness.core.reference_counts import NO_WRITES
+from harness.core.util.reference_counts import NO_WRITES
 from harness.nemesis.faults import is_writing, until
 
 

@@ -21,9 +21,9 @@ from harness.analysis.restarts import STARTS, bring_back
 from harness.core.cluster import PowerControl
 from harness.core.operators import ACTION_S, actions_of
 from harness.core.protocols import FaultContext
-from harness.core.reference_counts import NO_NEW_CALLS
-from harness.core.tasks import shielded
 from harness.core.units import SECOND
+from harness.core.util.reference_counts import NO_NEW_CALLS
+from harness.core.util.tasks import shielded
 from harness.nemesis.faults import state_of, stop, until
 from harness.nemesis.points.circumstances import ROTATION, without_writes
 from harness.nemesis.points.visitor import Visitor, Visits

@@ -18,7 +18,7 @@ from harness.core.errors import UsageError
 from harness.core.faults import TOO_LATE, Proof
 from harness.core.points import DURING
 from harness.core.protocols import Fault, FaultContext, Variant
-from harness.core.reference_counts import NO_NEW_CALLS, NO_WRITES
+from harness.core.util.reference_counts import NO_NEW_CALLS, NO_WRITES
 from harness.core.values import Value
 from harness.nemesis.disk import disks_of
 from harness.nemesis.planner import Draft, Family

@@ -16,11 +16,11 @@ from typing import Any
 
 import msgspec
 
+from harness.core.capabilities.threads import Hold, place_words
 from harness.core.faults import Effect, Proof
 from harness.core.protocols import FaultContext, Resolved
-from harness.core.rng import derive
-from harness.core.threads import Hold, place_words
 from harness.core.units import MILLISECOND, show_ms
+from harness.core.util.rng import derive
 from harness.core.values import Value
 from harness.nemesis.faults import REFUSED, having, reasons
 from harness.nemesis.planner import log_uniform

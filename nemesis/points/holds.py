@@ -22,14 +22,7 @@ from itertools import cycle
 from math import inf
 from random import Random
 
-from harness.core.errors import EnvironmentFailure
-from harness.core.faults import Proof
-from harness.core.operators import ACTION_S, RepeatsActions, actions_of, operator_of
-from harness.core.points import POINT_KIND, POINTS, STEPS
-from harness.core.protocols import FaultContext, Resolved
-from harness.core.reference_counts import NO_WRITES
-from harness.core.rng import derive
-from harness.core.threads import (
+from harness.core.capabilities.threads import (
     HOLDS,
     PLACES,
     THREADS,
@@ -39,8 +32,15 @@ from harness.core.threads import (
     ThreadControl,
     place_words,
 )
+from harness.core.errors import EnvironmentFailure
+from harness.core.faults import Proof
+from harness.core.operators import ACTION_S, RepeatsActions, actions_of, operator_of
+from harness.core.points import POINT_KIND, POINTS, STEPS
+from harness.core.protocols import FaultContext, Resolved
 from harness.core.traits import ClusterTraits
 from harness.core.units import MILLISECOND, SECOND, show_ms
+from harness.core.util.reference_counts import NO_WRITES
+from harness.core.util.rng import derive
 from harness.core.values import Value, freeze
 from harness.nemesis.faults import (
     POLL_S,

@@ -37,9 +37,9 @@ from harness.core.protocols import (
     Resolved,
     Target,
 )
-from harness.core.reference_counts import MAY_EXIT, MAY_EXIT_LATER, NO_WRITES
-from harness.core.rng import derive
 from harness.core.units import MILLISECOND, SECOND
+from harness.core.util.reference_counts import MAY_EXIT, MAY_EXIT_LATER, NO_WRITES
+from harness.core.util.rng import derive
 from harness.core.values import Value, freeze
 from harness.nemesis.faults import (
     REFUSED,

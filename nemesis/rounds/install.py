@@ -13,7 +13,7 @@ from typing import Literal
 
 from harness.core.cluster import StallsDisks
 from harness.core.protocols import FaultContext, NodeStatus
-from harness.core.tasks import shielded
+from harness.core.util.tasks import shielded
 from harness.nemesis.disk import disks_of
 from harness.nemesis.faults import required, state_of, until
 from harness.nemesis.rounds.base import POLL_S, SteeringFault, compact, is_disturbed

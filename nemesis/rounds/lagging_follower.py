@@ -19,7 +19,7 @@ from harness.core.protocols import (
     ReportsLogs,
     Variant,
 )
-from harness.core.tasks import shielded
+from harness.core.util.tasks import shielded
 from harness.nemesis.faults import serving, until
 from harness.nemesis.rounds.base import (
     POLL_S,

@@ -11,8 +11,8 @@ from typing import Literal
 from harness.core.cluster import PowerControl, StallsDisks
 from harness.core.faults import Effect, Proof
 from harness.core.protocols import FaultContext, HasCompaction, Resolved
-from harness.core.rng import derive
-from harness.core.tasks import shielded
+from harness.core.util.rng import derive
+from harness.core.util.tasks import shielded
 from harness.core.values import Value, freeze
 from harness.nemesis.disk import disks_of
 from harness.nemesis.faults import Ms, having, required, stop, until

@@ -10,8 +10,8 @@ from harness.core.cluster import DiskTrouble, Supervised, WipesData
 from harness.core.faults import Effect, Proof
 from harness.core.operators import ChangesCommand, operator_of
 from harness.core.protocols import FaultContext, Resolved, harness_files
-from harness.core.reference_counts import MAY_EXIT
 from harness.core.traits import Operator
+from harness.core.util.reference_counts import MAY_EXIT
 from harness.nemesis.disk import disks_of
 from harness.nemesis.faults import having, let_go, on_all, required, state_of, until
 from harness.nemesis.selectors import DOWN, PAUSED

@@ -15,9 +15,9 @@ from harness.analysis.service import called_node
 from harness.core.cluster import SeesConnections
 from harness.core.operators import leader_of, only_asking
 from harness.core.protocols import FaultContext, HasLeader
-from harness.core.reference_counts import NO_NEW_CALLS
-from harness.core.tasks import cancel_all
 from harness.core.units import SECOND
+from harness.core.util.reference_counts import NO_NEW_CALLS
+from harness.core.util.tasks import cancel_all
 from harness.nemesis.faults import REFUSED, in_state, until
 from harness.nemesis.rejoin import changed_nodes, start_exited
 from harness.nemesis.servers import RESTART_LIMIT_S, is_free, listens

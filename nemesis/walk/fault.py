@@ -14,8 +14,8 @@ from harness.core.errors import UsageError
 from harness.core.faults import Effect, Proof
 from harness.core.points import POINT_KIND, POINTS, STEPS
 from harness.core.protocols import FaultContext, Parts, Resolved
-from harness.core.reference_counts import NO_NEW_CALLS
 from harness.core.units import SECOND
+from harness.core.util.reference_counts import NO_NEW_CALLS
 from harness.core.values import Value, freeze
 from harness.core.walks import SITUATION, STORY, TALLY
 from harness.nemesis.faults import having

@@ -10,7 +10,7 @@ from typing import NamedTuple
 
 from harness.core import walks
 from harness.core.cluster import SeesConnections
-from harness.core.fault_names import parse_fault
+from harness.core.nemeses.names import parse_fault
 from harness.core.protocols import Fault, FaultContext, Parts
 from harness.core.units import SECOND
 from harness.nemesis.membership import MembersFault

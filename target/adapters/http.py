@@ -16,8 +16,8 @@ from typing import NoReturn, TypeAlias, cast
 import msgspec
 
 from harness.core.cluster import Cluster
-from harness.core.record import record
 from harness.core.simulation import Exchanges
+from harness.core.util.record import record
 from harness.target.adapters.closing import Closing
 
 

@@ -20,11 +20,11 @@ from typing import Any
 
 from harness.core.cluster import Cluster, Place, ServerSpec, last_lines
 from harness.core.errors import NodeFailure, UsageError, unknown
-from harness.core.logs import POLL
+from harness.core.history.logs import POLL
+from harness.core.history.steps import only_reads, read_of
 from harness.core.operations import MISMATCH, Call, Completion, Outcome
 from harness.core.protocols import Client, TargetOptions
 from harness.core.simulation import Exchanges
-from harness.core.steps import only_reads, read_of
 from harness.core.transactions import LIST_APPEND, RW_REGISTER, TXN
 from harness.core.values import Value, freeze, thaw
 from harness.target.adapters import maelstrom_kafka

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from harness.core import logs
+from harness.core.history import logs
 from harness.core.operations import Call
 from harness.core.values import Value, freeze
 

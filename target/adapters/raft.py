@@ -14,13 +14,13 @@ from zlib import crc32
 
 from harness.core.cluster import Cluster, Place, ServerSpec
 from harness.core.errors import UsageError
+from harness.core.history.steps import steps_of
 from harness.core.operations import ANSWERED, Call, Completion, Outcome
 from harness.core.operators import asked_among
 from harness.core.protocols import Client, NodeStatus, TargetOptions
-from harness.core.rng import derive
 from harness.core.simulation import Host, SimulatedServer
-from harness.core.steps import steps_of
 from harness.core.transactions import TXN
+from harness.core.util.rng import derive
 from harness.core.values import Record, Value, freeze, thaw
 from harness.target.adapters.http import (
     Broken,

@@ -15,8 +15,8 @@ from dataclasses import dataclass, replace
 from typing import TypeAlias
 
 from harness.core.errors import UsageError
+from harness.core.history.steps import as_steps
 from harness.core.operations import MISMATCH, Completion, Outcome
-from harness.core.steps import as_steps
 from harness.core.transactions import APPEND, DELETE, INSERT, READ, SELECT, WRITE, Step
 from harness.core.values import Value, show, thaw
 from harness.target.adapters.systems.versioned import key_text

@@ -7,9 +7,9 @@ from collections.abc import Awaitable, Callable, Mapping
 from typing import TypeAlias
 
 from harness.core.cluster import Cluster, last_lines
+from harness.core.cluster.services import called_nodes
 from harness.core.errors import NodeFailure
 from harness.core.protocols import HasLeader, NodeStatus
-from harness.core.services import called_nodes
 
 POLL_S = 0.05
 FIRST_POLL_S = 0.004

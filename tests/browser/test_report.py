@@ -11,7 +11,7 @@ import pytest
 from axe_playwright_python.sync_playwright import Axe
 from playwright.sync_api import expect
 
-from harness.core.node_logs import NodeLog
+from harness.core.cluster.node_logs import NodeLog
 from harness.core.operations import Call, History
 from tests.browser.conftest import Open
 from tests.browser.plots import WIDE, about, drag

@@ -10,8 +10,8 @@ from pathlib import Path
 
 import pytest
 
-from harness.core.dry_run import dry_run, skipped_steps
 from harness.core.units import SECOND
+from harness.core.util.dry_run import dry_run, skipped_steps
 from harness.reports import outline
 from harness.reports.words import spec_command
 from harness.runs.series.explorer import Explorer

@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from harness.core.fault_names import BUILT_IN, NAMES, SPECIALISED, fault_id, fault_name
+from harness.core.nemeses.names import BUILT_IN, NAMES, SPECIALISED, fault_id, fault_name
 from harness.core.plugins import PLUGGED
 from harness.hypothesis.faults import kinds_of
 from harness.runs.plan import plugins

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from harness.core.files import is_private
+from harness.core.util.files import is_private
 from tests.cli.commands import harness, harness_process, need
 from tests.cli.github import PROGRAMS, GitHub, install
 

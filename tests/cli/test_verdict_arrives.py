@@ -12,7 +12,7 @@ from typing import NoReturn
 import pytest
 
 from harness import run
-from harness.core import extras
+from harness.core.results import extras
 from harness.core.verdict import ExitCode
 from harness.reports.words import spec_command
 from harness.runs.plan import plugins

@@ -26,11 +26,11 @@ from typing import Any, TypeVar, cast
 
 import pytest
 
+from harness.core.capabilities.process_clocks import PROCESS_CLOCKS
+from harness.core.capabilities.remote import OnOtherMachines
 from harness.core.cluster import Cluster, Link, Provision, Runtime, ServerSpec
 from harness.core.plan import RunSpec
-from harness.core.process_clocks import PROCESS_CLOCKS
 from harness.core.protocols import Target
-from harness.core.remote import OnOtherMachines
 from harness.core.simulation import Exchanges, OwnsEventLoop
 from harness.runtime.remote.cluster import RemoteCluster
 from tests.conformance.echo_server import PORT

@@ -7,8 +7,8 @@ import time
 
 import pytest
 
+from harness.core.capabilities.process_clocks import PROCESS_CLOCKS, SkewsProcesses
 from harness.core.cluster import ClockSkew
-from harness.core.process_clocks import PROCESS_CLOCKS, SkewsProcesses
 from tests.conformance.conftest import World, until
 
 SECOND = 1_000_000_000

@@ -10,8 +10,8 @@ from collections.abc import Iterator
 
 import pytest
 
+from harness.core.capabilities.crash_states import CrashState, RecordsFiles
 from harness.core.cluster import DiskControl, DiskTrouble, HasDisks, PowerControl
-from harness.core.crash_states import CrashState, RecordsFiles
 from harness.core.errors import EnvironmentFailure
 from harness.core.units import MILLISECOND
 from tests.conformance.conftest import World, until

@@ -10,10 +10,10 @@ from contextlib import suppress
 
 import pytest
 
-from harness.core import client_watch
-from harness.core.client_watch import ClientWatch, Stuck
-from harness.core.live_threads import Interrupted, stack_of, waits_for_input
-from harness.core.user_code import import_file
+from harness.core.clients import client_watch
+from harness.core.clients.client_watch import ClientWatch, Stuck
+from harness.core.clients.user_code import import_file
+from harness.core.util.live_threads import Interrupted, stack_of, waits_for_input
 from harness.runs.plan.reimport import forget_imports
 from harness.target.adapters.custom.client_variables import after_set_up, assign, variables_in
 
@@ -70,7 +70,7 @@ def test_a_thread_that_spins_is_interrupted(watch):
 def test_an_interruption_inside_a_finalizer_prints_no_traceback():
     program = """
 import threading
-from harness.core.live_threads import interrupt
+from harness.core.util.live_threads import interrupt
 
 class Connection:
     def __del__(self):
@@ -211,7 +211,7 @@ def test_a_blocked_pool_of_a_driver_lets_python_exit():
     program = """if True:
         import threading
         from concurrent.futures import ThreadPoolExecutor
-        from harness.core.client_watch import ClientWatch
+        from harness.core.clients.client_watch import ClientWatch
 
         client = threading.Thread(target=ThreadPoolExecutor().submit, args=[threading.Event().wait])
         with (watch := ClientWatch(1)).watching():

@@ -5,7 +5,7 @@ import shlex
 
 import pytest
 
-from harness.core.compose_paths import split_paths
+from harness.core.cluster.compose_paths import split_paths
 from harness.core.errors import UsageError
 from harness.reports.words import spec_command
 from harness.runs.plan.config import read_run

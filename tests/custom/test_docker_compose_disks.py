@@ -11,8 +11,8 @@ from typing import Any
 
 import pytest
 
+from harness.core.capabilities.crash_states import CrashState
 from harness.core.cluster import DiskTrouble, Provision, ServerSpec
-from harness.core.crash_states import CrashState
 from harness.core.errors import EnvironmentFailure
 from harness.core.protocols import Containers
 from harness.runs.plan.options import spec_from

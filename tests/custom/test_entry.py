@@ -7,10 +7,10 @@ from types import SimpleNamespace
 
 import pytest
 
+from harness.core.cluster.services import Service
 from harness.core.errors import UsageError
 from harness.core.operations import Completion, Outcome
 from harness.core.protocols import TargetOptions
-from harness.core.services import Service
 from harness.target.adapters.custom import entry
 
 SERVICES = Service("a", ("a",)), Service("b", ("b",))

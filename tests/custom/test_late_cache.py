@@ -10,8 +10,8 @@ import pytest
 import harness
 from harness.core.application import Application
 from harness.core.operations import Completion, Outcome
-from harness.core.outcome import RunOutcome
 from harness.core.protocols import WorkloadOptions
+from harness.core.results.outcome import RunOutcome
 from harness.store import load_run
 from harness.workloads.application import workload_of
 from tests.cli.commands import ROOT, need

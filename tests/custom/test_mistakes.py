@@ -7,8 +7,8 @@ from urllib.parse import urlsplit
 import pytest
 
 from harness.cli import main
+from harness.core.clients.user_code import Mistake, add_user_module, is_typo
 from harness.core.plugins import PLUGGED
-from harness.core.user_code import Mistake, add_user_module, is_typo
 from harness.runs.execute import run_quietly
 from harness.runs.series import job
 from harness.store import load_run

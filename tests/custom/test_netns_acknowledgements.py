@@ -10,7 +10,7 @@ import pytest
 import harness
 from harness.analysis.quorum_watch import watches
 from harness.core import findings
-from harness.core.outcome import RunOutcome
+from harness.core.results.outcome import RunOutcome
 from harness.core.run import RunRecord
 from harness.nemesis import majority
 from harness.nemesis.majority import UnsyncedFault

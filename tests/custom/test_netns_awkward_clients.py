@@ -7,7 +7,7 @@ import sys
 import pytest
 
 import harness
-from harness.core.outcome import RunOutcome
+from harness.core.results.outcome import RunOutcome
 from tests.cli.commands import need
 from tests.custom import line_server
 from tests.load import (

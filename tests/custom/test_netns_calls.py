@@ -9,8 +9,8 @@ import msgspec
 import pytest
 
 import harness
-from harness.core.calls import HITS, Hit
-from harness.core.outcome import RunOutcome
+from harness.core.capabilities.calls import HITS, Hit
+from harness.core.results.outcome import RunOutcome
 from harness.runs.shrink.shrink import first_failure, signature_of
 from harness.runs.shrink.shrinking import shrink
 from harness.store import load_run

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from harness.core.defects import Harm, id_of
+from harness.core.results.defects import Harm, id_of
 from harness.core.verdict import ExitCode
 from harness.runs.crashes import cases, runner
 from harness.runs.crashes.search import Search

@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from harness import reports
-from harness.core.crash_findings import CRASH_STATES
+from harness.core.results.crash_findings import CRASH_STATES
 from harness.core.verdict import ExitCode
 from harness.runs.crashes import cluster_search, filling
 from harness.runs.crashes.timeline import CATCH_UPS

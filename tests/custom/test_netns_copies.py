@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 import harness
-from harness.core.outcome import RunOutcome
+from harness.core.results.outcome import RunOutcome
 from harness.core.run import RunRecord
 from harness.runs.crashes.copy_search import UNREPLICATED_ANSWER, UNSYNCED_ANSWER
 from harness.runs.marks.trial import CHANGED, REFUSED, UNTRIED

@@ -9,10 +9,10 @@ from io import BytesIO
 import pytest
 
 from harness import reports
-from harness.core.causes import NEVER_SYNCS
-from harness.core.crash_findings import CRASH_STATES, START_FILE
-from harness.core.crash_states import FileOperation
-from harness.core.payloads import Payloads
+from harness.core.capabilities.crash_states import FileOperation
+from harness.core.history.payloads import Payloads
+from harness.core.results.causes import NEVER_SYNCS
+from harness.core.results.crash_findings import CRASH_STATES, START_FILE
 from harness.core.values import thaw
 from harness.core.verdict import ExitCode
 from harness.runs.crashes import cases, description, runner

@@ -5,7 +5,7 @@ import sqlite3
 import pytest
 
 import harness
-from harness.core.outcome import RunOutcome
+from harness.core.results.outcome import RunOutcome
 from harness.store import load_run
 from tests.cli.commands import need
 from tests.load import load_until_written

@@ -9,10 +9,10 @@ from typing import Any
 import pytest
 
 import harness
+from harness.core.capabilities.threads import PLACES, holds_of
 from harness.core.operations import Outcome
-from harness.core.outcome import RunOutcome
 from harness.core.points import STEPS
-from harness.core.threads import PLACES, holds_of
+from harness.core.results.outcome import RunOutcome
 from harness.runs.shrink.shrink import first_failure, signature_of
 from harness.runs.shrink.shrinking import shrink
 from harness.store import load_run

@@ -8,9 +8,9 @@ from types import SimpleNamespace
 
 import pytest
 
+from harness.core.clients.user_code import Mistake
 from harness.core.operations import Call, Outcome
 from harness.core.protocols import TargetOptions
-from harness.core.user_code import Mistake
 from harness.engine.clients import perform
 from harness.engine.fresh_keys import FreshKeys
 from harness.engine.journal import Journal

@@ -16,7 +16,7 @@ import harness
 from harness.core.cluster import Provision
 from harness.core.plan import RunSpec
 from harness.core.protocols import Containers, TargetOptions
-from harness.core.settings import Settings
+from harness.core.results.settings import Settings
 from harness.engine.settings import ask_settings
 from harness.runs.execute import run_quietly
 from harness.runs.plan.prepare import prepare

@@ -11,8 +11,8 @@ from urllib.request import urlopen
 import pytest
 
 import harness
+from harness.core.cluster.services import called_nodes
 from harness.core.faults import AIM
-from harness.core.services import called_nodes
 from harness.runs.plan.prepare import plan_of, prepare_again
 from harness.store.load import load_run
 from tests.custom import service_node

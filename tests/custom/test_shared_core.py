@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from harness.core.processors import cores
+from harness.core.util.processors import cores
 from harness.target.adapters.custom import client_thread, connections, shared_core
 from harness.target.adapters.custom.shared_core import SharedCore
 

@@ -10,7 +10,7 @@ import pytest
 import harness
 from harness.core import findings
 from harness.core.operations import Outcome
-from harness.core.outcome import RunOutcome
+from harness.core.results.outcome import RunOutcome
 from harness.store import load_run
 from tests.cli.commands import need
 from tests.custom import stuck_clients

@@ -17,12 +17,12 @@ from benchmarks.watch import measure
 from harness.checker.causes.watches import compacted_too_much
 from harness.checker.checks.watches import WatchCheck
 from harness.core.faults import SILENT, Effect, EffectSpan, FaultRecord, Proof, unless_contradicted
+from harness.core.history.watches import LISTEN
 from harness.core.operations import Call, Completion, History, Operation, Outcome
 from harness.core.protocols import Evidence, Limits, WorkloadOptions
 from harness.core.units import SECOND
 from harness.core.values import freeze
 from harness.core.verdict import REMARK, CheckResult, Verdict
-from harness.core.watches import LISTEN
 from harness.reports.sequence import lines
 from harness.workloads.watch import Watch, WatchProgress
 from tests.cli.commands import harness_process, need

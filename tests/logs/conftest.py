@@ -5,7 +5,8 @@ from unittest.mock import patch
 
 import pytest
 
-from harness.core import logs, operations
+from harness.core import operations
+from harness.core.history import logs
 
 
 @pytest.fixture(autouse=True, scope="module")

@@ -9,7 +9,7 @@ import pytest
 from harness.checker.checks.registry import CHECKERS
 from harness.core.operations import FIRST_FINAL, Call, History, Operation, Outcome
 from harness.core.protocols import Evidence, Limits, WorkloadOptions
-from harness.core.rng import derive
+from harness.core.util.rng import derive
 from harness.core.values import Value
 from harness.core.verdict import Verdict
 from harness.workloads.maelstrom import WORKLOADS

@@ -17,7 +17,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from harness.checker.raft.invariants.checks import INVARIANTS
-from harness.core.machine_clocks import (
+from harness.core.cluster.machine_clocks import (
     MAX_DRIFT,
     READINGS,
     REMOTE_TRACE,

@@ -13,8 +13,8 @@ from hypothesis import strategies as st
 from harness.core.cluster import Cluster
 from harness.core.faults import FaultRecord, FaultStep
 from harness.core.protocols import Nemesis
-from harness.core.rng import derive
 from harness.core.units import MILLISECOND, SECOND
+from harness.core.util.rng import derive
 from harness.engine.injection import Injector
 from harness.engine.journal import Journal
 from harness.nemesis.churn import Churn

@@ -21,8 +21,8 @@ from hypothesis import strategies as st
 from harness.core.errors import UsageError
 from harness.core.faults import FaultStep
 from harness.core.protocols import Nemesis
-from harness.core.rng import derive
 from harness.core.units import SECOND
+from harness.core.util.rng import derive
 from harness.core.values import freeze, thaw
 from harness.nemesis.churn import Churn
 from harness.nemesis.clock import Clock

@@ -5,7 +5,7 @@ import asyncio
 from hypothesis import given
 from hypothesis import strategies as st
 
-from harness.core.timers import TimeLimit
+from harness.core.util.timers import TimeLimit
 from harness.runtime.sim import SimRuntime
 
 SECONDS = st.integers(0, 5)

@@ -32,8 +32,8 @@ from harness.core.errors import UsageError
 from harness.core.findings import BUILT_IN
 from harness.core.isolation import ISOLATION_LEVELS
 from harness.core.operations import History
-from harness.core.outcome import RunOutcome
 from harness.core.protocols import Evidence, Limits
+from harness.core.results.outcome import RunOutcome
 from harness.core.run import RunRecord
 from harness.core.transactions import TRANSACTION_MODELS
 from harness.core.verdict import LINEARIZABLE, CheckResult, Verdict

@@ -22,7 +22,7 @@ from harness.checker.checks.registry import CHECKERS
 from harness.checker.models.registry import parse_model
 from harness.core.operations import Call, Completion, Outcome
 from harness.core.protocols import Workload, WorkloadOptions
-from harness.core.rng import derive
+from harness.core.util.rng import derive
 from harness.core.values import Value, thaw
 from harness.workloads.append import Append
 from harness.workloads.bank import Bank

@@ -14,9 +14,9 @@ from typing import Any
 import pytest
 
 from harness.checker.checks.registry import TRACED
+from harness.core.cluster.machine_clocks import REMOTE_TRACE
 from harness.core.events import OperationEnded, RunEvent
-from harness.core.machine_clocks import REMOTE_TRACE
-from harness.core.outcome import RunOutcome
+from harness.core.results.outcome import RunOutcome
 from harness.core.run import RunRecord
 from harness.core.units import SECOND
 from harness.core.verdict import Verdict

@@ -10,8 +10,8 @@ import pytest
 
 from harness.checker.causes.likely import likely_cause
 from harness.checker.raft.rules.diagnose import first_breach
-from harness.core import causes as ids
 from harness.core.plan import RunSpec
+from harness.core.results import causes as ids
 from harness.core.run import RunRecord
 from harness.core.verdict import Anomaly, gravest
 from harness.runs.execute import run_quietly

@@ -7,7 +7,7 @@ import pytest
 
 from harness import reports
 from harness.core.faults import Proof
-from harness.core.periods import periods_of
+from harness.core.nemeses.periods import periods_of
 from harness.core.units import SECOND
 from harness.reports.words import run_command
 from harness.runs.judge.adequacy import adequacy

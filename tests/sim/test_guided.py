@@ -8,8 +8,8 @@ from dataclasses import replace
 
 import pytest
 
-from harness.core.outcome import RunOutcome
 from harness.core.plan import RunSpec
+from harness.core.results.outcome import RunOutcome
 from harness.runs.judge.verdict import that_count_in_a_search
 from harness.runs.plan.schedule import make_nemeses, make_schedule
 from harness.runs.plan.system import System

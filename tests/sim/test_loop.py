@@ -15,7 +15,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from harness.core.clock import here
+from harness.core.util.clock import here
 from harness.runtime.sim.event_queue import Deadlock
 from harness.runtime.sim.loop import EPOCH_NS, SimLoop
 

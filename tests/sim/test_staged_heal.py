@@ -5,8 +5,8 @@ from dataclasses import replace
 import pytest
 
 from harness.core.faults import Effect
-from harness.core.outcome import RunOutcome
 from harness.core.protocols import FaultContext
+from harness.core.results.outcome import RunOutcome
 from harness.runs.judge.adequacy import adequacy
 from tests.sim.outside import hide_internals, run
 

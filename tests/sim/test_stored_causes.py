@@ -15,8 +15,9 @@ import harness
 from harness.checker.causes.likely import likely_cause
 from harness.checker.raft.invariants.checks import INVARIANTS
 from harness.checker.raft.rules.cluster import Cluster
-from harness.core import causes, extras, findings
+from harness.core import findings
 from harness.core.protocols import Limits
+from harness.core.results import causes, extras
 from harness.core.verdict import Anomaly, Verdict
 from harness.runs.triage.steps import triage
 from harness.store import load_evidence, load_run

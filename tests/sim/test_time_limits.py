@@ -9,8 +9,8 @@ import threading
 import pytest
 
 import harness
+from harness.core.util import alarm
 from harness.engine.journal import Journal
-from harness.runs import alarm
 from harness.store import load_run
 
 LONG = {"runtime": "sim", "nodes": 3, "time_limit": 100, "seed": 1}

@@ -8,8 +8,8 @@ from dataclasses import replace
 import pytest
 from hypothesis import Phase, find, settings
 
+from harness.core.history.steps import steps_of
 from harness.core.plan import RunSpec
-from harness.core.steps import steps_of
 from harness.core.verdict import Verdict
 from harness.hypothesis import Schedule, execute, operations, scenarios, simulate
 from harness.runs.execute import run_quietly

@@ -12,8 +12,9 @@ from pathlib import Path
 import pytest
 
 import harness
-from harness.core import causes, findings
+from harness.core import findings
 from harness.core.plan import RunSpec
+from harness.core.results import causes
 from harness.core.run import RunRecord
 from harness.reports import build
 from harness.runs.execute import run_once, run_quietly

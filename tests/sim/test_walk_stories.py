@@ -14,8 +14,8 @@ from hypothesis import strategies as st
 
 from harness.checker.causes.likely import likely_cause
 from harness.cli import main, replay
-from harness.core.causes import UNREPLICATED
 from harness.core.plan import Plan, RunSpec
+from harness.core.results.causes import UNREPLICATED
 from harness.core.run import RunRecord
 from harness.core.walks import story_of
 from harness.engine.prepared import PreparedRun

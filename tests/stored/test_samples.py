@@ -18,10 +18,10 @@ from typing import Any
 import pytest
 
 from harness.cli import main
-from harness.core.causes import UNREPLICATED
-from harness.core.crash_findings import DATA_FILE
 from harness.core.plan import Plan
-from harness.core.stored_formats import STORED
+from harness.core.results.causes import UNREPLICATED
+from harness.core.results.crash_findings import DATA_FILE
+from harness.core.results.stored_formats import STORED
 from harness.core.verdict import ExitCode
 from harness.runs.plan import plugins
 from harness.runs.plan.prepare import plan_of

@@ -14,8 +14,8 @@ from harness.checker.application.eventual_rules import EventualRuleCheck
 from harness.checker.application.orders import ModelCheck
 from harness.core import operations
 from harness.core.application import Application
+from harness.core.clients.eventual import Calls, calls_by_key, evaluate
 from harness.core.errors import UsageError
-from harness.core.eventual import Calls, calls_by_key, evaluate
 from harness.core.operations import Call, Completion, History, Operation, Outcome
 from harness.core.protocols import Evidence, Limits
 from harness.core.values import freeze, thaw

@@ -11,8 +11,8 @@ from hypothesis import strategies as st
 
 import harness
 from harness.core.errors import UsageError
+from harness.core.history.payloads import EMPTY, Payloads
 from harness.core.operations import Call, Completion, Outcome
-from harness.core.payloads import EMPTY, Payloads
 from harness.core.plan import RunSpec
 from harness.core.protocols import WorkloadOptions
 from harness.core.units import SECOND

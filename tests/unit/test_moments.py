@@ -8,7 +8,7 @@ from math import comb
 
 import pytest
 
-from harness.core.explanation import Estimate
+from harness.core.results.explanation import Estimate
 from harness.core.units import MILLISECOND, SECOND
 from harness.runs.explain.moments import Sampler, Search, confidence, jumps
 from harness.suites.campaign import Share

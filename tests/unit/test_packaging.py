@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from harness.cli.new import LANGUAGES, TEMPLATES
-from harness.core.sources import LINKED, sources
+from harness.core.util.sources import LINKED, sources
 from harness.runs.versions import code
 
 ROOT = Path(__file__).parents[2]

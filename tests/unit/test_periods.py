@@ -5,7 +5,7 @@ from itertools import cycle, islice
 import pytest
 
 from harness.core.faults import FaultSpec, FaultStep
-from harness.core.periods import interleave, lay_out, periods_of, short_period
+from harness.core.nemeses.periods import interleave, lay_out, periods_of, short_period
 from harness.core.units import SECOND
 
 KILL = FaultStep("K7", 30 * SECOND, 9 * SECOND, FaultSpec("kill"))

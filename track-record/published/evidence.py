@@ -10,7 +10,7 @@ from dataclasses import dataclass, replace
 from functools import cache
 from pathlib import Path
 
-from harness.core.crash_findings import CRASH_FILE
+from harness.core.results.crash_findings import CRASH_FILE
 from harness.reports.words import spec_command
 from harness.store.failures import RUNS, spec_of
 from published.catalogue import Bug

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from harness.core.explanation import Event, Explanation
+from harness.core.results.explanation import Event, Explanation
 from harness.core.run import RunRecord
 from harness.core.verdict import Anomaly
 

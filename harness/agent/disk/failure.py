@@ -1,4 +1,4 @@
-"""Fails one chosen file operation (:meth:`harness.core.crash_states.RecordsFiles.fail`)."""
+"""Fails one chosen file operation (:meth:`.crash_states.RecordsFiles.fail`)."""
 
 from __future__ import annotations
 

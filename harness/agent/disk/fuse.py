@@ -258,7 +258,7 @@ class Mount:
             self._drop_pages([files[path] for path in files if self._disk.is_unreadable(path)])
 
     def fail(self, **order: Any) -> None:
-        """See :meth:`harness.core.crash_states.RecordsFiles.fail`."""
+        """See :meth:`harness.core.capabilities.crash_states.RecordsFiles.fail`."""
         self._disk.fail(**order)
         if self._disk.bad_page:
             self._drop_pages([self._disk.bad_page.file])

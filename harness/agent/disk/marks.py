@@ -67,7 +67,7 @@ ENCODINGS = (
 
 @dataclass
 class Period:
-    """The fields of :class:`harness.core.marks.Sighting`."""
+    """The fields of :class:`harness.core.capabilities.marks.Sighting`."""
 
     mark: int
     encoding: str
@@ -235,7 +235,7 @@ class MarkWatch:
             self._synced(file, now_ns)
 
     def result(self) -> dict[str, object]:
-        """The fields of :class:`harness.core.marks.DiskMarks`."""
+        """The fields of :class:`harness.core.capabilities.marks.DiskMarks`."""
         return {
             "sightings": [
                 [*vars(one).values()] for ledger in self._ledgers for one in ledger.listed()

@@ -100,7 +100,7 @@ class NodeDisk(Device):
             file.is_original, file.copy = True, None
 
     def end_set_up(self, *, settled: bool = False) -> None:
-        """See :meth:`harness.core.power.TracksFiles.end_set_up`."""
+        """See :meth:`harness.core.capabilities.power.TracksFiles.end_set_up`."""
         tree, scripts = self.tree, self.set_up.scripts() if self.set_up else []
         self.set_up, self._served = None, tree.moment
         self.sync_count = self.rereads = 0
@@ -116,7 +116,7 @@ class NodeDisk(Device):
             tree.sync_all()
 
     def record(self, archive: str | None = None) -> None:
-        """See :meth:`harness.core.crash_states.RecordsFiles.record`. The archive is in Base64."""
+        """See :meth:`.crash_states.RecordsFiles.record`. The archive is in Base64."""
         self.tree.guard = self.tree.observer = self.recording = self.bad_page = None
         if archive is not None:
             from harness.agent.disk.archive import unpack
@@ -126,12 +126,12 @@ class NodeDisk(Device):
         self.tree.observer = self.recording.add
 
     def watch_marks(self) -> None:
-        """See :class:`harness.core.marks.FindsMarks`."""
+        """See :class:`harness.core.capabilities.marks.FindsMarks`."""
         self._marks = MarkWatch(self.tree)
         self.tree.watcher = self._marks.changed
 
     def seen_marks(self) -> dict[str, object]:
-        """See :class:`harness.core.marks.FindsMarks`."""
+        """See :class:`harness.core.capabilities.marks.FindsMarks`."""
         watch = self._marks or MarkWatch(self.tree)
         self.tree.watcher = self._marks = None
         return watch.result()
@@ -147,7 +147,7 @@ class NodeDisk(Device):
         return base64.b64encode(pack(self.tree)).decode()
 
     def fail(self, name: str, skip: int, how: str) -> None:
-        """See :meth:`harness.core.crash_states.RecordsFiles.fail`."""
+        """See :meth:`harness.core.capabilities.crash_states.RecordsFiles.fail`."""
         verb, _, pattern = name.partition(" ")
         if verb == "read":
             self.bad_page = BadPage.among(self.tree.files(), pattern, skip)
@@ -253,7 +253,7 @@ class NodeDisk(Device):
         return sum(size for size, _ in self._lost.values())
 
     def last_loss(self) -> dict[str, object]:
-        """The fields of :class:`harness.core.power.LostFiles`."""
+        """The fields of :class:`harness.core.capabilities.power.LostFiles`."""
         written, left = {path: size for path, (size, _) in self._lost.items()}, self.tree.files()
         contents = {path: left[path].content for path in written if path in left}
         blank = {path for path, content in contents.items() if not content.used_blocks()}
@@ -314,7 +314,7 @@ class NodeDisk(Device):
         return damage.words
 
     def is_damage_in_place(self) -> bool:
-        """See :meth:`harness.core.power.KeepsBackups.is_damage_in_place`."""
+        """See :meth:`harness.core.capabilities.power.KeepsBackups.is_damage_in_place`."""
         return any(
             damaged.is_unchanged() and self.tree.files().get(damaged.damage.name) is damaged.file
             for damaged in self._damaged
@@ -331,7 +331,7 @@ class NodeDisk(Device):
         self._damaged = []
 
     def restore(self) -> None:
-        """See :meth:`harness.core.power.KeepsBackups.restore`."""
+        """See :meth:`harness.core.capabilities.power.KeepsBackups.restore`."""
         if self._backup:
             backup, self._damaged = self._backup
             self.tree.settle()

@@ -1,6 +1,6 @@
 """Logs the changes of a tree, and returns it to the state after a crash at any position.
 
-:class:`harness.core.crash_states.RecordsFiles` describes the requests. The tree reaches a position
+:class:`.crash_states.RecordsFiles` describes the requests. The tree reaches a position
 from the last snapshot before it. A snapshot belongs to its change, so logs with a common beginning
 share it, and it is freed with the last of them.
 """

@@ -1,6 +1,6 @@
 """Chooses the crash states of a tree that are worth a trial, and tells equal ones apart.
 
-:mod:`harness.core.crash_states` explains the kinds. All samples depend only on the tree.
+:mod:`.crash_states` explains the kinds. All samples depend only on the tree.
 """
 
 from __future__ import annotations

@@ -54,7 +54,7 @@ class Entry(NamedTuple):
 
 @dataclass(slots=True, eq=False)
 class Change:
-    """A file operation. :class:`harness.core.crash_states.FileOperation` explains some fields.
+    """A file operation. :class:`.crash_states.FileOperation` explains some fields.
 
     Attributes:
         initial: the inode as this operation has created it.

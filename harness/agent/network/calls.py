@@ -75,7 +75,7 @@ class _Caller:
 
 
 class Calls:
-    """Gets the packets between all nodes. :class:`~harness.core.calls.TrapsCalls` controls it."""
+    """Gets the packets between all nodes. :class:`~.calls.TrapsCalls` controls it."""
 
     def __init__(self) -> None:
         self._services: Mapping[str, str] = {}

@@ -49,7 +49,7 @@ in their process continue for a seeded time, and are held if they then run such 
 class Holds:
     """The holds of one fault on one node.
 
-    ``resume`` lets a held thread continue. :class:`harness.core.threads.HoldOrder` describes the
+    ``resume`` lets a held thread continue. :class:`.threads.HoldOrder` describes the
     arguments after it.
 
     Attributes:

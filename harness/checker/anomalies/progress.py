@@ -9,9 +9,9 @@ from harness.analysis.replicas import SETTLED_NS, answers
 from harness.checker.anomalies.losses import successful
 from harness.checker.anomalies.writes import WRITES, written_value
 from harness.core import findings
-from harness.core.columns import between, latest, of_form
+from harness.core.history.columns import between, latest, of_form
+from harness.core.history.steps import READING, only_reads, steps_of
 from harness.core.operations import History, Operation, Outcome
-from harness.core.steps import READING, only_reads, steps_of
 from harness.core.values import Value
 from harness.core.verdict import CheckResult, Verdict
 

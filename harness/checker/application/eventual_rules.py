@@ -12,9 +12,9 @@ from harness.checker.anomalies.results import capitalized, counted, in_key
 from harness.checker.application.invariants import title
 from harness.checker.application.keys import clearest_first, keys_of, untested, with_steps
 from harness.core.application import EVENTUALLY, MISTAKE, Application, arguments_of
-from harness.core.assertions import Failure
+from harness.core.clients.assertions import Failure
+from harness.core.clients.eventual import LAST, calls_by_key
 from harness.core.errors import UsageError
-from harness.core.eventual import LAST, calls_by_key
 from harness.core.findings import BROKEN_RULE
 from harness.core.operations import Call, Operation, Outcome
 from harness.core.protocols import Evidence, Limits

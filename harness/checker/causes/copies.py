@@ -9,12 +9,13 @@ from harness.analysis.operation_context import culprit_of, end_of, named_by
 from harness.checker.anomalies.results import listed
 from harness.checker.causes.losses import lost_changes
 from harness.checker.causes.requests import TWICE
-from harness.core import causes, findings
-from harness.core.causes import Cause
-from harness.core.copies import DISKS, POWER_LOSS, Copies, Copy, WriteCopies
+from harness.core import findings
 from harness.core.effects import DATA_LOSS
 from harness.core.findings import Severity, finding
 from harness.core.operations import Operation, written
+from harness.core.results import causes
+from harness.core.results.causes import Cause
+from harness.core.results.copies import DISKS, POWER_LOSS, Copies, Copy, WriteCopies
 from harness.core.run import RunRecord
 from harness.core.units import show_ms
 from harness.core.verdict import Anomaly

@@ -17,7 +17,7 @@ from harness.checker.checks.endings import losses_of_run
 from harness.core.effects import DATA_LOSS
 from harness.core.faults import Effect, FaultRecord
 from harness.core.findings import Severity, finding
-from harness.core.logs import LOG, SEND
+from harness.core.history.logs import LOG, SEND
 from harness.core.operations import Operation, Outcome
 from harness.core.run import RunRecord
 from harness.core.values import Value

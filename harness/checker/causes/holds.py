@@ -8,12 +8,12 @@ from dataclasses import replace
 
 from harness.analysis.operation_context import end_of, named_by
 from harness.checker.explain.phrases import asked
-from harness.core.causes import HELD, Cause
-from harness.core.columns import having
+from harness.core.capabilities.threads import PLACES, Hold, holds_of, place_words
+from harness.core.history.columns import having
+from harness.core.history.steps import steps_of
 from harness.core.operations import Operation
+from harness.core.results.causes import HELD, Cause
 from harness.core.run import RunRecord
-from harness.core.steps import steps_of
-from harness.core.threads import PLACES, Hold, holds_of, place_words
 from harness.core.units import SECOND, show_ms
 from harness.core.values import Record, Value
 from harness.core.verdict import Anomaly

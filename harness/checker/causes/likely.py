@@ -18,9 +18,10 @@ from harness.checker.causes import calls, holds, losses, old_data, races, reques
 from harness.checker.causes.copies import with_copies
 from harness.checker.causes.transactions import in_single_steps, published, weaker_than_promised
 from harness.checker.explain.doubts import doubts
-from harness.core import causes, findings
-from harness.core.causes import Cause
-from harness.core.payloads import EMPTY, LARGE, Payloads
+from harness.core import findings
+from harness.core.history.payloads import EMPTY, LARGE, Payloads
+from harness.core.results import causes
+from harness.core.results.causes import Cause
 from harness.core.run import RunRecord
 from harness.core.units import show_ms
 from harness.core.verdict import Anomaly, Verdict, gravest

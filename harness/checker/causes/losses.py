@@ -21,12 +21,13 @@ from harness.checker.causes.durability import (
 )
 from harness.checker.checks.endings import losses_of_run
 from harness.checker.checks.without_quorum import MARGIN_NS
-from harness.core import causes, findings
-from harness.core.causes import Cause
-from harness.core.columns import having
+from harness.core import findings
 from harness.core.faults import Effect, FaultRecord
 from harness.core.findings import Severity, finding
+from harness.core.history.columns import having
 from harness.core.operations import OR_PEER, Operation
+from harness.core.results import causes
+from harness.core.results.causes import Cause
 from harness.core.run import RoleSpan, RunRecord
 from harness.core.units import SECOND, show_ms
 from harness.core.verdict import Anomaly

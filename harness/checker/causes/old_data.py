@@ -15,9 +15,10 @@ from harness.analysis.operation_context import (
 )
 from harness.analysis.reachability import separates
 from harness.checker.anomalies.results import listed
-from harness.core import causes, findings
-from harness.core.causes import Cause
+from harness.core import findings
 from harness.core.operations import Operation
+from harness.core.results import causes
+from harness.core.results.causes import Cause
 from harness.core.run import RoleSpan, RunRecord
 from harness.core.units import SECOND, show_ms
 from harness.core.verdict import Anomaly, gravity

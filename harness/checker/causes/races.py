@@ -7,11 +7,11 @@ from itertools import combinations, product
 from harness.analysis.operation_context import end_of, named_by
 from harness.checker.application.keys import asked
 from harness.checker.explain import phrases
-from harness.core.causes import RACE, Cause
-from harness.core.columns import FOREVER
 from harness.core.findings import BROKEN_INVARIANT, BROKEN_RULE, UNLIKE_THE_MODEL, WRONG_ALONE
+from harness.core.history.columns import FOREVER
 from harness.core.isolation import SERIALIZABLE
 from harness.core.operations import Operation
+from harness.core.results.causes import RACE, Cause
 from harness.core.run import RunRecord
 from harness.core.units import show_ms
 from harness.core.verdict import Anomaly

@@ -14,10 +14,11 @@ from harness.checker.causes.losses import (
     ACCIDENT,
 )
 from harness.checker.checks.locks import LeaseCheck
-from harness.core import causes, findings
-from harness.core.causes import Cause
+from harness.core import findings
 from harness.core.operations import Operation, Outcome
 from harness.core.protocols import Evidence, Limits
+from harness.core.results import causes
+from harness.core.results.causes import Cause
 from harness.core.run import RunRecord
 from harness.core.units import show_ms
 from harness.core.values import Value

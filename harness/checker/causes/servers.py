@@ -12,9 +12,10 @@ from harness.analysis.operation_context import (
 )
 from harness.checker.anomalies.results import listed
 from harness.checker.causes.durability import DAMAGE, crashes_of_all
-from harness.core import causes, findings
-from harness.core.causes import Cause
+from harness.core import findings
 from harness.core.faults import Effect, FaultRecord
+from harness.core.results import causes
+from harness.core.results.causes import Cause
 from harness.core.run import RunRecord
 from harness.core.units import show_ms
 from harness.core.verdict import Anomaly

@@ -8,11 +8,11 @@ from itertools import count
 
 from harness.checker.transactions.steps import WRITES, steps_of
 from harness.core import findings
-from harness.core.causes import Cause
-from harness.core.columns import having
 from harness.core.findings import Severity, finding
+from harness.core.history.columns import having
 from harness.core.isolation import SNAPSHOT_ISOLATION, level_words
 from harness.core.operations import Call, History, Operation, Outcome
+from harness.core.results.causes import Cause
 from harness.core.run import RunRecord
 from harness.core.transactions import APPEND, READ
 from harness.core.verdict import Anomaly, Verdict

@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 from harness.checker.watches.findings import MISSED
-from harness.core.causes import COMPACTED_TOO_MUCH, Cause
-from harness.core.columns import having, of_form
+from harness.core.history.columns import having, of_form
+from harness.core.history.watches import compacted_of
+from harness.core.results.causes import COMPACTED_TOO_MUCH, Cause
 from harness.core.run import RunRecord
 from harness.core.values import Record
 from harness.core.verdict import Anomaly
-from harness.core.watches import compacted_of
 
 
 def compacted_too_much(record: RunRecord, anomaly: Anomaly) -> Cause | None:

@@ -13,11 +13,11 @@ from harness.checker.anomalies.healthy_majority import Window, windows
 from harness.checker.anomalies.results import counted, listed, result_of
 from harness.checker.checks.catching_up import CatchingUp
 from harness.core import findings
-from harness.core.columns import between, of_form
 from harness.core.faults import Effect
+from harness.core.history.columns import between, of_form
+from harness.core.history.steps import only_reads
 from harness.core.operations import MISMATCH, History, Operation, Outcome
 from harness.core.protocols import Evidence, Limits
-from harness.core.steps import only_reads
 from harness.core.transactions import TXN
 from harness.core.units import MILLISECOND, SECOND, show_ms
 from harness.core.verdict import IDLE, Anomaly, CheckResult

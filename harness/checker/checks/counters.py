@@ -35,7 +35,7 @@ from harness.checker.checks.key_check import KeyCheck, Keys
 from harness.checker.explain.contradictions import fewest_above
 from harness.checker.search.limits import Budget
 from harness.core import findings
-from harness.core.columns import between, counts, having, of_form
+from harness.core.history.columns import between, counts, having, of_form
 from harness.core.operations import History, Operation, Outcome
 from harness.core.values import Value, show
 from harness.core.verdict import Anomaly, CheckResult

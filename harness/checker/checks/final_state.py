@@ -20,7 +20,7 @@ from harness.checker.checks.linearizability import check, with_violations
 from harness.checker.checks.stale_reads import delays
 from harness.checker.models.registry import ANY, loss_checks
 from harness.core import findings
-from harness.core.columns import by_key
+from harness.core.history.columns import by_key
 from harness.core.operations import PLAIN_READS, History, Operation, Outcome
 from harness.core.protocols import Evidence, Limits
 from harness.core.units import SECOND

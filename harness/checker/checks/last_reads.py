@@ -28,14 +28,22 @@ from harness.checker.transactions.explain import Proof
 from harness.checker.transactions.minimize import Part
 from harness.checker.transactions.steps import WRITES, checked, list_of, steps_of, with_steps
 from harness.core import findings
-from harness.core.columns import SHORT, Columns, between, keys_changed_by, latest, of_form, samples
-from harness.core.gc_control import gc_disabled
+from harness.core.history.columns import (
+    SHORT,
+    Columns,
+    between,
+    keys_changed_by,
+    latest,
+    of_form,
+    samples,
+)
+from harness.core.history.steps import READING, as_steps, only_reads
 from harness.core.isolation import STRICT_SERIALIZABLE, level_words
 from harness.core.operations import History, Operation, Outcome
 from harness.core.protocols import Evidence, Limits
-from harness.core.steps import READING, as_steps, only_reads
 from harness.core.transactions import LIST_APPEND, READ, TXN, Step
 from harness.core.units import SECOND
+from harness.core.util.gc_control import gc_disabled
 from harness.core.values import Value, show
 from harness.core.verdict import Anomaly, CheckResult, Verdict, plain_result
 

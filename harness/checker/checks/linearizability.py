@@ -19,9 +19,7 @@ from harness.checker.objects import Judged, judge, judge_all, returned
 from harness.checker.search.engines import ENGINES
 from harness.checker.search.limits import Budget
 from harness.checker.search.native import MISSING
-from harness.core.columns import between, having, of_form, samples
 from harness.core.errors import UsageError, unknown
-from harness.core.extras import Extras
 from harness.core.findings import (
     CONTRADICTORY_READS,
     INVENTED,
@@ -30,8 +28,10 @@ from harness.core.findings import (
     Severity,
     finding,
 )
+from harness.core.history.columns import between, having, of_form, samples
 from harness.core.operations import PLAIN_READS, History, Operation, Outcome
 from harness.core.protocols import Limits
+from harness.core.results.extras import Extras
 from harness.core.values import Value, show
 from harness.core.verdict import (
     LEVELS,

@@ -17,7 +17,7 @@ from harness.checker.anomalies.results import Uncheckable, anomaly, counted, in_
 from harness.checker.checks.key_check import KeyCheck, Keys
 from harness.checker.search.limits import Budget
 from harness.core import findings
-from harness.core.columns import of_form, samples
+from harness.core.history.columns import of_form, samples
 from harness.core.operations import MISMATCH, History, Operation, Outcome
 from harness.core.values import Value, show
 from harness.core.verdict import Anomaly, CheckResult

@@ -24,7 +24,7 @@ from harness.checker.checks.elements import MOST_UNSEEN
 from harness.checker.checks.key_check import KeyCheck, Keys
 from harness.checker.search.limits import Budget
 from harness.core import findings
-from harness.core.columns import between, distinct, latest, of_form, samples, unread
+from harness.core.history.columns import between, distinct, latest, of_form, samples, unread
 from harness.core.operations import History, Operation, Outcome
 from harness.core.values import Value, show
 from harness.core.verdict import Anomaly, CheckResult

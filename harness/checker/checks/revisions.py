@@ -12,10 +12,10 @@ from collections.abc import Callable, Iterator, Sequence
 
 from harness.checker.anomalies.results import anomaly, counted, in_key, result_of
 from harness.core import findings
-from harness.core.columns import Columns, by_key, of_form
+from harness.core.history.columns import Columns, by_key, of_form
+from harness.core.history.steps import changed_keys
 from harness.core.operations import CHANGES, PLAIN_READS, Operation, Outcome
 from harness.core.protocols import Evidence, Limits
-from harness.core.steps import changed_keys
 from harness.core.transactions import TXN
 from harness.core.verdict import IDLE, Anomaly, CheckResult
 

@@ -14,7 +14,7 @@ from itertools import accumulate
 from typing import cast
 
 from harness.checker.anomalies.writes import WRITES, answered_reads, read_value, written_value
-from harness.core.columns import Columns, of_form, samples
+from harness.core.history.columns import Columns, of_form, samples
 from harness.core.operations import PLAIN_READS, Operation, Outcome
 from harness.core.values import Value
 

@@ -18,14 +18,14 @@ from harness.checker.watches.events import EventLog
 from harness.checker.watches.key_history import KeyHistory
 from harness.checker.watches.listeners import Listeners
 from harness.checker.watches.silence import NOTABLE_NS, Patience
-from harness.core.columns import as_objects
 from harness.core.faults import FaultRecord
-from harness.core.gc_control import gc_disabled
+from harness.core.history.columns import as_objects
+from harness.core.history.watches import LISTEN, REQUEST_PROGRESS, WATCH, progress_of
 from harness.core.operations import History, Operation
 from harness.core.protocols import Evidence, Limits
 from harness.core.units import show_ms
+from harness.core.util.gc_control import gc_disabled
 from harness.core.verdict import REMARK, Anomaly, CheckResult, Verdict
-from harness.core.watches import LISTEN, REQUEST_PROGRESS, WATCH, progress_of
 
 LEAST_DELIVERED = 0.5
 """If watches delivered a smaller share of the acknowledged writes, they prove too little."""

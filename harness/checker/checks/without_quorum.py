@@ -7,8 +7,8 @@ from collections.abc import Sequence
 from harness.analysis.reachability import Isolation, isolations
 from harness.checker.anomalies.results import anomaly, counted, result_of
 from harness.core import findings
-from harness.core.columns import FOREVER, between, of_form
 from harness.core.faults import Effect, FaultRecord
+from harness.core.history.columns import FOREVER, between, of_form
 from harness.core.operations import Operation, Outcome
 from harness.core.protocols import Evidence, Limits
 from harness.core.units import MILLISECOND, show_ms

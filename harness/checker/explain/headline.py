@@ -6,9 +6,9 @@ from collections.abc import Sequence
 
 from harness.checker.anomalies.losses import KINDS
 from harness.checker.anomalies.results import counted, stale_words
-from harness.core.columns import samples
 from harness.core.faults import Effect
 from harness.core.findings import LOST_RECORD, STALE_READ, Severity, finding
+from harness.core.history.columns import samples
 from harness.core.isolation import ISOLATION_LEVELS, level_words
 from harness.core.operations import PLAIN_READS, History, Outcome
 from harness.core.run import RunRecord

@@ -7,9 +7,9 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from harness.checker.model import Model
 from harness.checker.search.problem import Problem, to_problem
-from harness.core.columns import as_columns
-from harness.core.native import COMPILED
+from harness.core.history.columns import as_columns
 from harness.core.operations import Operation
+from harness.core.util.native import COMPILED
 
 if TYPE_CHECKING:
     from quorum_harness_native import Levels

@@ -6,7 +6,7 @@ from collections.abc import Hashable, Mapping, Sequence
 from dataclasses import replace
 
 from harness.checker.levels.precedences import renumbered_clients
-from harness.core.columns import Columns
+from harness.core.history.columns import Columns
 from harness.core.operations import Operation
 
 

@@ -19,9 +19,9 @@ from harness.checker.levels.prepared import Prepared, prepare
 from harness.checker.levels.window import window
 from harness.checker.model import Model
 from harness.checker.search.limits import Budget, LimitReached
-from harness.core.extras import Extras
 from harness.core.operations import Operation
 from harness.core.protocols import Limits
+from harness.core.results.extras import Extras
 from harness.core.verdict import LEVELS, Anomaly, CheckResult, Strength, Verdict
 
 R = TypeVar("R", bound=CheckResult)

@@ -16,7 +16,7 @@ from typing import TypeAlias
 from harness.checker.model import Kind, Model
 from harness.checker.objects import judge_all
 from harness.checker.search.limits import Budget
-from harness.core.columns import FOREVER, between, distinct, having, of_form
+from harness.core.history.columns import FOREVER, between, distinct, having, of_form
 from harness.core.operations import PLAIN_READS, History, Operation, Outcome
 from harness.core.protocols import Limits
 

@@ -1,1 +1,1 @@
-"""The check of logs such as Kafka's (:mod:`harness.core.logs`)."""
+"""The check of logs such as Kafka's (:mod:`harness.core.history.logs`)."""

@@ -8,9 +8,10 @@ from dataclasses import replace
 
 from harness.checker.anomalies.results import anomaly, caller, capitalized, counted, of_key
 from harness.checker.logs.facts import Flaw, Log
-from harness.core import findings, logs
+from harness.core import findings
+from harness.core.history import logs
+from harness.core.history.sequences import Cell, Row, SequenceView
 from harness.core.operations import Operation, Outcome
-from harness.core.sequences import Cell, Row, SequenceView
 from harness.core.units import show_ms
 from harness.core.values import show
 from harness.core.verdict import Anomaly

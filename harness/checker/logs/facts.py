@@ -10,9 +10,10 @@ from operator import itemgetter
 from typing import Any, NamedTuple, TypeAlias
 
 from harness.checker.search.limits import Budget
-from harness.core import findings, logs
+from harness.core import findings
 from harness.core.errors import UsageError
-from harness.core.logs import COMMIT, COMMITTED, CONSUME, POLL, SEND, TRANSACT
+from harness.core.history import logs
+from harness.core.history.logs import COMMIT, COMMITTED, CONSUME, POLL, SEND, TRANSACT
 from harness.core.operations import FIRST_FINAL, Operation, Outcome
 from harness.core.values import Value, show
 
@@ -164,7 +165,7 @@ class Facts(dict[Value, Log]):
     """
 
     def __init__(self, operations: Iterable[Operation], budget: Budget) -> None:
-        """Raises UsageError if an operation does not have the form of :mod:`harness.core.logs`."""
+        """Raises UsageError if an operation does not have the form of :mod:`.history.logs`."""
         self.has_blind_polls = False
         self.polls_in_transactions: list[tuple[Operation, Log, Records]] = []
         self.proven: dict[int, Operation] = {}

@@ -11,7 +11,8 @@ from typing import cast
 from harness.analysis.replicas import SETTLED_NS
 from harness.checker.logs.facts import Flaw, Log
 from harness.checker.logs.polls import LEAST_POLLS
-from harness.core import findings, logs
+from harness.core import findings
+from harness.core.history import logs
 from harness.core.operations import Operation, Outcome
 from harness.core.units import SECOND, show_ms
 

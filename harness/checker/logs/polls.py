@@ -29,7 +29,8 @@ from typing import NamedTuple
 from harness.analysis.replicas import SETTLED_NS
 from harness.analysis.service import called_node
 from harness.checker.logs.facts import Facts, Flaw, Log, Poll, Records
-from harness.core import findings, logs
+from harness.core import findings
+from harness.core.history import logs
 from harness.core.operations import Operation, Outcome
 from harness.core.units import SECOND
 from harness.core.values import Value

@@ -20,14 +20,14 @@ from harness.checker.models.initial_states import (
 )
 from harness.checker.models.leases import lease
 from harness.checker.models.semaphores import semaphore
+from harness.core.clients.user_code import add_user_module
 from harness.core.errors import UsageError
-from harness.core.logs import LOG
+from harness.core.history.logs import LOG
+from harness.core.history.watches import WATCH
 from harness.core.operations import MISMATCH
 from harness.core.plugins import declared
 from harness.core.transactions import TRANSACTION_MODELS
-from harness.core.user_code import add_user_module
 from harness.core.values import Value, freeze, show
-from harness.core.watches import WATCH
 
 if TYPE_CHECKING:
     from importlib.metadata import EntryPoint

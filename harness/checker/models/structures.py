@@ -38,7 +38,7 @@ from harness.checker.models.registers import (
 )
 from harness.checker.search.monitors.queues import bag, fifo
 from harness.checker.search.monitors.sets import growing_set
-from harness.core.columns import distinct, having, of_form, unmatched
+from harness.core.history.columns import distinct, having, of_form, unmatched
 from harness.core.operations import MISMATCH, PLAIN_READS, Operation, Outcome
 from harness.core.values import EXACT, Value, freeze, show
 

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import time
 
-from harness.core.memory import resident
 from harness.core.protocols import Limits
+from harness.core.util.memory import resident
 
 
 class LimitReached(Exception):

@@ -11,7 +11,7 @@ from __future__ import annotations
 
 from harness.checker.search.limits import Budget
 from harness.checker.search.problem import Problem, Solution
-from harness.core.native import COMPILED, INTERFACE, MISSING
+from harness.core.util.native import COMPILED, INTERFACE, MISSING
 
 __all__ = ["COMPILED", "INTERFACE", "MISSING", "search"]
 

@@ -25,11 +25,11 @@ from harness.checker.transactions.interpreted import Interpreted
 from harness.checker.transactions.levels import Level, cycle_name, levels_for
 from harness.checker.transactions.steps import checked, model_of
 from harness.core import findings
-from harness.core.gc_control import gc_disabled
 from harness.core.isolation import READ_UNCOMMITTED, STRICT_SERIALIZABLE
 from harness.core.operations import History, Operation
 from harness.core.protocols import Limits
 from harness.core.transactions import RW_REGISTER
+from harness.core.util.gc_control import gc_disabled
 from harness.core.values import Value
 from harness.core.verdict import Verdict
 

@@ -23,11 +23,11 @@ from harness.checker.transactions.back_end import EXAMPLES, Cycle, Decision
 from harness.checker.transactions.facts import Facts
 from harness.checker.transactions.flaws import Flaw, FlawKind
 from harness.checker.transactions.levels import MAIN, Level
-from harness.core.columns import Columns
+from harness.core.history.columns import Columns
 from harness.core.isolation import REPEATABLE_READ, SERIALIZABLE
-from harness.core.native import COMPILED
 from harness.core.operations import History, Operation
 from harness.core.transactions import LIST_APPEND, RW_REGISTER
+from harness.core.util.native import COMPILED
 
 if TYPE_CHECKING:
     from quorum_harness_native import Transactions

@@ -14,10 +14,10 @@ from typing import NamedTuple
 from harness.checker.anomalies.losses import successful
 from harness.checker.transactions.projection import written
 from harness.checker.transactions.steps import checked, list_of, rows_of, steps_of, with_steps
-from harness.core.columns import between, samples
 from harness.core.findings import GARBAGE_READ
+from harness.core.history.columns import between, samples
+from harness.core.history.steps import changed_keys
 from harness.core.operations import Call, History, Operation, Outcome
-from harness.core.steps import changed_keys
 from harness.core.transactions import INIT, READ, SELECT, WRITE
 from harness.core.values import Value, show
 from harness.core.verdict import CheckResult

@@ -6,10 +6,10 @@ from collections.abc import Container, Iterable, Iterator, Sequence
 from dataclasses import replace
 from typing import Any, cast
 
-from harness.core.columns import FOREVER, samples
 from harness.core.errors import UsageError
+from harness.core.history.columns import FOREVER, samples
+from harness.core.history.steps import as_steps, changed_keys, has_answers_in_calls
 from harness.core.operations import Call, Operation, Outcome
-from harness.core.steps import as_steps, changed_keys, has_answers_in_calls
 from harness.core.transactions import (
     APPEND,
     CLOSED_PREDICATE,

@@ -7,8 +7,8 @@ from dataclasses import replace
 
 from harness.checker.anomalies.results import anomaly, capitalized
 from harness.core.findings import Finding, Severity, register
+from harness.core.history.sequences import Row, SequenceView
 from harness.core.operations import Operation
-from harness.core.sequences import Row, SequenceView
 from harness.core.values import Value, show
 from harness.core.verdict import Anomaly
 

@@ -7,10 +7,10 @@ from collections.abc import Iterable
 from operator import attrgetter
 
 from harness.checker.anomalies.results import Uncheckable
-from harness.core.columns import FOREVER
+from harness.core.history.columns import FOREVER
+from harness.core.history.watches import REQUEST_PROGRESS, WATCH
 from harness.core.operations import Operation, Outcome
 from harness.core.values import Value
-from harness.core.watches import REQUEST_PROGRESS, WATCH
 
 _START = attrgetter("start")
 

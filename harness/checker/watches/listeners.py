@@ -15,10 +15,10 @@ from harness.checker.watches import findings
 from harness.checker.watches.findings import NEAR, change, pictured
 from harness.checker.watches.key_history import KeyHistory, during, end_of
 from harness.checker.watches.silence import Patience, is_notable
-from harness.core.columns import FOREVER
 from harness.core.findings import Finding
+from harness.core.history.columns import FOREVER
+from harness.core.history.sequences import Cell, Row
 from harness.core.operations import Operation
-from harness.core.sequences import Cell, Row
 from harness.core.values import Value, show
 from harness.core.verdict import Anomaly
 

@@ -11,12 +11,12 @@ from operator import attrgetter
 from harness.analysis.replicas import SETTLED_NS
 from harness.checker.anomalies.results import caller
 from harness.checker.watches.key_history import end_of
-from harness.core.columns import FOREVER
 from harness.core.faults import Effect, FaultRecord
+from harness.core.history.columns import FOREVER
+from harness.core.history.watches import LISTEN, WATCH
 from harness.core.operations import OR_PEER, Operation, Outcome
 from harness.core.units import SECOND, show_ms
 from harness.core.values import Value, show
-from harness.core.watches import LISTEN, WATCH
 
 NOTABLE_NS = 3 * SECOND
 """A shorter wait is not worth a remark."""

@@ -42,7 +42,7 @@ class LinkBehaviour:
         answers, answer_share: what happens to this share of the answers on a link from
             :data:`CLIENTS`: ``late`` (by ``late_ns``), ``lost`` or ``reset``. Such a link has no
             other behaviour, and needs the capability ``answers``.
-        calls: whether :class:`~harness.core.calls.TrapsCalls` sees the link.
+        calls: whether :class:`~harness.core.capabilities.calls.TrapsCalls` sees the link.
         awkward, awkward_share: what this share of the connections on a link from :data:`CLIENTS`
             does for ``turn_ns``: ``stop-reading``, ``slow-requests`` or ``disconnect``. It needs
             the capability ``answers``.

@@ -9,8 +9,8 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Protocol, runtime_checkable
 
 from harness.core.cluster.network import NetworkControl
+from harness.core.cluster.node_logs import lines_since
 from harness.core.cluster.processes import ClockControl, ProcessControl
-from harness.core.node_logs import lines_since
 
 if TYPE_CHECKING:
     import asyncio  # It loads slowly, and checking a file does not need it.

@@ -10,8 +10,8 @@ from pathlib import Path
 from typing import Protocol
 
 from harness.core.application import Application
+from harness.core.cluster.machine_clocks import MachineClock
 from harness.core.faults import FaultRecord
-from harness.core.machine_clocks import MachineClock
 from harness.core.operations import History, Operation
 from harness.core.verdict import CheckResult
 

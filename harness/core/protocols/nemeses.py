@@ -10,12 +10,12 @@ from math import inf
 from typing import Any, Protocol, cast, runtime_checkable
 
 from harness.core.cluster import Cluster, Link
+from harness.core.cluster.services import Service
 from harness.core.effects import EffectLog, EffectSpan
 from harness.core.faults import FaultRecord, FaultSpec, FaultStep, Proof
 from harness.core.observations import Observations
 from harness.core.protocols.targets import HasLeader, NodeStatus, Target
-from harness.core.reference_counts import ReferenceCounts
-from harness.core.services import Service
+from harness.core.util.reference_counts import ReferenceCounts
 from harness.core.values import Value
 from harness.core.walks import Scene
 

@@ -9,8 +9,8 @@ from typing import Any, Protocol, runtime_checkable
 
 from harness.core.application import Application
 from harness.core.cluster import Cluster, Place, ServerSpec
+from harness.core.history.payloads import SMALL
 from harness.core.operations import Call, Completion
-from harness.core.payloads import SMALL
 
 
 class Client(Protocol):
@@ -259,7 +259,7 @@ class HasTrace(Protocol):
 class HasClockFile(Protocol):
     """A target whose servers read the time from a file, so that the harness can change it.
 
-    All other servers need :class:`~harness.core.process_clocks.SkewsProcesses`.
+    All other servers need :class:`~harness.core.capabilities.process_clocks.SkewsProcesses`.
     """
 
     clock_file: str

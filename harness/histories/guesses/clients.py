@@ -8,11 +8,11 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import islice
 
-from harness.core import logs
+from harness.core.history import logs
+from harness.core.history.steps import only_reads
+from harness.core.history.watches import LISTEN, WATCH
 from harness.core.operations import FIRST_FINAL, READS, Call
-from harness.core.steps import only_reads
 from harness.core.transactions import TXN
-from harness.core.watches import LISTEN, WATCH
 from harness.histories.assemble import Event
 from harness.histories.entry import Entry
 from harness.histories.reading import Assumption, Reading

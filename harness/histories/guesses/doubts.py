@@ -14,10 +14,10 @@ from dataclasses import replace
 from functools import partial
 from itertools import pairwise
 
-from harness.core.columns import having, of_form, samples, unwritten
 from harness.core.errors import FormatError
+from harness.core.history.columns import having, of_form, samples, unwritten
+from harness.core.history.steps import as_steps, steps_of
 from harness.core.operations import READS, History, Operation, Outcome
-from harness.core.steps import as_steps, steps_of
 from harness.core.transactions import APPEND, READ
 from harness.core.values import Value, show
 from harness.histories.guesses.fences import may_name_owners, without_tokens

@@ -13,7 +13,7 @@ from itertools import count
 from operator import attrgetter
 
 from harness.analysis.operation_context import end_of
-from harness.core.columns import by_key
+from harness.core.history.columns import by_key
 from harness.core.operations import Call, Operation, Outcome
 from harness.core.values import Value
 from harness.histories.entry import Entry

@@ -12,7 +12,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from itertools import pairwise
 
-from harness.core.columns import by_key, of_form
+from harness.core.history.columns import by_key, of_form
 from harness.core.operations import MISMATCH, Operation, Outcome
 from harness.core.values import Record, Value
 from harness.histories.guesses.outcomes import unanswered

@@ -13,7 +13,7 @@ from collections.abc import Iterator, Sequence, Set
 from dataclasses import replace
 from functools import lru_cache
 
-from harness.core.columns import Columns, of_form, samples
+from harness.core.history.columns import Columns, of_form, samples
 from harness.core.operations import MISMATCH, PLAIN_READS, History, Operation, Outcome
 from harness.core.values import Value
 from harness.histories.guesses.fences import tokens

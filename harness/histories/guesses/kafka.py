@@ -1,4 +1,4 @@
-"""Converts histories of Jepsen's Kafka workload to the operations of :mod:`harness.core.logs`.
+"""Converts histories of Jepsen's Kafka workload to the operations of :mod:`.history.logs`.
 
 Their polls do not say where they begin, so this module follows the place of each consumer.
 
@@ -30,8 +30,8 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
-from harness.core import logs
-from harness.core.logs import ASSIGN, CONSUME, POLL, SEND, SUBSCRIBE, TRANSACT, Step
+from harness.core.history import logs
+from harness.core.history.logs import ASSIGN, CONSUME, POLL, SEND, SUBSCRIBE, TRANSACT, Step
 from harness.core.operations import FIRST_FINAL
 from harness.core.values import Record, Value, show
 from harness.histories.assemble import EventError

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 
-from harness.core.columns import distinct, samples
+from harness.core.history.columns import distinct, samples
+from harness.core.history.steps import READING, as_steps
 from harness.core.operations import ANSWERED, Call, Operation
-from harness.core.steps import READING, as_steps
 from harness.core.transactions import READ, SELECT
 from harness.core.values import Value
 from harness.histories.reading import Assumption, Reading

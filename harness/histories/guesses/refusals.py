@@ -8,7 +8,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from itertools import accumulate
 
-from harness.core.columns import FOREVER, by_key
+from harness.core.history.columns import FOREVER, by_key
 from harness.core.operations import MISMATCH, Operation, Outcome, written
 from harness.core.values import Value
 from harness.histories.guesses.function_names import usual_name

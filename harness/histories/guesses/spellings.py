@@ -14,7 +14,7 @@ from dataclasses import replace
 from itertools import islice
 from typing import Any
 
-from harness.core.columns import distinct, of_form, samples, unwritten
+from harness.core.history.columns import distinct, of_form, samples, unwritten
 from harness.core.operations import PLAIN_READS, Operation, Outcome, written
 from harness.core.values import Value, freeze, show
 from harness.histories.reading import Assumption, Reading

@@ -12,11 +12,11 @@ from itertools import dropwhile, islice, takewhile
 from math import inf
 from typing import Any, NamedTuple
 
-from harness.core import logs
-from harness.core.columns import of_form, samples
+from harness.core.history import logs
+from harness.core.history.columns import of_form, samples
+from harness.core.history.watches import LISTEN, WATCH
 from harness.core.operations import History, Operation
 from harness.core.values import Value, show
-from harness.core.watches import LISTEN, WATCH
 from harness.histories.guesses.numbers import EQUAL
 from harness.histories.guesses.spellings import decodings
 from harness.histories.reading import Assumption, Reading

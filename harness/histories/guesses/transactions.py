@@ -17,9 +17,15 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
-from harness.core.columns import samples
+from harness.core.history.columns import samples
+from harness.core.history.steps import (
+    READING,
+    as_steps,
+    changed_keys,
+    has_answers_in_calls,
+    steps_of,
+)
 from harness.core.operations import Operation, Outcome
-from harness.core.steps import READING, as_steps, changed_keys, has_answers_in_calls, steps_of
 from harness.core.transactions import APPEND, INIT, READ, TXN
 from harness.core.values import Record, Value
 from harness.histories.assemble import EventError

@@ -16,7 +16,7 @@ from functools import lru_cache
 from itertools import islice, product
 from typing import Any
 
-from harness.core.depth import TOO_DEEP, not_too_deep
+from harness.core.util.depth import TOO_DEEP, not_too_deep
 from harness.core.values import freeze, thaw
 from harness.histories.field_names import event_fields, operation_fields
 from harness.histories.reading import Reading

@@ -25,8 +25,8 @@ from itertools import islice
 from operator import itemgetter
 from typing import Any, TypeAlias
 
-from harness.core.depth import MAX_DEPTH, TOO_DEEP
 from harness.core.errors import FormatError
+from harness.core.util.depth import MAX_DEPTH, TOO_DEEP
 from harness.core.values import Record, Value, freeze, show, thaw
 from harness.histories.source import Text
 

@@ -12,7 +12,7 @@ from itertools import chain, islice
 from json import JSONDecodeError, JSONDecoder
 from typing import Any
 
-from harness.core.depth import MAX_DEPTH, TOO_DEEP, is_too_deep
+from harness.core.util.depth import MAX_DEPTH, TOO_DEEP, is_too_deep
 from harness.histories.entry import TYPES, Answer, Entry, Stray, name_of, process_of
 from harness.histories.field_names import (
     Fields,

@@ -10,8 +10,14 @@ from random import Random
 from typing import NamedTuple
 
 from harness.agent.disk.points import pattern_of
-from harness.core.crash_findings import DiskError
-from harness.core.crash_states import ASSUMPTIONS, CUT_WRITE, KILL, UNSYNCED, CrashState
+from harness.core.capabilities.crash_states import (
+    ASSUMPTIONS,
+    CUT_WRITE,
+    KILL,
+    UNSYNCED,
+    CrashState,
+)
+from harness.core.results.crash_findings import DiskError
 from harness.runs.crashes.timeline import (
     BESIDE,
     END,

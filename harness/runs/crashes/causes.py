@@ -5,10 +5,10 @@ from __future__ import annotations
 from itertools import pairwise
 
 from harness.agent.disk.points import pattern_of
-from harness.core.causes import NEVER_SYNCS
-from harness.core.crash_findings import Diagnosis
-from harness.core.crash_states import CUT_WRITE, KILL, NAMES, UNSYNCED
+from harness.core.capabilities.crash_states import CUT_WRITE, KILL, NAMES, UNSYNCED
 from harness.core.findings import finding
+from harness.core.results.causes import NEVER_SYNCS
+from harness.core.results.crash_findings import Diagnosis
 from harness.core.verdict import CheckResult, Verdict, gravity
 from harness.engine.recovery import LIVENESS
 from harness.runs.crashes.timeline import BESIDE, CATCH_UPS, END, Timeline

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 
-from harness.core.crash_states import KILL, CrashState
+from harness.core.capabilities.crash_states import KILL, CrashState
 from harness.core.points import DURING
 from harness.runs.crashes.cases import Case, Group
 from harness.runs.crashes.spans import with_following

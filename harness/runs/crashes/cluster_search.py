@@ -15,7 +15,7 @@ from copy import copy
 from dataclasses import replace
 
 from harness.core import findings
-from harness.core.crash_states import CrashState
+from harness.core.capabilities.crash_states import CrashState
 from harness.core.verdict import Verdict
 from harness.runs.crashes import cluster_cases, spans
 from harness.runs.crashes.cases import LAST_LIFE, Case, Group

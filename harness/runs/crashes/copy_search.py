@@ -15,12 +15,12 @@ from pathlib import Path
 from typing import cast
 
 from harness.analysis.copies import copies_on_disks
-from harness.core import causes
-from harness.core.copies import POWER_LOSS, Copies, WriteCopies
-from harness.core.crash_findings import Diagnosis
-from harness.core.crash_states import KILL, UNSYNCED, CrashState
+from harness.core.capabilities.crash_states import KILL, UNSYNCED, CrashState
+from harness.core.capabilities.marks import DiskMarks, SeenMarks, Sighting
 from harness.core.findings import Severity, finding
-from harness.core.marks import DiskMarks, SeenMarks, Sighting
+from harness.core.results import causes
+from harness.core.results.copies import POWER_LOSS, Copies, WriteCopies
+from harness.core.results.crash_findings import Diagnosis
 from harness.core.run import RunRecord
 from harness.core.units import SECOND
 from harness.core.verdict import Verdict

@@ -8,8 +8,7 @@ from dataclasses import dataclass, field, replace
 from io import BytesIO
 from itertools import pairwise
 
-from harness.core.crash_findings import CrashFinding, Diagnosis, Incident, Line
-from harness.core.crash_states import (
+from harness.core.capabilities.crash_states import (
     ASSUMPTIONS,
     CUT_WRITE,
     KILL,
@@ -17,6 +16,7 @@ from harness.core.crash_states import (
 )
 from harness.core.faults import FaultRecord
 from harness.core.operations import Complete, Event, Invoke
+from harness.core.results.crash_findings import CrashFinding, Diagnosis, Incident, Line
 from harness.core.verdict import CheckResult
 from harness.reports.words import counted, joined, shorten
 from harness.runs.crashes.lives import rewind

@@ -12,9 +12,9 @@ from pathlib import PurePosixPath
 from typing import NamedTuple
 
 from harness.agent.disk.points import left_over, pattern_of
-from harness.core.causes import NEVER_SYNCS, RACE
-from harness.core.crash_findings import Diagnosis
-from harness.core.crash_states import FileOperation
+from harness.core.capabilities.crash_states import FileOperation
+from harness.core.results.causes import NEVER_SYNCS, RACE
+from harness.core.results.crash_findings import Diagnosis
 from harness.reports.words import joined
 from harness.runs.crashes.causes import UNFINISHED, file_words, folder_words, phase_of
 from harness.runs.crashes.risks import OF_FOLDERS

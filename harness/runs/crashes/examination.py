@@ -18,8 +18,15 @@ from dataclasses import replace
 from itertools import pairwise
 
 from harness.agent.disk.points import left_over, pattern_of
-from harness.core.crash_findings import Diagnosis
-from harness.core.crash_states import CUT_WRITE, KILL, NAMES, UNSYNCED, CrashState, FileOperation
+from harness.core.capabilities.crash_states import (
+    CUT_WRITE,
+    KILL,
+    NAMES,
+    UNSYNCED,
+    CrashState,
+    FileOperation,
+)
+from harness.core.results.crash_findings import Diagnosis
 from harness.runs.crashes import diagnoses
 from harness.runs.crashes.cases import LAST_LIFE, Case
 from harness.runs.crashes.causes import is_violation

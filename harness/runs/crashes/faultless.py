@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from harness.core.crash_findings import Diagnosis
-from harness.core.crash_states import CrashState
+from harness.core.capabilities.crash_states import CrashState
+from harness.core.results.crash_findings import Diagnosis
 from harness.engine.recovery import LIVENESS
 from harness.runs.crashes import diagnoses
 from harness.runs.crashes.causes import is_violation

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 
-from harness.core.crash_states import FileOperation
+from harness.core.capabilities.crash_states import FileOperation
 
 ROUND = 25
 """The number of writes between two looks at the disks."""

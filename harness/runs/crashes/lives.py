@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from harness.core.crash_states import KILL, CrashState, SavedLog
+from harness.core.capabilities.crash_states import KILL, CrashState, SavedLog
 from harness.core.errors import EnvironmentFailure
 from harness.runs.crashes.cluster_steps import ClusterSteps
 from harness.runs.crashes.random_names import renamed

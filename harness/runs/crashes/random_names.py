@@ -12,7 +12,7 @@ from collections.abc import Collection, Iterable, Sequence
 from fnmatch import fnmatchcase
 
 from harness.agent.disk.points import pattern_of
-from harness.core.crash_states import FileOperation
+from harness.core.capabilities.crash_states import FileOperation
 
 WIDTHS = 8, 6
 """The lengths of the random part in Python, and in C and Rust."""

@@ -9,11 +9,11 @@ from dataclasses import asdict, replace
 from itertools import accumulate
 from pathlib import Path
 
-from harness.core.crash_findings import CRASH_FILE, CRASH_STATES, START_FILE
+from harness.core.cluster.node_logs import save_times
 from harness.core.events import FaultChanged, LoadBegan, PhaseBegan
-from harness.core.files import replace_file
-from harness.core.node_logs import save_times
+from harness.core.results.crash_findings import CRASH_FILE, CRASH_STATES, START_FILE
 from harness.core.run import RunRecord
+from harness.core.util.files import replace_file
 from harness.core.values import Value, freeze
 from harness.core.verdict import REMARK, UNJUDGED, CheckResult, Verdict, gravest
 from harness.engine import Recording

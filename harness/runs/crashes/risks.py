@@ -11,7 +11,7 @@ from itertools import pairwise
 from pathlib import PurePosixPath
 
 from harness.agent.disk.points import pattern_of
-from harness.core.crash_states import CUT_WRITE, KILL, NAMES, CrashState, FileOperation
+from harness.core.capabilities.crash_states import CUT_WRITE, KILL, NAMES, CrashState, FileOperation
 from harness.runs.crashes.timeline import Timeline
 
 OF_FOLDERS = ("create", "rename", "link", "remove")

@@ -16,26 +16,27 @@ from operator import attrgetter
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from harness.core.columns import called_within
-from harness.core.crash_states import CrashState
+from harness.core.capabilities.crash_states import CrashState
+from harness.core.capabilities.power import tracker_of
+from harness.core.cluster.services import open_ports
 from harness.core.errors import HarnessError, UsageError
+from harness.core.history.columns import called_within
+from harness.core.history.steps import only_reads
 from harness.core.plan import Plan
 from harness.core.points import COPY_SEARCH
-from harness.core.power import tracker_of
-from harness.core.rng import derive
+from harness.core.results.settings import Settings
 from harness.core.run import RunRecord
-from harness.core.services import open_ports
-from harness.core.settings import Settings
-from harness.core.steps import only_reads
-from harness.core.tasks import shielded
 from harness.core.units import SECOND
+from harness.core.util.alarm import Alarm
+from harness.core.util.interruptible import Interruptible
+from harness.core.util.rng import derive
+from harness.core.util.tasks import shielded
 from harness.core.verdict import Verdict
 from harness.engine.clients import Pace
 from harness.engine.injection import Injector
 from harness.engine.journal import Journal
 from harness.engine.prepared import Load, PreparedRun
 from harness.engine.set_up import fresh_clients, provisioned, set_up, watching_clients
-from harness.runs.alarm import Alarm
 from harness.runs.crashes.cases import recorded_lives
 from harness.runs.crashes.causes import guess
 from harness.runs.crashes.cluster_search import ClusterSearch
@@ -49,7 +50,6 @@ from harness.runs.crashes.start_script import start_script
 from harness.runs.crashes.tally import Tally
 from harness.runs.crashes.timeline import START, TOUR, Life, Output, Timeline
 from harness.runs.deadline import Deadline
-from harness.runs.interruptible import Interruptible
 from harness.runs.plan.prepare import prepare_again
 from harness.runs.sharing import shared_by_options, written_outside
 from harness.runs.workers import Workers, result_of

@@ -7,11 +7,11 @@ from collections.abc import Callable, Iterator
 from dataclasses import replace
 from itertools import count, groupby
 
-from harness.core.causes import NEVER_SYNCS
-from harness.core.crash_findings import Diagnosis
-from harness.core.crash_states import KILL, NAMES, UNSYNCED, CrashState
-from harness.core.rng import derive
+from harness.core.capabilities.crash_states import KILL, NAMES, UNSYNCED, CrashState
+from harness.core.results.causes import NEVER_SYNCS
+from harness.core.results.crash_findings import Diagnosis
 from harness.core.units import SECOND
+from harness.core.util.rng import derive
 from harness.core.verdict import Verdict
 from harness.runs.crashes import spans
 from harness.runs.crashes.cases import (

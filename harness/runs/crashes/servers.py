@@ -8,15 +8,15 @@ from statistics import median
 from typing import cast
 
 from harness.analysis.service import called_node
-from harness.core.client_watch import ClientWatch
+from harness.core.capabilities.crash_states import CrashState, RecordsFiles
+from harness.core.clients.client_watch import ClientWatch
 from harness.core.cluster import Cluster, DiskControl, DiskTrouble
-from harness.core.crash_states import CrashState, RecordsFiles
+from harness.core.cluster.node_logs import lines_since, log_size
 from harness.core.errors import EnvironmentFailure
-from harness.core.node_logs import lines_since, log_size
 from harness.core.operations import Operation, is_answer
 from harness.core.operators import actions_of
-from harness.core.rng import derive
 from harness.core.units import MILLISECOND
+from harness.core.util.rng import derive
 from harness.engine import PreparedRun
 from harness.engine.fresh_clients import FreshClients
 from harness.engine.overload import Starvation

@@ -7,13 +7,13 @@ from collections.abc import Awaitable, Callable, Sequence
 from math import inf
 from typing import NamedTuple, cast
 
+from harness.core.capabilities.marks import STORING
 from harness.core.cluster import DiskControl, DiskTrouble
-from harness.core.marks import STORING
+from harness.core.history.steps import only_reads
 from harness.core.operations import Call, Completion, Operation
-from harness.core.steps import only_reads
-from harness.core.tasks import task_group
 from harness.core.traits import WorkloadTraits
 from harness.core.units import MILLISECOND
+from harness.core.util.tasks import task_group
 from harness.runs.crashes.cluster_steps import ClusterSteps
 from harness.runs.crashes.servers import Servers
 from harness.runs.crashes.timeline import READ, WRITE, Timeline

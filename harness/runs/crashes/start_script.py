@@ -6,8 +6,8 @@ import shlex
 from dataclasses import replace
 
 from harness.core.cluster import Place
-from harness.core.crash_findings import DATA_FILE
 from harness.core.protocols import Target
+from harness.core.results.crash_findings import DATA_FILE
 
 _HOME = "/QUORUM-HOME"
 

@@ -12,17 +12,17 @@ from harness.analysis.crash_log import quoted
 from harness.analysis.exits import CRASH, Exited, Setting, kind_of
 from harness.analysis.restarts import START_PAUSE_S, STARTS, bring_back
 from harness.core import findings
+from harness.core.capabilities.crash_states import FileOperation
 from harness.core.cluster import SeesConnections
-from harness.core.crash_states import FileOperation
 from harness.core.errors import NodeFailure
+from harness.core.history.steps import only_reads
 from harness.core.operations import Call, Completion, Outcome, is_answer
 from harness.core.operators import ACTION_S, actions_of
 from harness.core.protocols import Client, Evidence, Limits
-from harness.core.steps import only_reads
-from harness.core.tasks import task_group
 from harness.core.traits import TargetTraits, WorkloadTraits
 from harness.core.transactions import TXN
 from harness.core.units import SECOND
+from harness.core.util.tasks import task_group
 from harness.core.verdict import EVENTUAL, LINEARIZABLE, Anomaly, CheckResult, Verdict, gravest
 from harness.engine.clients import FAILURE_PAUSE_S, perform
 from harness.engine.final_reads import FinalReads

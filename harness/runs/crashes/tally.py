@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections import Counter
 from dataclasses import dataclass, field, replace
 
-from harness.core.causes import NEVER_SYNCS
-from harness.core.crash_findings import Diagnosis
+from harness.core.results.causes import NEVER_SYNCS
+from harness.core.results.crash_findings import Diagnosis
 from harness.core.verdict import CheckResult
 from harness.runs.crashes.causes import severity
 from harness.runs.crashes.description import Outline

@@ -11,11 +11,11 @@ from operator import attrgetter
 from typing import NamedTuple
 
 from harness.agent.disk.points import point_name
-from harness.core.crash_findings import DiskError
-from harness.core.crash_states import CUT_WRITE, KILL, CrashState, FileOperation
+from harness.core.capabilities.crash_states import CUT_WRITE, KILL, CrashState, FileOperation
 from harness.core.effects import Effect
 from harness.core.events import RunEvent
 from harness.core.faults import FaultRecord
+from harness.core.history.steps import only_reads
 from harness.core.operations import (
     FIRST_FINAL,
     Call,
@@ -28,7 +28,7 @@ from harness.core.operations import (
     operation,
 )
 from harness.core.protocols import Workload
-from harness.core.steps import only_reads
+from harness.core.results.crash_findings import DiskError
 from harness.core.verdict import CheckResult
 from harness.engine.journal import Journal
 from harness.reports.words import counted

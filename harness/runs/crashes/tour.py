@@ -10,12 +10,12 @@ import asyncio
 from collections.abc import Collection, Sequence
 
 from harness.analysis.needed_followers import lag_words
+from harness.core.history.steps import only_reads
 from harness.core.operations import is_answer
 from harness.core.operators import COMPACT, leader_of
 from harness.core.protocols import HasLeader
-from harness.core.rng import derive
-from harness.core.steps import only_reads
-from harness.core.tasks import task_group
+from harness.core.util.rng import derive
+from harness.core.util.tasks import task_group
 from harness.runs.crashes.cluster_steps import ClusterSteps, Stalled
 from harness.runs.crashes.servers import Servers
 from harness.runs.crashes.steps import DRAWS, TURN

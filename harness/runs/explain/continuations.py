@@ -31,10 +31,10 @@ from time import monotonic
 
 from harness.checker.checks.registry import TRACED
 from harness.core.plan import Plan
-from harness.core.processors import cores
-from harness.core.rng import derive
 from harness.core.run import RunRecord
 from harness.core.units import MILLISECOND, SECOND
+from harness.core.util.processors import cores
+from harness.core.util.rng import derive
 from harness.core.verdict import ExitCode
 from harness.engine.prepared import Load
 from harness.engine.variation import generators, vary

@@ -13,8 +13,8 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 
 from harness.analysis.reachability import reachable
-from harness.core.explanation import Event
 from harness.core.faults import FaultRecord
+from harness.core.results.explanation import Event
 from harness.core.run import RunRecord
 from harness.core.units import MILLISECOND
 from harness.core.values import show

@@ -14,9 +14,9 @@ from multiprocessing.connection import Connection, Pipe, wait
 from pathlib import Path
 from typing import Any, NoReturn, TypeAlias
 
-from harness.core.children import Lifeline
 from harness.core.errors import EnvironmentFailure
-from harness.core.signals import delayed
+from harness.core.util.children import Lifeline
+from harness.core.util.signals import delayed
 
 Work: TypeAlias = Callable[[Callable[[Any], None]], None]
 """A function that runs in a worker. Its argument sends a result to the parent."""

@@ -9,11 +9,11 @@ from tempfile import TemporaryDirectory
 
 from harness import reports
 from harness.core.errors import UsageError
-from harness.core.explanation import Explanation, Jump
-from harness.core.files import replace_file
 from harness.core.plan import VM
+from harness.core.results.explanation import Explanation, Jump
 from harness.core.run import RunRecord
 from harness.core.units import SECOND
+from harness.core.util.files import replace_file
 from harness.core.verdict import Anomaly
 from harness.core.walks import walks_of
 from harness.engine.prepared import Load, PreparedRun

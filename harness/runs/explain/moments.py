@@ -15,7 +15,7 @@ from itertools import combinations, pairwise
 from math import ceil, comb
 from typing import TypeAlias
 
-from harness.core.explanation import Estimate, Jump
+from harness.core.results.explanation import Estimate, Jump
 from harness.core.units import MILLISECOND
 from harness.suites.campaign import Share
 

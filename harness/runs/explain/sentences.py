@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from harness.core.explanation import NARROW_NS, Estimate, Jump
+from harness.core.results.explanation import NARROW_NS, Estimate, Jump
 from harness.reports.words import instant, joined
 from harness.runs.explain.moments import confidence, largest_rise
 

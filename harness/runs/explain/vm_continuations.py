@@ -6,8 +6,8 @@ from collections.abc import Callable
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from harness.core.rng import derive
 from harness.core.run import RunRecord
+from harness.core.util.rng import derive
 from harness.runs.execute import run_quietly
 from harness.runs.explain.continuations import Continuations, margin_ns, result_of
 from harness.runs.vm.messages import Order

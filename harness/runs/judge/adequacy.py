@@ -22,7 +22,10 @@ from harness.analysis.reachability import cut_links
 from harness.checker.anomalies.losses import successful
 from harness.checker.anomalies.results import counted
 from harness.core.aims import EACH, takes_turns
-from harness.core.columns import (
+from harness.core.capabilities.power import data_advice
+from harness.core.cluster.services import Service, data_services, service_names
+from harness.core.faults import AIM, PART_OF, SPARES_DATA, Effect, FaultRecord
+from harness.core.history.columns import (
     FOREVER,
     between,
     called_in_each,
@@ -31,14 +34,11 @@ from harness.core.columns import (
     having,
     of_form,
 )
-from harness.core.fault_names import parse_fault
-from harness.core.faults import AIM, PART_OF, SPARES_DATA, Effect, FaultRecord
+from harness.core.history.steps import only_reads
+from harness.core.nemeses.names import parse_fault
 from harness.core.operations import History, Operation, Outcome, is_answer
 from harness.core.plan import RunSpec
-from harness.core.power import data_advice
 from harness.core.run import Adequacy, RunRecord
-from harness.core.services import Service, data_services, service_names
-from harness.core.steps import only_reads
 from harness.core.transactions import TXN
 from harness.histories.statuses import Status, status_of
 from harness.runs.judge import transaction_adequacy

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from harness.core.copies import Copies
 from harness.core.plan import Plan
 from harness.core.points import COPY_SEARCH, searches_states
+from harness.core.results.copies import Copies
 from harness.core.run import RunRecord
 from harness.reports.words import counted
 

@@ -14,7 +14,7 @@ from contextlib import suppress
 from harness.checker.checks.availability import AvailabilityCheck
 from harness.checker.checks.critical_errors import CriticalErrors
 from harness.core.errors import DiskFull
-from harness.core.extras import FULL_DISK
+from harness.core.results.extras import FULL_DISK
 from harness.core.run import RunRecord
 from harness.core.verdict import CheckResult, ExitCode
 from harness.engine import Recording

@@ -21,19 +21,19 @@ from harness.checker.levels.precedences import renumbered_clients
 from harness.checker.logs.check import LogCheck
 from harness.checker.models.guess import Guess, guess
 from harness.checker.models.registry import MODELS, parse_model
-from harness.core import logs
-from harness.core.columns import of_form, samples
 from harness.core.errors import UsageError
+from harness.core.history import logs
+from harness.core.history.columns import of_form, samples
+from harness.core.history.steps import READING, as_steps, steps_of
+from harness.core.history.watches import LISTEN, REQUEST_PROGRESS, WATCH
 from harness.core.isolation import BETWEEN, ISOLATION_LEVELS, OTHER_NAMES, STRICT_SERIALIZABLE
 from harness.core.operations import Call, History, Operation, Outcome, register, written
-from harness.core.outcome import RunOutcome
 from harness.core.protocols import Checker, Evidence
+from harness.core.results.outcome import RunOutcome
 from harness.core.run import Adequacy, Ending
-from harness.core.steps import READING, as_steps, steps_of
 from harness.core.transactions import INIT, RW_REGISTER, TRANSACTION_MODELS, TXN
 from harness.core.values import Record, Value, show
 from harness.core.verdict import LINEARIZABLE, OBJECT_PROMISES, CheckResult, Verdict, gravest
-from harness.core.watches import LISTEN, REQUEST_PROGRESS, WATCH
 from harness.histories.guesses.kafka import KAFKA
 from harness.histories.guesses.order import for_model
 from harness.histories.guesses.streams import earlier_data

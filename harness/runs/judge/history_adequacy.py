@@ -8,9 +8,9 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from harness.checker.anomalies.losses import successful
-from harness.core.columns import distinct, of_form, samples
+from harness.core.history.columns import distinct, of_form, samples
+from harness.core.history.steps import READING, as_steps, only_reads, steps_of
 from harness.core.operations import History, Operation, Outcome, written
-from harness.core.steps import READING, as_steps, only_reads, steps_of
 from harness.core.transactions import INIT, TXN
 from harness.core.values import Value
 

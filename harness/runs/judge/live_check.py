@@ -18,13 +18,13 @@ from subprocess import PIPE
 
 from harness.checker.live import LiveVerdict
 from harness.checker.models.registry import parse_model
-from harness.core.children import Child
-from harness.core.clock import Timekeeper
 from harness.core.events import JudgedSoFar, RunEvent, ViolationNoticed
 from harness.core.isolation import ISOLATION_LEVELS
 from harness.core.operations import Complete, Invoke
 from harness.core.protocols import Workload
 from harness.core.run import Noticed
+from harness.core.util.children import Child
+from harness.core.util.clock import Timekeeper
 from harness.engine import PreparedRun, Watch
 from harness.engine.journal import Journal
 from harness.runs.judge import live_process

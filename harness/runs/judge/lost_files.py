@@ -7,8 +7,8 @@ from math import inf
 from harness.analysis.operation_context import STALLS, end_of, named_by, shows_data
 from harness.checker.explain.disk_faults import accepted_damage
 from harness.core import findings
-from harness.core.columns import FOREVER
 from harness.core.faults import Effect
+from harness.core.history.columns import FOREVER
 from harness.core.operations import Outcome
 from harness.core.run import RunRecord
 from harness.core.verdict import Anomaly

@@ -12,7 +12,7 @@ from pathlib import Path
 
 from harness.core.errors import OutOfTime, UsageError
 from harness.core.protocols import Limits
-from harness.core.signals import raise_lost_ctrl_c
+from harness.core.util.signals import raise_lost_ctrl_c
 from harness.histories.formats import read_history, read_merged
 from harness.runs.judge.history import judge_history
 from harness.runs.judge.run_checks import Choices, Judged

@@ -13,9 +13,9 @@ from collections.abc import Callable, Sequence
 from typing import TypeAlias
 
 from harness.checker.models.registry import MODELS
-from harness.core.columns import SHORT, samples
+from harness.core.history.columns import SHORT, samples
 from harness.core.operations import MISMATCH, History, Outcome
-from harness.core.outcome import RunOutcome
+from harness.core.results.outcome import RunOutcome
 from harness.histories.reasons import Reason, reason_of
 from harness.histories.statuses import Status, status_of
 from harness.runs.judge.run_checks import Judged

@@ -8,13 +8,13 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from harness.checker.checks.consistency import LinearizabilityCheck
+from harness.core.clients.user_code import returned, with_place
 from harness.core.errors import UsageError
-from harness.core.extras import is_strict
-from harness.core.outcome import RunOutcome
 from harness.core.protocols import Checker, Evidence, Limits
+from harness.core.results.extras import is_strict
+from harness.core.results.outcome import RunOutcome
 from harness.core.run import Ending, RunRecord
 from harness.core.traits import CheckerTraits
-from harness.core.user_code import returned, with_place
 from harness.core.verdict import CheckResult, Verdict, gravest, worst
 from harness.histories.reading import Recorded
 from harness.runs.judge.verdict import ending_of_history

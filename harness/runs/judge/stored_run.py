@@ -14,7 +14,7 @@ from harness.checker.models.registry import check_name
 from harness.checker.raft.invariants.checks import unplanned
 from harness.core.application import Application
 from harness.core.errors import UsageError
-from harness.core.outcome import RunOutcome
+from harness.core.results.outcome import RunOutcome
 from harness.core.run import RunRecord
 from harness.core.verdict import LINEARIZABLE
 from harness.engine.overload import unless_unfinished

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Sequence
 
-from harness.core.columns import keys_changed_by, of_form
+from harness.core.history.columns import keys_changed_by, of_form
+from harness.core.history.steps import READING, as_steps, changed_keys, steps_of
 from harness.core.operations import Operation, Outcome
 from harness.core.run import RunRecord
-from harness.core.steps import READING, as_steps, changed_keys, steps_of
 from harness.core.transactions import READ, SELECT, TXN
 from harness.core.values import Value
 

@@ -1,6 +1,6 @@
 """Decides how a run ended: its outcome, and with it the exit code.
 
-:mod:`harness.core.outcome` is the table of outcomes. This module also has the exit codes of
+:mod:`harness.core.results.outcome` is the table of outcomes. This module also has the exit codes of
 commands that make many runs.
 """
 
@@ -17,14 +17,14 @@ from harness.checker.anomalies.results import capitalized, counted
 from harness.checker.checks.queues import HIDDEN, hidden_words
 from harness.checker.explain.headline import headline, restarted_all
 from harness.core.application import INVARIANTS, MODEL
-from harness.core.columns import samples
-from harness.core.crash_findings import CRASH_STATES
 from harness.core.errors import HarnessError, named_in
 from harness.core.faults import PART_OF, FaultRecord
+from harness.core.history.columns import samples
 from harness.core.isolation import ISOLATION_LEVELS
 from harness.core.operations import History
-from harness.core.outcome import RunOutcome
 from harness.core.points import visits_of
+from harness.core.results.crash_findings import CRASH_STATES
+from harness.core.results.outcome import RunOutcome
 from harness.core.run import Adequacy, Ending, RunRecord
 from harness.core.verdict import (
     LEVELS,

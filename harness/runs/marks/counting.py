@@ -6,10 +6,10 @@ from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass, field
 
+from harness.core.capabilities.marks import STORING, FindsMarks, SeenMarks
 from harness.core.cluster import Cluster
 from harness.core.errors import EnvironmentFailure, HarnessError
-from harness.core.marks import STORING, FindsMarks, SeenMarks
-from harness.core.payloads import LARGE
+from harness.core.history.payloads import LARGE
 from harness.core.plan import Plan, RunSpec
 from harness.core.protocols import Client, Workload
 from harness.core.traits import WorkloadTraits

@@ -12,7 +12,7 @@ from contextlib import asynccontextmanager
 from harness.agent.disk.marks import MARKS
 from harness.core.operations import Call, Completion, Outcome
 from harness.core.protocols import Client
-from harness.core.tasks import task_group
+from harness.core.util.tasks import task_group
 from harness.engine.clients import perform
 from harness.engine.journal import Journal
 from harness.runs.marks.values import MarkTable

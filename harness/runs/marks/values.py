@@ -7,8 +7,8 @@ from dataclasses import dataclass, replace
 from functools import partial
 
 from harness.agent.disk.marks import MARKS
-from harness.core.client_wrapper import ClientWrapper
-from harness.core.marks import STORING, label
+from harness.core.capabilities.marks import STORING, label
+from harness.core.clients.client_wrapper import ClientWrapper
 from harness.core.operations import Call, Completion
 from harness.core.values import Value
 from harness.engine.large_values import each

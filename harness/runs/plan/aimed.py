@@ -23,9 +23,9 @@ from harness.core.aims import (
     sides_of,
 )
 from harness.core.errors import UsageError
-from harness.core.fault_names import FaultName, fault_name, parse_fault
-from harness.core.fault_values import FOR
 from harness.core.faults import FaultStep
+from harness.core.nemeses.names import FaultName, fault_name, parse_fault
+from harness.core.nemeses.values import FOR
 from harness.core.nemesis_values import parse_values
 from harness.core.plan import RunSpec
 from harness.core.protocols import Nemesis, capability_of

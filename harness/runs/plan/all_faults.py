@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from harness.core.aims import EACH, NEEDS_DISKS
-from harness.core.fault_names import fault_name
+from harness.core.nemeses.names import fault_name
 from harness.core.plan import RunSpec
 from harness.core.protocols import HasLeader, capability_of
 from harness.core.traits import NemesisTraits

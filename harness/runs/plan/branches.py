@@ -7,13 +7,13 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from harness.core.errors import UsageError
-from harness.core.fault_names import fault_id
 from harness.core.faults import FaultStep
-from harness.core.periods import numbered, shifted
+from harness.core.nemeses.names import fault_id
+from harness.core.nemeses.periods import numbered, shifted
 from harness.core.plan import RunSpec
 from harness.core.protocols import Nemesis
-from harness.core.rng import derive
 from harness.core.units import MILLISECOND, SECOND
+from harness.core.util.rng import derive
 from harness.nemesis.planner import fault_time, log_uniform
 from harness.runs.plan.plugins import variant_of
 from harness.runs.plan.variants import aimed_names, turns_of

@@ -14,17 +14,17 @@ from itertools import chain, product, starmap
 from pathlib import Path
 from typing import Any
 
-from harness.core.compose_paths import join_paths, split_paths
-from harness.core.depth import MAX_DEPTH, TOO_DEEP, not_too_deep
+from harness.core.cluster.compose_paths import join_paths, split_paths
+from harness.core.cluster.service_commands import SERVICE_KEYS, as_server
 from harness.core.errors import UsageError, unknown
 from harness.core.plan import REFERENCE, RunSpec
-from harness.core.service_commands import SERVICE_KEYS, as_server
+from harness.core.util.depth import MAX_DEPTH, TOO_DEEP, not_too_deep
+from harness.core.util.terminal import terminal
 from harness.runs.plan import plugins
 from harness.runs.plan.conflicts import DETAILS, STARTS, Conflict, has_own_client
 from harness.runs.plan.options import FIELDS, spec_from, texts
 from harness.runs.plan.plugins import names_an_application
 from harness.runs.plan.services import with_server
-from harness.runs.terminal import terminal
 from harness.target.adapters.sql.url import without_password
 
 FILE = "harness.toml"

@@ -12,10 +12,10 @@ from dataclasses import replace
 
 from harness.core.aims import takes_turns
 from harness.core.errors import UsageError
-from harness.core.fault_names import fault_name, parse_fault
-from harness.core.fault_values import FOR
 from harness.core.faults import FaultStep
-from harness.core.periods import FIRST_NS, length_ns, numbered, periods_of, shifted
+from harness.core.nemeses.names import fault_name, parse_fault
+from harness.core.nemeses.periods import FIRST_NS, length_ns, numbered, periods_of, shifted
+from harness.core.nemeses.values import FOR
 from harness.core.plan import RunSpec
 from harness.core.units import MILLISECOND, SECOND
 

@@ -10,12 +10,12 @@ from collections.abc import Mapping
 from contextlib import suppress
 from typing import Any
 
-from harness.core.client_watch import ClientWatch
+from harness.core.clients.client_watch import ClientWatch
 from harness.core.cluster import Cluster
 from harness.core.errors import EnvironmentFailure, NodeFailure
 from harness.core.plan import Plan
 from harness.core.protocols import NodeStatus
-from harness.core.tasks import shielded
+from harness.core.util.tasks import shielded
 from harness.runs.plan.plugins import CLIENT_CLASSES
 from harness.runs.plan.reimport import forget_imports
 from harness.runtime.client_processes import ClientProcess, SetUp, not_started

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from enum import Enum, auto
 
+from harness.core.capabilities.remote import OnOtherMachines
 from harness.core.cluster import Runtime
 from harness.core.errors import UsageError
 from harness.core.plan import FLAGS, RunSpec
-from harness.core.remote import OnOtherMachines
 from harness.runs.plan import plugins
 from harness.runs.plan.conflicts import STARTS, Conflict, check_options
 from harness.runs.plan.shell_syntax import check_commands

@@ -17,9 +17,9 @@ from functools import cache
 
 from harness.core import cluster, programs, protocols, simulation, traits
 from harness.core.application import SET_UP
+from harness.core.clients.user_code import user_bases
 from harness.core.operations import known_functions
 from harness.core.protocols import targets
-from harness.core.user_code import user_bases
 from harness.target.adapters.custom.actions import STANDARD
 from harness.target.adapters.custom.user_client import method_names
 

@@ -12,7 +12,7 @@ from dataclasses import dataclass, replace
 from os.path import lexists, normpath
 from pathlib import Path
 
-from harness.core.compose_paths import join_paths, split_paths
+from harness.core.cluster.compose_paths import join_paths, split_paths
 from harness.core.plan import RunSpec
 from harness.runs.plan.plugins import names_a_class, names_an_application
 

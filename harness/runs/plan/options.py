@@ -15,14 +15,14 @@ from pathlib import Path
 from typing import Any, get_type_hints
 
 from harness.core.application import is_application
-from harness.core.compose_paths import join_paths
+from harness.core.cluster.compose_paths import join_paths
+from harness.core.cluster.service_commands import service_commands
 from harness.core.errors import UsageError, unknown
 from harness.core.isolation import OTHER_NAMES
 from harness.core.plan import COMMANDS, Option, RunSpec
-from harness.core.service_commands import service_commands
-from harness.core.shell_words import in_one_line
 from harness.core.transactions import LIST_APPEND
 from harness.core.units import parse_time
+from harness.core.util.shell_words import in_one_line
 from harness.runs.plan import plugins
 from harness.runs.plan.hosting import is_unmanaged
 from harness.runs.plan.services import with_server, with_services

@@ -16,13 +16,13 @@ from pathlib import Path
 
 from harness.core import aims
 from harness.core.cluster import Place
-from harness.core.fault_names import FaultName, fault_name, parse_fault
-from harness.core.fault_values import FOR
+from harness.core.cluster.services import service_names
 from harness.core.faults import FaultStep
+from harness.core.nemeses.names import FaultName, fault_name, parse_fault
+from harness.core.nemeses.values import FOR
 from harness.core.nemesis_values import parse_values, shown_values
-from harness.core.outline import FaultOutline, Launch, NodeOutline, RunOutline
 from harness.core.protocols import ExternalContainers, Nemesis
-from harness.core.services import service_names
+from harness.core.results.outline import FaultOutline, Launch, NodeOutline, RunOutline
 from harness.core.traits import NemesisTraits, RuntimeTraits
 from harness.core.units import SECOND
 from harness.engine.set_up import provision_for

@@ -17,15 +17,15 @@ from harness.checker import Model
 from harness.checker.checks.registry import CHECKERS
 from harness.checker.models import registry
 from harness.core.application import Application, is_application
+from harness.core.clients.user_code import add_user_class, add_user_module, import_file, mistake
 from harness.core.cluster import Runtime
 from harness.core.errors import EnvironmentFailure, UsageError, unknown
-from harness.core.fault_names import fault_id, fault_name, parse_fault
 from harness.core.findings import register
+from harness.core.nemeses.names import fault_id, fault_name, parse_fault
 from harness.core.plan import RunSpec
 from harness.core.plugins import PLUGGED, declared
 from harness.core.protocols import Checker, Nemesis
 from harness.core.traits import CheckerTraits
-from harness.core.user_code import add_user_class, add_user_module, import_file, mistake
 from harness.target.adapters.custom.user_client import has_only_transactions, has_operations
 from harness.workloads.application import workload_of
 from harness.workloads.definitions import define_functions

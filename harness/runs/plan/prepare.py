@@ -12,17 +12,17 @@ from typing import cast
 from harness.checker.checks.registry import TRACED
 from harness.core.aims import takes_turns
 from harness.core.cluster import Cluster
+from harness.core.cluster.services import service_names
 from harness.core.errors import EnvironmentFailure, UsageError
-from harness.core.fault_names import parse_fault
+from harness.core.history.payloads import LARGE, Payloads
+from harness.core.nemeses.names import parse_fault
 from harness.core.operations import FIRST_FINAL
-from harness.core.payloads import LARGE, Payloads
 from harness.core.plan import Plan, RunSpec
 from harness.core.points import searches_states
 from harness.core.protocols import Client, Nemesis, Target, Workload
-from harness.core.rng import derive
 from harness.core.run import RunRecord
-from harness.core.services import service_names
 from harness.core.traits import NemesisTraits, TargetTraits, WorkloadTraits
+from harness.core.util.rng import derive
 from harness.engine import PreparedRun
 from harness.engine.clients import MakeClient
 from harness.engine.failovers import as_it_happened

@@ -9,8 +9,8 @@ from __future__ import annotations
 
 from harness.core.errors import UsageError
 from harness.core.plan import VM, RunSpec
-from harness.core.processors import cores
 from harness.core.protocols import Workload
+from harness.core.util.processors import cores
 from harness.runs.plan.plugins import CLIENT_CLASSES
 from harness.runs.plan.system import ClientKind, System
 from harness.target.adapters.custom.target import CustomTarget

@@ -24,8 +24,8 @@ from harness.checker.application.eventual_rules import raise_mistake
 from harness.checker.application.keys import never_succeeded
 from harness.checker.checks.registry import CHECKERS
 from harness.core.application import EVENTUALLY, OF_REHEARSAL, Application
+from harness.core.clients.eventual import WithCalls, calls_by_key
 from harness.core.errors import UsageError
-from harness.core.eventual import WithCalls, calls_by_key
 from harness.core.operations import FIRST_FINAL, Call, History, Operation, Outcome
 from harness.core.protocols import Client, Evidence, Limits
 from harness.engine.clients import perform

@@ -10,7 +10,7 @@ import sys
 from collections.abc import Iterable
 from types import FunctionType, ModuleType
 
-from harness.core.user_code import FILE_PREFIX, imported_modules
+from harness.core.clients.user_code import FILE_PREFIX, imported_modules
 
 
 def forget_imports(suspects: Iterable[str]) -> None:

@@ -5,14 +5,14 @@ from __future__ import annotations
 from dataclasses import dataclass
 from importlib.util import find_spec
 
+from harness.core.capabilities.remote import OnOtherMachines
 from harness.core.cluster import Runtime
-from harness.core.dry_run import skips
 from harness.core.errors import EnvironmentFailure
 from harness.core.programs import BringsPrograms, HasFolders, Program, programs_of
 from harness.core.protocols import AcceptsExternalContainers, ExternalContainers, Target
-from harness.core.remote import OnOtherMachines
 from harness.core.simulation import OwnsEventLoop, Simulable
 from harness.core.traits import TargetTraits
+from harness.core.util.dry_run import skips
 from harness.runs.plan import plugins
 from harness.runtime import programs
 from harness.runtime.unmanaged import Unmanaged

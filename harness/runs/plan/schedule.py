@@ -8,16 +8,16 @@ from functools import partial
 
 from harness.core.aims import EACH, nodes_of, sides_of, takes_turns
 from harness.core.errors import UsageError, unknown
-from harness.core.fault_names import FaultName, fault_name, parse_fault
 from harness.core.faults import FaultStep
+from harness.core.history.payloads import SMALL
+from harness.core.nemeses.names import FaultName, fault_name, parse_fault
+from harness.core.nemeses.periods import lay_out, shifted
 from harness.core.nemesis_values import example_of, parse_values
-from harness.core.payloads import SMALL
-from harness.core.periods import lay_out, shifted
 from harness.core.plan import RunSpec
 from harness.core.protocols import Nemesis
-from harness.core.rng import derive
 from harness.core.traits import WorkloadTraits
 from harness.core.units import SECOND
+from harness.core.util.rng import derive
 from harness.nemesis.combined import combined
 from harness.nemesis.planner import SHORTEST_LOAD_NS, Family, thinned
 from harness.nemesis.ranked import DRAWN_FOR_NS, ranked

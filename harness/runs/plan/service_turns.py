@@ -16,12 +16,19 @@ from itertools import cycle, islice
 from random import Random
 
 from harness.core.aims import CALLED, EACH, NEEDS_DISKS, TRAFFIC, by_priority, in_turn, names_in
-from harness.core.fault_names import FaultName, parse_fault
+from harness.core.cluster.services import Service, data_services
 from harness.core.faults import FaultStep
-from harness.core.periods import FAULT_NS, Period, interleave, length_ns, periods_of, short_period
+from harness.core.nemeses.names import FaultName, parse_fault
+from harness.core.nemeses.periods import (
+    FAULT_NS,
+    Period,
+    interleave,
+    length_ns,
+    periods_of,
+    short_period,
+)
 from harness.core.plan import RunSpec
 from harness.core.protocols import Nemesis
-from harness.core.services import Service, data_services
 from harness.core.traits import NemesisTraits
 from harness.nemesis.ranked import DRAWN_FOR_NS
 from harness.runs.plan.aimed import conditions, plan_aimed, spread

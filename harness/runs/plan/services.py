@@ -7,11 +7,11 @@ from dataclasses import replace
 from typing import Any
 
 from harness.core.aims import in_turn, names_in
+from harness.core.cluster.service_commands import as_server
+from harness.core.cluster.services import Service, data_services, service_names
 from harness.core.errors import UsageError, unknown
-from harness.core.fault_names import parse_fault
+from harness.core.nemeses.names import parse_fault
 from harness.core.plan import FLAGS, RunSpec
-from harness.core.service_commands import as_server
-from harness.core.services import Service, data_services, service_names
 
 
 def with_server(options: Mapping[str, Any], key: str = "server") -> dict[str, Any]:

@@ -11,11 +11,11 @@ import shlex
 from collections.abc import Callable, Collection, Iterator
 from contextlib import suppress
 
+from harness.core.cluster.service_commands import written_commands
 from harness.core.errors import UsageError
 from harness.core.operators import COMMAND
 from harness.core.plan import COMMANDS, FLAGS, RunSpec
-from harness.core.service_commands import written_commands
-from harness.core.shell_words import QUOTED, written_words
+from harness.core.util.shell_words import QUOTED, written_words
 from harness.privacy.public import redactor_for
 from harness.runs.plan.misspellings import warn
 from harness.runs.plan.plugins import names_a_class

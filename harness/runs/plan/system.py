@@ -20,15 +20,18 @@ from harness.checker.checks.revisions import RevisionCheck
 from harness.checker.checks.without_quorum import QuorumCheck
 from harness.core.aims import NEEDS_DISKS
 from harness.core.application import is_application
+from harness.core.capabilities.process_clocks import PROCESS_CLOCKS
+from harness.core.capabilities.remote import OnOtherMachines
+from harness.core.capabilities.threads import THREADS
 from harness.core.cluster import Runtime
+from harness.core.cluster.services import Service, tested_disks
 from harness.core.errors import EnvironmentFailure, HarnessError, UsageError
-from harness.core.fault_names import fault_name, parse_fault
+from harness.core.nemeses.names import fault_name, parse_fault
 from harness.core.nemesis_values import needed_by_values
 from harness.core.operations import Call
 from harness.core.operators import operator_of
 from harness.core.plan import REFERENCE, VM, RunSpec
 from harness.core.points import COPY_SEARCH
-from harness.core.process_clocks import PROCESS_CLOCKS
 from harness.core.protocols import (
     AcceptsExternalContainers,
     Containers,
@@ -44,10 +47,7 @@ from harness.core.protocols import (
     Workload,
     capability_of,
 )
-from harness.core.remote import OnOtherMachines
-from harness.core.services import Service, tested_disks
 from harness.core.simulation import OwnsEventLoop, Simulable
-from harness.core.threads import THREADS
 from harness.core.traits import NemesisTraits, RuntimeTraits, WorkloadTraits
 from harness.core.verdict import LINEARIZABLE
 from harness.engine.clients import MakeClient

@@ -7,10 +7,10 @@ import re
 from collections.abc import Iterator
 from pathlib import Path
 
-from harness.core.compose_paths import first_path
+from harness.core.cluster.compose_paths import first_path
+from harness.core.cluster.service_commands import service_commands
 from harness.core.errors import UsageError
 from harness.core.plan import REFERENCE, RunSpec
-from harness.core.service_commands import service_commands
 from harness.sql.dialects import dialect_of_url
 from harness.target.adapters.custom.command_line import words_of
 

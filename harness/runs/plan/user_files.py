@@ -17,10 +17,10 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from string import Template
 
-from harness.core.compose_paths import first_path, split_paths, with_override
-from harness.core.files import is_private
+from harness.core.cluster.compose_paths import first_path, split_paths, with_override
 from harness.core.plan import RunSpec
-from harness.core.setup import CLIENT, SERVER, Source
+from harness.core.results.setup import CLIENT, SERVER, Source
+from harness.core.util.files import is_private
 from harness.privacy.public import redactor_for
 from harness.privacy.redaction import NAME, PLAIN, REMEMBERED, Redactor
 from harness.reports.words import clean, path_words

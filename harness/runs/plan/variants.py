@@ -8,9 +8,9 @@ from itertools import cycle
 from random import Random
 
 from harness.core.aims import sides_of
-from harness.core.fault_names import FaultName, parse_fault
 from harness.core.faults import FaultStep
-from harness.core.periods import numbered
+from harness.core.nemeses.names import FaultName, parse_fault
+from harness.core.nemeses.periods import numbered
 from harness.core.plan import RunSpec
 from harness.core.protocols import Nemesis
 from harness.core.units import MILLISECOND

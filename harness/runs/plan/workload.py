@@ -6,12 +6,12 @@ from typing import Any
 
 from harness.checker.models.registry import parse_model
 from harness.core.errors import UsageError
-from harness.core.payloads import FILLING_SHARE, LARGE
+from harness.core.history.payloads import FILLING_SHARE, LARGE
 from harness.core.plan import RunSpec
 from harness.core.protocols import HasFunctions, Target, Workload, WorkloadOptions
-from harness.core.rng import derive
 from harness.core.traits import TargetTraits, WorkloadTraits
 from harness.core.transactions import TRANSACTION_MODELS
+from harness.core.util.rng import derive
 from harness.runs.plan import plugins
 from harness.workloads import maelstrom
 from harness.workloads.definitions import define_functions

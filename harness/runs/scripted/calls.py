@@ -16,8 +16,8 @@ from harness.core.faults import FaultRecord
 from harness.core.operations import Call, History, Operation, Outcome, is_answer
 from harness.core.plan import RunSpec, Script
 from harness.core.protocols import Client, Evidence, Limits
-from harness.core.tasks import cancel_all
 from harness.core.transactions import TXN
+from harness.core.util.tasks import cancel_all
 from harness.core.values import show
 from harness.core.verdict import EVENTUAL, LINEARIZABLE, CheckResult, Verdict
 from harness.engine.clients import perform

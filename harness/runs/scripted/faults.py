@@ -10,16 +10,16 @@ from harness.core.aims import EACH
 from harness.core.cluster import Cluster
 from harness.core.errors import EnvironmentFailure, UsageError
 from harness.core.events import FaultChanged, RunEvent
-from harness.core.fault_names import fault_id, fault_name, parse_fault
-from harness.core.fault_values import DAY_MS
 from harness.core.faults import FaultRecord, FaultStep
+from harness.core.nemeses.names import fault_id, fault_name, parse_fault
+from harness.core.nemeses.values import DAY_MS
 from harness.core.plan import RunSpec
 from harness.core.protocols import HasParts, Nemesis
-from harness.core.reference_counts import ReferenceCounts
-from harness.core.rng import derive
-from harness.core.tasks import cancel_all
 from harness.core.traits import NemesisTraits
 from harness.core.units import MILLISECOND
+from harness.core.util.reference_counts import ReferenceCounts
+from harness.core.util.rng import derive
+from harness.core.util.tasks import cancel_all
 from harness.engine.injection import Injector
 from harness.engine.journal import Journal
 from harness.nemesis.ranked import DRAWN_FOR_NS

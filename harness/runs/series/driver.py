@@ -10,7 +10,7 @@ from threading import Event
 from typing import Protocol
 
 from harness.core.plan import RunSpec
-from harness.core.signals import noting_ctrl_c
+from harness.core.util.signals import noting_ctrl_c
 from harness.suites.campaign import RunSummary
 
 POLL_S = 0.25

@@ -16,7 +16,7 @@ from dataclasses import dataclass, replace
 from math import floor, inf
 from statistics import median
 
-from harness.core.fault_names import BUILT_IN, fault_name, parse_fault
+from harness.core.nemeses.names import BUILT_IN, fault_name, parse_fault
 from harness.core.plan import FLAGS, RunSpec
 from harness.core.points import searches_states
 from harness.core.verdict import ExitCode

@@ -14,9 +14,9 @@ from itertools import count
 
 from harness.core.plan import RunSpec
 from harness.core.protocols import FitsSmallRuns
-from harness.core.rng import derive
 from harness.core.traits import NemesisTraits
 from harness.core.transactions import TRANSACTION_MODELS, TXN
+from harness.core.util.rng import derive
 from harness.runs.plan import plugins
 from harness.runs.plan.branches import Branch
 from harness.runs.plan.system import ClientKind, System

@@ -15,20 +15,20 @@ from tempfile import TemporaryDirectory
 
 from harness.checker.checks.registry import TRACED
 from harness.checker.explain.headline import NO_LOSS
-from harness.core.causes import Cause
-from harness.core.crash_findings import listed_findings
-from harness.core.defects import leading_violation
+from harness.core.clients.user_code import blamed
 from harness.core.errors import DiskFull, HarnessError
-from harness.core.extras import FULL_DISK
 from harness.core.faults import FaultRecord
+from harness.core.history.steps import only_reads
 from harness.core.isolation import ISOLATION_LEVELS, describe_level
 from harness.core.operations import Outcome
 from harness.core.plan import RunSpec
 from harness.core.points import searches_states, visits_of
 from harness.core.protocols import HasLimits, HasTrace
+from harness.core.results.causes import Cause
+from harness.core.results.crash_findings import listed_findings
+from harness.core.results.defects import leading_violation
+from harness.core.results.extras import FULL_DISK
 from harness.core.run import RunRecord
-from harness.core.steps import only_reads
-from harness.core.user_code import blamed
 from harness.core.verdict import ExitCode, Verdict, gravest
 from harness.core.walks import LIKE, STORY, tallies_of
 from harness.engine import PreparedRun

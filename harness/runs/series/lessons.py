@@ -9,13 +9,13 @@ from math import inf
 from typing import Any
 
 from harness.analysis.walk_remarks import missing_failover, slow_elections
-from harness.core.causes import NEVER_SYNCS, NOT_ON_DISK
-from harness.core.defects import Harm
-from harness.core.fault_names import fault_name, parse_fault
+from harness.core.history.payloads import SMALL
 from harness.core.isolation import ISOLATION_LEVELS
-from harness.core.payloads import SMALL
+from harness.core.nemeses.names import fault_name, parse_fault
 from harness.core.plan import FLAGS, RunSpec
 from harness.core.points import COPY_SEARCH, searches_states
+from harness.core.results.causes import NEVER_SYNCS, NOT_ON_DISK
+from harness.core.results.defects import Harm
 from harness.core.verdict import ExitCode
 from harness.runs.crashes.results import FEWEST_STATES
 from harness.runs.plan.all_faults import loses_unsynced, needs_files

@@ -14,12 +14,12 @@ from pathlib import Path
 from tempfile import TemporaryDirectory, gettempdir
 
 from harness import reports
-from harness.core.defects import Absent, Defect
 from harness.core.errors import DiskFull
-from harness.core.extras import FULL_DISK
 from harness.core.plan import VM, RunSpec
-from harness.core.processors import cores
+from harness.core.results.defects import Absent, Defect
+from harness.core.results.extras import FULL_DISK
 from harness.core.run import RunRecord
+from harness.core.util.processors import cores
 from harness.core.verdict import ExitCode, worst_exit
 from harness.engine import PreparedRun
 from harness.runs.execute import completed, going_on, run_once, run_quietly

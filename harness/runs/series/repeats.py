@@ -11,9 +11,9 @@ from dataclasses import replace
 from pathlib import Path
 
 from harness import reports
-from harness.core.defects import leading_violation
+from harness.core.results.defects import leading_violation
+from harness.core.results.setup import REPLAYS, SEEDS, SHRUNK, SUITE, Repeats
 from harness.core.run import RunRecord
-from harness.core.setup import REPLAYS, SEEDS, SHRUNK, SUITE, Repeats
 from harness.core.verdict import ExitCode
 from harness.reports import steps
 from harness.reports.words import clean, path_words

@@ -9,8 +9,8 @@ from dataclasses import replace
 from typing import Any
 
 from harness.core.errors import HarnessError
-from harness.core.fault_names import fault_name
 from harness.core.isolation import READ_COMMITTED, SNAPSHOT_ISOLATION
+from harness.core.nemeses.names import fault_name
 from harness.core.plan import RunSpec
 from harness.core.points import COPY_SEARCH, searches_states
 from harness.core.protocols import HasFunctions, HasLeader

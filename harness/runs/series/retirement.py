@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import defaultdict, deque
 
-from harness.core.fault_names import fault_name
+from harness.core.nemeses.names import fault_name
 from harness.core.plan import RunSpec
 from harness.core.points import searches_states
 from harness.core.verdict import ExitCode

@@ -6,7 +6,7 @@ from collections import Counter
 from collections.abc import Sequence
 from dataclasses import replace
 
-from harness.core.payloads import LARGE, SMALL
+from harness.core.history.payloads import LARGE, SMALL
 from harness.core.plan import RunSpec
 from harness.core.points import COPY_SEARCH
 from harness.core.transactions import LIST_APPEND, TRANSACTION_MODELS

@@ -12,9 +12,9 @@ from multiprocessing import Pipe
 from multiprocessing.connection import Connection
 from operator import attrgetter
 
-from harness.core.fault_names import parse_fault
+from harness.core.nemeses.names import parse_fault
 from harness.core.plan import VM, RunSpec
-from harness.core.processors import cores
+from harness.core.util.processors import cores
 from harness.core.verdict import ExitCode
 from harness.runs.plan.system import System
 from harness.runs.series.driver import POLL_S, Executor

@@ -9,11 +9,11 @@ from itertools import takewhile
 from operator import attrgetter
 from pathlib import Path
 
+from harness.core.capabilities.remote import OnOtherMachines
 from harness.core.errors import DiskFull, EnvironmentFailure, HarnessError
 from harness.core.plan import VM, RunSpec
-from harness.core.processors import cores
-from harness.core.remote import OnOtherMachines
-from harness.core.rng import derive
+from harness.core.util.processors import cores
+from harness.core.util.rng import derive
 from harness.core.verdict import ExitCode
 from harness.runs.permission import confirm, scope
 from harness.runs.plan.config import combinations

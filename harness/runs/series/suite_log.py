@@ -12,8 +12,8 @@ from typing import Protocol
 
 from harness import reports
 from harness.core.errors import DiskFull
-from harness.core.extras import FULL_DISK
 from harness.core.plan import RunSpec
+from harness.core.results.extras import FULL_DISK
 from harness.core.verdict import ExitCode, worst_exit
 from harness.privacy.public import public, redactor_for
 from harness.reports.suites import label, title

@@ -12,8 +12,8 @@ from typing import Any
 
 from harness.core.plan import RunSpec
 from harness.core.protocols import HasHarmlessChoices
-from harness.core.rng import derive
 from harness.core.transactions import TRANSACTION_MODELS
+from harness.core.util.rng import derive
 from harness.runs.plan.all_faults import suits_services
 from harness.runs.plan.schedule import can_plan
 from harness.runs.plan.system import ClientKind, System

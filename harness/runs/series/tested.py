@@ -10,7 +10,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from harness import __version__
-from harness.core.compose_paths import split_paths, with_override
+from harness.core.cluster.compose_paths import split_paths, with_override
 from harness.core.errors import UsageError
 from harness.core.plan import RunSpec
 from harness.runs.plan.plugins import names_an_application

@@ -11,7 +11,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 
-from harness.core.payloads import LARGE, SMALL
+from harness.core.history.payloads import LARGE, SMALL
 from harness.core.transactions import TRANSACTION_MODELS
 from harness.runs.series.repertoire import WALK, Repertoire
 

@@ -17,10 +17,10 @@ from dataclasses import dataclass
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from harness.core.children import Child
 from harness.core.errors import HarnessError
 from harness.core.findings import finding
 from harness.core.plan import Plan
+from harness.core.util.children import Child
 from harness.core.verdict import ExitCode, gravity
 from harness.runs.execute import run_once
 from harness.runs.plan.prepare import prepare_again

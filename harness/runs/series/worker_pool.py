@@ -8,7 +8,7 @@ from concurrent.futures import Future, wait
 from typing import TypeAlias
 
 from harness.core.plan import RunSpec
-from harness.core.processors import cores
+from harness.core.util.processors import cores
 from harness.runs.series.driver import POLL_S, Executor
 from harness.runs.workers import Workers, result_of
 from harness.suites.campaign import RunSummary

@@ -17,8 +17,8 @@ from pathlib import Path
 
 from harness.core.events import LoadBegan, RunEvent
 from harness.core.plan import VM, Plan
+from harness.core.results.setup import CLIENT, Setup
 from harness.core.run import RunRecord
-from harness.core.setup import CLIENT, Setup
 from harness.core.verdict import ExitCode
 from harness.privacy.private_files import protect
 from harness.privacy.public import public

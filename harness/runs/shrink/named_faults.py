@@ -7,8 +7,8 @@ from collections.abc import Collection, Iterator, Mapping
 from typing import NamedTuple
 
 from harness.core.cluster import CLIENTS, Link
-from harness.core.fault_names import FaultName
 from harness.core.faults import Effect, FaultRecord, FaultSpec
+from harness.core.nemeses.names import FaultName
 from harness.core.protocols import Nemesis
 from harness.core.traits import NemesisTraits
 from harness.core.values import thaw

@@ -13,8 +13,8 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from harness.analysis.operation_context import restarted_by
-from harness.core.fault_names import parse_fault
 from harness.core.faults import Effect, FaultRecord, FaultSpec, FaultStep
+from harness.core.nemeses.names import parse_fault
 from harness.core.run import RunRecord
 from harness.core.units import MILLISECOND, SECOND
 from harness.core.walks import walks_of

@@ -11,12 +11,12 @@ from tempfile import TemporaryDirectory
 
 from harness.checker.causes.calls import suspects
 from harness.checker.causes.holds import suspected_points
-from harness.core.defects import leading_violation
 from harness.core.errors import DiskFull, EnvironmentFailure, UsageError
 from harness.core.operations import Operation
 from harness.core.plan import Plan
+from harness.core.results.defects import leading_violation
 from harness.core.run import RunRecord
-from harness.core.signals import noting_ctrl_c
+from harness.core.util.signals import noting_ctrl_c
 from harness.core.values import freeze
 from harness.core.verdict import ExitCode, Verdict, gravity
 from harness.engine.scripts import script_of

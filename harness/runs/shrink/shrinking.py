@@ -20,14 +20,14 @@ from typing import Any, TypeAlias, TypeVar, cast
 
 from harness.analysis.delta_debugging import try_parts
 from harness.core.application import SET_UP
-from harness.core.calls import CALLS
-from harness.core.fault_names import parse_fault
+from harness.core.capabilities.calls import CALLS
+from harness.core.capabilities.threads import THREADS
 from harness.core.faults import FaultSpec, FaultStep
+from harness.core.history.steps import steps_of
+from harness.core.nemeses.names import parse_fault
 from harness.core.operations import Call
 from harness.core.plan import Plan, Script
 from harness.core.points import STEPS
-from harness.core.steps import steps_of
-from harness.core.threads import THREADS
 from harness.core.units import MILLISECOND, SECOND, whole_ms
 from harness.core.values import Record, Value
 from harness.nemesis.walk.ways import WAYS

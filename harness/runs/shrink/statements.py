@@ -9,7 +9,7 @@ from collections.abc import Iterator, Sequence
 from itertools import groupby, pairwise
 from typing import NamedTuple
 
-from harness.core.fault_names import FaultName, fault_name
+from harness.core.nemeses.names import FaultName, fault_name
 from harness.core.operations import OR_PEER, Call, Operation, Outcome
 from harness.core.plan import Plan
 from harness.core.run import RunRecord

@@ -10,8 +10,8 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import replace
 
-from harness.core.defects import Defect, ordered
-from harness.core.extras import FULL_DISK
+from harness.core.results.defects import Defect, ordered
+from harness.core.results.extras import FULL_DISK
 from harness.core.run import RunRecord
 from harness.core.verdict import ExitCode
 from harness.runs.triage.context import Context

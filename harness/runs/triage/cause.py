@@ -6,9 +6,9 @@ from dataclasses import replace
 from typing import TypeVar
 
 from harness.checker.causes.likely import likely_cause
-from harness.core.causes import Cause
-from harness.core.crash_findings import Diagnosis, listed_findings
-from harness.core.defects import Harm
+from harness.core.results.causes import Cause
+from harness.core.results.crash_findings import Diagnosis, listed_findings
+from harness.core.results.defects import Harm
 from harness.core.run import RunRecord
 from harness.core.verdict import Anomaly, gravest
 from harness.privacy.public import public, redactor_for

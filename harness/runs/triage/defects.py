@@ -5,9 +5,9 @@ from __future__ import annotations
 from dataclasses import replace
 from functools import partial
 
-from harness.core.causes import RACE, Cause
-from harness.core.crash_findings import Diagnosis, ListedFinding, listed_findings
-from harness.core.defects import Defect, Harm, id_of
+from harness.core.results.causes import RACE, Cause
+from harness.core.results.crash_findings import Diagnosis, ListedFinding, listed_findings
+from harness.core.results.defects import Defect, Harm, id_of
 from harness.core.run import RunRecord
 from harness.core.verdict import Anomaly, gravest
 from harness.runs.triage.cause import own_diagnosis, without_secrets

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from harness.checker.explain.headline import headline
-from harness.core.causes import Cause
+from harness.core.results.causes import Cause
 from harness.core.run import RunRecord
 from harness.core.verdict import Anomaly, gravest
 from harness.runs.triage.context import Context

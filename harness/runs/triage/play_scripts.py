@@ -23,6 +23,8 @@ from tempfile import TemporaryDirectory
 from harness.core.cluster import Cluster, Provision
 from harness.core.errors import HarnessError
 from harness.core.run import RunRecord
+from harness.core.util.alarm import Alarm
+from harness.core.util.interruptible import Interruptible
 from harness.core.verdict import Anomaly, Played
 from harness.engine import PreparedRun
 from harness.engine.conduct import stop_servers
@@ -30,8 +32,6 @@ from harness.engine.set_up import in_control, releasing, start
 from harness.reports.isolation import Proof, isolation_of
 from harness.reports.script import playable
 from harness.reports.statements import bystanders, what_ran
-from harness.runs.alarm import Alarm
-from harness.runs.interruptible import Interruptible
 from harness.runs.plan.prepare import SystemRun
 from harness.runs.plan.system import System
 from harness.sql.script import Script

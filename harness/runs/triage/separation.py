@@ -13,10 +13,10 @@ from typing import TYPE_CHECKING
 
 from harness.analysis.operation_context import in_traces
 from harness.core import findings
-from harness.core.causes import Cause
-from harness.core.crash_findings import CRASH_STATES
-from harness.core.defects import Harm, Sighting
 from harness.core.findings import Severity
+from harness.core.results.causes import Cause
+from harness.core.results.crash_findings import CRASH_STATES
+from harness.core.results.defects import Harm, Sighting
 from harness.core.run import RunRecord
 from harness.core.verdict import Anomaly, Verdict, gravity
 from harness.runs.triage.cause import cause_of

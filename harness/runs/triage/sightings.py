@@ -5,8 +5,8 @@ from __future__ import annotations
 import re
 from math import inf
 
-from harness.core.defects import Harm, Sighting
-from harness.core.fault_names import fault_name
+from harness.core.nemeses.names import fault_name
+from harness.core.results.defects import Harm, Sighting
 from harness.core.run import RunRecord
 from harness.core.verdict import Anomaly
 from harness.suites.accepted import nemesis_of

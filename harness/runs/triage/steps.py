@@ -11,7 +11,7 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
-from harness.core.defects import ordered
+from harness.core.results.defects import ordered
 from harness.core.run import RunRecord
 from harness.runs.triage.acceptance import accept, note_absent
 from harness.runs.triage.cause import name_cause

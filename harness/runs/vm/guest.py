@@ -21,14 +21,14 @@ from pathlib import Path
 
 from harness.agent.netlink import Netlink
 from harness.agent.network.bridge import bring_up
+from harness.core.clients.user_code import blamed, save_details
 from harness.core.errors import HarnessError
 from harness.core.events import RunEvent
 from harness.core.plan import Plan
 from harness.core.protocols import HasTrace
-from harness.core.tasks import task_group
 from harness.core.traits import ClusterTraits, TargetTraits, WorkloadTraits
 from harness.core.units import SECOND
-from harness.core.user_code import blamed, save_details
+from harness.core.util.tasks import task_group
 from harness.engine import PreparedRun, Recording, conduct
 from harness.engine.prepared import Load
 from harness.engine.style import REAL

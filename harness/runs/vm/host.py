@@ -21,7 +21,7 @@ from typing import IO
 
 from harness.core.errors import EnvironmentFailure, HarnessError
 from harness.core.events import Noted, PhaseBegan, RunEvent, Subscriber
-from harness.core.signals import delayed
+from harness.core.util.signals import delayed
 from harness.engine import PreparedRun, Recording
 from harness.runs.judge.live_check import InlineLiveChecker, isolation_level, judged_live
 from harness.runs.vm import mirror, snapshots

@@ -8,7 +8,7 @@ from pathlib import Path
 from zipfile import ZIP_DEFLATED, BadZipFile, ZipFile
 
 from harness.core.errors import FormatError, UsageError
-from harness.core.files import PRIVATE
+from harness.core.util.files import PRIVATE
 from harness.runs.vm.recipe import FILE, Recipe
 from harness.runs.vm.replay import needed_files
 from harness.runtime.vm import cache

@@ -13,11 +13,11 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from harness.core.errors import FormatError, UsageError
-from harness.core.files import replace_file
 from harness.core.plan import RunSpec
 from harness.core.programs import kept
 from harness.core.protocols import ExternalContainers, HasLimits
-from harness.core.stored_formats import STORED
+from harness.core.results.stored_formats import STORED
+from harness.core.util.files import replace_file
 from harness.engine import PreparedRun
 from harness.runs.homes import KEEP
 from harness.runs.vm.messages import Order, SetUp

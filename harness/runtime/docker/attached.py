@@ -13,8 +13,8 @@ import struct
 from collections import defaultdict
 from contextlib import suppress
 
-from harness.core.children import last_lines
-from harness.core.tasks import is_set_within
+from harness.core.util.children import last_lines
+from harness.core.util.tasks import is_set_within
 from harness.runtime.docker.engine import ContainerSpec
 from harness.runtime.docker.hostbase import PYTHON
 from harness.runtime.docker.images import CODE

@@ -11,8 +11,8 @@ from dataclasses import dataclass, field
 from harness.agent.network import tcp_proxy
 from harness.core.cluster import Place, ServerSpec
 from harness.core.errors import EnvironmentFailure, UsageError
-from harness.core.tasks import together
 from harness.core.traits import TargetTraits
+from harness.core.util.tasks import together
 from harness.runtime import disks
 from harness.runtime.controls import AgentCluster, Processes, Resources, prepare_network
 from harness.runtime.docker import images, subnets

@@ -33,11 +33,11 @@ from tempfile import TemporaryDirectory
 from typing import Any
 
 from harness.agent.disk.copies import with_moved_addresses
-from harness.core.children import Child
 from harness.core.cluster import ServerSpec
-from harness.core.compose_paths import first_path
-from harness.core.dry_run import skips
+from harness.core.cluster.compose_paths import first_path
 from harness.core.errors import UsageError, unknown
+from harness.core.util.children import Child
+from harness.core.util.dry_run import skips
 from harness.runtime.docker import subnets
 from harness.runtime.docker.compose_config import File, command, error_in
 from harness.runtime.docker.compose_nodes import choose, has_container, replicas

@@ -19,11 +19,11 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any, TypeAlias
 
-from harness.core.children import last_lines
-from harness.core.compose_paths import first_path, split_paths, with_override
-from harness.core.depth import TOO_DEEP, not_too_deep
-from harness.core.dry_run import asked_once, skips
+from harness.core.cluster.compose_paths import first_path, split_paths, with_override
 from harness.core.errors import EnvironmentFailure, UsageError
+from harness.core.util.children import last_lines
+from harness.core.util.depth import TOO_DEEP, not_too_deep
+from harness.core.util.dry_run import asked_once, skips
 from harness.runtime.docker.compose_nodes import is_active
 from harness.runtime.docker.compose_services import with_replicas
 from harness.runtime.programs import run

@@ -20,9 +20,9 @@ from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 
+from harness.core.capabilities.power import OtherFile
 from harness.core.cluster import ServerSpec
 from harness.core.errors import EnvironmentFailure
-from harness.core.power import OtherFile
 from harness.runtime.disks import Disks
 from harness.runtime.docker.bind_mounts import COPIES, COPY_S
 from harness.runtime.docker.compose_config import File
@@ -152,7 +152,7 @@ class DiskCluster(ExternalCluster):
         return Disks(self.processes.agent)
 
     async def other_files(self, node: str) -> Sequence[OtherFile]:
-        """See :class:`~harness.core.power.SeesOtherFiles`. Not every engine can tell."""
+        """See :class:`~.power.SeesOtherFiles`. Not every engine can tell."""
         processes = self.processes
         with suppress(EnvironmentFailure):
             return await processes.calls(processes.engine.changed_files, processes.containers[node])

@@ -14,10 +14,10 @@ from pathlib import Path
 
 from harness.agent.machines import listening_ports
 from harness.core.cluster import ServerSpec
-from harness.core.compose_paths import first_path
+from harness.core.cluster.compose_paths import first_path
+from harness.core.cluster.services import service_names, tested_disks
 from harness.core.errors import EnvironmentFailure, NodeFailure
 from harness.core.protocols import Containers
-from harness.core.services import service_names, tested_disks
 from harness.runtime import disks
 from harness.runtime.docker import (
     bind_mounts,

@@ -26,8 +26,8 @@ from itertools import combinations
 from os.path import commonprefix
 from typing import Any
 
+from harness.core.cluster.services import MOST_NODES, Service, replica_names
 from harness.core.errors import UsageError, unknown
-from harness.core.services import MOST_NODES, Service, replica_names
 from harness.runtime.docker.compose_nodes import (
     Services,
     choose,

@@ -22,8 +22,8 @@ from ipaddress import ip_network
 from itertools import chain, islice, zip_longest
 from typing import IO, TYPE_CHECKING, Any
 
+from harness.core.capabilities.power import OtherFile
 from harness.core.errors import EnvironmentFailure
-from harness.core.power import OtherFile
 
 if TYPE_CHECKING:
     from docker import DockerClient

@@ -20,11 +20,11 @@ from pathlib import Path
 from typing import TypeAlias
 
 from harness.core.cluster import NetworkControl, ProcessState, ResourceControl, ServerSpec
+from harness.core.cluster.node_logs import save_times
+from harness.core.cluster.services import HasServices, Service
 from harness.core.errors import EnvironmentFailure, NodeFailure, UsageError
-from harness.core.node_logs import save_times
 from harness.core.protocols import Containers
-from harness.core.services import HasServices, Service
-from harness.core.tasks import together
+from harness.core.util.tasks import together
 from harness.runtime.client_network import ClientNetwork
 from harness.runtime.controls import BaseCluster, Clocks, Resources, prepare_network
 from harness.runtime.docker import clients

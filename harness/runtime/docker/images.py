@@ -15,7 +15,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 
 from harness.core.errors import EnvironmentFailure
-from harness.core.sources import sources
+from harness.core.util.sources import sources
 from harness.runtime.docker import hostbase
 from harness.runtime.docker.engine import Engine, EngineFailure
 from harness.runtime.docker.owner import IMAGE

@@ -12,7 +12,7 @@ from dataclasses import dataclass, field, replace
 
 from harness.core.cluster import Cluster, Provision
 from harness.core.errors import EnvironmentFailure, NodeFailure
-from harness.core.tasks import shielded
+from harness.core.util.tasks import shielded
 from harness.runtime import client_network
 from harness.runtime.client_network import ClientNetwork
 from harness.runtime.docker import clients, leftovers

@@ -16,13 +16,13 @@ from functools import cache, partial
 from itertools import chain
 
 from harness.core.cluster import Cluster, Place, Provision
-from harness.core.dry_run import skips
+from harness.core.cluster.services import Service, service_names
 from harness.core.errors import EnvironmentFailure, unknown
-from harness.core.outline import Launch
 from harness.core.programs import Program
 from harness.core.protocols import Containers, ExternalContainers
-from harness.core.services import Service, service_names
+from harness.core.results.outline import Launch
 from harness.core.traits import RuntimeTraits
+from harness.core.util.dry_run import skips
 from harness.runtime.controls import TOOLS, why_unavailable
 from harness.runtime.docker import compose, compose_config, external, images, leftovers, programs
 from harness.runtime.docker.attached import AttachedTransport, agent_container

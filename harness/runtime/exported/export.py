@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import Any
 
 from harness.agent.servers.containers import DISKS, Owner, Service
-from harness.core.compose_paths import first_path
+from harness.core.cluster.compose_paths import first_path
 from harness.core.errors import EnvironmentFailure, UsageError
 from harness.core.protocols import Containers
 from harness.runtime.docker import (

@@ -14,7 +14,7 @@ from typing import cast
 from harness.core.cluster import Cluster, Provision, ServerSpec
 from harness.core.errors import EnvironmentFailure, NodeFailure
 from harness.core.protocols import Containers
-from harness.core.tasks import task_group
+from harness.core.util.tasks import task_group
 from harness.runtime.client_network import ClientNetwork
 from harness.runtime.controls import Processes
 from harness.runtime.exported.project import Project

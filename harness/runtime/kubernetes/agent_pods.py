@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 
 from harness.core.errors import EnvironmentFailure, UsageError
-from harness.core.tasks import shielded
+from harness.core.util.tasks import shielded
 from harness.runtime.docker.owner import OWNER, ROLE, RUN, Owner, is_dead
 from harness.runtime.kubernetes.kubectl import Kubectl, KubectlFailure, Object
 from harness.runtime.kubernetes.members import Member, StatefulSet, last_words

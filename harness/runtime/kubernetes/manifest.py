@@ -12,7 +12,7 @@ from functools import cached_property
 from harness.core.cluster import Cluster, Provision
 from harness.core.errors import EnvironmentFailure, UsageError
 from harness.core.plan import RunSpec
-from harness.core.tasks import shielded
+from harness.core.util.tasks import shielded
 from harness.runtime.controls import why_unavailable
 from harness.runtime.kubernetes.kubectl import Kubectl, KubectlFailure, Object
 from harness.runtime.kubernetes.manifest_file import Manifest

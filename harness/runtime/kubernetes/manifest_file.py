@@ -8,8 +8,8 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from harness.core.depth import TOO_DEEP, not_too_deep
 from harness.core.errors import UsageError, unknown
+from harness.core.util.depth import TOO_DEEP, not_too_deep
 from harness.runtime.kubernetes.kubectl import Kubectl, KubectlFailure, Object
 from harness.runtime.kubernetes.manifest_rewrite import is_statefulset
 

@@ -15,11 +15,11 @@ from contextlib import AsyncExitStack, asynccontextmanager
 from dataclasses import replace
 from functools import cached_property
 
+from harness.core.capabilities.process_clocks import PROCESS_CLOCKS
 from harness.core.cluster import Cluster, Provision
-from harness.core.dry_run import skips
 from harness.core.errors import EnvironmentFailure, UsageError, unknown
 from harness.core.plan import RunSpec
-from harness.core.process_clocks import PROCESS_CLOCKS
+from harness.core.util.dry_run import skips
 from harness.runtime.controls import why_unavailable
 from harness.runtime.kubernetes.agent_pods import AgentPods
 from harness.runtime.kubernetes.kubectl import Kubectl

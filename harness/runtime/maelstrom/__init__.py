@@ -21,7 +21,7 @@ from contextlib import asynccontextmanager
 from harness.core.cluster import Cluster, Provision
 from harness.core.errors import EnvironmentFailure
 from harness.core.protocols import StdioTarget
-from harness.core.tasks import shielded
+from harness.core.util.tasks import shielded
 from harness.runtime.controls import SelfContained
 from harness.runtime.maelstrom.cluster import Dispatcher, MaelstromCluster, Member, Processes
 from harness.runtime.maelstrom.router import Router

@@ -14,7 +14,7 @@ from typing import Any, NoReturn
 
 from harness.core.cluster import CLIENTS, Place, ProcessState, ServerSpec
 from harness.core.errors import EnvironmentFailure
-from harness.core.tasks import cancel_all
+from harness.core.util.tasks import cancel_all
 from harness.runtime.controls import BaseCluster
 from harness.runtime.maelstrom.programs import Program
 from harness.runtime.maelstrom.router import Router

@@ -18,9 +18,9 @@ from contextlib import suppress
 from pathlib import Path
 from subprocess import PIPE
 
-from harness.core.children import Child
 from harness.core.cluster import ServerSpec
 from harness.core.errors import EnvironmentFailure
+from harness.core.util.children import Child
 
 MAX_LINE = 1 << 26
 """The longest line that a program may write, in bytes.

@@ -15,7 +15,7 @@ from typing import TypeAlias
 
 from harness.core.cluster import CLIENTS, Link, LinkBehaviour, LinkCounts
 from harness.core.errors import EnvironmentFailure
-from harness.core.rng import derive
+from harness.core.util.rng import derive
 from harness.runtime.controls import LinkFaults, union_of_cuts
 
 Arrive: TypeAlias = Callable[[], object]

@@ -13,7 +13,7 @@ from itertools import count
 from random import Random
 from typing import Any, TypeAlias
 
-from harness.core.rng import derive
+from harness.core.util.rng import derive
 
 Body: TypeAlias = dict[str, Any]
 Service: TypeAlias = Callable[[str, Body], Body]

@@ -22,11 +22,11 @@ from dataclasses import dataclass, replace
 
 from harness.agent.disk.temporary import HOMES
 from harness.agent.network import bridge
-from harness.core.children import last_lines
 from harness.core.cluster import Cluster, Place, Provision, ServerSpec
 from harness.core.errors import EnvironmentFailure
 from harness.core.programs import programs_of
 from harness.core.traits import TargetTraits
+from harness.core.util.children import last_lines
 from harness.runtime import client_network, disks
 from harness.runtime.controls import (
     AgentCluster,

@@ -10,7 +10,7 @@ from typing import Any, TypeVar
 
 from harness.core.cluster.network import node_of
 from harness.core.errors import EnvironmentFailure
-from harness.core.tasks import shielded, task_group
+from harness.core.util.tasks import shielded, task_group
 from harness.runtime.remote.connection import Connection, connected
 from harness.runtime.remote.site import Site
 from harness.runtime.transport import ANSWER_S

@@ -10,8 +10,8 @@ from contextlib import asynccontextmanager, suppress
 from dataclasses import asdict, replace
 from pathlib import Path
 
+from harness.core.cluster.machine_clocks import READINGS, ClockReading, MachineClock, uncertainty_ns
 from harness.core.errors import EnvironmentFailure
-from harness.core.machine_clocks import READINGS, ClockReading, MachineClock, uncertainty_ns
 from harness.core.units import MILLISECOND, show_ms
 from harness.runtime.remote.agents import Agents, on_all
 

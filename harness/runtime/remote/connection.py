@@ -15,8 +15,8 @@ from typing import Any, NoReturn
 
 from harness.agent.guest import SILENCE_S
 from harness.core.errors import EnvironmentFailure
-from harness.core.sources import sources
-from harness.core.tasks import shielded
+from harness.core.util.sources import sources
+from harness.core.util.tasks import shielded
 from harness.runtime.remote.site import Site
 from harness.runtime.transport import ANSWER_S, Agent, RequestFailed, SubprocessTransport
 

@@ -15,8 +15,8 @@ from contextlib import asynccontextmanager, suppress
 from pathlib import Path
 
 from harness.agent.guest import CHUNK_BYTES
+from harness.core.cluster.machine_clocks import REMOTE_TRACE
 from harness.core.errors import EnvironmentFailure
-from harness.core.machine_clocks import REMOTE_TRACE
 from harness.runtime.remote.agents import Agents, on_all
 from harness.runtime.transport import ANSWER_S
 

@@ -16,11 +16,11 @@ from typing import Any, TypeAlias, TypeVar
 
 from harness.agent.guest import PROBE_PORT
 from harness.agent.tools import NotRunning
+from harness.core.capabilities.process_clocks import PROCESS_CLOCKS
 from harness.core.cluster import Cluster, Provision
 from harness.core.errors import EnvironmentFailure
 from harness.core.plan import RunSpec
-from harness.core.process_clocks import PROCESS_CLOCKS
-from harness.core.tasks import running_loop
+from harness.core.util.tasks import running_loop
 from harness.runtime.controls import SHAPING, TOOLS, Clocks, Network, Resources, why_unavailable
 from harness.runtime.remote.agents import Agents, on_all, started
 from harness.runtime.remote.clocks import ClockReader
@@ -51,7 +51,7 @@ def run_now(work: Coroutine[Any, Any, T]) -> T:
 
 class RemoteRuntime(ABC):
     """Implements :class:`~harness.core.cluster.Runtime` and
-    :class:`~harness.core.remote.OnOtherMachines`."""
+    :class:`~harness.core.capabilities.remote.OnOtherMachines`."""
 
     name: str
 

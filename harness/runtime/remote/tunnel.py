@@ -19,7 +19,7 @@ from typing import Any
 from harness.agent.network.tcp_proxy import Streams
 from harness.core.cluster import CLIENTS, Link
 from harness.core.errors import EnvironmentFailure
-from harness.core.tasks import cancel_all
+from harness.core.util.tasks import cancel_all
 from harness.runtime.controls import Network
 from harness.runtime.port_forwarder import PortForwarder
 from harness.runtime.remote.agents import Agents, on_all

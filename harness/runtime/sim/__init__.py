@@ -10,11 +10,11 @@ import asyncio
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 
+from harness.core.capabilities.threads import THREADS
 from harness.core.cluster import Cluster, Provision
 from harness.core.cluster.network import PORTS
 from harness.core.errors import EnvironmentFailure
 from harness.core.simulation import Simulable
-from harness.core.threads import THREADS
 from harness.runtime.controls import SelfContained
 from harness.runtime.sim.cluster import SimCluster
 from harness.runtime.sim.host import SimHost

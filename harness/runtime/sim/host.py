@@ -11,8 +11,8 @@ from typing import Any, NamedTuple
 
 from harness.agent.disk.stalls import IDLE
 from harness.core.cluster import ClockSkew, DiskTrouble, ProcessState
-from harness.core.rng import derive
 from harness.core.simulation import Files, Simulable, SimulatedServer
+from harness.core.util.rng import derive
 from harness.runtime.sim.disk import SimDisk, Stalled
 from harness.runtime.sim.loop import EPOCH_NS, SimLoop
 from harness.runtime.sim.network import SimNetwork

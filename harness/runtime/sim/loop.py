@@ -27,7 +27,7 @@ NO_THREADS = "a simulated run cannot use threads, because they take real time"
 
 
 class SimLoop(asyncio.BaseEventLoop):
-    """The event loop of a simulated run. Implements :class:`~harness.core.clock.Timekeeper`."""
+    """The event loop of a simulated run. Implements :class:`~.util.clock.Timekeeper`."""
 
     def __init__(self) -> None:
         super().__init__()

@@ -13,8 +13,8 @@ from __future__ import annotations
 
 from math import log
 
-from harness.core.rng import derive
 from harness.core.units import MILLISECOND
+from harness.core.util.rng import derive
 from harness.runtime.sim.event_queue import EventQueue
 
 BITS = 30

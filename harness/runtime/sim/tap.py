@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import Any
 
-from harness.core.explanation import Event
+from harness.core.results.explanation import Event
 from harness.runtime.sim.cluster import SimCluster
 
 

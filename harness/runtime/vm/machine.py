@@ -17,9 +17,9 @@ from tempfile import TemporaryFile
 from typing import IO, Any
 
 from harness.agent.linux import memfd_create
-from harness.core.children import Child
 from harness.core.errors import EnvironmentFailure
-from harness.core.processors import cores
+from harness.core.util.children import Child
+from harness.core.util.processors import cores
 from harness.runtime.vm import cache, init
 from harness.runtime.vm.ram_disk import START
 

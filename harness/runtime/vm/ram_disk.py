@@ -7,8 +7,8 @@ import stat
 from collections.abc import Mapping
 from pathlib import Path, PurePosixPath
 
-from harness.core.children import last_lines
 from harness.core.errors import EnvironmentFailure
+from harness.core.util.children import last_lines
 from harness.runtime.host_python import interpreter, libraries
 from harness.runtime.programs import run
 from harness.runtime.vm import init

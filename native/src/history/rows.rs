@@ -1,4 +1,4 @@
-//! Some rows of a table, as a Python class. `harness.core.columns` wraps it.
+//! Some rows of a table, as a Python class. `harness.core.history.columns` wraps it.
 
 use super::steps::Action;
 use super::table::{Table, NEVER};

@@ -8,8 +8,8 @@ from contextlib import suppress
 from functools import partial
 from typing import Self
 
-from harness.core.tasks import cancel_all
 from harness.core.units import SECOND
+from harness.core.util.tasks import cancel_all
 from harness.nemesis.action import ActionFault
 from harness.nemesis.faults import REFUSED, until
 from harness.nemesis.membership import MembersFault, Request

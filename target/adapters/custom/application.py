@@ -8,8 +8,8 @@ from functools import partial, wraps
 from typing import Any
 
 from harness.core.application import Application, recorded
+from harness.core.clients.eventual import at_once, evaluate
 from harness.core.errors import UsageError
-from harness.core.eventual import at_once, evaluate
 from harness.target.adapters.custom.client_node import Node
 
 

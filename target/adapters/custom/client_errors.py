@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections import Counter, defaultdict
 from contextlib import suppress
 
+from harness.core.clients.user_code import Mistake, is_raised_by_user, is_typo, mistake, place_of
 from harness.core.cluster import Cluster
-from harness.core.services import called_nodes
-from harness.core.user_code import Mistake, is_raised_by_user, is_typo, mistake, place_of
+from harness.core.cluster.services import called_nodes
 
 CLIENT_LOG = "client-log.txt"
 """The file in a node's home with the error output and the tracebacks of its clients."""

@@ -9,9 +9,9 @@ from typing import NamedTuple, TypeVar
 from weakref import WeakKeyDictionary
 
 from harness.core.cluster import Cluster, client_loop
+from harness.core.cluster.services import called_nodes, entry_nodes, service_names, services_of
 from harness.core.errors import UsageError, unknown
 from harness.core.operations import OR_PEER
-from harness.core.services import called_nodes, entry_nodes, service_names, services_of
 
 T = TypeVar("T")
 

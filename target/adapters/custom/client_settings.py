@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 
 from harness.core.operations import Completion, Outcome
-from harness.core.settings import ADVICE, LIMIT_S, Settings, has_settings
+from harness.core.results.settings import ADVICE, LIMIT_S, Settings, has_settings
 from harness.target.adapters.custom.client_node import Node
 from harness.target.adapters.custom.client_thread import ClientThread
 from harness.target.adapters.custom.user_client import Instance

@@ -12,8 +12,8 @@ from contextlib import suppress
 from typing import Any, TypeAlias
 from weakref import WeakKeyDictionary
 
-from harness.core.client_watch import ClientWatch
-from harness.core.live_threads import Interrupted
+from harness.core.clients.client_watch import ClientWatch
+from harness.core.util.live_threads import Interrupted
 from harness.target.adapters.custom.client_node import Node
 from harness.target.adapters.custom.shared_core import OF_PROCESS
 

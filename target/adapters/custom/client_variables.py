@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import TypeAlias
 from uuid import UUID
 
-from harness.core.user_code import user_bases
+from harness.core.clients.user_code import user_bases
 
 Variables: TypeAlias = dict[tuple[str, str, str], object]
 """(file, class or an empty text, name) → value."""

@@ -11,12 +11,12 @@ from pathlib import Path
 from typing import Any
 
 from harness.core.cluster import Cluster, Place, ServerSpec
+from harness.core.cluster.service_commands import service_commands
+from harness.core.cluster.services import service_names
 from harness.core.errors import UsageError
 from harness.core.operators import COMMAND
 from harness.core.programs import Program
 from harness.core.protocols import TargetOptions
-from harness.core.service_commands import service_commands
-from harness.core.services import service_names
 from harness.target.adapters.custom.client_node import Node
 from harness.target.adapters.custom.placeholders import fill
 

@@ -14,7 +14,7 @@ from threading import Lock
 from typing import Any
 from weakref import WeakKeyDictionary
 
-from harness.core.sockets import network_of
+from harness.core.util.sockets import network_of
 from harness.target.adapters.custom.client_node import Node, private_nodes
 from harness.target.adapters.custom.shared_core import OF_PROCESS, STARTS
 

@@ -13,11 +13,11 @@ from dataclasses import dataclass, field
 from random import Random
 
 from harness.core.cluster import Cluster
+from harness.core.cluster.services import Service, open_ports
 from harness.core.errors import NodeFailure, UsageError
 from harness.core.operations import Call, Completion, Outcome
 from harness.core.protocols import TargetOptions
-from harness.core.services import Service, open_ports
-from harness.core.tasks import cancel_all
+from harness.core.util.tasks import cancel_all
 from harness.target.adapters.readiness import await_ready
 
 GRACE_S = 3.0

@@ -7,9 +7,9 @@ from collections.abc import Set
 from dataclasses import replace
 from typing import Any
 
-from harness.core import logs
 from harness.core.errors import UsageError
-from harness.core.logs import ASSIGN, CONSUME, POLL, SEND, SUBSCRIBE, TRANSACT
+from harness.core.history import logs
+from harness.core.history.logs import ASSIGN, CONSUME, POLL, SEND, SUBSCRIBE, TRANSACT
 from harness.core.operations import Call, Completion, Outcome
 from harness.core.values import Value, show
 from harness.target.adapters.closing import Closing

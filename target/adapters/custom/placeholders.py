@@ -20,8 +20,8 @@ import re
 from collections.abc import Collection, Mapping, Sequence
 
 from harness.core.cluster import Place
+from harness.core.cluster.services import Service
 from harness.core.errors import UsageError
-from harness.core.services import Service
 
 OF_A_NODE = ("node", "index", "index0", "address", "home", "data")
 LISTS = ("peers", "nodes")

@@ -21,9 +21,9 @@ from typing import Any
 from harness.analysis.crash_log import NEAR, quoted, telling_line
 from harness.analysis.log_entries import Sign, has
 from harness.core.cluster import Cluster
+from harness.core.history.steps import only_reads
 from harness.core.operations import MISMATCH, OR_PEER, Call, Completion, Outcome
 from harness.core.protocols import TargetOptions
-from harness.core.steps import only_reads
 from harness.core.transactions import TXN
 from harness.core.values import freeze
 from harness.target.adapters.closing import Closing

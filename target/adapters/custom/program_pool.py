@@ -11,7 +11,7 @@ from functools import partial
 from harness.core.cluster import Cluster, client_loop
 from harness.core.operations import Call
 from harness.core.protocols import TargetOptions
-from harness.core.tasks import shielded
+from harness.core.util.tasks import shielded
 from harness.target.adapters.custom.client_errors import log
 from harness.target.adapters.custom.client_node import on_loop
 from harness.target.adapters.custom.command_line import expand_client

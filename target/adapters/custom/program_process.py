@@ -18,12 +18,12 @@ from subprocess import PIPE
 from typing import Any
 
 from harness.analysis.crash_log import quoted
-from harness.core.children import Child
+from harness.core.clients.user_code import Mistake
 from harness.core.errors import UsageError
 from harness.core.operations import Call
 from harness.core.protocols import TargetOptions
-from harness.core.tasks import is_set_within
-from harness.core.user_code import Mistake
+from harness.core.util.children import Child
+from harness.core.util.tasks import is_set_within
 from harness.core.values import thaw
 
 POLL_S = 0.01

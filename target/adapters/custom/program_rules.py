@@ -9,9 +9,9 @@ from dataclasses import dataclass
 from typing import Any
 
 from harness.core.application import Application, Method
-from harness.core.client_wrapper import ClientWrapper
+from harness.core.clients.client_wrapper import ClientWrapper
+from harness.core.clients.eventual import evaluate
 from harness.core.errors import Failed
-from harness.core.eventual import evaluate
 from harness.core.operations import Call, Completion, Outcome
 from harness.core.protocols import Client
 from harness.core.values import freeze, thaw

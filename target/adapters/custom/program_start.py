@@ -8,8 +8,8 @@ import socket
 from contextlib import suppress
 
 from harness.core.cluster import Cluster, client_loop
+from harness.core.cluster.services import accepts
 from harness.core.operations import Call
-from harness.core.services import accepts
 from harness.target.adapters.custom.client_node import on_loop
 from harness.target.adapters.custom.command_line import client_ports, redirect_client
 from harness.target.adapters.custom.program_pool import ProgramPool

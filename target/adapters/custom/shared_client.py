@@ -10,9 +10,9 @@ from collections import Counter
 from types import SimpleNamespace
 
 from harness.core.errors import UsageError
+from harness.core.history.steps import only_reads
 from harness.core.operations import Call, Completion, Outcome
 from harness.core.protocols import TargetOptions
-from harness.core.steps import only_reads
 from harness.target.adapters.custom.client_errors import CLIENT_LOG
 from harness.target.adapters.custom.client_node import Node
 from harness.target.adapters.custom.command_line import expand_client

@@ -11,7 +11,7 @@ from collections.abc import Callable, Sequence
 from subprocess import PIPE
 from typing import Any
 
-from harness.core.user_code import Mistake
+from harness.core.clients.user_code import Mistake
 from harness.target.adapters.custom.program_process import parse_answer, refusal, start_program
 
 

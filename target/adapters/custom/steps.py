@@ -12,12 +12,12 @@ from reprlib import repr as short
 from typing import Any
 
 from harness.core.errors import UsageError
+from harness.core.history.steps import as_steps
 from harness.core.operations import FIRST_FINAL, Call
 from harness.core.protocols import TargetOptions
-from harness.core.rng import derive
-from harness.core.steps import as_steps
-from harness.core.tasks import running_loop
 from harness.core.transactions import DELETE, LIST_APPEND, READ, SELECT, Step
+from harness.core.util.rng import derive
+from harness.core.util.tasks import running_loop
 from harness.core.values import Value, thaw
 
 _WHOLE = re.compile(r"-?[0-9]+")

@@ -11,19 +11,19 @@ from dataclasses import replace
 from itertools import chain
 from typing import Any, NamedTuple
 
-from harness.core import logs
+from harness.core.clients.user_code import Mistake, add_user_class, mistake, place_of, with_place
 from harness.core.cluster import Cluster, Place, ServerSpec
+from harness.core.cluster.services import Service, called_nodes, open_ports
 from harness.core.errors import NodeFailure, UsageError
+from harness.core.history import logs
+from harness.core.history.steps import only_reads
 from harness.core.operations import BUILT_IN, FIRST_FINAL, MISMATCH, Call, Completion, Outcome
 from harness.core.operators import NAME_LEADER, TRANSFER, asked_among
 from harness.core.programs import Program
 from harness.core.protocols import Client, ExternalContainers, NodeStatus, TargetOptions
-from harness.core.services import Service, called_nodes, open_ports
-from harness.core.settings import Settings
-from harness.core.steps import only_reads
-from harness.core.tasks import together
+from harness.core.results.settings import Settings
 from harness.core.transactions import READ, TRANSACTION_MODELS, TXN
-from harness.core.user_code import Mistake, add_user_class, mistake, place_of, with_place
+from harness.core.util.tasks import together
 from harness.core.values import Value, show
 from harness.target.adapters.custom.client_actions import ClassActions, ProgramActions
 from harness.target.adapters.custom.client_errors import HAS_A_MISTAKE, ClientErrors
@@ -316,7 +316,7 @@ class CustomTarget:
     async def find_entry(
         self, cluster: Cluster, limit_s: float, asked: Callable[[str], Collection[int]]
     ) -> str:
-        """See :class:`~harness.core.services.HasServices`."""
+        """See :class:`~harness.core.cluster.services.HasServices`."""
         services = self.node_services
         if len(services) < 2 or self._options.entry:
             return ""

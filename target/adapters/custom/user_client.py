@@ -22,10 +22,10 @@ from keyword import iskeyword
 from socket import gaierror
 from typing import Any
 
-from harness.core import logs
-from harness.core.client_watch import ClientWatch
+from harness.core.clients.client_watch import ClientWatch
 from harness.core.errors import Failed, UsageError
-from harness.core.live_threads import Interrupted
+from harness.core.history import logs
+from harness.core.history.steps import only_reads
 from harness.core.operations import (
     MISMATCH,
     Call,
@@ -34,9 +34,9 @@ from harness.core.operations import (
     function,
     known_functions,
 )
-from harness.core.steps import only_reads
-from harness.core.timers import TimeLimit
 from harness.core.transactions import TXN
+from harness.core.util.live_threads import Interrupted
+from harness.core.util.timers import TimeLimit
 from harness.core.values import Value, freeze, thaw
 from harness.target.adapters.closing import Closing
 from harness.target.adapters.custom.client_errors import ClientErrors

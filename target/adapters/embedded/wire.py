@@ -11,8 +11,8 @@ from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from typing import Any, NamedTuple
 
+from harness.core.clients.user_code import Mistake, Origin
 from harness.core.errors import Failed, UsageError
-from harness.core.user_code import Mistake, Origin
 
 PORT = 7000
 """The port of the first process. The others follow it."""

@@ -14,12 +14,12 @@ from functools import partial
 from typing import Any, Self
 
 from harness.core.application import MISTAKE, Application, arguments_of, raised, recorded
+from harness.core.clients.eventual import at_once, evaluate
 from harness.core.cluster import Cluster
+from harness.core.cluster.services import called_nodes
 from harness.core.errors import Failed, UsageError
-from harness.core.eventual import at_once, evaluate
 from harness.core.operations import Call
 from harness.core.protocols import TargetOptions
-from harness.core.services import called_nodes
 from harness.core.values import Value, thaw
 from harness.target.adapters.custom.client_variables import changes, variables_in
 from harness.target.adapters.custom.steps import Pauses

@@ -11,8 +11,8 @@ from reprlib import repr as short
 from typing import Any
 
 from harness.core.errors import Failed
+from harness.core.history.steps import READING, as_steps
 from harness.core.operations import MISMATCH, Call
-from harness.core.steps import READING, as_steps
 from harness.core.transactions import APPEND, READ, SELECT, TRANSACTION_MODELS, TXN, WRITE, Step
 from harness.core.transcripts import SentStep, Transcript
 from harness.core.values import Value, show

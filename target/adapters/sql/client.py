@@ -10,16 +10,16 @@ from threading import Lock
 from typing import Any
 
 from harness.core.cluster import Cluster
+from harness.core.cluster.services import called_nodes
 from harness.core.errors import Failed
+from harness.core.history.steps import only_reads
 from harness.core.isolation import SERIALIZABLE
 from harness.core.operations import CRITICAL, FIRST_FINAL, Call, Completion, Outcome
 from harness.core.protocols import TargetOptions
-from harness.core.rng import derive
-from harness.core.services import called_nodes
-from harness.core.steps import only_reads
-from harness.core.timers import TimeLimit
 from harness.core.transactions import TXN
 from harness.core.transcripts import Transcript
+from harness.core.util.rng import derive
+from harness.core.util.timers import TimeLimit
 from harness.core.values import Value
 from harness.core.verdict import LINEARIZABLE
 from harness.sql.dialects import COMMIT

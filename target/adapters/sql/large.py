@@ -15,9 +15,9 @@ from dataclasses import replace
 from functools import cached_property
 from random import Random
 
+from harness.core.history.payloads import Payloads
+from harness.core.history.steps import READING
 from harness.core.isolation import READ_UNCOMMITTED
-from harness.core.payloads import Payloads
-from harness.core.steps import READING
 from harness.core.transactions import DELETE, INSERT, WRITE, Step
 from harness.core.values import Value, show
 from harness.sql.dialects import Statement

@@ -6,9 +6,9 @@ import asyncio
 from contextlib import AsyncExitStack, suppress
 
 from harness.core.cluster import Cluster
+from harness.core.cluster.services import called_nodes
 from harness.core.errors import Failed, UsageError
-from harness.core.services import called_nodes
-from harness.core.tasks import shielded
+from harness.core.util.tasks import shielded
 from harness.core.verdict import Played
 from harness.sql.dialects import BEGIN
 from harness.sql.script import REPLICA, Line, Script, answer_words, answering, renamed

@@ -13,10 +13,10 @@ from itertools import cycle
 from math import inf
 
 from harness.core.errors import Failed, UsageError
-from harness.core.payloads import LARGE, Payloads
+from harness.core.history.payloads import LARGE, Payloads
 from harness.core.protocols import TargetOptions
-from harness.core.rng import derive
 from harness.core.transactions import APPEND, CLOSED_PREDICATE, READ, WRITE
+from harness.core.util.rng import derive
 from harness.sql import variety
 from harness.sql.dialects import LISTS, Dialect, Table
 from harness.sql.forms import Form

@@ -16,8 +16,8 @@ from itertools import count
 from math import ceil
 from typing import Any
 
+from harness.core.clients.user_code import mistake
 from harness.core.errors import Failed, UsageError
-from harness.core.user_code import mistake
 from harness.sql.dialects import (
     ASK_VERSION,
     BEGIN,

@@ -11,11 +11,11 @@ from functools import partial
 from typing import Any
 
 from harness.core.cluster import Cluster
+from harness.core.cluster.services import called_nodes
 from harness.core.errors import EnvironmentFailure, Failed, UsageError
 from harness.core.operations import FIRST_FINAL
 from harness.core.protocols import Client, TargetOptions
-from harness.core.services import called_nodes
-from harness.core.settings import Settings
+from harness.core.results.settings import Settings
 from harness.core.verdict import Played
 from harness.sql.dialects import ROLLBACK, dialect_of_url, level_name
 from harness.sql.script import REPLICA, Script

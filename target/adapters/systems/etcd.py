@@ -13,12 +13,12 @@ from dataclasses import replace
 
 from harness.core.cluster import Cluster, Place, ServerSpec
 from harness.core.errors import UsageError
+from harness.core.history.watches import REQUEST_PROGRESS, WATCH
 from harness.core.operations import Call, Outcome
 from harness.core.operators import asked_among
 from harness.core.programs import Program
 from harness.core.protocols import Client, NodeStatus, TargetOptions
 from harness.core.transactions import TXN
-from harness.core.watches import REQUEST_PROGRESS, WATCH
 from harness.target.adapters.custom.command_line import expand, needs_of, offer_other_commands
 from harness.target.adapters.http import HttpClient, query
 from harness.target.adapters.readiness import await_leader

@@ -11,8 +11,8 @@ import asyncio
 import json
 
 from harness.core.errors import UsageError
+from harness.core.history.steps import changed_keys, steps_of
 from harness.core.operations import Call, Completion, Outcome
-from harness.core.steps import changed_keys, steps_of
 from harness.core.transactions import APPEND, DELETE, INSERT, READ, SELECT, TXN, WRITE, Step
 from harness.core.values import Value, freeze, thaw
 from harness.target.adapters.http import Broken

@@ -8,10 +8,10 @@ from base64 import b64decode
 from itertools import takewhile
 from typing import Any
 
+from harness.core.history.watches import COMPACTED, PROGRESS, REQUEST_PROGRESS, WATCH, WatchEvent
 from harness.core.operations import Call, Completion, Outcome
-from harness.core.tasks import is_set_within
+from harness.core.util.tasks import is_set_within
 from harness.core.values import Value, freeze
-from harness.core.watches import COMPACTED, PROGRESS, REQUEST_PROGRESS, WATCH, WatchEvent
 from harness.target.adapters.http import Broken, HttpClient, NotSent
 from harness.target.adapters.systems.etcd_store import EtcdStore, base64_text
 from harness.target.adapters.systems.etcd_transactions import EtcdClient

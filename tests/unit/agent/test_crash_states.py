@@ -17,7 +17,7 @@ from harness.agent.disk.node_disk import NodeDisk
 from harness.agent.disk.points import left_over
 from harness.agent.disk.tree import Change, Tree
 from harness.agent.tools import Refused
-from harness.core.crash_states import ASSUMPTIONS
+from harness.core.capabilities.crash_states import ASSUMPTIONS
 from tests.unit.agent.tree_files import content, create
 
 PAGE = 4096

@@ -15,7 +15,7 @@ from harness.analysis.crash_log import (
     telling_line,
 )
 from harness.analysis.exits import Exited
-from harness.core.node_logs import lines_since
+from harness.core.cluster.node_logs import lines_since
 
 TRACEBACK = ["Traceback (most recent call last):", '  File "a.py", line 1, in f', "    f()", "E: x"]
 RUST = "thread 'main' panicked at src/raft.rs:7:5:"

@@ -22,12 +22,12 @@ from harness.checker.causes.calls import hit_at_call
 from harness.checker.causes.likely import likely_cause
 from harness.checker.causes.losses import acknowledged_while_cut_off
 from harness.checker.checks.registry import CHECKERS
-from harness.core import causes as ids
-from harness.core.calls import HITS, Hit, Step
+from harness.core.capabilities.calls import HITS, Hit, Step
 from harness.core.faults import FaultRecord, Proof
 from harness.core.findings import NO_PRE_VOTE
 from harness.core.operations import FIRST_FINAL, Call, History, Operation, Outcome
 from harness.core.protocols import Evidence, Limits
+from harness.core.results import causes as ids
 from harness.core.run import RoleSpan, RunRecord
 from harness.core.values import freeze
 from harness.core.verdict import REPEATED, Anomaly, CheckResult, Verdict

@@ -14,7 +14,7 @@ from harness.checker.search.limits import Budget, LimitReached
 from harness.checker.transactions.analysis import Analyser, analyse
 from harness.checker.transactions.compiled import Compiled
 from harness.checker.transactions.levels import MAIN
-from harness.core import columns
+from harness.core.history import columns
 from harness.core.isolation import CAUSAL
 from harness.core.operations import Call, History, Operation, Outcome
 from harness.core.protocols import Limits

@@ -7,8 +7,8 @@ from dataclasses import replace
 import pytest
 
 from harness.core.errors import UsageError
+from harness.core.results.settings import Settings
 from harness.core.run import RunRecord
-from harness.core.settings import Settings
 from harness.core.transcripts import SentStep, Transcript
 from harness.core.verdict import Verdict
 from harness.reports import build, final, issue

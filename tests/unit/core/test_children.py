@@ -8,14 +8,14 @@ from subprocess import PIPE
 
 import pytest
 
-from harness.core.children import Child
+from harness.core.util.children import Child
 
 pytestmark = pytest.mark.timeout(60)
 
 FAMILY = ["sh", "-c", "trap '' TERM IO HUP; sleep 100 & echo started; wait"]
 OWNER = """
 import fcntl, multiprocessing, os, sys
-from harness.core.children import Child, die_with_parent
+from harness.core.util.children import Child, die_with_parent
 def start(): return Child(sys.argv[1:], stdout=None)
 def stay(): os.write(1, b"ready\\n"); os.read(0, 1)
 def work(): die_with_parent(); start(); stay()

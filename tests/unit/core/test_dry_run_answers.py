@@ -2,7 +2,7 @@
 
 from itertools import count
 
-from harness.core.dry_run import asked_once, dry_run
+from harness.core.util.dry_run import asked_once, dry_run
 
 
 def test_an_answer_is_reused_within_one_dry_run_only():

@@ -7,7 +7,7 @@ import sys
 PROGRAM = """
 import atexit, sys
 atexit.register(lambda: print(len(extras._STARTING)))
-from harness.core import extras
+from harness.core.results import extras
 from harness.core.protocols import Limits
 sys.setswitchinterval(1000)
 extras.Extras(Limits(), 1).attempt("number", int, None)

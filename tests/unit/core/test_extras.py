@@ -6,9 +6,9 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from harness.core import extras
-from harness.core.extras import STRICT, Extras
 from harness.core.protocols import Limits
+from harness.core.results import extras
+from harness.core.results.extras import STRICT, Extras
 from tests.unit.core.endless import for_ever
 
 

@@ -7,9 +7,10 @@ from itertools import permutations
 
 import pytest
 
-from harness.core import causes, findings
-from harness.core.defects import Defect, Harm
+from harness.core import findings
 from harness.core.findings import COMMITTED_ENTRY_FORGOTTEN as FORGOTTEN
+from harness.core.results import causes
+from harness.core.results.defects import Defect, Harm
 from harness.suites.grouping import Signs, group
 
 

@@ -6,7 +6,7 @@ from functools import cache, cached_property
 
 import pytest
 
-from harness.core.settings import LONGEST_VALUE, MOST, Settings, has_settings
+from harness.core.results.settings import LONGEST_VALUE, MOST, Settings, has_settings
 from harness.store.codec import parse, to_json
 
 

@@ -7,7 +7,7 @@ import threading
 
 import pytest
 
-from harness.core.tasks import together
+from harness.core.util.tasks import together
 from harness.runtime.docker.calls import Calls
 
 

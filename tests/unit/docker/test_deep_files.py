@@ -7,8 +7,8 @@ from unittest.mock import Mock
 
 import pytest
 
-from harness.core.depth import TOO_DEEP
 from harness.core.errors import UsageError
+from harness.core.util.depth import TOO_DEEP
 from harness.runtime.docker import compose_config
 from harness.runtime.kubernetes.manifest_file import Manifest
 

@@ -12,14 +12,14 @@ from types import SimpleNamespace
 import pytest
 
 from harness.core import findings
-from harness.core.client_watch import Blockage, ClientWatch, Stuck
-from harness.core.clock import here
+from harness.core.clients.client_watch import Blockage, ClientWatch, Stuck
 from harness.core.errors import EnvironmentFailure, NodeFailure
 from harness.core.events import OperationEnded, PhaseBegan
-from harness.core.live_threads import Frame
 from harness.core.operations import Call, Completion, Outcome
 from harness.core.plan import Plan, RunSpec
 from harness.core.protocols import WorkloadOptions
+from harness.core.util.clock import here
+from harness.core.util.live_threads import Frame
 from harness.core.verdict import REMARK, UNJUDGED, Verdict
 from harness.engine import PreparedRun, conduct, overload
 from harness.engine.fresh_clients import Clients

@@ -8,8 +8,8 @@ import pytest
 
 from harness.analysis.exits import CRASH, EXPECTED
 from harness.core.operations import Call, Operation, Outcome
-from harness.core.reference_counts import MAY_EXIT
 from harness.core.units import SECOND
+from harness.core.util.reference_counts import MAY_EXIT
 from harness.engine.exits import Exits
 
 

@@ -26,11 +26,11 @@ from harness.core.operations import (
     Operation,
     Outcome,
 )
-from harness.core.outcome import RunOutcome
 from harness.core.plan import Plan, RunSpec
 from harness.core.protocols import Evidence, Limits, WorkloadOptions
-from harness.core.reference_counts import MAY_EXIT_LATER
+from harness.core.results.outcome import RunOutcome
 from harness.core.units import SECOND
+from harness.core.util.reference_counts import MAY_EXIT_LATER
 from harness.core.verdict import IDLE, REMARK, UNJUDGED, Anomaly, CheckResult, Verdict
 from harness.engine import PreparedRun, conduct, overload
 from harness.engine.serves_again import in_hindsight

@@ -6,7 +6,7 @@ import pytest
 
 from harness.core import findings
 from harness.core.faults import Effect, FaultRecord, Proof
-from harness.core.reference_counts import MAY_EXIT, MAY_EXIT_LATER, ReferenceCounts
+from harness.core.util.reference_counts import MAY_EXIT, MAY_EXIT_LATER, ReferenceCounts
 from harness.core.verdict import Anomaly, CheckResult, Verdict
 from harness.engine.exits import Exits
 from harness.engine.refusals import unless_refused

@@ -6,8 +6,8 @@ import asyncio
 
 import pytest
 
+from harness.core.history.steps import read_of
 from harness.core.operations import FIRST_FINAL, Call, Completion, Operation, Outcome
-from harness.core.steps import read_of
 from harness.engine.clients import ReadAfterWrite
 from harness.engine.fresh_keys import with_fresh_keys
 from harness.engine.outdated_reads import outdated_reads

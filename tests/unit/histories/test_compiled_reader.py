@@ -14,7 +14,7 @@ from pathlib import Path
 
 import pytest
 
-from harness.core.native import COMPILED
+from harness.core.util.native import COMPILED
 from harness.histories.compiled_reader import read_plain
 from harness.histories.formats import read_history, read_in_python
 from tests.fuzz_reader import compare, random_file

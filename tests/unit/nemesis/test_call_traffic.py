@@ -5,7 +5,7 @@ from base64 import b64encode
 
 import pytest
 
-from harness.core.calls import Catch
+from harness.core.capabilities.calls import Catch
 from harness.nemesis.points.call_traffic import values_in
 
 

@@ -13,8 +13,8 @@ import pytest
 
 from harness.core.errors import EnvironmentFailure, UsageError
 from harness.core.faults import FaultSpec
-from harness.core.rng import derive
 from harness.core.units import SECOND
+from harness.core.util.rng import derive
 from harness.core.values import Value
 from harness.nemesis.churn import Churn
 from harness.nemesis.selectors import majority

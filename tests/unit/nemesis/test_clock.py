@@ -8,10 +8,10 @@ from typing import cast
 
 import pytest
 
+from harness.core.capabilities.process_clocks import ClockErrors
 from harness.core.cluster import ClockSkew
 from harness.core.errors import EnvironmentFailure, UsageError
 from harness.core.faults import FaultSpec
-from harness.core.process_clocks import ClockErrors
 from harness.core.protocols import FaultContext, Target
 from harness.core.units import MILLISECOND, SECOND
 from harness.core.values import Record, Value

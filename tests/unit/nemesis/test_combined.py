@@ -10,7 +10,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from harness.core.faults import FaultSpec, FaultStep
-from harness.core.periods import periods_of
+from harness.core.nemeses.periods import periods_of
 from harness.core.plan import RunSpec
 from harness.core.units import SECOND
 from harness.nemesis.pause import Pause

@@ -13,8 +13,8 @@ import pytest
 
 from harness import reports
 from harness.core.errors import UsageError
-from harness.core.files import is_private
 from harness.core.plan import RunSpec
+from harness.core.util.files import is_private
 from harness.privacy.public import public, public_record, public_spec, redactor_for
 from harness.privacy.redaction import Redactor
 from harness.runs.plan.user_files import learn_secrets

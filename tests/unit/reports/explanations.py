@@ -5,9 +5,9 @@ from __future__ import annotations
 from dataclasses import replace
 from math import sqrt
 
-from harness.core.explanation import Estimate, Event, Explanation, Jump
+from harness.core.results.explanation import Estimate, Event, Explanation, Jump
+from harness.core.results.settings import Settings
 from harness.core.run import RunRecord
-from harness.core.settings import Settings
 from tests.unit.reports import records
 from tests.unit.reports.records import ms
 

@@ -7,7 +7,7 @@ from functools import partial
 from itertools import accumulate
 from pathlib import Path
 
-from harness.core.node_logs import save_times
+from harness.core.cluster.node_logs import save_times
 from harness.core.run import RunRecord
 from harness.core.units import SECOND
 from harness.store import node_logs

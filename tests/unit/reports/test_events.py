@@ -7,7 +7,7 @@ from dataclasses import replace
 
 import pytest
 
-from harness.core.node_logs import LOG_TIMES
+from harness.core.cluster.node_logs import LOG_TIMES
 from harness.core.operations import Call, Operation, Outcome
 from harness.core.run import RunRecord
 from harness.core.units import SECOND

@@ -11,11 +11,11 @@ from html import unescape
 import pytest
 from markupsafe import escape
 
-from harness.core.explanation import Estimate, Explanation
 from harness.core.faults import Proof
 from harness.core.operations import History
+from harness.core.results.explanation import Estimate, Explanation
+from harness.core.results.settings import Settings
 from harness.core.run import RunRecord
-from harness.core.settings import Settings
 from harness.reports import build, final, html, issue, json_line, junit, lanes, overview
 from harness.reports.counterexample import counterexample_of
 from harness.reports.probability import MOST_LABELS, Curve, percent

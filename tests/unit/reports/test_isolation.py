@@ -15,8 +15,8 @@ import pytest
 import harness
 from harness import reports
 from harness.checker.causes.likely import likely_cause
-from harness.core import causes as ids
 from harness.core.operations import Call, History, Operation, Outcome
+from harness.core.results import causes as ids
 from harness.core.run import RunRecord
 from harness.core.verdict import Anomaly, ExitCode, Verdict
 from harness.reports import build, cycle, final, html, issue, junit, steps

@@ -16,10 +16,10 @@ from markdown_it import MarkdownIt
 
 from harness.cli.run import run_command
 from harness.cli.shrink import shrink_command
-from harness.core.causes import Cause
+from harness.core.results.causes import Cause
+from harness.core.results.settings import Settings
+from harness.core.results.setup import CLIENT, REPLAYS, SEEDS, SERVER, SUITE, Repeats, Setup, Source
 from harness.core.run import RunRecord
-from harness.core.settings import Settings
-from harness.core.setup import CLIENT, REPLAYS, SEEDS, SERVER, SUITE, Repeats, Setup, Source
 from harness.reports import build, issue, log_excerpt, markdown
 from harness.reports.events import merged_events
 from harness.runs.series.repeats import note_replays

@@ -7,10 +7,10 @@ from pathlib import Path
 
 import pytest
 
-from harness.core.causes import Cause
-from harness.core.defects import Defect, Harm
+from harness.core.results.causes import Cause
+from harness.core.results.defects import Defect, Harm
+from harness.core.results.settings import Settings
 from harness.core.run import RunRecord
-from harness.core.settings import Settings
 from harness.reports import build, final, html, issue
 from tests.unit.reports import records
 from tests.unit.reports.walks import walked

@@ -12,8 +12,8 @@ from unittest.mock import Mock
 
 import pytest
 
-from harness.core import causes
 from harness.core.plan import RunSpec
+from harness.core.results import causes
 from harness.core.run import Listed
 from harness.core.verdict import ExitCode
 from harness.reports import index, suites

@@ -6,12 +6,12 @@ import xml.etree.ElementTree as ET
 from dataclasses import replace
 
 from harness.checker.causes.durability import crashes_of_all
+from harness.core.cluster.node_logs import NodeLog
 from harness.core.effects import Effect, EffectSpan
 from harness.core.faults import NO_DATA, Proof
-from harness.core.node_logs import NodeLog
 from harness.core.operations import MISMATCH, Call, History, Outcome
+from harness.core.results.setup import Setup
 from harness.core.run import RoleSpan, RunRecord
-from harness.core.setup import Setup
 from harness.core.verdict import Anomaly, LaneSegment
 from harness.reports import build, final, html, issue, timeline
 from harness.reports.embedded import skewed_clocks

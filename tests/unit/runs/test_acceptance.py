@@ -12,12 +12,13 @@ from pathlib import Path
 
 import pytest
 
-from harness.core import causes, findings
-from harness.core.causes import Cause
-from harness.core.crash_findings import CRASH_STATES
-from harness.core.defects import Defect, Harm, Sighting, id_of
+from harness.core import findings
 from harness.core.errors import EnvironmentFailure, UsageError
 from harness.core.plan import RunSpec
+from harness.core.results import causes
+from harness.core.results.causes import Cause
+from harness.core.results.crash_findings import CRASH_STATES
+from harness.core.results.defects import Defect, Harm, Sighting, id_of
 from harness.core.run import Noticed, RunRecord
 from harness.core.verdict import UNJUDGED, Anomaly, CheckResult, ExitCode, Verdict
 from harness.reports import annotations, build, final, html, json_line, junit

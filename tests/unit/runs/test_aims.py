@@ -10,15 +10,15 @@ import pytest
 
 from harness.analysis.exits import CRASH, EXPECTED
 from harness.analysis.reachability import cut_off, spared_majority
+from harness.core.cluster.services import Service
 from harness.core.errors import UsageError
-from harness.core.fault_names import fault_id, fault_name
 from harness.core.faults import VOTERS, Effect, EffectSpan, FaultRecord, FaultSpec, Proof
+from harness.core.nemeses.names import fault_id, fault_name
 from harness.core.observations import Observations
 from harness.core.plan import RunSpec
 from harness.core.protocols import FaultContext, NodeStatus
-from harness.core.reference_counts import ReferenceCounts
-from harness.core.services import Service
 from harness.core.units import SECOND
+from harness.core.util.reference_counts import ReferenceCounts
 from harness.engine.aiming import Aiming
 from harness.engine.exits import Exits
 from harness.nemesis.shapes import across

@@ -2,7 +2,7 @@
 
 from random import Random
 
-from harness.core.crash_states import KILL, UNSYNCED
+from harness.core.capabilities.crash_states import KILL, UNSYNCED
 from harness.runs.crashes.cases import Case, Group
 from harness.runs.crashes.queue import Queue
 

@@ -6,8 +6,8 @@ from itertools import islice
 
 import pytest
 
-from harness.core import causes
 from harness.core.points import CRASH_POINT
+from harness.core.results import causes
 from harness.core.verdict import ExitCode
 from harness.core.walks import SITUATION
 from harness.reports.suites import coverage

@@ -11,13 +11,14 @@ import harness
 from harness.agent.disk.marks import MARKS
 from harness.analysis.copies import NOT_FOUND, copies_on_disks
 from harness.checker.causes.copies import with_copies
-from harness.core import causes, findings
-from harness.core.causes import Cause
-from harness.core.copies import POWER_LOSS
-from harness.core.marks import MARKS_FILE, DiskMarks, SeenMarks, Sighting, label_of
+from harness.core import findings
+from harness.core.capabilities.marks import MARKS_FILE, DiskMarks, SeenMarks, Sighting, label_of
 from harness.core.operations import Call, History, Operation, Outcome
-from harness.core.outcome import RunOutcome
 from harness.core.plan import Plan, RunSpec
+from harness.core.results import causes
+from harness.core.results.causes import Cause
+from harness.core.results.copies import POWER_LOSS
+from harness.core.results.outcome import RunOutcome
 from harness.core.run import Ending, RoleSpan, RunRecord
 from harness.core.verdict import Anomaly
 from harness.runs.judge.copies import copies_remark

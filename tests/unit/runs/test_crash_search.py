@@ -11,8 +11,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from harness.agent.disk.points import has_template
-from harness.core.crash_findings import Diagnosis
-from harness.core.crash_states import KILL, UNSYNCED, CrashState, FileOperation
+from harness.core.capabilities.crash_states import KILL, UNSYNCED, CrashState, FileOperation
 from harness.core.effects import Effect
 from harness.core.operations import (
     FIRST_FINAL,
@@ -25,6 +24,7 @@ from harness.core.operations import (
 )
 from harness.core.plan import RunSpec
 from harness.core.points import searches_states
+from harness.core.results.crash_findings import Diagnosis
 from harness.core.verdict import Anomaly, CheckResult, Verdict
 from harness.runs.crashes import cluster_cases, spans
 from harness.runs.crashes.causes import cause_of, guess

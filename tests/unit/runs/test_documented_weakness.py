@@ -8,7 +8,7 @@ import pytest
 
 from harness.checker.checks.isolation import check_isolation
 from harness.core.plan import Plan, RunSpec
-from harness.core.settings import Settings
+from harness.core.results.settings import Settings
 from harness.runs.judge.remarks import remarks
 from tests.unit.check.make import FAIL, history, record
 from tests.unit.runs.transactions import txn

@@ -8,7 +8,7 @@ import json
 import pytest
 
 from harness.core.errors import UsageError
-from harness.core.outcome import RunOutcome
+from harness.core.results.outcome import RunOutcome
 from harness.runs.judge.path import judge
 from harness.runs.judge.run_checks import Choices
 

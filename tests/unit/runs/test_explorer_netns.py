@@ -9,9 +9,9 @@ from unittest.mock import Mock
 import pytest
 
 from harness.cli import main
-from harness.core import causes
-from harness.core.outcome import RunOutcome
 from harness.core.points import searches_states
+from harness.core.results import causes
+from harness.core.results.outcome import RunOutcome
 from harness.core.verdict import ExitCode
 from harness.runs.plan.options import spec_from
 from harness.runs.series.explorer import Explorer

@@ -8,8 +8,8 @@ import pytest
 import harness
 from harness.core.aims import sides_of
 from harness.core.errors import EnvironmentFailure, UsageError
-from harness.core.fault_names import fault_id
 from harness.core.faults import FaultRecord, Proof
+from harness.core.nemeses.names import fault_id
 from harness.core.nemesis_values import values_of
 from harness.core.plan import RunSpec
 from harness.core.units import MILLISECOND, SECOND

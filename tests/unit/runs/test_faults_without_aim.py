@@ -8,10 +8,10 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from harness.core.aims import LED, LINKED
+from harness.core.cluster.services import Service, data_services, service_names
 from harness.core.faults import FaultRecord, FaultSpec, Proof
 from harness.core.plan import RunSpec
 from harness.core.protocols import FaultContext
-from harness.core.services import Service, data_services, service_names
 from harness.engine.aiming import Aiming
 from harness.runs.judge.adequacy import _about_services
 from harness.runs.plan.schedule import make_nemeses, make_schedule

@@ -7,12 +7,12 @@ import pytest
 
 from harness.analysis.needed_followers import lag_doubt
 from harness.core.aims import EACH
+from harness.core.capabilities.power import LostFiles
+from harness.core.cluster.services import Service
 from harness.core.effects import EffectSpan
 from harness.core.faults import PART_OF, Effect, FaultRecord, FaultSpec, FaultStep
 from harness.core.plan import Plan, RunSpec
-from harness.core.power import LostFiles
 from harness.core.run import RoleSpan
-from harness.core.services import Service
 from harness.core.units import SECOND
 from harness.core.verdict import IDLE, REMARK, UNJUDGED
 from harness.engine.data_reach import Use, judged

@@ -5,8 +5,8 @@ import signal
 
 import pytest
 
-from harness.runs.alarm import Alarm
-from harness.runs.interruptible import Interruptible
+from harness.core.util.alarm import Alarm
+from harness.core.util.interruptible import Interruptible
 from harness.runtime.sim.loop import SimLoop
 
 

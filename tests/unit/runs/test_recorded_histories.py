@@ -10,7 +10,7 @@ import pytest
 
 from harness.checker.causes.likely import likely_cause
 from harness.core.errors import UsageError
-from harness.core.outcome import RunOutcome
+from harness.core.results.outcome import RunOutcome
 from harness.core.values import Value
 from harness.runs.judge.path import judge
 from harness.runs.judge.run_checks import Choices, Judged

@@ -9,8 +9,8 @@ import pytest
 from harness.checker import check_isolation
 from harness.checker.transactions import analysis
 from harness.checker.transactions.steps import steps_of, with_steps
-from harness.core import columns
 from harness.core.errors import UsageError
+from harness.core.history import columns
 from harness.core.verdict import Verdict
 from harness.histories import formats
 from harness.runs.judge.path import judge

@@ -12,8 +12,9 @@ from unittest.mock import patch
 
 import pytest
 
-from harness.core import columns, findings, operations
+from harness.core import findings, operations
 from harness.core.errors import UsageError
+from harness.core.history import columns
 from harness.runs.judge.path import judge
 from harness.runs.judge.run_checks import Choices
 from tests.fuzz_shapes import text_of

@@ -8,10 +8,10 @@ import pytest
 from harness.cli import main
 from harness.core.events import PhaseBegan, RunStarted
 from harness.core.plan import Plan, RunSpec
-from harness.core.signals import noting_ctrl_c
-from harness.runs.alarm import Alarm
+from harness.core.util.alarm import Alarm
+from harness.core.util.interruptible import Interruptible
+from harness.core.util.signals import noting_ctrl_c
 from harness.runs.deadline import Deadline
-from harness.runs.interruptible import Interruptible
 from harness.runs.plan.options import spec_from
 from harness.runs.series.driver import Budget, Listed, run_series
 from harness.runs.series.explorer import Explorer

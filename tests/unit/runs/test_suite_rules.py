@@ -6,8 +6,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from harness.core import causes, findings
+from harness.core import findings
 from harness.core.plan import RunSpec
+from harness.core.results import causes
 from harness.core.verdict import ExitCode
 from harness.runs.plan.all_faults import loses_unsynced, needs_files
 from harness.runs.series.retirement import Retirement

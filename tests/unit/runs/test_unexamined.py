@@ -6,7 +6,7 @@ from unittest.mock import MagicMock, Mock
 
 import pytest
 
-from harness.core.crash_findings import Diagnosis, listed_findings
+from harness.core.results.crash_findings import Diagnosis, listed_findings
 from harness.engine import Recording
 from harness.runs.crashes import results
 from harness.runs.crashes.tally import Tally

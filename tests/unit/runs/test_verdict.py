@@ -9,8 +9,8 @@ from pathlib import Path
 import pytest
 
 from harness.core.operations import History, Operation
-from harness.core.outcome import RunOutcome
 from harness.core.plan import RunSpec
+from harness.core.results.outcome import RunOutcome
 from harness.core.run import Ending
 from harness.core.verdict import Anomaly, CheckResult, ExitCode, Verdict
 from harness.runs.judge.verdict import ending_again, ending_of_history, of_seeded_bugs, of_seeds

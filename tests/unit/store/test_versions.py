@@ -13,7 +13,7 @@ import pytest
 
 from harness.core.errors import EnvironmentFailure, FormatError
 from harness.core.plan import RunSpec
-from harness.core.stored_formats import STORED, StoredFormat
+from harness.core.results.stored_formats import STORED, StoredFormat
 from harness.store import load_run
 from harness.store.results import FILE, Results
 from harness.suites.campaign import Combination

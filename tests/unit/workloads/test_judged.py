@@ -23,7 +23,7 @@ from harness.core.operations import (
     Outcome,
 )
 from harness.core.protocols import Evidence, Limits, Workload, WorkloadOptions
-from harness.core.rng import derive
+from harness.core.util.rng import derive
 from harness.core.verdict import Verdict
 from harness.workloads import TRACE_CHECKS
 from harness.workloads.append import Append

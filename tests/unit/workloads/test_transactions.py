@@ -8,9 +8,9 @@ from collections import Counter
 import pytest
 
 from harness.core.errors import UsageError
+from harness.core.history.steps import changed_keys, only_reads, steps_of
 from harness.core.operations import Completion, Outcome
 from harness.core.protocols import WorkloadOptions
-from harness.core.steps import changed_keys, only_reads, steps_of
 from harness.workloads.predicates import ClosedPredicate
 from harness.workloads.transactions import ListAppend, RwRegister
 

@@ -11,13 +11,13 @@ from harness.checker.anomalies.results import counted, listed, sentence_of
 from harness.checker.raft.invariants.invariant import Invariant
 from harness.checker.raft.invariants.monitor import InvariantMonitor
 from harness.checker.search.limits import Budget, LimitReached
+from harness.core.cluster.machine_clocks import uncertainty_ns
 from harness.core.faults import Effect
 from harness.core.findings import finding
-from harness.core.gc_control import gc_disabled
-from harness.core.machine_clocks import uncertainty_ns
 from harness.core.operations import Outcome
 from harness.core.protocols import Evidence, Limits
 from harness.core.units import show_ms
+from harness.core.util.gc_control import gc_disabled
 from harness.core.values import Value
 from harness.core.verdict import IDLE, REMARK, REPEATED, Anomaly, CheckResult, Verdict
 from harness.traces.reader import TraceDamage, merged

@@ -33,10 +33,10 @@ from harness.checker.raft.rules.stalls import stalls
 from harness.checker.raft.rules.states import States
 from harness.checker.raft.rules.wire import Wire
 from harness.core import findings
-from harness.core.causes import Cause
-from harness.core.gc_control import gc_disabled
+from harness.core.results.causes import Cause
 from harness.core.run import RunRecord
 from harness.core.units import SECOND
+from harness.core.util.gc_control import gc_disabled
 from harness.core.verdict import Anomaly
 from harness.traces.reader import TraceDamage, merged
 

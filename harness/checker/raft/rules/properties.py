@@ -8,10 +8,17 @@ from __future__ import annotations
 
 from enum import Enum, unique
 
-from harness.core import causes, findings
-from harness.core.causes import LOGS_DIVERGE, NO_COMMIT, NO_LEADER, NOT_ON_DISK, STUCK_FOLLOWER
+from harness.core import findings
 from harness.core.findings import LEADER_WITHOUT_A_MAJORITY as NO_MAJORITY
 from harness.core.findings import TERM_WENT_BACK, VOTE_CHANGED
+from harness.core.results import causes
+from harness.core.results.causes import (
+    LOGS_DIVERGE,
+    NO_COMMIT,
+    NO_LEADER,
+    NOT_ON_DISK,
+    STUCK_FOLLOWER,
+)
 
 _STATES, _VOTERS = findings.DIFFERENT_STATES_AT_ONE_INDEX, findings.DIFFERENT_VOTERS_AT_ONE_INDEX
 
@@ -21,7 +28,7 @@ class Rule(Enum):
     """A property. It does not describe a defect, because many defects break the same property.
 
     Attributes:
-        cause: the id of the cause (:mod:`harness.core.causes`). Several rules can share it.
+        cause: the id of the cause (:mod:`harness.core.results.causes`). Several rules can share it.
         text: the property, as a sentence.
     """
 

@@ -10,7 +10,7 @@ from enum import Enum, auto
 from harness.checker.anomalies.results import listed
 from harness.checker.raft.rules.cluster import Cluster, Step
 from harness.checker.raft.rules.properties import Rule
-from harness.core.causes import Cause
+from harness.core.results.causes import Cause
 from harness.core.run import RunRecord
 from harness.core.units import SECOND
 from harness.traces.shapes import Fields

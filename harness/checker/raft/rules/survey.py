@@ -29,8 +29,8 @@ from harness.checker.raft.rules.rule import STEP_NS, Breach, Rules, typical
 from harness.checker.raft.rules.states import States
 from harness.checker.raft.rules.wire import Wire
 from harness.core import findings
-from harness.core.causes import Cause
 from harness.core.operations import History, Outcome
+from harness.core.results.causes import Cause
 from harness.core.run import RunRecord
 from harness.core.verdict import Anomaly
 

@@ -12,7 +12,7 @@ from typing import Any
 from harness.checker.raft.rules.diagnose import first_breach
 from harness.checker.raft.rules.rule import Breach
 from harness.core import findings
-from harness.core.machine_clocks import ClockReading, MachineClock
+from harness.core.cluster.machine_clocks import ClockReading, MachineClock
 from harness.core.operations import History
 from harness.core.run import RunRecord
 from harness.core.verdict import Anomaly

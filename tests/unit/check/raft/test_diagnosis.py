@@ -9,8 +9,9 @@ import pytest
 
 from harness.checker.causes.likely import likely_cause
 from harness.checker.raft.rules.diagnose import diagnose, first_breach
-from harness.core import causes, findings
+from harness.core import findings
 from harness.core.operations import Call, History, Operation, Outcome
+from harness.core.results import causes
 from harness.core.run import RunRecord
 from harness.core.units import SECOND
 from harness.core.values import freeze

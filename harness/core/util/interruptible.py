@@ -9,8 +9,8 @@ from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from types import FrameType
 
-from harness.core.signals import CtrlC, raise_lost_ctrl_c
-from harness.runs.alarm import Alarm
+from harness.core.util.alarm import Alarm
+from harness.core.util.signals import CtrlC, raise_lost_ctrl_c
 
 STOP_POLL_S = 0.1
 

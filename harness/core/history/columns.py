@@ -21,10 +21,10 @@ from itertools import accumulate
 from operator import attrgetter
 from typing import TYPE_CHECKING, Literal, TypeAlias, TypeGuard, overload
 
-from harness.core.gc_control import gc_disabled
-from harness.core.native import COMPILED
+from harness.core.history.steps import changed_keys
 from harness.core.operations import Call, Compact, Operation, Outcome, written
-from harness.core.steps import changed_keys
+from harness.core.util.gc_control import gc_disabled
+from harness.core.util.native import COMPILED
 from harness.core.values import Value
 
 if TYPE_CHECKING:

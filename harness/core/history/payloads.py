@@ -11,7 +11,7 @@ import re
 from dataclasses import dataclass
 from zlib import crc32
 
-from harness.core.rng import derive
+from harness.core.util.rng import derive
 
 SMALL, LARGE = "small", "large"
 """The values of ``--dataset``."""

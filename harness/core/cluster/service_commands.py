@@ -15,9 +15,9 @@ from dataclasses import replace
 from graphlib import CycleError, TopologicalSorter
 from typing import Any
 
+from harness.core.cluster.services import MOST_NODES, Service, replica_names
 from harness.core.errors import UsageError, unknown
-from harness.core.services import MOST_NODES, Service, replica_names
-from harness.core.shell_words import written_words
+from harness.core.util.shell_words import written_words
 
 NAME = r"[a-z][a-z0-9_-]{0,29}"
 _HEADING = re.compile(rf"\[services\.({NAME})(?:,nodes=([1-9]\d?))?(?:,after=([\w,-]+))?\]")

@@ -9,7 +9,7 @@ from __future__ import annotations
 import time
 from typing import Protocol, runtime_checkable
 
-from harness.core.tasks import running_loop
+from harness.core.util.tasks import running_loop
 
 
 @runtime_checkable

@@ -17,7 +17,7 @@ STORING = frozenset({"write", "cas", "add", "append", "enqueue"})
 
 
 class Sighting(NamedTuple):
-    """A period in which a disk had a mark. :class:`~harness.core.copies.Copy` has the details."""
+    """A period in which a disk had a mark. :class:`~.results.copies.Copy` has the details."""
 
     mark: int
     encoding: str

@@ -26,7 +26,7 @@ from functools import wraps
 from typing import Any
 from weakref import WeakKeyDictionary
 
-from harness.core.live_threads import (
+from harness.core.util.live_threads import (
     Frame,
     Interrupted,
     awake_s,

@@ -18,8 +18,8 @@ from dataclasses import dataclass, field
 from typing import TypeVar
 
 from harness.core.errors import DiskFull, is_full_disk
-from harness.core.memory import resident
 from harness.core.protocols import Limits
+from harness.core.util.memory import resident
 from harness.core.values import Value
 
 T = TypeVar("T")

@@ -12,8 +12,8 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from harness.core.application import MISTAKE, Application, can_raise, raised
-from harness.core.assertions import Failure, explain
-from harness.core.client_wrapper import ClientWrapper
+from harness.core.clients.assertions import Failure, explain
+from harness.core.clients.client_wrapper import ClientWrapper
 from harness.core.errors import Failed, UsageError, unknown
 from harness.core.operations import Call, Completion, Operation, Outcome
 from harness.core.values import Value

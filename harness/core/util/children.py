@@ -21,7 +21,7 @@ from subprocess import DEVNULL, Popen, TimeoutExpired
 from tempfile import TemporaryFile
 from typing import Any
 
-from harness.core.tasks import shielded
+from harness.core.util.tasks import shielded
 
 KILL_S = 5.0
 """How long to wait for a killed process. It may hang in the kernel, or belong to another user."""

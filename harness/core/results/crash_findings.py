@@ -18,7 +18,7 @@ CRASH_FILE, DATA_FILE, START_FILE = "crash.json", "data.tar.gz", "start-server.s
 
 @dataclass(frozen=True, slots=True)
 class DiskError:
-    """The arguments of :meth:`harness.core.crash_states.RecordsFiles.fail`, and its step."""
+    """The arguments of :meth:`.crash_states.RecordsFiles.fail`, and its step."""
 
     name: str
     skip: int
@@ -45,7 +45,7 @@ class Incident:
 
 @dataclass(frozen=True, slots=True)
 class Diagnosis:
-    """The cause of a finding. :class:`harness.core.defects.Defect` explains the other fields.
+    """The cause of a finding. :class:`.results.defects.Defect` explains the other fields.
 
     Attributes:
         key: names the repair, and gives the finding its id.

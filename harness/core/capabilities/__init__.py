@@ -1,0 +1,1 @@
+"""What only some clusters offer to faults, such as power losses, clock skew or held calls."""

@@ -1,0 +1,1 @@
+"""The operations of particular data types, and compact forms of histories."""
