@@ -17,9 +17,9 @@ from unittest.mock import patch
 from harness.cli import main
 from harness.core.operations import Operation, Outcome
 from harness.core.units import SECOND
-from harness.engine.eventual_rules import EventualRules
-from harness.engine.injection import Injector
-from harness.engine.overload import Starvation
+from harness.engine.faults.injection import Injector
+from harness.engine.final_reads.eventual_rules import EventualRules
+from harness.engine.liveness.overload import Starvation
 from harness.runs.judge.adequacy import FEW_OK, MIN_WRITES
 
 LIMIT_NS = 120 * SECOND
@@ -94,7 +94,7 @@ def rules_wait(limit_s: float) -> Iterator[None]:
     """Shortens the wait for eventual rules. ``--recovery-timeout`` would also limit restarts."""
     with (
         patch(
-            "harness.engine.final_reads.EventualRules",
+            "harness.engine.final_reads.reader.EventualRules",
             lambda rules, nodes, ask, _limit_s: EventualRules(rules, nodes, ask, limit_s),
         ),
         overload_ignored(),

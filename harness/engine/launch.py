@@ -23,7 +23,7 @@ from harness.core.errors import HarnessError, NodeFailure
 from harness.core.protocols import ExternalContainers, Target
 from harness.core.traits import ClusterTraits
 from harness.core.util.tasks import task_group
-from harness.engine.recovery import WATCH_PERIOD_S, check_alive
+from harness.engine.liveness.recovery import WATCH_PERIOD_S, check_alive
 
 SILENT_SHARE = 1 / 3
 """The share of ``--ready-timeout`` after which a server is taken for one that never listens."""

@@ -21,9 +21,9 @@ from harness.core.protocols import (
 from harness.core.run import RunRecord
 from harness.core.simulation import OwnsEventLoop
 from harness.core.traits import WorkloadTraits
-from harness.engine.clients import Pacing
-from harness.engine.fresh_clients import StartClients
-from harness.engine.injection import Injector
+from harness.engine.clients.fresh_clients import StartClients
+from harness.engine.clients.worker import Pacing
+from harness.engine.faults.injection import Injector
 from harness.engine.style import REAL, SIMULATED, Style
 
 

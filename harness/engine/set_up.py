@@ -31,15 +31,15 @@ from harness.core.results.settings import Settings
 from harness.core.traits import ClusterTraits, NemesisTraits
 from harness.core.units import SECOND
 from harness.core.util.tasks import shielded, task_group
-from harness.engine.client_evidence import ClientEvidence
-from harness.engine.fresh_clients import Clients, FreshClients
+from harness.engine.clients.client_evidence import ClientEvidence
+from harness.engine.clients.fresh_clients import Clients, FreshClients
 from harness.engine.journal import Journal
 from harness.engine.launch import launch_all, observe_services
-from harness.engine.prepared import PreparedRun, SingleClient
-from harness.engine.recovery import (
+from harness.engine.liveness.recovery import (
     WATCH_PERIOD_S,
     check_alive,
 )
+from harness.engine.prepared import PreparedRun, SingleClient
 from harness.engine.settings import ask_settings
 from harness.engine.wrong_ports import await_ready
 

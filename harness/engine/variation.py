@@ -5,7 +5,7 @@ from __future__ import annotations
 import gc
 import random
 
-from harness.engine.clients import Pace
+from harness.engine.clients.worker import Pace
 from harness.engine.prepared import Load
 
 

@@ -41,9 +41,9 @@ from harness.core.util.alarm import Alarm
 from harness.core.util.interruptible import Interruptible
 from harness.core.util.tasks import running_loop
 from harness.core.verdict import CheckResult, Verdict
-from harness.engine import PreparedRun, Recording, conduct
+from harness.engine import PreparedRun, Recording, run_phases
 from harness.engine.journal import Journal
-from harness.engine.overload import unless_unfinished
+from harness.engine.liveness.overload import unless_unfinished
 from harness.histories.source import LATEST
 from harness.reports.console import Console
 from harness.reports.words import folder_command
@@ -231,12 +231,12 @@ def _conduct(
         inline = [watch] if isinstance(watch, InlineLiveChecker) else []
         subscribers: tuple[Subscriber, ...] = (folder, *inline, setup, observer)
         try:
-            await conduct(prepared, folder.nodes, secrets.token_hex(4), subscribers, done, watch)
+            await run_phases(prepared, folder.nodes, secrets.token_hex(4), subscribers, done, watch)
         except MarksRefused as refusal:
             for home in folder.nodes.iterdir():
                 shutil.rmtree(home, ignore_errors=True)
             again = without_marks(prepared, str(refusal))
-            await conduct(again, folder.nodes, secrets.token_hex(4), subscribers, done, watch)
+            await run_phases(again, folder.nodes, secrets.token_hex(4), subscribers, done, watch)
 
     _in_loop(run, prepared, folder, done, loop)
     return done

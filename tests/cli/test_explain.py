@@ -18,8 +18,8 @@ from harness.core.plan import Plan, RunSpec
 from harness.core.run import RunRecord
 from harness.core.units import MILLISECOND, SECOND
 from harness.core.verdict import ExitCode
+from harness.engine.clients.scripts import script_of
 from harness.engine.prepared import PreparedRun
-from harness.engine.scripts import script_of
 from harness.runs.execute import run_quietly
 from harness.runs.explain import continuations, inquiry
 from harness.runs.explain.continuations import Continuations

@@ -392,7 +392,7 @@ class Tickets:
 SELL = ("run", "--workload", "tickets.py", "--sql", "sqlite:///t.db", *SHORT)
 
 
-@patch("harness.engine.eventual_rules.QUIET", 0)
+@patch("harness.engine.final_reads.eventual_rules.QUIET", 0)
 def test_unique_numbers_are_new_in_a_database_that_keeps_its_rows(tmp_path) -> None:
     (tmp_path / "tickets.py").write_text(TICKETS)
     for _ in range(2):

@@ -11,8 +11,8 @@ import pytest
 from harness.core.clients.user_code import Mistake
 from harness.core.operations import Call, Outcome
 from harness.core.protocols import TargetOptions
-from harness.engine.clients import perform
-from harness.engine.fresh_keys import FreshKeys
+from harness.engine.clients.fresh_keys import FreshKeys
+from harness.engine.clients.worker import perform
 from harness.engine.journal import Journal
 from harness.target.adapters.custom import program_pool
 from harness.target.adapters.custom.program_client import SETTINGS, ProgramClient

@@ -20,9 +20,9 @@ from harness.core.operations import Call, History, Outcome
 from harness.core.protocols import Evidence, Limits, WorkloadOptions
 from harness.core.units import SECOND
 from harness.core.verdict import CheckResult, Verdict
-from harness.engine.clients import Pace, Worker
-from harness.engine.final_reads import FinalReads
-from harness.engine.fresh_keys import with_fresh_keys
+from harness.engine.clients.fresh_keys import with_fresh_keys
+from harness.engine.clients.worker import Pace, Worker
+from harness.engine.final_reads.reader import FinalReads
 from harness.engine.journal import Journal
 from harness.reports import sequence
 from harness.runs.judge.adequacy import adequacy

@@ -15,7 +15,7 @@ from harness.core.faults import FaultRecord, FaultStep
 from harness.core.protocols import Nemesis
 from harness.core.units import MILLISECOND, SECOND
 from harness.core.util.rng import derive
-from harness.engine.injection import Injector
+from harness.engine.faults.injection import Injector
 from harness.engine.journal import Journal
 from harness.nemesis.churn import Churn
 from harness.nemesis.clock import Clock

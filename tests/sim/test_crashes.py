@@ -41,7 +41,7 @@ CUT = step("P1", 1.0, 0.4, "partition", shape="one")
 
 
 def hide_reports(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(sys.modules["harness.engine.conduct"], "ReportsExits", type(None))
+    monkeypatch.setattr(sys.modules["harness.engine.runner"], "ReportsExits", type(None))
 
 
 @pytest.fixture(params=[False, True], ids=["reported", "polled"])
@@ -174,7 +174,7 @@ def test_exits_of_other_systems(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     hide_reports(monkeypatch)
-    monkeypatch.setattr("harness.engine.process_watch.POLL_S", 0.01)
+    monkeypatch.setattr("harness.engine.liveness.process_watch.POLL_S", 0.01)
     target = Dies(exit_with(*lines), "request")
     target.stays_up = False
     record, result = run(tmp_path, target, *steps)
@@ -195,7 +195,7 @@ def test_a_supervisor_restarts_a_server_at_once(
         cast(SimHost, host).start()
 
     hide_reports(monkeypatch)
-    monkeypatch.setattr("harness.engine.process_watch.SETTLED_S", 1.0)
+    monkeypatch.setattr("harness.engine.liveness.process_watch.SETTLED_S", 1.0)
     target = Dies(die)
     target.stays_up = False
     record, result = run(tmp_path, target)

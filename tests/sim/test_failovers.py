@@ -11,7 +11,7 @@ from harness import reports
 from harness.core.events import Noted, RunEvent
 from harness.core.operations import Outcome
 from harness.core.units import SECOND
-from harness.engine.failovers import FAILOVER, HOLD_NS
+from harness.engine.faults.failovers import FAILOVER, HOLD_NS
 from harness.runs.execute import run_quietly
 from harness.runs.plan.options import spec_from
 from harness.runs.plan.prepare import plan_of, prepare, prepare_again

@@ -18,7 +18,7 @@ from harness.core.protocols import LogStatus
 from harness.core.run import RunRecord
 from harness.core.values import Record
 from harness.core.verdict import Anomaly, ExitCode
-from harness.engine.scripts import script_of
+from harness.engine.clients.scripts import script_of
 from harness.nemesis.rounds.minimal_quorum import survivors
 from harness.runs.execute import run_quietly
 from harness.runs.plan.prepare import prepare, prepare_again

@@ -20,9 +20,9 @@ from harness.core.operations import Call, Completion, History, Operation, Outcom
 from harness.core.protocols import Evidence, Limits
 from harness.core.values import freeze, thaw
 from harness.core.verdict import Verdict
-from harness.engine.backlog import BacklogWatch
-from harness.engine.clients import Pace
-from harness.engine.final_reads import FinalReads
+from harness.engine.clients.backlog import BacklogWatch
+from harness.engine.clients.worker import Pace
+from harness.engine.final_reads.reader import FinalReads
 from harness.engine.journal import Journal
 from harness.workloads.application import MOST_FAILURES, workload_of
 from tests.fakes import VirtualLoop

@@ -16,7 +16,7 @@ from harness.core.operations import Call, Completion, Outcome
 from harness.core.plan import RunSpec
 from harness.core.protocols import WorkloadOptions
 from harness.core.units import SECOND
-from harness.engine.large_values import LargeValues
+from harness.engine.clients.large_values import LargeValues
 from harness.runs.plan.schedule import make_nemeses, make_schedule
 from harness.store import load_run
 from harness.workloads.register import Register

@@ -10,7 +10,7 @@ from harness.core.findings import finding
 from harness.core.results.causes import NEVER_SYNCS
 from harness.core.results.crash_findings import Diagnosis
 from harness.core.verdict import CheckResult, Verdict, gravity
-from harness.engine.recovery import LIVENESS
+from harness.engine.liveness.recovery import LIVENESS
 from harness.runs.crashes.timeline import BESIDE, CATCH_UPS, END, Timeline
 
 UNFINISHED = "a fault before the first write"

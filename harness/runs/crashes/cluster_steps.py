@@ -14,7 +14,7 @@ from harness.core import findings
 from harness.core.errors import NodeFailure
 from harness.core.operations import is_answer
 from harness.core.verdict import CheckResult, gravest
-from harness.engine.clients import FAILURE_PAUSE_S
+from harness.engine.clients.worker import FAILURE_PAUSE_S
 from harness.runs.crashes import fault_records
 from harness.runs.crashes.servers import Servers
 from harness.runs.crashes.steps import Steps

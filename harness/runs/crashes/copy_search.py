@@ -24,7 +24,7 @@ from harness.core.results.crash_findings import Diagnosis
 from harness.core.run import RunRecord
 from harness.core.units import SECOND
 from harness.core.verdict import Verdict
-from harness.engine.recovery import LIVENESS, exited_nodes
+from harness.engine.liveness.recovery import LIVENESS, exited_nodes
 from harness.runs.crashes.cases import Case
 from harness.runs.crashes.causes import guess
 from harness.runs.crashes.cluster_search import NO_RETURN

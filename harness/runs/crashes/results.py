@@ -17,7 +17,7 @@ from harness.core.util.files import replace_file
 from harness.core.values import Value, freeze
 from harness.core.verdict import REMARK, UNJUDGED, CheckResult, Verdict, gravest
 from harness.engine import Recording
-from harness.engine.recovery import LIVENESS
+from harness.engine.liveness.recovery import LIVENESS
 from harness.reports.words import counted
 from harness.runs.crashes.description import Outline
 from harness.runs.crashes.runner import Runner

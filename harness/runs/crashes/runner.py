@@ -32,8 +32,8 @@ from harness.core.util.interruptible import Interruptible
 from harness.core.util.rng import derive
 from harness.core.util.tasks import shielded
 from harness.core.verdict import Verdict
-from harness.engine.clients import Pace
-from harness.engine.injection import Injector
+from harness.engine.clients.worker import Pace
+from harness.engine.faults.injection import Injector
 from harness.engine.journal import Journal
 from harness.engine.prepared import Load, PreparedRun
 from harness.engine.set_up import fresh_clients, provisioned, set_up, watching_clients

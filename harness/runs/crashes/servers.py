@@ -18,8 +18,8 @@ from harness.core.operators import actions_of
 from harness.core.units import MILLISECOND
 from harness.core.util.rng import derive
 from harness.engine import PreparedRun
-from harness.engine.fresh_clients import FreshClients
-from harness.engine.overload import Starvation
+from harness.engine.clients.fresh_clients import FreshClients
+from harness.engine.liveness.overload import Starvation
 from harness.runs.crashes.timeline import READ, START, WRITE, Failure, Timeline
 from harness.runs.plan import plugins
 from harness.store.layout import LOG

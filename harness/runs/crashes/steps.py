@@ -24,12 +24,12 @@ from harness.core.transactions import TXN
 from harness.core.units import SECOND
 from harness.core.util.tasks import task_group
 from harness.core.verdict import EVENTUAL, LINEARIZABLE, Anomaly, CheckResult, Verdict, gravest
-from harness.engine.clients import FAILURE_PAUSE_S, perform
-from harness.engine.final_reads import FinalReads
-from harness.engine.fresh_clients import QUESTION_S
-from harness.engine.outdated_reads import outdated_reads
-from harness.engine.overload import OVERLOADED
-from harness.engine.recovery import LIVENESS
+from harness.engine.clients.fresh_clients import QUESTION_S
+from harness.engine.clients.worker import FAILURE_PAUSE_S, perform
+from harness.engine.final_reads.outdated_reads import outdated_reads
+from harness.engine.final_reads.reader import FinalReads
+from harness.engine.liveness.overload import OVERLOADED
+from harness.engine.liveness.recovery import LIVENESS
 from harness.runs.crashes import filling
 from harness.runs.crashes.servers import Servers
 from harness.runs.crashes.timeline import (

@@ -8,8 +8,8 @@ from dataclasses import replace
 from harness.checker.checks.registry import CHECKERS
 from harness.core.traits import CheckerTraits
 from harness.core.verdict import CRASHES, CheckResult
-from harness.engine.outages import OUTAGES
-from harness.engine.recovery import LIVENESS
+from harness.engine.liveness.outages import OUTAGES
+from harness.engine.liveness.recovery import LIVENESS
 
 _OF_ENGINE = {
     CRASHES: "A server ends only if a fault ends it or gives it a reason to exit.",

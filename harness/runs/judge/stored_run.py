@@ -17,8 +17,8 @@ from harness.core.errors import UsageError
 from harness.core.results.outcome import RunOutcome
 from harness.core.run import RunRecord
 from harness.core.verdict import LINEARIZABLE
-from harness.engine.overload import unless_unfinished
-from harness.engine.serves_again import in_hindsight
+from harness.engine.liveness.operations import in_hindsight
+from harness.engine.liveness.overload import unless_unfinished
 from harness.runs.judge.descriptions import described
 from harness.runs.judge.run_checks import Choices, Judged, run_timed
 from harness.runs.judge.verdict import ending_again

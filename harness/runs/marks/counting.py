@@ -13,7 +13,7 @@ from harness.core.history.payloads import LARGE
 from harness.core.plan import Plan, RunSpec
 from harness.core.protocols import Client, Workload
 from harness.core.traits import WorkloadTraits
-from harness.engine.recovery import exited_nodes
+from harness.engine.liveness.recovery import exited_nodes
 from harness.runs.marks.trial import LENGTHS, REFUSED, Trial
 from harness.runs.marks.values import MarkedValues, MarkTable
 

@@ -13,7 +13,7 @@ from harness.agent.disk.marks import MARKS
 from harness.core.operations import Call, Completion, Outcome
 from harness.core.protocols import Client
 from harness.core.util.tasks import task_group
-from harness.engine.clients import perform
+from harness.engine.clients.worker import perform
 from harness.engine.journal import Journal
 from harness.runs.marks.values import MarkTable
 

@@ -11,7 +11,7 @@ from harness.core.capabilities.marks import STORING, label
 from harness.core.clients.client_wrapper import ClientWrapper
 from harness.core.operations import Call, Completion
 from harness.core.values import Value
-from harness.engine.large_values import each
+from harness.engine.clients.large_values import each
 
 TENTH_DIGIT = 10**9
 

@@ -8,7 +8,7 @@ from random import Random
 
 from harness.core.application import OF_USED_SYSTEM, Application
 from harness.core.protocols import Workload
-from harness.engine.scripts import Scripted
+from harness.engine.clients.scripts import Scripted
 from harness.workloads.application import ApplicationWorkload
 
 

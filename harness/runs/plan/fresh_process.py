@@ -1,6 +1,6 @@
 """A new process whose copy of the target can replace stuck clients.
 
-:mod:`harness.engine.fresh_clients` decides when it starts, and whether it takes over.
+:mod:`harness.engine.clients.fresh_clients` decides when it starts, and whether it takes over.
 """
 
 from __future__ import annotations

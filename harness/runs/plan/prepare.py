@@ -24,11 +24,11 @@ from harness.core.run import RunRecord
 from harness.core.traits import NemesisTraits, TargetTraits, WorkloadTraits
 from harness.core.util.rng import derive
 from harness.engine import PreparedRun
-from harness.engine.clients import MakeClient
-from harness.engine.failovers import as_it_happened
-from harness.engine.fresh_clients import Clients, StartClients
-from harness.engine.large_values import LargeValues
-from harness.engine.scripts import Scripted
+from harness.engine.clients.fresh_clients import Clients, StartClients
+from harness.engine.clients.large_values import LargeValues
+from harness.engine.clients.scripts import Scripted
+from harness.engine.clients.worker import MakeClient
+from harness.engine.faults.failovers import as_it_happened
 from harness.nemesis.upgrade import Upgrade
 from harness.runs.marks.counting import Counting
 from harness.runs.plan import plugins

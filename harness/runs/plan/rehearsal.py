@@ -28,7 +28,7 @@ from harness.core.clients.eventual import WithCalls, calls_by_key
 from harness.core.errors import UsageError
 from harness.core.operations import FIRST_FINAL, Call, History, Operation, Outcome
 from harness.core.protocols import Client, Evidence, Limits
-from harness.engine.clients import perform
+from harness.engine.clients.worker import perform
 from harness.engine.journal import Journal
 from harness.workloads.application import LIFE
 

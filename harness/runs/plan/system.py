@@ -50,9 +50,9 @@ from harness.core.protocols import (
 from harness.core.simulation import OwnsEventLoop, Simulable
 from harness.core.traits import NemesisTraits, RuntimeTraits, WorkloadTraits
 from harness.core.verdict import LINEARIZABLE
-from harness.engine.clients import MakeClient
-from harness.engine.fresh_keys import with_fresh_keys
-from harness.engine.moving_nodes import FollowingClient
+from harness.engine.clients.fresh_keys import with_fresh_keys
+from harness.engine.clients.moving_nodes import FollowingClient
+from harness.engine.clients.worker import MakeClient
 from harness.runs.plan import plugins
 from harness.runs.plan.conflicts import Conflict
 from harness.runs.plan.hosting import Hosting, Servers

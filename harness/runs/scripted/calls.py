@@ -20,10 +20,10 @@ from harness.core.transactions import TXN
 from harness.core.util.tasks import cancel_all
 from harness.core.values import show
 from harness.core.verdict import EVENTUAL, LINEARIZABLE, CheckResult, Verdict
-from harness.engine.clients import perform
-from harness.engine.final_reads import FinalReads
+from harness.engine.clients.scripts import Scripted
+from harness.engine.clients.worker import perform
+from harness.engine.final_reads.reader import FinalReads
 from harness.engine.journal import Journal
-from harness.engine.scripts import Scripted
 from harness.runs.judge.run_checks import run_checks
 from harness.runs.plan import plugins
 from harness.runs.plan.system import System

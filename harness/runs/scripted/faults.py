@@ -20,7 +20,7 @@ from harness.core.units import MILLISECOND
 from harness.core.util.reference_counts import ReferenceCounts
 from harness.core.util.rng import derive
 from harness.core.util.tasks import cancel_all
-from harness.engine.injection import Injector
+from harness.engine.faults.injection import Injector
 from harness.engine.journal import Journal
 from harness.nemesis.ranked import DRAWN_FOR_NS
 from harness.runs.plan.aimed import plan_aimed

@@ -15,7 +15,7 @@ from dataclasses import dataclass, field
 from math import exp, inf
 from pathlib import Path
 
-from harness.engine.overload import blocked_ns
+from harness.engine.liveness.overload import blocked_ns
 from harness.runs.sharing import family
 
 PROCESSORS, BLOCKED, MEMORY = 0.95, 0.6, 0.6

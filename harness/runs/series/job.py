@@ -32,7 +32,7 @@ from harness.core.run import RunRecord
 from harness.core.verdict import ExitCode, Verdict, gravest
 from harness.core.walks import LIKE, STORY, tallies_of
 from harness.engine import PreparedRun
-from harness.engine.overload import was_overloaded
+from harness.engine.liveness.overload import was_overloaded
 from harness.privacy.public import public, redactor_for
 from harness.reports import json_line
 from harness.runs.deadline import Deadline

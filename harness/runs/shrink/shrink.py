@@ -19,7 +19,7 @@ from harness.core.run import RunRecord
 from harness.core.util.signals import noting_ctrl_c
 from harness.core.values import freeze
 from harness.core.verdict import ExitCode, Verdict, gravity
-from harness.engine.scripts import script_of
+from harness.engine.clients.scripts import script_of
 from harness.reports.words import counted
 from harness.runs.execute import run_quietly
 from harness.runs.plan.prepare import plan_of, prepare_again

@@ -8,7 +8,7 @@ from harness.analysis.walk_suspects import likely_starts, scenes_before
 from harness.core.run import RunRecord
 from harness.core.verdict import Anomaly
 from harness.core.walks import story_of, walks_of
-from harness.engine.failovers import with_visited_points
+from harness.engine.faults.failovers import with_visited_points
 from harness.runs.shrink.shrinking import Failure
 
 

@@ -27,7 +27,7 @@ from harness.core.util.alarm import Alarm
 from harness.core.util.interruptible import Interruptible
 from harness.core.verdict import Anomaly, Played
 from harness.engine import PreparedRun
-from harness.engine.conduct import stop_servers
+from harness.engine.runner import stop_servers
 from harness.engine.set_up import in_control, releasing, start
 from harness.reports.isolation import Proof, isolation_of
 from harness.reports.script import playable

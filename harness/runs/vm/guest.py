@@ -29,7 +29,7 @@ from harness.core.protocols import HasTrace
 from harness.core.traits import ClusterTraits, TargetTraits, WorkloadTraits
 from harness.core.units import SECOND
 from harness.core.util.tasks import task_group
-from harness.engine import PreparedRun, Recording, conduct
+from harness.engine import PreparedRun, Recording, run_phases
 from harness.engine.prepared import Load
 from harness.engine.style import REAL
 from harness.engine.variation import generators, vary
@@ -85,7 +85,7 @@ class Guest:
             async with task_group() as self._tasks:
                 ticks = self._tasks.create_task(self._tick())
                 subscribers = self._folder, self._events.append
-                await conduct(run, self._folder.nodes, "vm", subscribers, self._done)
+                await run_phases(run, self._folder.nodes, "vm", subscribers, self._done)
                 ticks.cancel()
         except Exception as error:
             self._done.error = failure = blamed(error)

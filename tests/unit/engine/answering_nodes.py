@@ -10,7 +10,7 @@ from harness.core.cluster import Cluster
 from harness.core.errors import NodeFailure
 from harness.core.operations import Call, Complete, Completion, Invoke, Outcome
 from harness.core.protocols import Client
-from harness.engine.final_reads import NOT_SENT, FinalReads
+from harness.engine.final_reads.reader import NOT_SENT, FinalReads
 from tests.unit.engine.parts import (
     NO_CLUSTER,
     Recorder,

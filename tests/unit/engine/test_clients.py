@@ -18,7 +18,7 @@ from hypothesis import strategies as st
 
 from harness.core.operations import Call, Complete, Completion, Invoke, Outcome
 from harness.core.plan import RunSpec
-from harness.engine.clients import GRACE_S, Pace, ReadAfterWrite, Worker, perform
+from harness.engine.clients.worker import GRACE_S, Pace, ReadAfterWrite, Worker, perform
 from harness.engine.journal import Journal
 from harness.store.load import load_run
 from harness.store.run import RunFolder

@@ -13,8 +13,8 @@ import pytest
 from harness.core.cluster import Cluster
 from harness.core.operations import Call, Completion, Outcome
 from harness.core.protocols import NodeStatus
-from harness.engine import final_reads
-from harness.engine.clients import perform
+from harness.engine.clients.worker import perform
+from harness.engine.final_reads import reader as final_reads
 from tests.unit.engine.answering_nodes import NODES, OK, REFUSED, Answers, Nodes, asked
 
 SILENT = Completion(Outcome.INFO, error="timed out")

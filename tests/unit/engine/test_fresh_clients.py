@@ -21,8 +21,9 @@ from harness.core.protocols import WorkloadOptions
 from harness.core.util.clock import here
 from harness.core.util.live_threads import Frame
 from harness.core.verdict import REMARK, UNJUDGED, Verdict
-from harness.engine import PreparedRun, conduct, overload
-from harness.engine.fresh_clients import Clients
+from harness.engine import PreparedRun, run_phases
+from harness.engine.clients.fresh_clients import Clients
+from harness.engine.liveness import overload
 from harness.runs.plan import plugins
 from harness.target.adapters.custom.replaceable_client import ReplaceableClient
 from tests import fakes
@@ -154,7 +155,7 @@ def run(store, **options):
     workload = plugins.load("workloads", "set")(random.Random(1), WorkloadOptions(NODES, 3))
     runtime = SimpleNamespace(provision=provision)
     prepared = Run(Plan(spec, "fake", NODES, ()), runtime, store, workload, {})
-    recording = fakes.run(conduct(prepared, Path(), "id", (observe,)))
+    recording = fakes.run(run_phases(prepared, Path(), "id", (observe,)))
     final = [done for done in operations if done.final]
     read = {done.call.key for done in final if done.outcome is Outcome.OK}
     return SimpleNamespace(

@@ -9,7 +9,7 @@ from harness.core.cluster import Cluster
 from harness.core.operations import Call, Completion, Outcome
 from harness.core.protocols import Client
 from harness.core.values import Value
-from harness.engine.fresh_keys import with_fresh_keys
+from harness.engine.clients.fresh_keys import with_fresh_keys
 
 DATA: dict[Value, Value] = {}
 

@@ -10,7 +10,7 @@ import pytest
 from harness.core.faults import FaultRecord, Proof
 from harness.core.protocols import FaultContext
 from harness.core.util.tasks import shielded
-from harness.engine.injection import Injector
+from harness.engine.faults.injection import Injector
 from harness.nemesis.faults import reasons
 from tests.unit.engine.parts import (
     NO_CLUSTER,

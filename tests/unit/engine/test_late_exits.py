@@ -10,7 +10,7 @@ from harness.analysis.exits import CRASH, EXPECTED
 from harness.core.operations import Call, Operation, Outcome
 from harness.core.units import SECOND
 from harness.core.util.reference_counts import MAY_EXIT
-from harness.engine.exits import Exits
+from harness.engine.liveness.exits import Exits
 
 
 @pytest.mark.parametrize(

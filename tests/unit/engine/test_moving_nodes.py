@@ -7,7 +7,7 @@ from types import SimpleNamespace
 from typing import Any
 
 from harness.core.operations import Call, Completion, Outcome
-from harness.engine.moving_nodes import FollowingClient
+from harness.engine.clients.moving_nodes import FollowingClient
 
 
 def test_a_call_during_which_the_address_moves_may_have_reached_a_peer():

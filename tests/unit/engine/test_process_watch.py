@@ -5,7 +5,7 @@ from types import SimpleNamespace
 from typing import Any
 from unittest.mock import Mock
 
-from harness.engine.process_watch import ProcessWatch
+from harness.engine.liveness.process_watch import ProcessWatch
 from harness.runtime.controls import Processes
 
 

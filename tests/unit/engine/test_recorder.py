@@ -15,9 +15,9 @@ from harness.core.effects import EffectLog
 from harness.core.faults import Effect, EffectSpan, FaultRecord, FaultSpec, FaultStep, Proof
 from harness.core.protocols import FaultContext, Resolved
 from harness.core.units import SECOND
-from harness.engine.injection import Injector
+from harness.engine.faults.injection import Injector
+from harness.engine.faults.recorder import Recorder
 from harness.engine.journal import Journal
-from harness.engine.recorder import Recorder
 from harness.nemesis.resources import Resources
 from harness.nemesis.upgrade import Upgrade
 from tests.fakes import FakeCluster, FakeTarget, run

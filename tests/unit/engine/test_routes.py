@@ -12,10 +12,10 @@ from types import SimpleNamespace
 from harness.core.operations import MISMATCH, Call, Completion, History, Outcome
 from harness.core.plan import Plan, RunSpec
 from harness.core.units import SECOND
-from harness.engine.clients import Pace, Worker
+from harness.engine.clients.routes import Route
+from harness.engine.clients.scripts import script_of
+from harness.engine.clients.worker import Pace, Worker
 from harness.engine.journal import Journal
-from harness.engine.routes import Route
-from harness.engine.scripts import script_of
 from harness.runtime.sim import SimRuntime
 from tests.unit.engine.parts import NO_CLUSTER, Script, ScriptedClient
 

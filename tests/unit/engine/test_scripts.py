@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 
 from harness.core.operations import FIRST_FINAL, Call, History, Operation, Outcome
 from harness.core.plan import Plan, RunSpec, node_names
-from harness.engine.scripts import divergence
+from harness.engine.clients.scripts import divergence
 
 PLAN = Plan(RunSpec(nodes=3, concurrency=3), "netns", node_names(3), ())
 READ = Call("read", "k")

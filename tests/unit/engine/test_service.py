@@ -32,8 +32,9 @@ from harness.core.results.outcome import RunOutcome
 from harness.core.units import SECOND
 from harness.core.util.reference_counts import MAY_EXIT_LATER
 from harness.core.verdict import IDLE, REMARK, UNJUDGED, Anomaly, CheckResult, Verdict
-from harness.engine import PreparedRun, conduct, overload
-from harness.engine.serves_again import in_hindsight
+from harness.engine import PreparedRun, run_phases
+from harness.engine.liveness import overload
+from harness.engine.liveness.operations import in_hindsight
 from harness.runs.judge.verdict import ending
 from harness.runs.plan import plugins
 from tests import fakes
@@ -112,7 +113,7 @@ def run(store, fault=None, seconds=(4, 6), who="one", **options):
     prepared = PreparedRun(plan, SimpleNamespace(provision=provision), store, workload, nemeses)
     prepared = replace(prepared, on_load=getattr(store, "on_load", None))
     events: list[object] = []
-    done = fakes.run(conduct(prepared, Path(), "id", (events.append,)))
+    done = fakes.run(run_phases(prepared, Path(), "id", (events.append,)))
     operations = [it.operation for it in events if hasattr(it, "operation")]
     return SimpleNamespace(
         liveness=done.liveness,

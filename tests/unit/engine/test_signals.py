@@ -8,8 +8,8 @@ from harness.core import findings
 from harness.core.faults import Effect, FaultRecord, Proof
 from harness.core.util.reference_counts import MAY_EXIT, MAY_EXIT_LATER, ReferenceCounts
 from harness.core.verdict import Anomaly, CheckResult, Verdict
-from harness.engine.exits import Exits
-from harness.engine.refusals import unless_refused
+from harness.engine.liveness.exits import Exits
+from harness.engine.liveness.refusals import unless_refused
 from harness.nemesis.faults import having
 
 FAILING = (Effect.DISK_FAILING,)

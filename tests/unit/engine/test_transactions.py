@@ -8,10 +8,10 @@ import pytest
 
 from harness.core.history.steps import read_of
 from harness.core.operations import FIRST_FINAL, Call, Completion, Operation, Outcome
-from harness.engine.clients import ReadAfterWrite
-from harness.engine.fresh_keys import with_fresh_keys
-from harness.engine.outdated_reads import outdated_reads
-from harness.engine.routes import ABORTS, Route
+from harness.engine.clients.fresh_keys import with_fresh_keys
+from harness.engine.clients.routes import ABORTS, Route
+from harness.engine.clients.worker import ReadAfterWrite
+from harness.engine.final_reads.outdated_reads import outdated_reads
 from tests.unit.engine.answering_nodes import NODES, REFUSED, Nodes, asked
 from tests.unit.engine.parts import NO_CLUSTER, ScriptedClient
 

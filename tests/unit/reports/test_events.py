@@ -11,7 +11,7 @@ from harness.core.cluster.node_logs import LOG_TIMES
 from harness.core.operations import Call, Operation, Outcome
 from harness.core.run import RunRecord
 from harness.core.units import SECOND
-from harness.engine import process_watch
+from harness.engine.liveness import process_watch
 from harness.privacy.public import public_record
 from harness.reports import build, events, html, issue
 from harness.reports.clues import clues

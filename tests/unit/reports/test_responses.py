@@ -13,7 +13,7 @@ from hypothesis import strategies as st
 
 from harness.core.operations import FIRST_FINAL, Call, Operation, Outcome
 from harness.core.plan import Plan, RunSpec, Script
-from harness.engine.clients import Pace
+from harness.engine.clients.worker import Pace
 from harness.reports.responses import responses
 
 SPEC = RunSpec(rate=100.0, concurrency=10)

@@ -19,8 +19,8 @@ from harness.core.plan import RunSpec
 from harness.core.protocols import FaultContext, NodeStatus
 from harness.core.units import SECOND
 from harness.core.util.reference_counts import ReferenceCounts
-from harness.engine.aiming import Aiming
-from harness.engine.exits import Exits
+from harness.engine.faults.aiming import Aiming
+from harness.engine.liveness.exits import Exits
 from harness.nemesis.shapes import across
 from harness.runs.execute import run_quietly
 from harness.runs.plan.options import spec_from

@@ -13,7 +13,7 @@ from harness.core.nemeses.names import fault_id
 from harness.core.nemesis_values import values_of
 from harness.core.plan import RunSpec
 from harness.core.units import MILLISECOND, SECOND
-from harness.engine.failovers import with_visited_points
+from harness.engine.faults.failovers import with_visited_points
 from harness.hypothesis.faults import kinds_of
 from harness.nemesis.kill import Kill
 from harness.nemesis.link_values import measured_delay, measured_rate, measured_share

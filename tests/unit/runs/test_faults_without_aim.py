@@ -12,7 +12,7 @@ from harness.core.cluster.services import Service, data_services, service_names
 from harness.core.faults import FaultRecord, FaultSpec, Proof
 from harness.core.plan import RunSpec
 from harness.core.protocols import FaultContext
-from harness.engine.aiming import Aiming
+from harness.engine.faults.aiming import Aiming
 from harness.runs.judge.adequacy import _about_services
 from harness.runs.plan.schedule import make_nemeses, make_schedule
 from harness.runs.plan.services import as_found

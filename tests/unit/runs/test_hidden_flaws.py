@@ -15,8 +15,8 @@ from harness.core.plan import Plan, RunSpec
 from harness.core.run import RoleSpan
 from harness.core.units import SECOND
 from harness.core.verdict import IDLE, REMARK, UNJUDGED
-from harness.engine.data_reach import Use, judged
-from harness.engine.requested_faults import RequestedFaults
+from harness.engine.faults.data_reach import Use, judged
+from harness.engine.faults.requested_faults import RequestedFaults
 from tests.unit.check.make import INFO, OK, fault, operation, record
 
 NODES = ("n1", "n2", "n3")

@@ -17,7 +17,7 @@ from harness.core.cluster.services import called_nodes
 from harness.core.faults import FaultRecord
 from harness.core.operations import Call, is_answer
 from harness.core.units import SECOND
-from harness.engine.clients import POLL_S, Worker
+from harness.engine.clients.worker import POLL_S, Worker
 
 EVERY_S = 0.08
 """The longest time between two writes at a node that is about to return."""

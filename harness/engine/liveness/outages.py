@@ -18,8 +18,8 @@ from harness.core.units import MILLISECOND, SECOND
 from harness.core.values import Value
 from harness.core.verdict import IDLE, REMARK, UNJUDGED, Anomaly, CheckResult, Verdict
 from harness.core.walks import ordinary_faults
-from harness.engine.client_evidence import ClientEvidence
-from harness.engine.overload import OVERLOADED, Starvation
+from harness.engine.clients.client_evidence import ClientEvidence
+from harness.engine.liveness.overload import OVERLOADED, Starvation
 
 OUTAGES = "outages"
 NOTABLE_NS = SECOND

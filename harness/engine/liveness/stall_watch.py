@@ -13,11 +13,18 @@ from harness.core.faults import FaultRecord
 from harness.core.history.columns import FOREVER
 from harness.core.operations import Call, Completion, Outcome, function
 from harness.core.plan import Plan
-from harness.engine.clients import GRACE_S, Worker
-from harness.engine.fresh_clients import POLL_S, QUESTION_S, Clients, FreshClients, Question, at_any
-from harness.engine.outages import AFTERMATH_NS
-from harness.engine.scripts import Scripted
-from harness.engine.stalls import Scope
+from harness.engine.clients.fresh_clients import (
+    POLL_S,
+    QUESTION_S,
+    Clients,
+    FreshClients,
+    Question,
+    at_any,
+)
+from harness.engine.clients.scripts import Scripted
+from harness.engine.clients.stalls import Scope
+from harness.engine.clients.worker import GRACE_S, Worker
+from harness.engine.liveness.outages import AFTERMATH_NS
 
 DRAWS = 50
 """How many calls are drawn from the workload to find a write."""

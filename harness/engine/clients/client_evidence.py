@@ -9,8 +9,8 @@ from harness.core import findings
 from harness.core.clients.client_watch import Blockage, ClientWatch, Stuck
 from harness.core.units import SECOND, show_ms
 from harness.core.verdict import REMARK, TAKEN_OVER, UNJUDGED, CheckResult, Verdict
+from harness.engine.clients.stalls import Scope, Stalls
 from harness.engine.journal import Journal
-from harness.engine.stalls import Scope, Stalls
 
 RECENT_S = 3.0
 """Stuck clients give a new sign within this time, plus the time limit of a call."""

@@ -10,7 +10,7 @@ from harness.core.history.steps import as_steps
 from harness.core.operations import Call, Completion
 from harness.core.transactions import APPEND, SELECT, TXN
 from harness.core.values import EXACT, Value
-from harness.engine.clients import MakeClient
+from harness.engine.clients.worker import MakeClient
 
 STRIDE = 10**8
 """The distance between the offsets of two runs. No run uses that many keys or values."""

@@ -29,15 +29,15 @@ from harness.core.run import RunRecord
 from harness.core.units import MILLISECOND, SECOND, show_ms
 from harness.core.values import Value, show
 from harness.core.verdict import IDLE, UNJUDGED, Anomaly, CheckResult, Verdict
-from harness.engine.clients import perform
-from harness.engine.fresh_clients import Clients, FreshClients, at_any
-from harness.engine.injection import Injector
+from harness.engine.clients.fresh_clients import Clients, FreshClients, at_any
+from harness.engine.clients.scripts import Scripted
+from harness.engine.clients.stalls import Scope
+from harness.engine.clients.worker import perform
+from harness.engine.faults.injection import Injector
 from harness.engine.journal import Journal
-from harness.engine.outages import OUTAGES
-from harness.engine.overload import Starvation
-from harness.engine.recovery import LIVENESS
-from harness.engine.scripts import Scripted
-from harness.engine.stalls import Scope
+from harness.engine.liveness.outages import OUTAGES
+from harness.engine.liveness.overload import Starvation
+from harness.engine.liveness.recovery import LIVENESS
 
 FIRST_PROCESS = 2 * FIRST_FINAL
 PAUSE_S = 0.2
@@ -52,7 +52,7 @@ PROMPT_NS = 50 * MILLISECOND
 
 
 @dataclass(slots=True)
-class ServesAgain:
+class OperationLiveness:
     """Tries reads and writes. The time limit for the recovery has run since ``since_ns``."""
 
     fresh: FreshClients

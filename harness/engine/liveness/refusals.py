@@ -10,7 +10,7 @@ from harness.core.operations import is_answer
 from harness.core.units import SECOND
 from harness.core.util.reference_counts import MAY_EXIT_LATER
 from harness.core.verdict import Anomaly, CheckResult, Verdict
-from harness.engine.injection import Injector
+from harness.engine.faults.injection import Injector
 
 
 def unless_refused(

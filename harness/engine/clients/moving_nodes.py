@@ -8,7 +8,7 @@ from functools import partial
 from harness.core.cluster import Cluster
 from harness.core.operations import OR_PEER, Call, Completion
 from harness.core.traits import ClientTraits
-from harness.engine.clients import MakeClient
+from harness.engine.clients.worker import MakeClient
 
 
 class FollowingClient:

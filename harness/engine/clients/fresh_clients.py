@@ -31,10 +31,10 @@ from harness.core.history.steps import only_reads
 from harness.core.operations import FIRST_FINAL, Call, Completion, is_answer
 from harness.core.units import SECOND
 from harness.core.util.tasks import cancel_all, together
-from harness.engine.client_evidence import ClientEvidence
-from harness.engine.clients import GRACE_S, MakeClient, perform
+from harness.engine.clients.client_evidence import ClientEvidence
+from harness.engine.clients.stalls import Scope
+from harness.engine.clients.worker import GRACE_S, MakeClient, perform
 from harness.engine.journal import Journal
-from harness.engine.stalls import Scope
 
 FIRST_PROCESS = 3 * FIRST_FINAL
 POLL_S = 0.25

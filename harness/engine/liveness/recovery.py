@@ -17,8 +17,8 @@ from harness.core.units import SECOND
 from harness.core.util.reference_counts import MAY_EXIT_LATER
 from harness.core.verdict import Anomaly, CheckResult, Verdict
 from harness.core.walks import as_ordinary
-from harness.engine.fresh_clients import FreshClients
-from harness.engine.injection import Injector
+from harness.engine.clients.fresh_clients import FreshClients
+from harness.engine.faults.injection import Injector
 
 LIVENESS = "liveness"
 WATCH_PERIOD_S = 0.1

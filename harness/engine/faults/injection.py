@@ -46,13 +46,13 @@ from harness.core.units import MILLISECOND, SECOND, show_ms
 from harness.core.util.reference_counts import NO_NEW_CALLS, NO_WRITES, ReferenceCounts
 from harness.core.util.tasks import is_set_within, shielded
 from harness.core.values import Value
-from harness.engine.aiming import Aiming
-from harness.engine.extra_calls import NO_CALLS, ExtraCalls
-from harness.engine.failovers import RECOVERED_NS, AdaptiveSchedule, Hold
+from harness.engine.faults.aiming import Aiming
+from harness.engine.faults.extra_calls import NO_CALLS, ExtraCalls
+from harness.engine.faults.failovers import RECOVERED_NS, AdaptiveSchedule, Hold
+from harness.engine.faults.overtime import Overtime
+from harness.engine.faults.parts import InjectedParts
+from harness.engine.faults.recorder import Recorder
 from harness.engine.journal import Journal
-from harness.engine.overtime import Overtime
-from harness.engine.parts import InjectedParts
-from harness.engine.recorder import Recorder
 
 BEGIN_LIMIT_S = 60.0
 PROVE_LIMIT_S = 30.0

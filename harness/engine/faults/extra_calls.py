@@ -13,9 +13,9 @@ from harness.core.history.steps import only_reads
 from harness.core.observations import OwnCalls
 from harness.core.operations import Call, Outcome
 from harness.core.traits import WorkloadTraits
-from harness.engine.clients import Worker
-from harness.engine.last_writes import LastWrites
-from harness.engine.steady_clients import DRAWS, SteadyClients, has_free_writes, read_after
+from harness.engine.clients.worker import Worker
+from harness.engine.faults.last_writes import LastWrites
+from harness.engine.faults.steady_clients import DRAWS, SteadyClients, has_free_writes, read_after
 
 MOST_OPEN = 60
 """The most additional calls at a time, because each needs a connection and often a thread."""

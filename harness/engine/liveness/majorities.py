@@ -10,7 +10,7 @@ from harness.core.faults import FaultRecord
 from harness.core.units import show_ms
 from harness.core.verdict import Anomaly, CheckResult, Verdict
 from harness.core.walks import tallies_of
-from harness.engine.overload import Starvation
+from harness.engine.liveness.overload import Starvation
 
 
 def with_majorities(

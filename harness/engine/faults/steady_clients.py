@@ -17,7 +17,7 @@ from harness.analysis.service import called_node
 from harness.core.history.steps import changed_keys, only_reads, read_of
 from harness.core.operations import Call, Completion, Outcome, function, is_answer
 from harness.core.traits import WorkloadTraits
-from harness.engine.clients import Worker
+from harness.engine.clients.worker import Worker
 
 MOST_CLIENTS = 32
 """How many of these clients a node has at most. Each makes one call at a time."""

@@ -36,34 +36,34 @@ from harness.core.units import SECOND
 from harness.core.util.reference_counts import NO_SAMPLES
 from harness.core.util.tasks import shielded, task_group
 from harness.core.verdict import EVENTUAL, LINEARIZABLE, UNJUDGED, CheckResult, Verdict
-from harness.engine.backlog import BacklogWatch
-from harness.engine.clients import Pace, Pacing, ReadAfterWrite, Worker
-from harness.engine.data_reach import data_reach
-from harness.engine.exits import Exits
-from harness.engine.extra_calls import ExtraCalls, Probes
-from harness.engine.final_reads import FinalReads
-from harness.engine.fresh_clients import FreshClients
-from harness.engine.injection import Injector
+from harness.engine.clients.backlog import BacklogWatch
+from harness.engine.clients.fresh_clients import FreshClients
+from harness.engine.clients.routes import Route
+from harness.engine.clients.scripts import Scripted
+from harness.engine.clients.worker import Pace, Pacing, ReadAfterWrite, Worker
+from harness.engine.faults.data_reach import data_reach
+from harness.engine.faults.extra_calls import ExtraCalls, Probes
+from harness.engine.faults.injection import Injector
+from harness.engine.faults.requested_faults import RequestedFaults
+from harness.engine.final_reads.reader import FinalReads
 from harness.engine.journal import Journal
-from harness.engine.majorities import with_majorities
-from harness.engine.outages import Outages
-from harness.engine.overload import Starvation
-from harness.engine.prepared import Load, PreparedRun
-from harness.engine.process_watch import ProcessWatch, timing_logs
-from harness.engine.recovery import (
+from harness.engine.liveness.exits import Exits
+from harness.engine.liveness.majorities import with_majorities
+from harness.engine.liveness.operations import OperationLiveness
+from harness.engine.liveness.outages import Outages
+from harness.engine.liveness.overload import Starvation
+from harness.engine.liveness.process_watch import ProcessWatch, timing_logs
+from harness.engine.liveness.recovery import (
     all_exited,
     exited_nodes,
     recover,
     restart_if_all_exited,
     restart_or_give_up,
 )
-from harness.engine.refusals import unless_refused
-from harness.engine.requested_faults import RequestedFaults
-from harness.engine.routes import Route
-from harness.engine.scripts import Scripted
-from harness.engine.serves_again import ServesAgain
+from harness.engine.liveness.refusals import unless_refused
+from harness.engine.liveness.stall_watch import StallWatch
+from harness.engine.prepared import Load, PreparedRun
 from harness.engine.set_up import fresh_clients, provisioned, set_up, watching_clients
-from harness.engine.stall_watch import StallWatch
 from harness.engine.style import REAL, Style
 
 LOCAL_LOGS = ("netns", "docker", "maelstrom")
@@ -90,7 +90,7 @@ class Watch(Protocol):
 class Recording:
     """The results of a run that are not published as events.
 
-    :func:`conduct` sets ``origin_ns``, ``duration_ns``, and the results of checks. Its caller
+    :func:`run_phases` sets ``origin_ns``, ``duration_ns``, and the results of checks. Its caller
     sets the others.
 
     Attributes:
@@ -128,7 +128,7 @@ class Recording:
         return [*found, *filter(None, (self.outages, self.data_folders))]
 
 
-async def conduct(
+async def run_phases(
     run: PreparedRun,
     folder: Path,
     run_id: str,
@@ -208,7 +208,7 @@ async def conduct(
                 if not (gave_up and starvation.is_mostly_starved(reads_ns, journal.now())):
                     unfinished_ns = None
                 if style.checks_service and recording.liveness.verdict is Verdict.VALID:
-                    again = ServesAgain(
+                    again = OperationLiveness(
                         fresh, injector, run.workload, plan.spec, starvation, since_ns
                     )
                     owed = await style.compute(owed_reads, journal.operations, plan.spec)

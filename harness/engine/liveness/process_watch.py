@@ -24,7 +24,7 @@ from harness.core.cluster.node_logs import log_size, save_times
 from harness.core.cluster.views import view_of
 from harness.core.errors import HarnessError
 from harness.core.util.tasks import shielded
-from harness.engine.exits import Exits
+from harness.engine.liveness.exits import Exits
 
 POLL_S = 0.25
 LOG_POLL_S = 0.02

@@ -27,7 +27,7 @@ from harness.core.units import SECOND, show_ms
 from harness.core.util.reference_counts import MAY_EXIT, MAY_EXIT_LATER
 from harness.core.values import Value, freeze
 from harness.core.verdict import CRASHES, REMARK, UNEXPLAINED_EXITS, Anomaly, CheckResult, Verdict
-from harness.engine.injection import Injector
+from harness.engine.faults.injection import Injector
 
 LATE_EXIT_NS = 5 * SECOND
 """How long after a fault a real server may still exit because of an error that the fault caused."""

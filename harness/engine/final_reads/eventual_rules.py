@@ -15,7 +15,7 @@ from itertools import cycle
 from harness.core.clients.eventual import LAST
 from harness.core.operations import Call, Completion, Outcome
 from harness.core.util.tasks import task_group
-from harness.engine.catch_up import LONGEST_PAUSE_S, SHORTEST_PAUSE_S
+from harness.engine.final_reads.catch_up import LONGEST_PAUSE_S, SHORTEST_PAUSE_S
 
 QUIET = 1 / 6
 """The share of the time limit after which the rules are confirmed. Until then, a job that is

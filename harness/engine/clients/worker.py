@@ -25,8 +25,8 @@ from harness.core.traits import ClientTraits, WorkloadTraits
 from harness.core.util.tasks import task_group
 from harness.core.util.timers import TimeLimit, Timer
 from harness.core.values import Value
+from harness.engine.clients.routes import Route
 from harness.engine.journal import Journal
-from harness.engine.routes import Route
 
 MakeClient = Callable[[Cluster, str, int], Client]
 """Makes the client with which a process calls a node, like :meth:`Target.client`."""

@@ -29,12 +29,12 @@ from harness.core.traits import WorkloadTraits
 from harness.core.units import SECOND
 from harness.core.util.tasks import together
 from harness.core.values import Value
-from harness.engine.catch_up import catch_up
-from harness.engine.clients import MakeClient, perform
-from harness.engine.eventual_rules import EventualRules
-from harness.engine.fresh_clients import QUESTION_S, FreshClients, at_any
+from harness.engine.clients.fresh_clients import QUESTION_S, FreshClients, at_any
+from harness.engine.clients.worker import MakeClient, perform
+from harness.engine.final_reads.catch_up import catch_up
+from harness.engine.final_reads.eventual_rules import EventualRules
+from harness.engine.final_reads.outdated_reads import outdated_reads
 from harness.engine.journal import Journal
-from harness.engine.outdated_reads import outdated_reads
 
 PATIENCE_NS = 30 * SECOND
 """How long all calls without an answer may take together.

@@ -35,7 +35,7 @@ from harness.core.plan import RunSpec
 from harness.core.protocols import capability_of
 from harness.core.units import SECOND
 from harness.core.verdict import IDLE, REMARK, UNJUDGED, CheckResult, Verdict
-from harness.engine.injection import Injector
+from harness.engine.faults.injection import Injector
 
 DATA_FOLDERS = "data-folders"
 SYNCS_PER_WRITE = 0.1

@@ -20,7 +20,7 @@ from harness.core.operations import FIRST_FINAL, Call, Outcome
 from harness.core.protocols import Client
 from harness.core.units import SECOND
 from harness.core.values import Value
-from harness.engine.clients import Pace, perform
+from harness.engine.clients.worker import Pace, perform
 from harness.engine.journal import Journal
 
 PERIOD_S = 1.0

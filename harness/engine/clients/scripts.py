@@ -128,7 +128,7 @@ class Scripted:
 
     Its history is checked in the same way as that of the original workload, ``like``. The script
     contains the time of each call. So this class also decides when clients make their calls
-    (:class:`~harness.engine.clients.Pacing`).
+    (:class:`~harness.engine.clients.worker.Pacing`).
     """
 
     def __init__(self, script: Script, like: Workload) -> None:

@@ -1,0 +1,1 @@
+"""Reads all data from all nodes after the last fault."""
