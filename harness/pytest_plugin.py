@@ -132,11 +132,11 @@ class Runs:
         """
         from harness.core.errors import HarnessError
         from harness.core.verdict import ExitCode
+        from harness.debug.shrink.pytest_file import prepare_replay
         from harness.result import result_of
         from harness.runs.execute import going_on, run_blocking
         from harness.runs.plan.options import spec_from
         from harness.runs.scripted.calls import why_untested
-        from harness.runs.shrink.pytest_file import prepare_replay
         from harness.store.accepted import accepted_for
 
         chosen = _of_one_run(self._chosen(options))

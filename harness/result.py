@@ -16,10 +16,10 @@ from harness.core.results.defects import Defect
 from harness.core.run import Ending, RunRecord
 from harness.core.values import Value
 from harness.core.verdict import LINEARIZABLE, Anomaly, CheckResult, ExitCode, Verdict, worst
+from harness.debug.needed import find_needed
 from harness.privacy.redaction import Redactor
 from harness.reports import final, steps
 from harness.reports.isolation import cycle_graph, examples
-from harness.runs.needed import find_needed
 from harness.runs.triage.steps import SINGLE, STORED, triage
 from harness.suites.accepted import NOTHING, Accepted
 

@@ -18,11 +18,11 @@ from tempfile import TemporaryDirectory
 from harness.core.plan import RunSpec
 from harness.core.results.explanation import NARROW_NS
 from harness.core.run import RunRecord
+from harness.debug.explain.inquiry import MOMENTS, Inquiry, store
+from harness.debug.shrink.shrink import first_violation
 from harness.runs.execute import run_quietly
-from harness.runs.explain.inquiry import MOMENTS, Inquiry, store
 from harness.runs.plan.prepare import prepare
 from harness.runs.series.seeded_bugs import MIXES, cells
-from harness.runs.shrink.shrink import first_violation
 from harness.target.bugs import BUGS
 from seeded.known_triggers import NO_FAULT, TRIGGERS, Case
 

@@ -26,9 +26,9 @@ import click
 from harness.cli.meter import say, say_json
 from harness.cli.options import count_option, json_option, out_option, yes_option
 from harness.core.errors import UsageError
+from harness.debug.bisect.git import Checkout
+from harness.debug.bisect.search import RISK, STEP_PASSES, Bisection, Tested
 from harness.reports.words import path_words
-from harness.runs.series.bisect import RISK, STEP_PASSES, Bisection, Tested
-from harness.runs.series.git import Checkout
 
 STEP_CODES = {"good": 0, "bad": 1, "skip": 125}
 """The exit codes that ``git bisect run`` expects."""

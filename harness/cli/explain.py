@@ -20,8 +20,8 @@ from harness.cli.options import count_option, json_option, yes_option
 from harness.core.results.explanation import Explanation
 from harness.core.units import SECOND
 from harness.core.verdict import ExitCode
+from harness.debug.explain.inquiry import MOMENTS, REAL_COUNT, SIMULATED_COUNT, Inquiry, store
 from harness.reports.words import columns, counted, instant, kind_words, path_words
-from harness.runs.explain.inquiry import MOMENTS, REAL_COUNT, SIMULATED_COUNT, Inquiry, store
 from harness.store import load_run
 
 BAR = 20

@@ -20,6 +20,7 @@ from hypothesis.control import current_build_context
 from harness.core.errors import UsageError
 from harness.core.run import RunRecord
 from harness.core.verdict import ExitCode
+from harness.debug.shrink.shrink import first_violation
 from harness.hypothesis.calls import require_checks
 from harness.hypothesis.scenario import Scenario, plan_of
 from harness.hypothesis.shrinking import Shrinker
@@ -28,7 +29,6 @@ from harness.runs.execute import run_blocking
 from harness.runs.plan.config import SYSTEMS
 from harness.runs.plan.options import spec_from
 from harness.runs.plan.prepare import prepare, prepare_again
-from harness.runs.shrink.shrink import first_violation
 
 Check: TypeAlias = Callable[[Result], object]
 

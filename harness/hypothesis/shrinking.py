@@ -19,13 +19,13 @@ from typing import TypeAlias
 from harness.analysis.delta_debugging import try_parts
 from harness.core.operations import Operation, Outcome
 from harness.core.run import RunRecord
+from harness.debug.shrink.shrink import SearchEnded
 from harness.engine import PreparedRun
 from harness.hypothesis.scenario import FIRST_NS, Fault, Round, Scenario, plan_of
 from harness.reports.steps import proof_of
 from harness.reports.words import path_words
 from harness.runs.execute import completed, run_blocking
 from harness.runs.plan.prepare import prepare_again
-from harness.runs.shrink.shrink import SearchEnded
 from harness.store.run import RunFolder
 
 Fails: TypeAlias = Callable[[Scenario], bool]

@@ -13,9 +13,9 @@ from pathlib import Path
 import pytest
 
 from harness.core.plan import RunSpec
+from harness.debug.bisect.search import chance_to_miss, passes_needed
+from harness.debug.bisect.trial import Trial, trial
 from harness.runs.plan.moved_files import Move, start_folder
-from harness.runs.series.bisect import chance_to_miss, passes_needed
-from harness.runs.series.trial import Trial, trial
 from harness.store import load_run
 from harness.suites.campaign import Share
 from tests import services
@@ -98,7 +98,7 @@ def scripted(monkeypatch: pytest.MonkeyPatch) -> None:
         made[out] += 1
         return Trial({"x": True, ".": False, "?": None}[letter], f"result {letter}", out)
 
-    monkeypatch.setattr("harness.runs.series.bisect.trial", next_result)
+    monkeypatch.setattr("harness.debug.bisect.search.trial", next_result)
 
 
 @pytest.mark.usefixtures("scripted")

@@ -18,14 +18,14 @@ from harness.core.plan import Plan, RunSpec
 from harness.core.run import RunRecord
 from harness.core.units import MILLISECOND, SECOND
 from harness.core.verdict import ExitCode
+from harness.debug.explain import continuations, inquiry
+from harness.debug.explain.continuations import Continuations
+from harness.debug.explain.inquiry import Inquiry
+from harness.debug.shrink.shrink import SearchEnded, Signature
 from harness.engine.clients.scripts import script_of
 from harness.engine.prepared import PreparedRun
 from harness.runs.execute import run_quietly
-from harness.runs.explain import continuations, inquiry
-from harness.runs.explain.continuations import Continuations
-from harness.runs.explain.inquiry import Inquiry
 from harness.runs.plan.prepare import plan_of, prepare, prepare_again
-from harness.runs.shrink.shrink import SearchEnded, Signature
 from harness.store import load_run
 from tests.cli.commands import harness, last_json, start, until
 from tests.marks import in_soak

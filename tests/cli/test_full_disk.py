@@ -23,11 +23,11 @@ from harness.core.events import LoadBegan, Noted
 from harness.core.operations import Invoke
 from harness.core.plan import RunSpec
 from harness.core.verdict import Anomaly, CheckResult, ExitCode, Verdict
+from harness.debug.shrink import shrink
 from harness.engine import Recording
 from harness.histories.jsonl import HistoryWriter
 from harness.runs.judge.full_disk import keep_sound
 from harness.runs.series import job, suite_log
-from harness.runs.shrink import shrink
 from harness.store import RunFolder, load_run
 from harness.store.results import Results
 from harness.suites.campaign import Combination, RunSummary

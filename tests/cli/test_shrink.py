@@ -14,7 +14,7 @@ from pathlib import Path
 import pytest
 
 from harness.cli import main
-from harness.runs.shrink.shrink import Trials
+from harness.debug.shrink.shrink import Trials
 from harness.store import load_run
 from tests.cli.commands import harness, last_json, need, start
 

@@ -10,13 +10,13 @@ import pytest
 import harness
 from harness.core.faults import Effect, EffectSpan, FaultRecord, FaultSpec, Proof
 from harness.core.operations import Outcome
+from harness.debug.shrink.named_faults import named_faults
+from harness.debug.shrink.pytest_file import _options, write_test
+from harness.debug.shrink.statements import Statements, literal
 from harness.nemesis.partition import Partition
 from harness.nemesis.shapes import SHAPES, across, between, lay
 from harness.runs.plan.prepare import prepare_again
 from harness.runs.scripted.calls import why_untested
-from harness.runs.shrink.named_faults import named_faults
-from harness.runs.shrink.pytest_file import _options, write_test
-from harness.runs.shrink.statements import Statements, literal
 from harness.store import load_run
 from tests.cli.commands import harness as command
 from tests.cli.commands import need, run_pytest

@@ -11,8 +11,8 @@ import pytest
 import harness
 from harness.core.capabilities.calls import HITS, Hit
 from harness.core.results.outcome import RunOutcome
-from harness.runs.shrink.shrink import first_failure, signature_of
-from harness.runs.shrink.shrinking import shrink
+from harness.debug.shrink.shrink import first_failure, signature_of
+from harness.debug.shrink.shrinking import shrink
 from harness.store import load_run
 from tests.cli.commands import need
 from tests.marks import in_soak

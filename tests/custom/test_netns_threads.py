@@ -13,8 +13,8 @@ from harness.core.capabilities.threads import PLACES, holds_of
 from harness.core.operations import Outcome
 from harness.core.points import STEPS
 from harness.core.results.outcome import RunOutcome
-from harness.runs.shrink.shrink import first_failure, signature_of
-from harness.runs.shrink.shrinking import shrink
+from harness.debug.shrink.shrink import first_failure, signature_of
+from harness.debug.shrink.shrinking import shrink
 from harness.store import load_run
 from tests.cli.commands import harness as run_command
 from tests.cli.commands import need

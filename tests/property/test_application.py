@@ -29,7 +29,7 @@ from harness.core.plan import Plan, RunSpec, Script, ScriptedCall
 from harness.core.protocols import Evidence, Limits, WorkloadOptions
 from harness.core.values import freeze
 from harness.core.verdict import CheckResult, Verdict
-from harness.runs.shrink.shrinking import Failure, shrink
+from harness.debug.shrink.shrinking import Failure, shrink
 from harness.workloads.application import workload_of
 
 

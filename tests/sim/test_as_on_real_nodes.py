@@ -13,13 +13,13 @@ from harness.cli import main, replay, shrink
 from harness.core.operations import Outcome
 from harness.core.plan import Plan
 from harness.core.run import RunRecord
+from harness.debug.shrink import shrink as search
+from harness.debug.shrink.smallest import Smallest
 from harness.engine.prepared import PreparedRun
 from harness.engine.style import Style
 from harness.runs.execute import run_quietly
 from harness.runs.plan.options import spec_from
 from harness.runs.plan.prepare import prepare, prepare_again
-from harness.runs.shrink import shrink as search
-from harness.runs.shrink.smallest import Smallest
 from harness.store import digest, load_run
 
 pytestmark = pytest.mark.slow

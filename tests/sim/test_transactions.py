@@ -11,13 +11,13 @@ from hypothesis import Phase, find, settings
 from harness.core.history.steps import steps_of
 from harness.core.plan import RunSpec
 from harness.core.verdict import Verdict
+from harness.debug.shrink.needed_faults import with_needed_faults
+from harness.debug.shrink.shrink import Trials, first_failure, signature_of
+from harness.debug.shrink.shrinking import shrink
 from harness.hypothesis import Schedule, execute, operations, scenarios, simulate
 from harness.runs.execute import run_quietly
 from harness.runs.plan.prepare import plan_of, prepare, prepare_again
 from harness.runs.series.job import found_by
-from harness.runs.shrink.needed_faults import with_needed_faults
-from harness.runs.shrink.shrink import Trials, first_failure, signature_of
-from harness.runs.shrink.shrinking import shrink
 
 pytestmark = pytest.mark.slow
 

@@ -16,12 +16,12 @@ from harness.core import findings
 from harness.core.plan import RunSpec
 from harness.core.results import causes
 from harness.core.run import RunRecord
+from harness.debug.needed import find_needed
+from harness.debug.shrink.shrink import Trials, first_failure, keep_finding, signature_of
 from harness.reports import build
 from harness.runs.execute import run_once, run_quietly
-from harness.runs.needed import find_needed
 from harness.runs.plan.options import spec_from
 from harness.runs.plan.prepare import prepare
-from harness.runs.shrink.shrink import Trials, first_failure, keep_finding, signature_of
 from harness.runs.triage.steps import SERIES, STORED, triage
 from harness.store import load_run
 from harness.store.accepted import accepted_for

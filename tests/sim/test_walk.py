@@ -10,6 +10,7 @@ from harness.core.faults import PART_OF, FaultSpec
 from harness.core.operations import Outcome
 from harness.core.verdict import ExitCode
 from harness.core.walks import LIKE, story_of, tallies_of
+from harness.debug.shrink.walk_plans import steps_in
 from harness.nemesis.walk import LEFT_OUT, Walk, episodes
 from harness.nemesis.walk.steps import (
     Add,
@@ -28,7 +29,6 @@ from harness.nemesis.walk.steps import (
 from harness.nemesis.walk.ways import WAYS
 from harness.runs.execute import run_quietly
 from harness.runs.plan.prepare import plan_of, prepare_again
-from harness.runs.shrink.walk_plans import steps_in
 from harness.target.adapters.raft import RaftTarget
 from harness.target.raft.core import Raft
 from tests.walks import hop, planned, walked, with_steps

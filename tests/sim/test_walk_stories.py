@@ -18,14 +18,14 @@ from harness.core.plan import Plan, RunSpec
 from harness.core.results.causes import UNREPLICATED
 from harness.core.run import RunRecord
 from harness.core.walks import story_of
+from harness.debug.shrink.needed_faults import with_needed_faults
+from harness.debug.shrink.shrink import first_violation
+from harness.debug.shrink.walk_plans import steps_in, with_steps
 from harness.engine.prepared import PreparedRun
 from harness.engine.style import Style
 from harness.nemesis.walk.steps import Heal, Step, Stop
 from harness.runs.execute import run_quietly
 from harness.runs.plan.prepare import plan_of, prepare, prepare_again
-from harness.runs.shrink.needed_faults import with_needed_faults
-from harness.runs.shrink.shrink import first_violation
-from harness.runs.shrink.walk_plans import steps_in, with_steps
 from harness.store import load_run
 from tests.walks import hop, numbered
 

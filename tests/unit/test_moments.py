@@ -10,7 +10,7 @@ import pytest
 
 from harness.core.results.explanation import Estimate
 from harness.core.units import MILLISECOND, SECOND
-from harness.runs.explain.moments import Sampler, Search, confidence, jumps
+from harness.debug.explain.moments import Sampler, Search, confidence, jumps
 from harness.suites.campaign import Share
 
 END_NS = 8 * SECOND

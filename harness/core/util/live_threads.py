@@ -13,6 +13,7 @@ from typing import NamedTuple
 
 _PLUMBING = (
     "harness.core.",
+    "harness.debug.",
     "harness.runs.",
     "harness.runtime.",
     "harness.target.adapters.custom.",

@@ -31,14 +31,7 @@ from harness.core.results.extras import FULL_DISK
 from harness.core.run import RunRecord
 from harness.core.verdict import ExitCode, Verdict, gravest
 from harness.core.walks import LIKE, STORY, tallies_of
-from harness.engine import PreparedRun
-from harness.engine.liveness.overload import was_overloaded
-from harness.privacy.public import public, redactor_for
-from harness.reports import json_line
-from harness.runs.deadline import Deadline
-from harness.runs.execute import going_on, run_once, run_quietly
-from harness.runs.plan.prepare import prepare
-from harness.runs.shrink.shrink import (
+from harness.debug.shrink.shrink import (
     Trials,
     first_failure,
     first_violation,
@@ -46,6 +39,13 @@ from harness.runs.shrink.shrink import (
     violations,
     worst_violation,
 )
+from harness.engine import PreparedRun
+from harness.engine.liveness.overload import was_overloaded
+from harness.privacy.public import public, redactor_for
+from harness.reports import json_line
+from harness.runs.deadline import Deadline
+from harness.runs.execute import going_on, run_once, run_quietly
+from harness.runs.plan.prepare import prepare
 from harness.runs.triage.steps import SERIES, triage
 from harness.store import load_run
 from harness.store.full_disk import reporting_full_disk

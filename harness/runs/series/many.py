@@ -21,11 +21,11 @@ from harness.core.results.extras import FULL_DISK
 from harness.core.run import RunRecord
 from harness.core.util.processors import cores
 from harness.core.verdict import ExitCode, worst_exit
+from harness.debug.needed import find_needed
 from harness.engine import PreparedRun
 from harness.runs.execute import completed, going_on, run_once, run_quietly
 from harness.runs.judge.descriptions import described
 from harness.runs.judge.verdict import of_seeds, that_count_in_a_search
-from harness.runs.needed import find_needed
 from harness.runs.plan.prepare import prepare
 from harness.runs.series.driver import Strategy, run_series
 from harness.runs.series.job import Job, KeptJob

@@ -20,9 +20,9 @@ from harness.core.results.causes import Cause
 from harness.core.results.settings import Settings
 from harness.core.results.setup import CLIENT, REPLAYS, SEEDS, SERVER, SUITE, Repeats, Setup, Source
 from harness.core.run import RunRecord
+from harness.debug.repeats import note_replays
 from harness.reports import build, issue, log_excerpt, markdown
 from harness.reports.events import merged_events
-from harness.runs.series.repeats import note_replays
 from harness.runs.setup import packages
 from harness.runs.setup.recorder import SetupRecorder
 from harness.store import load_run

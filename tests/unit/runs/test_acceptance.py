@@ -21,13 +21,13 @@ from harness.core.results.crash_findings import CRASH_STATES
 from harness.core.results.defects import Defect, Harm, Sighting, id_of
 from harness.core.run import Noticed, RunRecord
 from harness.core.verdict import UNJUDGED, Anomaly, CheckResult, ExitCode, Verdict
+from harness.debug.shrink.walk_replays import compared_violations
 from harness.reports import annotations, build, final, html, json_line, junit
 from harness.runs.judge.verdict import ending, ending_again
 from harness.runs.plan.all_faults import loses_unsynced
 from harness.runs.series.explorer import Explorer
 from harness.runs.series.job import SuiteJob, summary_of
 from harness.runs.series.retirement import Retirement
-from harness.runs.shrink.walk_replays import compared_violations
 from harness.runs.triage import cause
 from harness.runs.triage.steps import STORED, triage
 from harness.store.accepted import accepted_for, add_entries

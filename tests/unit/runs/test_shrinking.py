@@ -16,8 +16,8 @@ from harness.core.operations import FIRST_FINAL, Call, Completion, History, Oper
 from harness.core.plan import Plan, RunSpec, Script, ScriptedCall, node_names
 from harness.core.protocols import WorkloadOptions
 from harness.core.units import MILLISECOND, SECOND
+from harness.debug.shrink.shrinking import SHORTEST_FAULT_NS, Failure, shrink, size
 from harness.engine.clients.scripts import Scripted, script_of
-from harness.runs.shrink.shrinking import SHORTEST_FAULT_NS, Failure, shrink, size
 from harness.workloads.register import Register
 
 

@@ -19,13 +19,13 @@ from harness.core.run import RunRecord
 from harness.core.util.signals import noting_ctrl_c
 from harness.core.values import freeze
 from harness.core.verdict import ExitCode, Verdict, gravity
+from harness.debug.shrink.shrinking import Failure, shrink
+from harness.debug.shrink.walk_failures import with_walk
+from harness.debug.shrink.walk_shrinking import shrink_walk
 from harness.engine.clients.scripts import script_of
 from harness.reports.words import counted
 from harness.runs.execute import run_quietly
 from harness.runs.plan.prepare import plan_of, prepare_again
-from harness.runs.shrink.shrinking import Failure, shrink
-from harness.runs.shrink.walk_failures import with_walk
-from harness.runs.shrink.walk_shrinking import shrink_walk
 from harness.runs.triage.steps import triage
 from harness.store.rehearsal import load_rehearsal
 
@@ -124,7 +124,7 @@ class Trials:
     def __call__(self, plan: Plan) -> Failure | None:
         """Runs a plan until it fails. Returns the failure, or None if it passed with all seeds.
 
-        See :data:`harness.runs.shrink.shrinking.Trial`.
+        See :data:`harness.debug.shrink.shrinking.Trial`.
 
         Raises:
             SearchEnded: no more runs are allowed.

@@ -20,12 +20,12 @@ from pathlib import Path
 from harness.core.errors import EnvironmentFailure, UsageError
 from harness.core.plan import VM, Plan, RunSpec
 from harness.core.verdict import ExitCode, gravest
+from harness.debug.bisect.git import Checkout, Mark
+from harness.debug.bisect.trial import CannotTest, Trial, build, trial
 from harness.reports.words import counted, outcome, path_words
 from harness.runs.permission import confirm
 from harness.runs.plan.hosting import Hosting
 from harness.runs.plan.moved_files import Move, start_folder
-from harness.runs.series.git import Checkout, Mark
-from harness.runs.series.trial import CannotTest, Trial, build, trial
 from harness.store import load_run
 from harness.suites.campaign import Share
 

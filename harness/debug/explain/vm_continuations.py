@@ -8,8 +8,8 @@ from pathlib import Path
 
 from harness.core.run import RunRecord
 from harness.core.util.rng import derive
+from harness.debug.explain.continuations import Continuations, margin_ns, result_of
 from harness.runs.execute import run_quietly
-from harness.runs.explain.continuations import Continuations, margin_ns, result_of
 from harness.runs.vm.messages import Order
 from harness.runs.vm.recipe import Repetition
 from harness.runs.vm.replay import is_same_until

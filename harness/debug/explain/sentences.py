@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from harness.core.results.explanation import NARROW_NS, Estimate, Jump
+from harness.debug.explain.moments import confidence, largest_rise
 from harness.reports.words import instant, joined
-from harness.runs.explain.moments import confidence, largest_rise
 
 SIMULATED = (
     "Each continuation repeats the run exactly up to the moment. From there on, the random choices "

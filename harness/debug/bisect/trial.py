@@ -22,10 +22,10 @@ from harness.core.findings import finding
 from harness.core.plan import Plan
 from harness.core.util.children import Child
 from harness.core.verdict import ExitCode, gravity
+from harness.debug.bisect import git
+from harness.debug.shrink.shrink import violations
 from harness.runs.execute import run_once
 from harness.runs.plan.prepare import prepare_again
-from harness.runs.series import git
-from harness.runs.shrink.shrink import violations
 from harness.runtime.docker.compose import NOT_BUILT
 from harness.store import load_run
 from harness.store.codec import parse, to_json

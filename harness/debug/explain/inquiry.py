@@ -16,18 +16,18 @@ from harness.core.units import SECOND
 from harness.core.util.files import replace_file
 from harness.core.verdict import Anomaly
 from harness.core.walks import walks_of
+from harness.debug.explain import sentences
+from harness.debug.explain.continuations import Continuations
+from harness.debug.explain.events import Timeline
+from harness.debug.explain.moments import BESIDE_NS, Search, jumps
+from harness.debug.explain.prefixes import Prefixes
+from harness.debug.explain.vm_continuations import VmContinuations
+from harness.debug.shrink.shrink import SearchEnded, Signature, first_violation, signature_of
 from harness.engine.prepared import Load, PreparedRun
 from harness.reports.words import folder_command
 from harness.runs.execute import completed, run_quietly
-from harness.runs.explain import sentences
-from harness.runs.explain.continuations import Continuations
-from harness.runs.explain.events import Timeline
-from harness.runs.explain.moments import BESIDE_NS, Search, jumps
-from harness.runs.explain.prefixes import Prefixes
-from harness.runs.explain.vm_continuations import VmContinuations
 from harness.runs.permission import confirm_run
 from harness.runs.plan.prepare import plan_of, prepare_again
-from harness.runs.shrink.shrink import SearchEnded, Signature, first_violation, signature_of
 from harness.runs.triage.steps import triage
 from harness.runs.vm.messages import TICK_NS
 from harness.runs.vm.recipe import Repetition

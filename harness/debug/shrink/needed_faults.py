@@ -18,8 +18,8 @@ from harness.core.nemeses.names import parse_fault
 from harness.core.run import RunRecord
 from harness.core.units import MILLISECOND, SECOND
 from harness.core.walks import walks_of
+from harness.debug.shrink.shrink import SearchEnded, Trials, first_failure, worst_violation
 from harness.nemesis.selectors import leader_first
-from harness.runs.shrink.shrink import SearchEnded, Trials, first_failure, worst_violation
 
 LIMIT_S = 5.0
 """How long the repeated runs may take in all, in seconds."""

@@ -18,9 +18,7 @@ from itertools import combinations
 from harness.analysis.delta_debugging import try_parts
 from harness.core.plan import Plan
 from harness.core.units import SECOND
-from harness.nemesis.walk import Walk
-from harness.nemesis.walk.steps import Heal, Step
-from harness.runs.shrink.shrinking import (
+from harness.debug.shrink.shrinking import (
     Failure,
     Observer,
     Trial,
@@ -28,11 +26,13 @@ from harness.runs.shrink.shrinking import (
     without_idle_nemeses,
     without_node,
 )
-from harness.runs.shrink.walk_plans import (
+from harness.debug.shrink.walk_plans import (
     planned_walk,
     steps_in,
     with_steps,
 )
+from harness.nemesis.walk import Walk
+from harness.nemesis.walk.steps import Heal, Step
 
 NODE_GUESSES = 3
 FEWEST_LAST = 8
@@ -40,7 +40,7 @@ FEWEST_LAST = 8
 
 
 def shrink_walk(failure: Failure, trial: Trial, each: int, observer: Observer) -> Failure:
-    """Like :func:`~harness.runs.shrink.shrinking.shrink`. The result may need no walk at all.
+    """Like :func:`~harness.debug.shrink.shrinking.shrink`. The result may need no walk at all.
 
     ``trial`` makes one run. A plan gets up to ``each`` runs, but all get their first run before any
     gets its second, because most plans that can fail do so at once.

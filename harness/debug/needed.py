@@ -7,6 +7,6 @@ from harness.core.run import RunRecord
 
 def find_needed(record: RunRecord) -> RunRecord:
     """The record with the faults that its violation needs."""
-    from harness.runs.shrink.needed_faults import with_needed_faults
+    from harness.debug.shrink.needed_faults import with_needed_faults
 
     return with_needed_faults(record)

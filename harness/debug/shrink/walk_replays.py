@@ -8,8 +8,8 @@ from __future__ import annotations
 
 from harness.core.run import RunRecord
 from harness.core.walks import story_of
+from harness.debug.shrink.shrink import violations, worst_violation
 from harness.reports.words import counted, joined, kind_words, outcome
-from harness.runs.shrink.shrink import violations, worst_violation
 from harness.suites.grouping import Signs
 
 

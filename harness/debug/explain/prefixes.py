@@ -15,10 +15,10 @@ from time import monotonic
 from harness.core.errors import EnvironmentFailure
 from harness.core.plan import Plan
 from harness.core.units import SECOND
+from harness.debug.explain.continuations import result_of
+from harness.debug.shrink.shrink import SearchEnded, Signature
 from harness.runs.execute import completed, run_quietly
-from harness.runs.explain.continuations import result_of
 from harness.runs.plan.prepare import prepare_again
-from harness.runs.shrink.shrink import SearchEnded, Signature
 
 MARGIN_NS = 3 * SECOND
 """How long the load continues after the original violation and the last fault."""
@@ -26,9 +26,9 @@ MARGIN_NS = 3 * SECOND
 
 @dataclass(slots=True)
 class Prefixes:
-    """Implements :data:`~harness.runs.explain.moments.Sampler` for runs on real nodes.
+    """Implements :data:`~harness.debug.explain.moments.Sampler` for runs on real nodes.
 
-    The attributes are those of :class:`~harness.runs.explain.continuations.Continuations`.
+    The attributes are those of :class:`~harness.debug.explain.continuations.Continuations`.
     """
 
     plan: Plan

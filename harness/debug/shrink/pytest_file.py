@@ -18,15 +18,15 @@ from harness.core.errors import UsageError
 from harness.core.plan import VM, Plan, RunSpec
 from harness.core.run import RunRecord
 from harness.core.verdict import LINEARIZABLE
+from harness.debug.shrink.named_faults import NamedFault, named_faults
+from harness.debug.shrink.shrink import Signature
+from harness.debug.shrink.statements import Statements, literal
 from harness.privacy.public import public_record, public_spec
 from harness.reports.words import clean, spec_options
 from harness.runs.plan.all_faults import needs_disks
 from harness.runs.plan.config import default_file, read_run
 from harness.runs.plan.options import FIELDS, parse
 from harness.runs.plan.prepare import SystemRun, plan_of, prepare, prepare_again
-from harness.runs.shrink.named_faults import NamedFault, named_faults
-from harness.runs.shrink.shrink import Signature
-from harness.runs.shrink.statements import Statements, literal
 from harness.store.codec import parse as parse_json
 from harness.store.codec import to_json
 from harness.store.layout import PLAN

@@ -15,8 +15,8 @@ from harness.core.plan import Plan
 from harness.core.run import RunRecord
 from harness.core.units import SECOND
 from harness.core.values import Value, thaw
-from harness.runs.shrink.named_faults import NamedFault
-from harness.runs.shrink.shrinking import has_equal_nodes
+from harness.debug.shrink.named_faults import NamedFault
+from harness.debug.shrink.shrinking import has_equal_nodes
 from harness.store.roles import LEADER
 
 SHORTEST_PAUSE_S = 0.02

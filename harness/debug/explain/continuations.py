@@ -36,12 +36,12 @@ from harness.core.units import MILLISECOND, SECOND
 from harness.core.util.processors import cores
 from harness.core.util.rng import derive
 from harness.core.verdict import ExitCode
+from harness.debug.explain.forks import SavedFolder, fork, in_workers
+from harness.debug.shrink.shrink import SearchEnded, Signature
 from harness.engine.prepared import Load
 from harness.engine.variation import generators, vary
 from harness.runs.execute import run_quietly
-from harness.runs.explain.forks import SavedFolder, fork, in_workers
 from harness.runs.plan.prepare import prepare_again
-from harness.runs.shrink.shrink import SearchEnded, Signature
 from harness.runtime.sim import SimCluster
 from harness.runtime.sim.random_stream import BITS
 
@@ -64,7 +64,7 @@ def margin_ns(plan: Plan) -> int:
 
 @dataclass(frozen=True, slots=True)
 class Continuations:
-    """Implements :data:`~harness.runs.explain.moments.Sampler` for simulated runs.
+    """Implements :data:`~harness.debug.explain.moments.Sampler` for simulated runs.
 
     Attributes:
         found_ns: when the original run showed the violation.

@@ -8,8 +8,8 @@ from harness.analysis.walk_suspects import likely_starts, scenes_before
 from harness.core.run import RunRecord
 from harness.core.verdict import Anomaly
 from harness.core.walks import story_of, walks_of
+from harness.debug.shrink.shrinking import Failure
 from harness.engine.faults.failovers import with_visited_points
-from harness.runs.shrink.shrinking import Failure
 
 
 def with_walk(failure: Failure, record: RunRecord, anomaly: Anomaly) -> Failure:

@@ -13,8 +13,8 @@ from tempfile import mkdtemp
 from harness import reports
 from harness.core.plan import Plan
 from harness.core.run import RunRecord
+from harness.debug.shrink.shrinking import Failure, without_idle_nemeses
 from harness.reports import steps
-from harness.runs.shrink.shrinking import Failure, without_idle_nemeses
 from harness.runs.triage.steps import SERIES, triage
 from harness.store import load_run
 from harness.store.run import RunFolder

@@ -1,0 +1,1 @@
+"""Examines a failed run: replays, shrinks, explains and bisects it."""
