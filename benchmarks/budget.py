@@ -26,7 +26,7 @@ COLUMNS = "load in s", "faults", "operations"
 SCRIPT = """
 import sys
 from harness.cli import main
-from harness.runs.series import job
+from harness.series import job
 from harness.store import load_meta
 
 def summary_of(record, spec, wall_s, original=job.summary_of):

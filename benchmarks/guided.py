@@ -26,10 +26,10 @@ from harness.core.plan import RunSpec
 from harness.core.util.processors import cores
 from harness.core.verdict import ExitCode
 from harness.runs.plan.prepare import prepare
-from harness.runs.series.guided import GuidedSearch
-from harness.runs.series.job import Job
-from harness.runs.series.seeded_bugs import MIXES
-from harness.runs.series.swarm import swarm
+from harness.series.choice.guided import GuidedSearch
+from harness.series.choice.swarm import swarm
+from harness.series.job import Job
+from harness.series.seeded_bugs import MIXES
 
 METHODS = ("swarm", "guided")
 SEEDS_APART = 100_000

@@ -8,7 +8,7 @@ from typing import Any
 
 from harness.core.plan import RunSpec
 from harness.core.verdict import ExitCode
-from harness.runs.series.explorer import Explorer
+from harness.series.choice.explorer import Explorer
 from harness.suites.turns import Turn
 
 Result = Callable[[RunSpec], dict[str, Any]]
@@ -23,7 +23,7 @@ def turns(
         if not (choice := explorer.choose(budget_s)):
             return
         spec = replace(choice.combination.spec, seed=seed)
-        passed = Turn(choice.group, choice.theme, spec, ExitCode.VALID, operations=9)
+        passed = Turn(choice.group, choice.scenario, spec, ExitCode.VALID, operations=9)
         turn = replace(passed, **{"wall_s": spec.time_limit_s + overhead_s, **result(spec)})
         explorer.begin(choice.group, spec)
         explorer.learn(turn)

@@ -22,7 +22,7 @@ from harness.debug.explain.inquiry import MOMENTS, Inquiry, store
 from harness.debug.shrink.shrink import first_violation
 from harness.runs.execute import run_quietly
 from harness.runs.plan.prepare import prepare
-from harness.runs.series.seeded_bugs import MIXES, cells
+from harness.series.seeded_bugs import MIXES, cells
 from harness.target.bugs import BUGS
 from seeded.known_triggers import NO_FAULT, TRIGGERS, Case
 

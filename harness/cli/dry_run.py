@@ -22,7 +22,7 @@ from harness.reports.outline import lines
 from harness.reports.words import counted
 from harness.runs.plan.outline import outline_of, unknown_of, untested_of
 from harness.runs.plan.prepare import SystemRun, prepare
-from harness.runs.series.explorer import Explorer
+from harness.series.choice.explorer import Explorer
 
 MOST_CHOICES = 4
 """How many runs of a suite are foreseen. Later ones depend too much on the results."""

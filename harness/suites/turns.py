@@ -13,10 +13,10 @@ from harness.suites.campaign import RunSummary
 
 @dataclass(frozen=True, slots=True)
 class Turn:
-    """A run of a theme, and its result. Most fields are those of :class:`RunSummary`.
+    """A run of a scenario, and its result. Most fields are those of :class:`RunSummary`.
 
     Attributes:
-        group, theme: their names in the table of themes.
+        group, theme: the names of the group and of the scenario.
         causes: those of the run's own finding, and then those of its further findings.
         states: the number of visits to crash points.
     """

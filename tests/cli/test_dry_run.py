@@ -14,9 +14,9 @@ from harness.core.units import SECOND
 from harness.core.util.dry_run import dry_run, skipped_steps
 from harness.reports import outline
 from harness.reports.words import spec_command
-from harness.runs.series.explorer import Explorer
 from harness.runtime.docker import compose
 from harness.runtime.docker.engine import Engine
+from harness.series.choice.explorer import Explorer
 from harness.store import load_run
 from tests.cli.commands import harness, last_json, need
 

@@ -10,7 +10,7 @@ from harness.hypothesis.faults import kinds_of
 from harness.runs.plan import plugins
 from harness.runs.plan.options import spec_from
 from harness.runs.plan.prepare import prepare
-from harness.runs.series.explorer import Explorer
+from harness.series.choice.explorer import Explorer
 from tests.cli.commands import harness
 
 

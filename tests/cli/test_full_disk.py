@@ -27,7 +27,7 @@ from harness.debug.shrink import shrink
 from harness.engine import Recording
 from harness.histories.jsonl import HistoryWriter
 from harness.runs.judge.full_disk import keep_sound
-from harness.runs.series import job, suite_log
+from harness.series import job, suite_log
 from harness.store import RunFolder, load_run
 from harness.store.results import Results
 from harness.suites.campaign import Combination, RunSummary

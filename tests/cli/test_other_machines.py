@@ -27,7 +27,7 @@ from harness.runs.plan.config import with_file
 from harness.runs.plan.options import spec_from
 from harness.runs.plan.prepare import prepare
 from harness.runs.plan.system import System
-from harness.runs.series.swarm import swarm
+from harness.series.choice.swarm import swarm
 from tests.cli import commands
 
 pytestmark = pytest.mark.slow
@@ -252,7 +252,7 @@ def test_a_suite_asks_again_when_it_is_resumed(terminal: Terminal) -> None:
 
 
 def test_dask_workers_get_no_runs_on_other_machines(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.delattr("harness.runs.series.suite.DaskExecutor")
+    monkeypatch.delattr("harness.series.suite.DaskExecutor")
     Path("harness.toml").write_text(CONFIG)
     assert harness("suite --seeds 1 --scheduler unused --yes").returncode in RAN
     assert calls("provision") == ["provision a b"]

@@ -11,9 +11,9 @@ import pytest
 from harness.core.errors import EnvironmentFailure
 from harness.core.plan import RunSpec
 from harness.core.verdict import ExitCode
-from harness.runs.series.driver import Listed, run_series
-from harness.runs.series.job import Job, SuiteJob
-from harness.runs.series.side_by_side import on_real_nodes
+from harness.series.driver import Listed, run_series
+from harness.series.executors.side_by_side import on_real_nodes
+from harness.series.job import Job, SuiteJob
 from harness.store import load_run
 from harness.suites.campaign import RunSummary
 from tests.audit import TOKEN, processes

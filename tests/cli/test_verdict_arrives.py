@@ -18,8 +18,8 @@ from harness.reports.words import spec_command
 from harness.runs.plan import plugins
 from harness.runs.plan.options import spec_from
 from harness.runs.plan.prepare import prepare
-from harness.runs.series.guided import GuidedSearch
-from harness.runs.series.swarm import swarm, with_enough_nodes
+from harness.series.choice.guided import GuidedSearch
+from harness.series.choice.swarm import swarm, with_enough_nodes
 from harness.store import load_run
 from tests.cli.commands import harness
 from tests.unit.core.endless import for_ever

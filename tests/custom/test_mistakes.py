@@ -10,7 +10,7 @@ from harness.cli import main
 from harness.core.clients.user_code import Mistake, add_user_module, is_typo
 from harness.core.plugins import PLUGGED
 from harness.runs.execute import run_quietly
-from harness.runs.series import job
+from harness.series import job
 from harness.store import load_run
 from harness.target.adapters.custom.client_errors import CLIENT_LOG, ClientErrors
 

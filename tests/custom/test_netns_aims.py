@@ -9,7 +9,7 @@ from harness.core.verdict import CRASHES, REMARK
 from harness.runs.execute import run_quietly
 from harness.runs.plan.options import spec_from
 from harness.runs.plan.prepare import prepare
-from harness.runs.series.job import SuiteJob
+from harness.series.job import SuiteJob
 from tests.cli.commands import need
 from tests.custom import fragile_services
 

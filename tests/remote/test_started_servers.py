@@ -24,7 +24,7 @@ from harness.engine import PreparedRun
 from harness.runs.execute import run_quietly
 from harness.runs.plan.options import spec_from
 from harness.runs.plan.prepare import prepare
-from harness.runs.series.job import found_by
+from harness.series.job import found_by
 from harness.traces.reader import read_trace
 from tests.remote.conftest import Lab
 

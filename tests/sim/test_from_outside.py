@@ -12,7 +12,7 @@ from harness.core.units import SECOND
 from harness.reports.words import run_command
 from harness.runs.judge.adequacy import adequacy
 from harness.runs.plan.prepare import prepare
-from harness.runs.series.swarm import swarm
+from harness.series.choice.swarm import swarm
 from harness.workloads.append import Append
 from tests.sim.outside import hide_internals, prepared, run
 

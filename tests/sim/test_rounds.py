@@ -22,7 +22,7 @@ from harness.engine.clients.scripts import script_of
 from harness.nemesis.rounds.minimal_quorum import survivors
 from harness.runs.execute import run_quietly
 from harness.runs.plan.prepare import prepare, prepare_again
-from harness.runs.series.job import found_by
+from harness.series.job import found_by
 from harness.target.raft.core import Raft
 from harness.target.raft.messages import NOOP, Append, HardState, RequestVote, Snapshot
 from harness.target.raft.ready import Config

@@ -17,7 +17,7 @@ from harness.debug.shrink.shrinking import shrink
 from harness.hypothesis import Schedule, execute, operations, scenarios, simulate
 from harness.runs.execute import run_quietly
 from harness.runs.plan.prepare import plan_of, prepare, prepare_again
-from harness.runs.series.job import found_by
+from harness.series.job import found_by
 
 pytestmark = pytest.mark.slow
 

@@ -14,6 +14,7 @@ from typing import NamedTuple
 _PLUMBING = (
     "harness.core.",
     "harness.debug.",
+    "harness.series.",
     "harness.runs.",
     "harness.runtime.",
     "harness.target.adapters.custom.",

@@ -7,7 +7,7 @@ import pytest
 from harness.runs.plan.schedule import make_nemeses, make_schedule
 from harness.runs.plan.system import System
 from harness.runs.plan.workload import make_workload
-from harness.runs.series.known_bugs import KNOWN_BUGS, KnownBug
+from harness.series.known_bugs import KNOWN_BUGS, KnownBug
 
 
 @pytest.mark.parametrize("bug", KNOWN_BUGS, ids=lambda it: it.name)

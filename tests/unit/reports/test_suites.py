@@ -19,7 +19,7 @@ from harness.core.verdict import ExitCode
 from harness.reports import index, suites
 from harness.reports.suite_screen import Summary
 from harness.runs.judge.verdict import of_suite
-from harness.runs.series.suite_log import SuiteLog
+from harness.series.suite_log import SuiteLog
 from harness.store.results import Results
 from harness.suites.campaign import Combination, Example, RunSummary, Suite
 from harness.suites.grouping import Signs

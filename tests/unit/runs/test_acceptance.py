@@ -25,11 +25,11 @@ from harness.debug.shrink.walk_replays import compared_violations
 from harness.reports import annotations, build, final, html, json_line, junit
 from harness.runs.judge.verdict import ending, ending_again
 from harness.runs.plan.all_faults import loses_unsynced
-from harness.runs.series.explorer import Explorer
-from harness.runs.series.job import SuiteJob, summary_of
-from harness.runs.series.retirement import Retirement
 from harness.runs.triage import cause
 from harness.runs.triage.steps import STORED, triage
+from harness.series.choice.explorer import Explorer
+from harness.series.choice.retirement import Retirement
+from harness.series.job import SuiteJob, summary_of
 from harness.store.accepted import accepted_for, add_entries
 from harness.store.results import Results
 from harness.suites.accepted import FILE, NOTHING, Accepted, Entry, entries_for

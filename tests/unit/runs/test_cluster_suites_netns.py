@@ -12,9 +12,9 @@ from harness.core.verdict import ExitCode
 from harness.core.walks import SITUATION
 from harness.reports.suites import coverage
 from harness.runs.plan.options import spec_from
-from harness.runs.series.explorer import Explorer
-from harness.runs.series.job import SuiteJob
-from harness.runs.series.themes import CLUSTER, SERVICE_THEMES, THEMES
+from harness.series.choice.explorer import Explorer
+from harness.series.choice.scenarios import CLUSTER, SCENARIOS, SERVICE_SCENARIOS
+from harness.series.job import SuiteJob
 from harness.store.results import Results
 from harness.suites.campaign import Combination, RunSummary
 from tests.choices import specs_of, teach, turns
@@ -62,7 +62,7 @@ def test_slow_servers_get_one_search_of_crash_states_in_three_minutes(explorer):
 @pytest.mark.parametrize(
     ("budget_s", "overhead_s"), [(180, 3), (300, 3), (300, 20), (600, 3), (600, 20)]
 )
-def test_the_main_themes_come_first_and_all_runs_end_in_time(explorer, budget_s, overhead_s):
+def test_the_main_scenarios_come_first_and_all_runs_end_in_time(explorer, budget_s, overhead_s):
     made = [*turns(explorer(budget_s), budget_s=budget_s, overhead_s=overhead_s)]
     assert kinds_of(turn.spec for turn in made)[:3] == MAIN
     search = next(turn.spec for turn in made if turn.group == "cluster states")
@@ -90,7 +90,7 @@ def test_a_long_run_is_shortened_to_the_rest_of_the_budget(explorer):
     assert [turn.spec.time_limit_s for turn in made] == [40, 10, 42]
 
 
-def test_a_fixed_size_holds_for_all_themes(explorer):
+def test_a_fixed_size_holds_for_all_scenarios(explorer):
     specs = specs_of(explorer(nodes=3), 12)
     assert kinds_of(specs)[:3] == [(faults, 3) for faults, _ in MAIN]
     assert {spec.nodes for spec in specs} == {3}
@@ -160,9 +160,13 @@ def test_a_resumed_suite_chooses_as_if_it_had_not_stopped(explorer, tmp_path):
     assert specs_of(resumed, 8) == specs_of(first, 8)
 
 
-def test_different_themes_have_different_names():
-    themes = {*THEMES, *SERVICE_THEMES, *(theme for group in CLUSTER for theme in group.themes)}
-    assert len({theme.name for theme in themes}) == len(themes)
+def test_different_scenarios_have_different_names():
+    scenarios = {
+        *SCENARIOS,
+        *SERVICE_SCENARIOS,
+        *(scenario for group in CLUSTER for scenario in group.scenarios),
+    }
+    assert len({scenario.name for scenario in scenarios}) == len(scenarios)
 
 
 def test_the_steps_of_a_walk_count_as_ordinary_faults_and_as_situations(tmp_path):

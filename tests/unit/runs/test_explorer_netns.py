@@ -14,9 +14,9 @@ from harness.core.results import causes
 from harness.core.results.outcome import RunOutcome
 from harness.core.verdict import ExitCode
 from harness.runs.plan.options import spec_from
-from harness.runs.series.explorer import Explorer
-from harness.runs.series.job import SuiteJob
-from harness.runs.series.repertoire import Repertoire
+from harness.series.choice.explorer import Explorer
+from harness.series.choice.search_space import SearchSpace
+from harness.series.job import SuiteJob
 from harness.sql.variety import GROUPS, OF_FORMS
 from harness.suites.campaign import RunSummary
 from tests.choices import specs_of, teach
@@ -56,7 +56,7 @@ def chosen(number=16, **options):
 )
 def test_no_workload_demands_more_than_the_methods_promise(client, methods, workloads):
     spec = spec_from({"server": CLUSTER, "client": client(methods)})
-    assert Repertoire(spec).workloads == workloads
+    assert SearchSpace(spec).workloads == workloads
 
 
 def test_the_options_of_the_user_hold_for_all_runs(client):
@@ -77,7 +77,7 @@ def test_the_options_of_the_user_hold_for_all_runs(client):
     ],
 )
 def test_sizes_fit_the_command_and_the_faults(client, options, sizes):
-    assert Repertoire(spec_from({"client": client(), **options})).sizes == sizes
+    assert SearchSpace(spec_from({"client": client(), **options})).sizes == sizes
 
 
 def test_faults_that_always_fail_give_their_time_to_others(client):
@@ -170,7 +170,7 @@ def test_each_level_is_held_to_its_own_promise():
     }
     assert specs[0].isolation == "serializable"
     assert ("list-append", "read-committed") in {(it.workload, it.isolation) for it in specs[:7]}
-    assert "repeatable-read" not in Repertoire(spec_from({"sql": "mysql://127.0.0.1/a"})).levels
+    assert "repeatable-read" not in SearchSpace(spec_from({"sql": "mysql://127.0.0.1/a"})).levels
 
 
 @pytest.fixture

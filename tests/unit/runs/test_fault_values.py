@@ -21,7 +21,7 @@ from harness.runs.plan import plugins
 from harness.runs.plan.options import spec_from
 from harness.runs.plan.prepare import prepare
 from harness.runs.plan.schedule import make_nemeses, make_schedule
-from harness.runs.series.explorer import Explorer
+from harness.series.choice.explorer import Explorer
 
 
 def schedule_of(faults, **more):

@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from harness.runs.series.headroom import PROCESSORS, Headroom, Usage, usage
+from harness.series.executors.headroom import PROCESSORS, Headroom, Usage, usage
 
 
 class Machine:

@@ -15,8 +15,8 @@ from harness.core.protocols import Evidence, Limits
 from harness.core.verdict import Verdict
 from harness.runs.judge.adequacy import adequacy
 from harness.runs.plan.system import System
-from harness.runs.series.seeded_bugs import MIXES, cells
-from harness.runs.series.swarm import swarm
+from harness.series.choice.swarm import swarm
+from harness.series.seeded_bugs import MIXES, cells
 from tests.unit.check.make import FAIL, history, record
 from tests.unit.runs.transactions import txn
 

@@ -13,9 +13,9 @@ from harness.core.util.interruptible import Interruptible
 from harness.core.util.signals import noting_ctrl_c
 from harness.runs.deadline import Deadline
 from harness.runs.plan.options import spec_from
-from harness.runs.series.driver import Budget, Listed, run_series
-from harness.runs.series.explorer import Explorer
-from harness.runs.series.worker_pool import InProcess
+from harness.series.choice.explorer import Explorer
+from harness.series.driver import Budget, Listed, run_series
+from harness.series.executors.worker_pool import InProcess
 from tests.choices import specs_of
 from tests.cli.fake_runs import fail_on_seven
 from tests.custom import flawed_store
@@ -74,7 +74,7 @@ def test_a_series_waits_for_a_recovery_after_its_budget(is_awaited, monkeypatch)
 
 def test_fail_fast_ends_a_suite_at_its_first_finding(tmp_path, monkeypatch, capsys):
     monkeypatch.chdir(tmp_path)
-    monkeypatch.setattr("harness.runs.series.job.SHRUNK_EACH", 0)
+    monkeypatch.setattr("harness.series.job.SHRUNK_EACH", 0)
     (tmp_path / "harness.toml").write_text(
         '[run]\nruntime = "sim"\ntime-limit = 4\nbug = "local-read-follower"\n'
         "[suite]\nseeds = 5\nfail-fast = true\n"

@@ -11,8 +11,8 @@ from harness.core.plan import RunSpec
 from harness.core.results import causes
 from harness.core.verdict import ExitCode
 from harness.runs.plan.all_faults import loses_unsynced, needs_files
-from harness.runs.series.retirement import Retirement
-from harness.runs.series.time_shares import TimeShares
+from harness.series.choice.retirement import Retirement
+from harness.series.choice.time_shares import TimeShares
 from harness.suites.turns import Turn
 
 LONGEST_S = 100

@@ -8,8 +8,8 @@ import pytest
 
 from harness.runs.plan.options import spec_from
 from harness.runs.plan.system import System
-from harness.runs.series.guided import GuidedSearch
-from harness.runs.series.swarm import swarm, with_enough_nodes
+from harness.series.choice.guided import GuidedSearch
+from harness.series.choice.swarm import swarm, with_enough_nodes
 
 
 class Client:

@@ -20,8 +20,8 @@ from harness.runs.plan.options import spec_from
 from harness.runs.plan.prepare import prepare, prepare_again
 from harness.runs.plan.requirements import Picked
 from harness.runs.plan.system import ClientKind, System
-from harness.runs.series.swarm import swarm
 from harness.runtime.docker.runtime import DockerRuntime
+from harness.series.choice.swarm import swarm
 from tests import feature_table
 
 CLIENT = """

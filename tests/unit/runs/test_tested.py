@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from harness.core.plan import RunSpec
-from harness.runs.series.tested import tested_code as code_of
+from harness.series.tested import tested_code as code_of
 from harness.suites.novelty import Tested
 
 SPEC = RunSpec(server="python3 server.py {address}", client="client.py:Shop")

@@ -22,8 +22,8 @@ from harness.core.errors import EnvironmentFailure, UsageError
 from harness.core.plan import RunSpec
 from harness.core.verdict import ExitCode
 from harness.reports.suites import coverage
-from harness.runs.series.job import scope_of
-from harness.runs.series.suite_log import SuiteLog
+from harness.series.job import scope_of
+from harness.series.suite_log import SuiteLog
 from harness.store.results import Results, pack, unpack
 from harness.suites.campaign import Combination, RunSummary
 from harness.suites.novelty import Novelty

@@ -29,21 +29,21 @@ from harness.runs.plan.durations import shortest_load_s
 from harness.runs.plan.prepare import prepare, with_nemeses
 from harness.runs.plan.schedule import can_plan
 from harness.runs.plan.workload import filling_share
-from harness.runs.series import swarm
-from harness.runs.series.lessons import Lessons
-from harness.runs.series.repertoire import Repertoire, unless_given
-from harness.runs.series.rotation import Rotation
-from harness.runs.series.themes import (
+from harness.series.choice import swarm
+from harness.series.choice.feedback import Feedback
+from harness.series.choice.rotation import Rotation
+from harness.series.choice.scenarios import (
     ALL,
     LOSSES,
     QUIET,
     READS,
     STATES,
     TRANSACTIONS,
-    Theme,
+    Scenario,
     groups_for,
 )
-from harness.runs.series.time_shares import TimeShares
+from harness.series.choice.search_space import SearchSpace, unless_given
+from harness.series.choice.time_shares import TimeShares
 from harness.suites.accepted import NOTHING, Accepted
 from harness.suites.campaign import Combination, Suite
 from harness.suites.turns import Turn
@@ -63,22 +63,22 @@ OVERHEAD_S = 20.0
 """What set-up, recovery and final reads take on slow servers. It counts until a run has ended."""
 STRETCH = 8
 LONGEST_STRETCH_S = 70
-"""A theme that stretches gets a load of this many times the overhead, up to this length."""
+"""A scenario that stretches gets a load of this many times the overhead, up to this length."""
 SAFE_PART = 0.9
 """The part of the remaining time that a load may plan, because its last fault extends it."""
 BACKGROUND_RATE = 1 / 8
 """A factor for the rates if the system works in the background. Each call then starts jobs."""
-RESTART_ALL = Theme("kill:all", SHORTEST_S, LOSSES)
+RESTART_ALL = Scenario("kill:all", SHORTEST_S, LOSSES)
 """Shows a system that forgets everything. Walks, and ``all`` on one node, do this early too."""
 _SHOWN = ("nodes", "isolation", "dataset", "intensity", "rate", "concurrency", "time_limit_s")
 
 
 @dataclass(frozen=True, slots=True)
 class Choice:
-    """A combination, with the names of its group and its theme."""
+    """A combination, with the names of its group and its scenario."""
 
     group: str
-    theme: str
+    scenario: str
     combination: Combination
 
 
@@ -95,18 +95,18 @@ class Explorer:
 
     def __init__(self, spec: RunSpec, budget_s: float, accepted: Accepted = NOTHING) -> None:
         self.spec = replace(spec, nemeses=plugins.with_plugins(spec).nemeses, seed=0, yes=False)
-        self._can = can = Repertoire(self.spec)
+        self._space = space = SearchSpace(self.spec)
         # A simulated load takes little of the budget, so a small budget need not limit it.
-        self._budget_s = inf if can.system.simulated else budget_s
-        full_s = FULL_CLUSTER_BUDGET_S if can.walks else FULL_BUDGET_S
+        self._budget_s = inf if space.system.simulated else budget_s
+        full_s = FULL_CLUSTER_BUDGET_S if space.walks else FULL_BUDGET_S
         self.next_budget_s = max(USUAL_BUDGET_S, LARGER_BUDGET * budget_s)
         self._scale = min(1.0, budget_s / full_s)
-        self._groups = {group.name: group for group in groups_for(can, self._budget_s)}
+        self._groups = {group.name: group for group in groups_for(space, self._budget_s)}
         shares = {name: group.share for name, group in self._groups.items()}
         urgent = [name for name, group in self._groups.items() if group.is_urgent]
-        self._shares = TimeShares(shares, min(budget_s, full_s) if can.walks else 0.0, urgent)
-        self._rotation = Rotation(can)
-        self._lessons = Lessons(can, accepted.of_system(can.system.spec))
+        self._shares = TimeShares(shares, min(budget_s, full_s) if space.walks else 0.0, urgent)
+        self._rotation = Rotation(space)
+        self._feedback = Feedback(space, accepted.of_system(space.system.spec))
         self._overheads_s = defaultdict[int, list[float]](list)
         usual = self._load(self._adapted(ALL))
         self.usual = _combination(self._with_faults(self._adapted(ALL), usual) or usual)
@@ -114,30 +114,30 @@ class Explorer:
     @property
     def hints(self) -> list[str]:
         """What is not tested, and why."""
-        return self._lessons.hints
+        return self._feedback.hints
 
     def choose(self, left_s: float = inf) -> Choice | None:
-        """The next run that can end within ``left_s``. Its theme has then had its turn."""
-        groups = [*self._groups] if self._can.workloads else []
+        """The next run that can end within ``left_s``. Its scenario has then had its turn."""
+        groups = [*self._groups] if self._space.workloads else []
         turns = self._rotation.turns
         while groups:
             group = self._shares.due(groups)
             groups.remove(group)
-            themes = [self._adapted(theme) for theme in self._groups[group].themes]
+            scenarios = [self._adapted(scenario) for scenario in self._groups[group].scenarios]
             if self._owes_restart():
-                themes.insert(0, RESTART_ALL)
-            for theme in sorted(themes, key=lambda theme: turns[theme.name]):
-                spec = self._spec(theme, left_s if self._rotation.runs else inf)
+                scenarios.insert(0, RESTART_ALL)
+            for scenario in sorted(scenarios, key=lambda scenario: turns[scenario.name]):
+                spec = self._spec(scenario, left_s if self._rotation.runs else inf)
                 if spec:
                     combination = _combination(spec)
-                    self._rotation.count(theme.name, combination.spec)
-                    return Choice(group, theme.name, combination)
+                    self._rotation.count(scenario.name, combination.spec)
+                    return Choice(group, scenario.name, combination)
         return None
 
     def _owes_restart(self) -> bool:
-        can = self._can
-        is_covered = can.walks or can.system.simulated or can.sizes[0] == 1
-        return can.chooses_faults and not (is_covered or self._rotation.runs)
+        space = self._space
+        is_covered = space.walks or space.system.simulated or space.sizes[0] == 1
+        return space.chooses_faults and not (is_covered or self._rotation.runs)
 
     def begin(self, group: str, spec: RunSpec) -> None:
         """Charges a run to a group. ``spec`` has the run's seed."""
@@ -150,9 +150,9 @@ class Explorer:
         self._shares.end(spec.seed, turn.wall_s * LONGER_SEARCH if is_wasted else turn.wall_s)
         if turn.exit_code is not ExitCode.VIOLATION and turn.wall_s > spec.time_limit_s:
             self._overheads_s[spec.nodes].append(turn.wall_s - spec.time_limit_s)
-        was_slow = self._lessons.is_slow
-        fits = self._lessons.learn(turn, self.usual.spec)
-        if self._lessons.is_slow and not was_slow:
+        was_slow = self._feedback.is_slow
+        fits = self._feedback.learn(turn, self.usual.spec)
+        if self._feedback.is_slow and not was_slow:
             self._rotation.turns[turn.theme] -= 1  # It is repeated with more time between faults.
         return fits
 
@@ -164,107 +164,117 @@ class Explorer:
 
     def foresee(self, left_s: float, seed: int) -> Iterator[RunSpec]:
         """Yields the next runs, as if each passed in its usual time."""
-        is_real = not self._can.system.simulated
+        is_real = not self._space.system.simulated
         while left_s > 0 and (choice := self.choose(left_s if is_real else inf)):
             spec = replace(choice.combination.spec, seed=seed)
             yield spec
             wall_s = spec.time_limit_s + self._overhead_s(spec.nodes) if is_real else 0.0
             self.begin(choice.group, spec)
-            self.learn(Turn(choice.group, choice.theme, spec, ExitCode.VALID, wall_s))
+            self.learn(Turn(choice.group, choice.scenario, spec, ExitCode.VALID, wall_s))
             left_s, seed = left_s - wall_s, seed + 1
 
     def untested(self, suite: Suite) -> list[str]:
         """What would have been possible but has no conclusive run, and then the :attr:`hints`."""
-        can = self._can
+        space = self._space
         tested = [made.spec for made in suite.combinations if made.tested]
-        largest = can.with_nodes(replace(self.spec, nodes=max(can.sizes)))
+        largest = space.with_nodes(replace(self.spec, nodes=max(space.sizes)))
         # More time does not help a fault whose own run was inconclusive.
         tried = [made.spec.asked_nemeses for made in suite.combinations]
         done = {parse_fault(names[0]).family for names in tried if names}
         done.update(suite.covered.faults if suite.covered else ())
-        faults = [name for name in BUILT_IN if can.chooses_faults and name not in done]
-        faults = [name for name in faults if suits_services(name, largest, can.system)]
+        faults = [name for name in BUILT_IN if space.chooses_faults and name not in done]
+        faults = [name for name in faults if suits_services(name, largest, space.system)]
         missed = [fault_name(name) for name in faults if self._is_possible(name, largest)]
-        for name, values in {**self._lessons.choices(), "workload": can.workloads}.items():
+        for name, values in {**self._feedback.choices(), "workload": space.workloads}.items():
             used = {getattr(spec, name) for spec in (*tested, self.usual.spec)}
             missed[:0] = [f"{name}={value}" for value in values if value and value not in used]
         more = f"raise --budget to {budget_words(self.next_budget_s)} for more"
         late = [f"{', '.join(missed)}: {more}"] if missed and tested else []
         return public([*late, *self.hints], redactor_for(self.spec))
 
-    def _adapted(self, theme: Theme) -> Theme:
-        """The theme that stands for one of the table on this system."""
-        can = self._can
-        if not can.chooses_faults:
-            return theme if self.spec.nemeses or theme is STATES else QUIET
+    def _adapted(self, scenario: Scenario) -> Scenario:
+        """The scenario that stands for one of the table on this system."""
+        space = self._space
+        if not space.chooses_faults:
+            return scenario if self.spec.nemeses or scenario is STATES else QUIET
         # In a simulation, all faults come at once. Only the swarm can leave some out.
-        if theme.faults == "all" and (can.system.simulated or self._lessons.avoided):
-            return replace(theme, faults=None)
-        if theme.faults and theme.milder:
-            spec = replace(self.spec, nemeses=(theme.faults,), nodes=can.size_for(theme.nodes))
-            if self._lessons.rules_out(theme.faults, spec) or self._lessons.is_retired(spec):
+        if scenario.faults == "all" and (space.system.simulated or self._feedback.avoided):
+            return replace(scenario, faults=None)
+        if scenario.faults and scenario.milder:
+            spec = replace(
+                self.spec, nemeses=(scenario.faults,), nodes=space.size_for(scenario.nodes)
+            )
+            if self._feedback.rules_out(scenario.faults, spec) or self._feedback.is_retired(spec):
                 return self._adapted(
-                    replace(theme, faults=theme.milder[0], milder=theme.milder[1:])
+                    replace(scenario, faults=scenario.milder[0], milder=scenario.milder[1:])
                 )
-        return theme
+        return scenario
 
-    def _spec(self, theme: Theme, left_s: float) -> RunSpec | None:
-        """The next run of a theme. None if it is not possible, or if it would end too late."""
-        can = self._can
-        if theme is TRANSACTIONS and not {*theme.wants} & {*can.workloads}:
+    def _spec(self, scenario: Scenario, left_s: float) -> RunSpec | None:
+        """The next run of a scenario. None if it is not possible, or if it would end too late."""
+        space = self._space
+        if scenario is TRANSACTIONS and not {*scenario.wants} & {*space.workloads}:
             return None
-        load = self._shortened(theme, self._load(theme), left_s)
-        if not load or not (spec := self._with_faults(theme, load)):
+        load = self._shortened(scenario, self._load(scenario), left_s)
+        if not load or not (spec := self._with_faults(scenario, load)):
             return None
-        if theme is STATES:
-            is_search = can.chooses_faults and spec.nodes == 1 and searches_states(spec)
+        if scenario is STATES:
+            is_search = space.chooses_faults and spec.nodes == 1 and searches_states(spec)
             if not (is_search and self._rotation.has_used_all_levels()):
                 return None
-        if "all" not in spec.nemeses and not can_plan(can.with_nodes(spec), spec.nemeses):
+        if "all" not in spec.nemeses and not can_plan(space.with_nodes(spec), spec.nemeses):
             return None
         # A server that loses the files of its first start would fail every run with a power loss.
-        is_due = self._lessons.has_failed_with_faults and not self._rotation.turns[theme.name] % 2
-        if self._lessons.spares_first_start:  # Searches still show whether it is fixed.
+        is_due = (
+            self._feedback.has_failed_with_faults and not self._rotation.turns[scenario.name] % 2
+        )
+        if self._feedback.spares_first_start:  # Searches still show whether it is fixed.
             is_due = not searches_states(spec)
-        if is_due and spec.nemeses and not (can.system.simulated or can.system.refusal("power")):
+        if (
+            is_due
+            and spec.nemeses
+            and not (space.system.simulated or space.system.refusal("power"))
+        ):
             spec = unless_given(spec, settled=True)
         level = spec.isolation or self.usual.spec.isolation
-        if level in self._lessons.failed_levels:
+        if level in self._feedback.failed_levels:
             forms = self._rotation.sql_group(replace(spec, isolation=level))
             spec = unless_given(spec, sql_variety=(forms,))
         return spec
 
-    def _load(self, theme: Theme) -> RunSpec:
-        """The next run of a theme, without its faults."""
-        can = self._can
-        workloads = can.workloads
-        if theme is TRANSACTIONS:
-            workloads = [name for name in workloads if name in theme.wants]
-        elif theme is not QUIET:
-            sound = [name for name in workloads if name not in self._lessons.failing_at_once]
+    def _load(self, scenario: Scenario) -> RunSpec:
+        """The next run of a scenario, without its faults."""
+        space = self._space
+        workloads = space.workloads
+        if scenario is TRANSACTIONS:
+            workloads = [name for name in workloads if name in scenario.wants]
+        elif scenario is not QUIET:
+            sound = [name for name in workloads if name not in self._feedback.failing_at_once]
             workloads = sound or workloads
-        spec = self._rotation.load(theme, workloads)
-        length = theme.lengths[self._rotation.turns[theme.name] % len(theme.lengths)]
-        nodes = can.size_for(theme.nodes)
-        if theme.faults == STATES.faults:
-            length = max(length, LONGER_SEARCH ** self._lessons.thin_searches[nodes])
-        seconds = max(self._shortest_s(theme), round(theme.seconds * length * self._scale))
-        if theme.stretches and self._rotation.runs:
+        spec = self._rotation.load(scenario, workloads)
+        length = scenario.lengths[self._rotation.turns[scenario.name] % len(scenario.lengths)]
+        nodes = space.size_for(scenario.nodes)
+        if scenario.faults == STATES.faults:
+            length = max(length, LONGER_SEARCH ** self._feedback.thin_searches[nodes])
+        seconds = max(self._shortest_s(scenario), round(scenario.seconds * length * self._scale))
+        if scenario.stretches and self._rotation.runs:
             stretched_s = min(LONGEST_STRETCH_S * self._scale, STRETCH * self._overhead_s(nodes))
-            seconds = max(self._shortest_s(theme), round(stretched_s * length))
-        if theme is STATES and self.spec.is_embedded and not self._rotation.runs:
+            seconds = max(self._shortest_s(scenario), round(stretched_s * length))
+        if scenario is STATES and self.spec.is_embedded and not self._rotation.runs:
             seconds = max(seconds, floor(min(FIRST_SEARCH_S, self._budget_s / 2)))
-        application = can.system.application
+        application = space.system.application
         return unless_given(
             replace(spec, nodes=nodes),
-            time_limit_s=_with_filling(seconds, theme, spec),
-            intensity="normal" if self._lessons.is_slow else theme.intensity,
-            rate=theme.rate * BACKGROUND_RATE if application and application.rules else theme.rate,
+            time_limit_s=_with_filling(seconds, scenario, spec),
+            intensity="normal" if self._feedback.is_slow else scenario.intensity,
+            rate=scenario.rate * BACKGROUND_RATE
+            if application and application.rules
+            else scenario.rate,
         )
 
-    def _shortest_s(self, theme: Theme) -> float:
+    def _shortest_s(self, scenario: Scenario) -> float:
         needed_s = max(SHORTEST_S, shortest_load_s(self.spec.nemeses))
-        return floor(max(needed_s, min(theme.shortest_s, self._budget_s / 2)))
+        return floor(max(needed_s, min(scenario.shortest_s, self._budget_s / 2)))
 
     def _overhead_s(self, nodes: int) -> float:
         """How much longer than its load a run takes. An untried size counts as the slowest one."""
@@ -272,53 +282,53 @@ class Explorer:
         slowest_s = max(known.values(), default=min(OVERHEAD_S, self._budget_s / 4))
         return known.get(nodes, slowest_s)
 
-    def _shortened(self, theme: Theme, spec: RunSpec, left_s: float) -> RunSpec | None:
+    def _shortened(self, scenario: Scenario, spec: RunSpec, left_s: float) -> RunSpec | None:
         """Cuts the load so that the run gets its verdict in time. None if too little is left."""
         longest_s = SAFE_PART * (left_s - self._overhead_s(spec.nodes) - AFTER_LOAD_S)
         if spec.time_limit_s <= longest_s:
             return spec
-        is_enough = longest_s >= _with_filling(self._shortest_s(theme), theme, spec)
-        if theme.shortest_s and is_enough and "time_limit_s" not in spec.given:
+        is_enough = longest_s >= _with_filling(self._shortest_s(scenario), scenario, spec)
+        if scenario.shortest_s and is_enough and "time_limit_s" not in spec.given:
             return replace(spec, time_limit_s=float(floor(longest_s)))
         return None
 
-    def _with_faults(self, theme: Theme, spec: RunSpec) -> RunSpec | None:
-        """Adds the faults of a theme, and varies the clients. None if the faults cannot run."""
-        if self._can.chooses_faults and theme.faults is not None:
-            wanted = [*filter(None, theme.faults.split(","))]
+    def _with_faults(self, scenario: Scenario, spec: RunSpec) -> RunSpec | None:
+        """Adds the faults of a scenario, and varies the clients. None if the faults cannot run."""
+        if self._space.chooses_faults and scenario.faults is not None:
+            wanted = [*filter(None, scenario.faults.split(","))]
             faults = [fault for fault in wanted if self._is_possible(fault, spec)]
-            if faults[:1] != wanted[:1] or (theme.wants == READS and spec.nodes == 1):
+            if faults[:1] != wanted[:1] or (scenario.wants == READS and spec.nodes == 1):
                 return None
             if not (faults == ["all"] and "all" in spec.nemeses):  # Keep the user's all,disk.
                 spec = replace(spec, nemeses=tuple(faults))
-            if self._lessons.is_retired(spec):
+            if self._feedback.is_retired(spec):
                 return None
-        if theme.faults is None or self._rotation.uses(theme, spec.workload) % 2:
-            return self._varied(spec, faults=theme.faults is None and self._can.chooses_faults)
+        if scenario.faults is None or self._rotation.uses(scenario, spec.workload) % 2:
+            return self._varied(spec, faults=scenario.faults is None and self._space.chooses_faults)
         return spec
 
     def _varied(self, spec: RunSpec, *, faults: bool) -> RunSpec:
         """Lets the swarm choose the clients, the transactions and perhaps the faults."""
-        can = self._can
+        space = self._space
         names = ["concurrency", *swarm.TRANSACTIONS]
         if faults:
-            every = with_nemeses(replace(can.with_nodes(spec), nemeses=("all",)), can.system)
-            usable = (name for name in every.nemeses if not self._lessons.rules_out(name, spec))
+            every = with_nemeses(replace(space.with_nodes(spec), nemeses=("all",)), space.system)
+            usable = (name for name in every.nemeses if not self._feedback.rules_out(name, spec))
             spec = replace(spec, nemeses=tuple(name for name in usable if not can_damage(name)))
             names += ["intensity", "rate"]
-        drawn = swarm.swarm(replace(spec, seed=self._rotation.runs), can.system, nemeses=faults)
+        drawn = swarm.swarm(replace(spec, seed=self._rotation.runs), space.system, nemeses=faults)
         spec = replace(spec, nemeses=drawn.nemeses, options=drawn.options)
         return unless_given(spec, **{name: getattr(drawn, name) for name in names})
 
     def _is_possible(self, fault: str, spec: RunSpec) -> bool:
         if fault == "all":
             return True
-        return self._can.allows(fault, spec) and not self._lessons.rules_out(fault, spec)
+        return self._space.allows(fault, spec) and not self._feedback.rules_out(fault, spec)
 
 
-def _with_filling(seconds: float, theme: Theme, spec: RunSpec) -> float:
+def _with_filling(seconds: float, scenario: Scenario, spec: RunSpec) -> float:
     """The time limit that leaves this many seconds after the filling. A search needs no more."""
-    is_search = theme.faults == STATES.faults
+    is_search = scenario.faults == STATES.faults
     return float(seconds if is_search else round(seconds / (1 - filling_share(spec))))
 
 

@@ -20,13 +20,13 @@ from harness.core.verdict import ExitCode
 from harness.runs.crashes.results import FEWEST_STATES
 from harness.runs.plan.all_faults import loses_unsynced, needs_files
 from harness.runs.plan.system import ClientKind
-from harness.runs.series.repertoire import WALK, Repertoire
-from harness.runs.series.retirement import Retirement, faults_of
+from harness.series.choice.retirement import Retirement, faults_of
+from harness.series.choice.search_space import WALK, SearchSpace
 from harness.suites.accepted import Entry
 from harness.suites.turns import Turn
 
 
-class Lessons:
+class Feedback:
     """Learns from turns. Removes the workloads, sizes and levels that cannot run from ``can``.
 
     Attributes:
@@ -39,14 +39,14 @@ class Lessons:
         spares_first_start: whether power losses must spare the first start, for the same reason.
     """
 
-    def __init__(self, can: Repertoire, accepted: Sequence[Entry] = ()) -> None:
+    def __init__(self, space: SearchSpace, accepted: Sequence[Entry] = ()) -> None:
         self.failing_at_once: set[str] = set()
         self.failed_levels: set[str] = set()
         self.thin_searches: Counter[int] = Counter()
         self.has_failed_with_faults = False
-        self._can = can
-        self._hints = [*can.hints()]
-        self.avoided = {name for entry in accepted for name in entry.avoid if can.chooses_faults}
+        self._space = space
+        self._hints = [*space.hints()]
+        self.avoided = {name for entry in accepted for name in entry.avoid if space.chooses_faults}
         self.spares_first_start = any(entry.harm == Harm.NEW_NODE.value for entry in accepted)
         if self.avoided:
             faults = "power losses" if self._avoids_only_power else ", ".join(sorted(self.avoided))
@@ -55,7 +55,7 @@ class Lessons:
         self._of_walks: dict[str, str] = {}
         self._worked: set[object] = set()
         self._inconclusive: set[tuple[str, bool]] = set()
-        """The themes of inconclusive runs, each with whether the suite had made it brutal."""
+        """The scenarios of inconclusive runs, each with whether the suite had made it brutal."""
         self._is_diskless = False
         self._never_syncs = False
         self._power_losses = 0.0
@@ -74,11 +74,13 @@ class Lessons:
     @property
     def is_slow(self) -> bool:
         """Whether ``brutal`` has cost a verdict, unless more time has not helped either."""
-        return any((theme, False) not in self._inconclusive for theme, _ in self._inconclusive)
+        return any(
+            (scenario, False) not in self._inconclusive for scenario, _ in self._inconclusive
+        )
 
     def choices(self) -> dict[str, list[Any]]:
         """The levels and sizes that are left, by their option."""
-        return {"isolation": self._can.levels, "nodes": self._can.sizes}
+        return {"isolation": self._space.levels, "nodes": self._space.sizes}
 
     def is_retired(self, spec: RunSpec) -> bool:
         """Whether the faults of a run get no more turns."""
@@ -118,7 +120,7 @@ class Lessons:
                 self._of_walks[subject] = self._of_walks.get(subject) or remark(turn.tally)
         if turn.exit_code is ExitCode.VIOLATION:
             self._learn_violation(turn, spec.isolation or usual.isolation)
-        if self._can.chooses_faults:
+        if self._space.chooses_faults:
             lacks_files = self._is_diskless and any(map(needs_files, spec.asked_nemeses[:1]))
             if is_inconclusive and lacks_files:
                 return False
@@ -133,7 +135,7 @@ class Lessons:
 
     def _learn_violation(self, turn: Turn, level: str) -> None:
         spec = turn.spec
-        is_sql = self._can.system.client is ClientKind.SQL
+        is_sql = self._space.system.client is ClientKind.SQL
         is_anomaly = is_sql and not {*turn.found_by}.isdisjoint(ISOLATION_LEVELS)
         if is_anomaly and level not in self.failed_levels:
             self.failed_levels.add(level)
@@ -142,7 +144,7 @@ class Lessons:
         self.has_failed_with_faults |= bool(spec.nemeses) and not searches_states(spec)
         # A walk has few runs, so it cannot wait for three of them to show the same failure.
         is_walk = [parse_fault(name).family for name in spec.nemeses] == [WALK]
-        if self._can.walks and is_walk and any(map(needs_files, turn.faults)):
+        if self._space.walks and is_walk and any(map(needs_files, turn.faults)):
             reason = "one failed after a fault of a disk, so later walks have milder steps"
             self._retirement.reasons.setdefault(faults_of(spec), reason)
 
@@ -178,9 +180,9 @@ class Lessons:
         elif self._give_up(turn, usual):
             return False
         elif not self._worked:
-            self._can.workloads.clear()  # The system does not start, so more runs would not help.
-        if turn.exit_code is ExitCode.USAGE and spec.workload in self._can.workloads:
-            self._can.workloads.remove(spec.workload)  # The client has a mistake.
+            self._space.workloads.clear()  # The system does not start, so more runs would not help.
+        if turn.exit_code is ExitCode.USAGE and spec.workload in self._space.workloads:
+            self._space.workloads.remove(spec.workload)  # The client has a mistake.
         return True
 
     def _give_up(self, turn: Turn, usual: RunSpec) -> bool:

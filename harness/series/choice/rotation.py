@@ -1,4 +1,4 @@
-"""Chooses the load of a theme's next run. Each choice takes what has been used least."""
+"""Chooses the load of a scenario's next run. Each choice takes what has been used least."""
 
 from __future__ import annotations
 
@@ -10,8 +10,8 @@ from harness.core.history.payloads import LARGE, SMALL
 from harness.core.plan import RunSpec
 from harness.core.points import COPY_SEARCH
 from harness.core.transactions import LIST_APPEND, TRANSACTION_MODELS
-from harness.runs.series.repertoire import WEIGHTS, Repertoire, unless_given
-from harness.runs.series.themes import LOSSES, PLAIN_LOSSES, READS, Theme
+from harness.series.choice.scenarios import LOSSES, PLAIN_LOSSES, READS, Scenario
+from harness.series.choice.search_space import WEIGHTS, SearchSpace, unless_given
 from harness.sql.variety import GROUPS
 
 DEFAULT_LEVEL_WEIGHT = 2
@@ -19,50 +19,50 @@ DEFAULT_LEVEL_WEIGHT = 2
 
 
 class Rotation:
-    """Counts the uses of themes, workloads, data sets, isolation levels and forms of SQL.
+    """Counts the uses of scenarios, workloads, data sets, isolation levels and forms of SQL.
 
     Attributes:
         runs: the number of runs so far.
-        turns: their number for each theme, by its name.
+        turns: their number for each scenario, by its name.
     """
 
-    def __init__(self, can: Repertoire) -> None:
+    def __init__(self, space: SearchSpace) -> None:
         self.runs = 0
         self.turns: Counter[str] = Counter()
-        self._can = can
+        self._space = space
         self._uses: Counter[object] = Counter()
 
-    def count(self, theme: str, spec: RunSpec) -> None:
-        """Counts a run of the theme with this name."""
-        self.turns[theme] += 1
+    def count(self, scenario: str, spec: RunSpec) -> None:
+        """Counts a run of the scenario with this name."""
+        self.turns[scenario] += 1
         if COPY_SEARCH in spec.nemeses:
             return  # Its few writes are no test of the workload.
         self.runs += 1
-        for context in ("any", theme, spec.dataset):
+        for context in ("any", scenario, spec.dataset):
             self._uses[context, spec.workload] += 1
         self._uses[spec.isolation] += 1
         for workload in ("any", spec.workload):
             self._uses[workload, spec.isolation, bool(spec.nemeses)] += 1
         self._uses[_sql_context(spec), spec.sql_variety] += 1
 
-    def uses(self, theme: Theme, workload: str) -> int:
-        """How many runs of a theme had this workload."""
-        return self._uses[theme.name, workload]
+    def uses(self, scenario: Scenario, workload: str) -> int:
+        """How many runs of a scenario had this workload."""
+        return self._uses[scenario.name, workload]
 
     def has_used_all_levels(self) -> bool:
         """Whether each isolation level besides the default has had a run."""
-        return all(self._uses[level] for level in self._can.levels[1:])
+        return all(self._uses[level] for level in self._space.levels[1:])
 
-    def load(self, theme: Theme, workloads: Sequence[str]) -> RunSpec:
+    def load(self, scenario: Scenario, workloads: Sequence[str]) -> RunSpec:
         """The user's options with a workload, a data set, and a level if there are no faults."""
-        can = self._can
-        is_large = theme.datasets[self.turns[theme.name] % len(theme.datasets)] == LARGE
-        workload = self._workload(theme, workloads)
-        if is_large and theme.wants == LOSSES:
+        space = self._space
+        is_large = scenario.datasets[self.turns[scenario.name] % len(scenario.datasets)] == LARGE
+        workload = self._workload(scenario, workloads)
+        if is_large and scenario.wants == LOSSES:
             workload = self._large_workload(workloads) or workload
-        dataset = LARGE if is_large and can.has_large_data(workload) else SMALL
-        spec = unless_given(replace(can.spec, workload=workload), dataset=dataset)
-        if theme.faults == "" and self.runs:  # The first run must not fail for an unusual level.
+        dataset = LARGE if is_large and space.has_large_data(workload) else SMALL
+        spec = unless_given(replace(space.spec, workload=workload), dataset=dataset)
+        if scenario.faults == "" and self.runs:  # The first run must not fail for an unusual level.
             spec = replace(spec, isolation=self._level(workload))
         return spec
 
@@ -70,24 +70,24 @@ class Rotation:
         """The group of SQL forms for a run."""
         return min(GROUPS, key=lambda name: self._uses[_sql_context(spec), (name,)])
 
-    def _workload(self, theme: Theme, workloads: Sequence[str]) -> str:
-        """A theme gets one of the workloads that it wants in two of three turns.
+    def _workload(self, scenario: Scenario, workloads: Sequence[str]) -> str:
+        """A scenario gets one of the workloads that it wants in two of three turns.
 
         A walk gets transactions last. They often run at the leader, and hide a node's own copy.
         Its first other workload has registers, because only these are overwritten and deleted.
         """
-        wants = theme.wants
+        wants = scenario.wants
         if wants == LOSSES and not {*wants} & {*workloads}:
             wants = READS  # The final reads of registers still show more losses than a watch.
-        wanted = [name for name in workloads if name in wants and self.turns[theme.name] % 3 < 2]
-        if theme.is_walk:
-            is_other_turn = not wanted and self.turns[theme.name] % 6 == 2
+        wanted = [name for name in workloads if name in wants and self.turns[scenario.name] % 3 < 2]
+        if scenario.is_walk:
+            is_other_turn = not wanted and self.turns[scenario.name] % 6 == 2
             wanted = [name for name in workloads if name in READS] if is_other_turn else wanted
             wanted = [name for name in wanted if name in PLAIN_LOSSES] or wanted
 
         def use(name: str) -> tuple[float, float, bool]:
-            own = self.uses(theme, name) / WEIGHTS.get(name, 1)
-            return own, self._weighted_use(name), theme.is_walk and name in TRANSACTION_MODELS
+            own = self.uses(scenario, name) / WEIGHTS.get(name, 1)
+            return own, self._weighted_use(name), scenario.is_walk and name in TRANSACTION_MODELS
 
         return min(wanted or workloads, key=use)
 
@@ -97,9 +97,9 @@ class Rotation:
         Registers come first if the client can delete, because no other workload deletes. Their old
         keys are seldom overwritten, so they show losses too.
         """
-        wanted = (*READS, *LOSSES) if self._can.deletes else LOSSES
+        wanted = (*READS, *LOSSES) if self._space.deletes else LOSSES
         return min(
-            (name for name in workloads if name in wanted and self._can.has_large_data(name)),
+            (name for name in workloads if name in wanted and self._space.has_large_data(name)),
             key=lambda name: (self._uses[LARGE, name], name not in READS, self._weighted_use(name)),
             default=None,
         )
@@ -112,8 +112,8 @@ class Rotation:
 
         At read committed, only they show a conditional write that is not atomic.
         """
-        levels = self._can.levels
-        has_faults = bool(self._can.spec.nemeses) and not self._can.chooses_faults
+        levels = self._space.levels
+        has_faults = bool(self._space.spec.nemeses) and not self._space.chooses_faults
 
         def use(level: str) -> tuple[float, bool, int]:
             weight = DEFAULT_LEVEL_WEIGHT if level == levels[0] else 1

@@ -1,7 +1,7 @@
 """The table from which a suite chooses: kinds of runs, and their shares of the time.
 
 ``all`` gives each fault one turn. Most real bugs need one fault many times, and a frequent bug ends
-a run before a rare one shows. So most themes repeat a few faults that belong together.
+a run before a rare one shows. So most scenarios repeat a few faults that belong together.
 
 The shares are fixed. A choice by new points, log lines and answers finds no more of the simulated
 Raft's seeded bugs, and finds some later, because a short suite has too few runs to learn from.
@@ -13,7 +13,7 @@ from dataclasses import dataclass, replace
 
 from harness.core.history.payloads import LARGE, SMALL
 from harness.core.transactions import TRANSACTION_MODELS
-from harness.runs.series.repertoire import WALK, Repertoire
+from harness.series.choice.search_space import WALK, SearchSpace
 
 LOSSES = ("list-append", "append", "set", "log", "job-queue")
 """Workloads in which no later write can hide a lost one."""
@@ -29,18 +29,18 @@ LARGE_FIRST = (LARGE, SMALL)
 
 
 @dataclass(frozen=True, slots=True)
-class Theme:
+class Scenario:
     """A kind of run.
 
     Attributes:
-        faults: as for ``--nemesis``. The theme is skipped if the first fault is not possible, and
+        faults: as for ``--nemesis``. The scenario is skipped if the first fault is not possible, and
             the other faults are optional. None lets the swarm choose.
         seconds: the usual time limit.
-        wants: the workloads that the theme gets first.
+        wants: the workloads that the scenario gets first.
         nodes: the size of the cluster, if the system can have it.
         datasets: they take turns in this order.
         lengths: a factor for the time limit of each turn. Then they repeat.
-        shortest_s: the time that a verdict needs. If it is set, the theme gets a shorter run when
+        shortest_s: the time that a verdict needs. If it is set, the scenario gets a shorter run when
             the budget has no room for a whole one.
         milder: the faults that replace ``faults`` in turn, when these are no longer chosen.
         stretches: whether the speed of the servers replaces ``seconds`` after the suite's first
@@ -65,13 +65,13 @@ class Theme:
 
     @property
     def name(self) -> str:
-        """Identifies the theme in stored results."""
+        """Identifies the scenario in stored results."""
         return " ".join(map(str, (self.faults, self.seconds, self.nodes, *self.wants[:1])))
 
 
 @dataclass(frozen=True, slots=True)
 class Group:
-    """Themes that take turns within one share of the time.
+    """Scenarios that take turns within one share of the time.
 
     Attributes:
         share: it counts in proportion to the shares of the other groups that have a possible run.
@@ -81,37 +81,37 @@ class Group:
 
     name: str
     share: float
-    themes: tuple[Theme, ...]
+    scenarios: tuple[Scenario, ...]
     least_budget_s: float = 0.0
     is_urgent: bool = False
 
 
-ALL = Theme("all", 20, LOSSES, shortest_s=15)
-QUIET = Theme("", 15, rate=1000.0, lengths=(*[1] * 18, 2, 4))
+ALL = Scenario("all", 20, LOSSES, shortest_s=15)
+QUIET = Scenario("", 15, rate=1000.0, lengths=(*[1] * 18, 2, 4))
 """Races need many operations and no fault. Most runs are short, because there are many loads."""
 TRANSACTIONS = replace(QUIET, wants=tuple(sorted(TRANSACTION_MODELS)))
-STATES = Theme("crash:every", 30, LOSSES, nodes=1, shortest_s=15)
+STATES = Scenario("crash:every", 30, LOSSES, nodes=1, shortest_s=15)
 """It searches the crash states of one node."""
 
-_RESTARTS = Theme("restart,snapshot,kill", 40, LOSSES, nodes=1, datasets=LARGE_FIRST)
-_POWER = Theme("power:all,snapshot", 10, LOSSES, "brutal", nodes=1)
-_LOST_SYNC = Theme("disk:lost-sync", 10, LOSSES, "brutal", nodes=1)
-_IO_ERROR = Theme("disk:io-error", 10, LOSSES, "brutal", nodes=1)
-_SLOW_READERS = Theme(
+_RESTARTS = Scenario("restart,snapshot,kill", 40, LOSSES, nodes=1, datasets=LARGE_FIRST)
+_POWER = Scenario("power:all,snapshot", 10, LOSSES, "brutal", nodes=1)
+_LOST_SYNC = Scenario("disk:lost-sync", 10, LOSSES, "brutal", nodes=1)
+_IO_ERROR = Scenario("disk:io-error", 10, LOSSES, "brutal", nodes=1)
+_SLOW_READERS = Scenario(
     "awkward-clients:stop-reading,snapshot", 25, WATCHES, "brutal", 500.0, 1, LARGE_FIRST
 )
-_CRASH = Theme("crash", 25, LOSSES, rate=300.0, milder=("crash:kill",))
-_LATE = Theme("late:leader", 30, READS)
-_FULL_DISK = Theme("disk:full", 15, LOSSES, "brutal")
-_AWKWARD = Theme("awkward-clients", 15, LOSSES, "brutal")
-_HOLDS = Theme("pause:threads", 30, LOSSES, rate=500.0)
-_CLOCKS = Theme("partition,clock", 20, READS)
-_CHURN = Theme("churn,slow,answers", 20, LOSSES)
-_CALLS = Theme("calls", 25, LOSSES)
-_FUNCTIONS = Theme("crash:function", 25, LOSSES, rate=300.0)
-_SWARM = Theme(None, 20)
+_CRASH = Scenario("crash", 25, LOSSES, rate=300.0, milder=("crash:kill",))
+_LATE = Scenario("late:leader", 30, READS)
+_FULL_DISK = Scenario("disk:full", 15, LOSSES, "brutal")
+_AWKWARD = Scenario("awkward-clients", 15, LOSSES, "brutal")
+_HOLDS = Scenario("pause:threads", 30, LOSSES, rate=500.0)
+_CLOCKS = Scenario("partition,clock", 20, READS)
+_CHURN = Scenario("churn,slow,answers", 20, LOSSES)
+_CALLS = Scenario("calls", 25, LOSSES)
+_FUNCTIONS = Scenario("crash:function", 25, LOSSES, rate=300.0)
+_SWARM = Scenario(None, 20)
 
-_WALK = Theme(
+_WALK = Scenario(
     WALK,
     40,
     LOSSES,
@@ -125,13 +125,13 @@ _WALK = Theme(
 _NETWORK_WALK = replace(
     _WALK, faults="walk:network", seconds=25, nodes=5, datasets=(SMALL,), milder=()
 )
-_CLUSTER_STATES = Theme("crash:every", 75, LOSSES, datasets=LARGE_FIRST, shortest_s=45)
+_CLUSTER_STATES = Scenario("crash:every", 75, LOSSES, datasets=LARGE_FIRST, shortest_s=45)
 """Large data comes first, because only then are keys deleted, which a compaction can remove."""
-_COPIES = Theme("crash:copies", 10, (*PLAIN_LOSSES, *READS), datasets=(SMALL,))
+_COPIES = Scenario("crash:copies", 10, (*PLAIN_LOSSES, *READS), datasets=(SMALL,))
 """It takes only seconds, and tests the cause of a loss that a walk could only guess."""
 _CONFLICTS = replace(TRANSACTIONS, seconds=6)
 """Walks get transactions late, and have too little load for their conflicts."""
-_CLUSTER_THEMES = (
+_CLUSTER_SCENARIOS = (
     QUIET,
     ALL,
     replace(_WALK, wants=STREAMS),
@@ -152,7 +152,7 @@ CLUSTER = (
     Group("copies", 1, (_COPIES,), least_budget_s=120, is_urgent=True),
     Group("network walk", 27, (_NETWORK_WALK,)),
     Group("cluster states", 19, (_CLUSTER_STATES,), least_budget_s=120),
-    Group("cluster", 9, _CLUSTER_THEMES),
+    Group("cluster", 9, _CLUSTER_SCENARIOS),
     Group("states", 4, (STATES,)),
     Group("single node", 3, (_POWER, _RESTARTS, _LOST_SYNC, _SLOW_READERS, _IO_ERROR)),
 )
@@ -160,73 +160,73 @@ CLUSTER = (
 BESIDE_CLUSTER = 33
 """The share of a cluster's other services, and that of its isolation levels."""
 
-THEMES = (
+SCENARIOS = (
     ALL,
     QUIET,
     _RESTARTS,
     _POWER,
-    Theme("pause:leader", 20, READS),
+    Scenario("pause:leader", 20, READS),
     _CRASH,
-    Theme("kill:all,partition:one", 25, LOSSES, "brutal"),
-    Theme("snapshot", 10, STREAMS, "brutal"),
+    Scenario("kill:all,partition:one", 25, LOSSES, "brutal"),
+    Scenario("snapshot", 10, STREAMS, "brutal"),
     _LOST_SYNC,
     _LATE,
     _FULL_DISK,
     _AWKWARD,
     _HOLDS,
     _SLOW_READERS,
-    Theme("crash:kill", 25, LOSSES, rate=300.0, datasets=LARGE_FIRST),
+    Scenario("crash:kill", 25, LOSSES, rate=300.0, datasets=LARGE_FIRST),
     _CLOCKS,
-    Theme("restart,snapshot,action", 15),
-    Theme("membership,kill,snapshot", 20, datasets=LARGE_FIRST),
+    Scenario("restart,snapshot,action", 15),
+    Scenario("membership,kill,snapshot", 20, datasets=LARGE_FIRST),
     _IO_ERROR,
     _CHURN,
     _CALLS,
     _FUNCTIONS,
-    Theme("all", 40, nodes=5, shortest_s=15),
+    Scenario("all", 40, nodes=5, shortest_s=15),
     _SWARM,
 )
 """For a system that cannot walk, and for faults that the user has named."""
 
-SERVICE_THEMES = (
-    Theme("calls", 40, LOSSES),
-    Theme("calls:hold", 25, READS, shortest_s=15),
-    Theme("all", 30, LOSSES, shortest_s=15),
-    Theme("calls", 30),
+SERVICE_SCENARIOS = (
+    Scenario("calls", 40, LOSSES),
+    Scenario("calls:hold", 25, READS, shortest_s=15),
+    Scenario("all", 30, LOSSES, shortest_s=15),
+    Scenario("calls", 30),
     QUIET,
-    Theme("partition@each", 15, LOSSES),
-    Theme("pause@each", 15, READS),
-    Theme("kill@each", 15, LOSSES, "brutal"),
-    Theme("power:all@each", 10, LOSSES, "brutal"),
-    Theme("partition:reject@each", 15, LOSSES),
-    Theme("restart@each,answers@each", 20, LOSSES),
-    Theme("crash@each", 20, LOSSES, milder=("crash:kill@each",)),
-    Theme("pause:threads@each", 30, LOSSES),
-    Theme("slow@each", 15),
-    Theme("awkward-clients@each", 15, LOSSES),
-    Theme("all", 60, shortest_s=15),
+    Scenario("partition@each", 15, LOSSES),
+    Scenario("pause@each", 15, READS),
+    Scenario("kill@each", 15, LOSSES, "brutal"),
+    Scenario("power:all@each", 10, LOSSES, "brutal"),
+    Scenario("partition:reject@each", 15, LOSSES),
+    Scenario("restart@each,answers@each", 20, LOSSES),
+    Scenario("crash@each", 20, LOSSES, milder=("crash:kill@each",)),
+    Scenario("pause:threads@each", 30, LOSSES),
+    Scenario("slow@each", 15),
+    Scenario("awkward-clients@each", 15, LOSSES),
+    Scenario("all", 60, shortest_s=15),
 )
 
 
-def groups_for(can: Repertoire, budget_s: float) -> list[Group]:
+def groups_for(space: SearchSpace, budget_s: float) -> list[Group]:
     """The rows of the table that apply to a system."""
-    has_levels = len(can.levels) > 1
-    transactions = len({*can.workloads} & {*TRANSACTION_MODELS}) / len(can.workloads)
-    if can.walks:
+    has_levels = len(space.levels) > 1
+    transactions = len({*space.workloads} & {*TRANSACTION_MODELS}) / len(space.workloads)
+    if space.walks:
         groups = [
             *CLUSTER,
-            Group("services", BESIDE_CLUSTER if can.services else 0, SERVICE_THEMES),
+            Group("services", BESIDE_CLUSTER if space.services else 0, SERVICE_SCENARIOS),
             Group("transactions", BESIDE_CLUSTER if has_levels else 0, (TRANSACTIONS,)),
             Group("conflicts", bool(transactions), (_CONFLICTS,), is_urgent=True),
         ]
     else:
-        is_simple = can.sizes == [1] and not has_levels
+        is_simple = space.sizes == [1] and not has_levels
         groups = [
-            Group("themes", 50 if can.has_cluster else 0, THEMES),
-            Group("services", 50 if can.services else 0, SERVICE_THEMES),
+            Group("themes", 50 if space.has_cluster else 0, SCENARIOS),
+            Group("services", 50 if space.services else 0, SERVICE_SCENARIOS),
             Group("transactions", 50 * transactions, (TRANSACTIONS,)),
             Group("states", (36 if is_simple else 12) * (1 + transactions), (STATES,)),
         ]
-        if can.spec.is_embedded:  # Only a search tests causes, so even a short suite needs one.
+        if space.spec.is_embedded:  # Only a search tests causes, so even a short suite needs one.
             groups.insert(0, groups.pop())
     return [group for group in groups if group.share and budget_s >= group.least_budget_s]

@@ -20,9 +20,9 @@ from harness.core.util.rng import derive
 from harness.runs.plan import plugins
 from harness.runs.plan.branches import Branch
 from harness.runs.plan.system import ClientKind, System
-from harness.runs.series.driver import Listed
-from harness.runs.series.repertoire import unless_given
-from harness.runs.series.swarm import fitting_sizes, swarm, with_enough_nodes
+from harness.series.choice.search_space import unless_given
+from harness.series.choice.swarm import fitting_sizes, swarm, with_enough_nodes
+from harness.series.driver import Listed
 
 FIRST_FAULT_MS = 300
 """A run branches at this time, so that its faults begin without the usual warm-up."""

@@ -16,12 +16,12 @@ from harness.core.errors import UsageError
 from harness.core.plan import RunSpec
 from harness.core.transactions import TRANSACTION_MODELS
 from harness.runs.plan.prepare import prepare
-from harness.runs.series.driver import Listed, run_series
-from harness.runs.series.job import Job
-from harness.runs.series.side_by_side import on_real_nodes
-from harness.runs.series.suite_log import Progress
-from harness.runs.series.swarm import swarm
-from harness.runs.series.worker_pool import on_all_cores
+from harness.series.choice.swarm import swarm
+from harness.series.driver import Listed, run_series
+from harness.series.executors.side_by_side import on_real_nodes
+from harness.series.executors.worker_pool import on_all_cores
+from harness.series.job import Job
+from harness.series.suite_log import Progress
 from harness.suites.campaign import RunSummary, Score
 from harness.target.bugs import BUGS, UnknownBug, resolve
 

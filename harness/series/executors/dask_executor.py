@@ -27,9 +27,9 @@ from typing import TYPE_CHECKING
 from harness.core.errors import EnvironmentFailure
 from harness.core.plan import VM, RunSpec
 from harness.core.verdict import ExitCode
-from harness.runs.series.driver import POLL_S
-from harness.runs.series.job import SuiteJob
-from harness.runs.series.worker_pool import AHEAD
+from harness.series.driver import POLL_S
+from harness.series.executors.worker_pool import AHEAD
+from harness.series.job import SuiteJob
 from harness.suites.campaign import RunSummary
 
 if TYPE_CHECKING:

@@ -21,14 +21,14 @@ from harness.runs.plan.conflicts import MACHINE_OPTIONS
 from harness.runs.plan.hosting import Hosting
 from harness.runs.plan.prepare import prepare
 from harness.runs.plan.system_name import system_name
-from harness.runs.series.dask_executor import DaskExecutor
-from harness.runs.series.driver import Budget, Executor, Listed, run_series
-from harness.runs.series.exploration import Exploration
-from harness.runs.series.explorer import Explorer
-from harness.runs.series.job import SuiteJob
-from harness.runs.series.side_by_side import on_real_nodes
-from harness.runs.series.suite_log import SuiteLog
-from harness.runs.series.worker_pool import on_all_cores
+from harness.series.choice.explorer import Explorer
+from harness.series.driver import Budget, Executor, Listed, run_series
+from harness.series.executors.dask_executor import DaskExecutor
+from harness.series.executors.side_by_side import on_real_nodes
+from harness.series.executors.worker_pool import on_all_cores
+from harness.series.exploration import Exploration
+from harness.series.job import SuiteJob
+from harness.series.suite_log import SuiteLog
 from harness.store.full_disk import reporting_full_disk
 from harness.store.results import UNDER_WAY
 from harness.suites.campaign import Combination, RunSummary

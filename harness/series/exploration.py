@@ -10,9 +10,9 @@ from math import inf
 from harness.core.plan import RunSpec
 from harness.core.points import searches_states
 from harness.reports.suites import label
-from harness.runs.series.driver import Budget
-from harness.runs.series.explorer import Choice, Explorer
-from harness.runs.series.suite_log import SuiteLog
+from harness.series.choice.explorer import Choice, Explorer
+from harness.series.driver import Budget
+from harness.series.suite_log import SuiteLog
 from harness.suites.campaign import RunSummary
 from harness.suites.turns import Turn
 
@@ -86,7 +86,7 @@ class Exploration:
 
     def _remember(self, choice: Choice, run: RunSummary) -> bool:
         """Learns from a run, and stores its turn. Returns whether the choice fits the system."""
-        turn = Turn.of(choice.group, choice.theme, run)
+        turn = Turn.of(choice.group, choice.scenario, run)
         fits = self._explorer.learn(turn)
         if not (fits and turn.is_error):  # The user may correct an error before --resume.
             self._log.results.add_turn(self._log.number, turn)

@@ -17,7 +17,7 @@ from harness.core.util.rng import derive
 from harness.runs.plan.all_faults import suits_services
 from harness.runs.plan.schedule import can_plan
 from harness.runs.plan.system import ClientKind, System
-from harness.runs.series.repertoire import (
+from harness.series.choice.search_space import (
     SIZES,
     STRICTER,
     fits_client,

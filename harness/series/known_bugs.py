@@ -13,8 +13,8 @@ from harness.core.verdict import ExitCode
 from harness.runs.execute import completed, run_once
 from harness.runs.plan.prepare import prepare
 from harness.runs.plan.system import System
-from harness.runs.series.job import summary_of
 from harness.runtime import programs
+from harness.series.job import summary_of
 from harness.suites.campaign import RunSummary
 
 BUG, DOCUMENTED = "bug", "documented"

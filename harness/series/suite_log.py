@@ -19,8 +19,8 @@ from harness.privacy.public import public, redactor_for
 from harness.reports.suites import label, title
 from harness.reports.words import outcome, outcomes
 from harness.runs.deadline import AFTER_LOAD_S
-from harness.runs.series.dead_ends import DeadEnds
-from harness.runs.series.job import scope_of
+from harness.series.dead_ends import DeadEnds
+from harness.series.job import scope_of
 from harness.store import load_run
 from harness.store.full_disk import reporting_full_disk
 from harness.store.results import Results, unpack

@@ -27,11 +27,11 @@ from harness.runs.execute import completed, going_on, run_once, run_quietly
 from harness.runs.judge.descriptions import described
 from harness.runs.judge.verdict import of_seeds, that_count_in_a_search
 from harness.runs.plan.prepare import prepare
-from harness.runs.series.driver import Strategy, run_series
-from harness.runs.series.job import Job, KeptJob
-from harness.runs.series.side_by_side import on_real_nodes
-from harness.runs.series.worker_pool import on_all_cores
 from harness.runs.triage.steps import SERIES, triage
+from harness.series.driver import Strategy, run_series
+from harness.series.executors.side_by_side import on_real_nodes
+from harness.series.executors.worker_pool import on_all_cores
+from harness.series.job import Job, KeptJob
 from harness.store import load_run
 from harness.store.full_disk import full_disk_line, reporting_full_disk
 from harness.store.run import point_to_latest

@@ -9,8 +9,8 @@ from typing import TypeAlias
 
 from harness.core.plan import RunSpec
 from harness.core.util.processors import cores
-from harness.runs.series.driver import POLL_S, Executor
 from harness.runs.workers import Workers, result_of
+from harness.series.driver import POLL_S, Executor
 from harness.suites.campaign import RunSummary
 
 AnyJob: TypeAlias = Callable[[RunSpec], RunSummary]

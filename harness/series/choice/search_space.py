@@ -78,7 +78,7 @@ def fits_client(workload: str, system: System) -> bool:
     return system.client is ClientKind.BUILT_IN  # A program does not list its functions.
 
 
-class Repertoire:
+class SearchSpace:
     """The choices that the user's options leave open. The first of each list is the usual one.
 
     Raises:

@@ -17,13 +17,13 @@ from harness.core.plan import VM, RunSpec
 from harness.core.util.processors import cores
 from harness.core.verdict import ExitCode
 from harness.runs.plan.system import System
-from harness.runs.series.driver import POLL_S, Executor
-from harness.runs.series.headroom import Headroom
-from harness.runs.series.job import Job
-from harness.runs.series.repertoire import WALK
-from harness.runs.series.worker_pool import InProcess, Started
 from harness.runs.sharing import shared_by_options, written_outside
 from harness.runs.workers import Workers, result_of
+from harness.series.choice.search_space import WALK
+from harness.series.driver import POLL_S, Executor
+from harness.series.executors.headroom import Headroom
+from harness.series.executors.worker_pool import InProcess, Started
+from harness.series.job import Job
 from harness.suites.campaign import RunSummary
 
 MOST_PER_CORE = 4

@@ -1,1 +1,0 @@
-"""Makes many runs: swarms, suites, bisections, and the runs of seeded and known bugs."""

@@ -1,0 +1,1 @@
+"""Chooses the next run of a suite or a swarm."""
