@@ -10,8 +10,8 @@ from pathlib import Path
 from harness.core.run import RunRecord
 from harness.core.util.files import replace_file
 from harness.privacy.private_files import protect
+from harness.reports.exports.json_output import json_line
 from harness.reports.isolation import SCRIPT_FILE
-from harness.reports.json_output import json_line
 from harness.reports.model import ISSUE_FILE, Report, build
 
 __all__ = ["build", "json_line", "write", "write_if_possible"]
@@ -26,7 +26,11 @@ def write(run: RunRecord | Report, folder: Path) -> Path:
     Raises:
         OSError: the folder cannot be written.
     """
-    from harness.reports import html, issue, junit  # Their libraries load slowly.
+    from harness.reports.exports import (
+        issue,
+        junit,  # Their libraries load slowly.
+    )
+    from harness.reports.pages import html
 
     report = build(run)
     if folder == report.record.folder:

@@ -25,7 +25,7 @@ from harness.reports.words import fault_words, kind_words, shorten
 if TYPE_CHECKING:
     import networkx as nx
 
-    from harness.reports.script import Database
+    from harness.reports.sql.script import Database
 
 SCRIPT_FILE = "anomaly.sql"
 """The name of the script in the folder of a run."""
@@ -67,8 +67,8 @@ class Proof:
     @classmethod
     def of(cls, anomaly: Anomaly, promise: str, record: RunRecord | None) -> Proof:
         """The proof of an anomaly. Without the ``record``, processes and times are not known."""
-        from harness.reports.script import Database  # Most histories need no SQL.
-        from harness.reports.statements import Ran, what_ran
+        from harness.reports.sql.script import Database  # Most histories need no SQL.
+        from harness.reports.sql.statements import Ran, what_ran
 
         wanted = [it.index for it in anomaly.transactions]
         found = having(record.history.operations, "index", wanted) if record else ()
@@ -155,7 +155,7 @@ class Proof:
         return self.extras.attempt(f"SQL script of {self.anomaly.kind}", self._script, "")
 
     def _script(self) -> str:
-        from harness.reports.script import script
+        from harness.reports.sql.script import script
 
         why = [
             self.heading,

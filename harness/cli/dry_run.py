@@ -18,7 +18,7 @@ from harness.core.results.outline import Outline
 from harness.core.util.dry_run import skipped_steps
 from harness.core.verdict import ExitCode
 from harness.privacy.public import public, redactor_for
-from harness.reports.outline import lines
+from harness.reports.terminal.outline import lines
 from harness.reports.words import counted
 from harness.runs.plan.outline import outline_of, unknown_of, untested_of
 from harness.runs.plan.prepare import SystemRun, prepare

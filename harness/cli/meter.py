@@ -15,8 +15,8 @@ from rich.console import Console as Terminal
 from rich.live import Live
 from rich.text import Text
 
-from harness.reports.glyphs import fitting
-from harness.reports.plain import guarded
+from harness.reports.terminal.glyphs import fitting
+from harness.reports.terminal.plain import guarded
 from harness.reports.words import clean, count
 
 PARTS = 10

@@ -93,7 +93,7 @@ class NemesisTraits(_Traits):
     """The optional members of a nemesis."""
 
     colour = "other"
-    """The colour of its faults in the report, a name in ``reports/palette.py``."""
+    """The colour of its faults in the report, a name in ``reports/pages/palette.py``."""
     also_needs: tuple[str, ...] = ()
     """What the runtime must be able to do besides ``capability``."""
     by_name_on_real_nodes = False

@@ -45,7 +45,7 @@ from harness.engine import PreparedRun, Recording, run_phases
 from harness.engine.journal import Journal
 from harness.engine.liveness.overload import unless_unfinished
 from harness.histories.source import LATEST
-from harness.reports.console import Console
+from harness.reports.terminal.console import Console
 from harness.reports.words import folder_command
 from harness.runs.deadline import Deadline
 from harness.runs.homes import tidy_homes

@@ -9,7 +9,7 @@ from math import inf
 
 from harness.core.plan import RunSpec
 from harness.core.points import searches_states
-from harness.reports.suites import label
+from harness.reports.exports.suites import label
 from harness.series.choice.explorer import Choice, Explorer
 from harness.series.driver import Budget
 from harness.series.suite_log import SuiteLog

@@ -16,7 +16,7 @@ from harness.core.plan import RunSpec
 from harness.core.results.extras import FULL_DISK
 from harness.core.verdict import ExitCode, worst_exit
 from harness.privacy.public import public, redactor_for
-from harness.reports.suites import label, title
+from harness.reports.exports.suites import label, title
 from harness.reports.words import outcome, outcomes
 from harness.runs.deadline import AFTER_LOAD_S
 from harness.series.dead_ends import DeadEnds

@@ -12,7 +12,7 @@ import pytest
 
 from harness.core.units import SECOND
 from harness.core.util.dry_run import dry_run, skipped_steps
-from harness.reports import outline
+from harness.reports.terminal import outline
 from harness.reports.words import spec_command
 from harness.runtime.docker import compose
 from harness.runtime.docker.engine import Engine

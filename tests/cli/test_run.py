@@ -26,7 +26,7 @@ FAULTS = "partition:reject,kill:leader,clock:jump,resources:io"
 
 def test_the_correct_cluster_passes(runtime, firewall, tmp_path, monkeypatch) -> None:
     need(runtime)
-    monkeypatch.setattr("harness.reports.plain.COUNTS_EVERY_NS", 10**9)
+    monkeypatch.setattr("harness.reports.terminal.plain.COUNTS_EVERY_NS", 10**9)
     with first_fault_until(are_conclusive):
         done = harness(
             *("run", "--runtime", runtime, "--firewall", firewall, "--nemesis", FAULTS),

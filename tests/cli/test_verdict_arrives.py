@@ -44,7 +44,7 @@ BROKEN = {
     "seed": "1",
 }
 RUN = ("run", *(f"--{name}={it}" for name, it in BROKEN.items()))
-SCRIPT = "harness.reports.script.script"
+SCRIPT = "harness.reports.sql.script.script"
 
 
 def raising(error: BaseException) -> Callable[..., NoReturn]:

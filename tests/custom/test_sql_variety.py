@@ -18,7 +18,7 @@ from harness.core.protocols import WorkloadOptions
 from harness.core.transcripts import SentStep, Transcript
 from harness.core.verdict import Played
 from harness.reports.isolation import Proof
-from harness.reports.statements import bystanders, what_ran
+from harness.reports.sql.statements import bystanders, what_ran
 from harness.sql.dialects import DIALECTS, LISTS
 from harness.sql.forms import GUARDS, SAVEPOINT, UNDO, Form, conditional
 from harness.sql.script import answering

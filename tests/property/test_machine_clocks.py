@@ -29,7 +29,8 @@ from harness.core.plan import RunSpec
 from harness.core.protocols import Evidence, Limits
 from harness.core.units import MILLISECOND, SECOND
 from harness.core.verdict import Verdict
-from harness.reports import build, html
+from harness.reports import build
+from harness.reports.pages import html
 from harness.runs.execute import run_quietly
 from harness.runs.plan.prepare import prepare
 from harness.store import load_evidence, load_run

@@ -38,7 +38,7 @@ from harness.core.run import RunRecord
 from harness.core.transactions import TRANSACTION_MODELS
 from harness.core.verdict import LINEARIZABLE, CheckResult, Verdict
 from harness.histories.formats import read_history
-from harness.reports.console import Console
+from harness.reports.terminal.console import Console
 from harness.runs.judge.path import judge
 from harness.runs.judge.run_checks import Choices, run_checks
 from harness.runs.judge.verdict import ending

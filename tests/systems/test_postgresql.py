@@ -18,7 +18,7 @@ from psycopg.pq import PGconn, Ping
 
 from harness.core.errors import EnvironmentFailure
 from harness.reports.isolation import Proof
-from harness.reports.script import playable
+from harness.reports.sql.script import playable
 from harness.sql.forms import GUARDS
 from harness.store import load_run
 from tests.cli.commands import harness, until

@@ -239,7 +239,7 @@ class Nemesis(Protocol):
     capability: str
     """What the runtime must be able to do. See :meth:`Runtime.lacks`."""
     colour: str
-    """The colour of its faults in the report, from ``harness.reports.palette.FAULTS``."""
+    """The colour of its faults in the report, from ``harness.reports.pages.palette.FAULTS``."""
     variants: Mapping[str, Variant]
 
     def unfit(self, target: Target, *, simulated: bool) -> str | None:

@@ -30,8 +30,8 @@ from harness.engine import PreparedRun
 from harness.engine.runner import stop_servers
 from harness.engine.set_up import in_control, releasing, start
 from harness.reports.isolation import Proof, isolation_of
-from harness.reports.script import playable
-from harness.reports.statements import bystanders, what_ran
+from harness.reports.sql.script import playable
+from harness.reports.sql.statements import bystanders, what_ran
 from harness.runs.plan.prepare import SystemRun
 from harness.runs.plan.system import System
 from harness.sql.script import Script

@@ -11,7 +11,8 @@ from harness.core.results.settings import Settings
 from harness.core.run import RunRecord
 from harness.core.transcripts import SentStep, Transcript
 from harness.core.verdict import Verdict
-from harness.reports import build, final, issue
+from harness.reports import build, final
+from harness.reports.exports import issue
 from harness.reports.model import Report
 from harness.runs.triage.steps import triage
 from harness.sql.published_bugs import UPSERT_READ

@@ -9,8 +9,8 @@ from html.parser import HTMLParser
 from typing import Any
 
 from harness.core.run import RunRecord
-from harness.reports import html
 from harness.reports.model import build
+from harness.reports.pages import html
 
 
 class Page(HTMLParser):

@@ -15,7 +15,7 @@ from harness.core.run import Adequacy, Ending, RoleSpan, RunRecord
 from harness.core.units import MILLISECOND, SECOND
 from harness.core.values import Value, freeze
 from harness.core.verdict import Anomaly, CheckResult, ExitCode, LaneSegment, Verdict
-from harness.reports.console import Console
+from harness.reports.terminal.console import Console
 from harness.runs.triage.steps import triage
 
 FOLDER = Path("runs/register-partition+kill+clock/20261123T143000Z-7312946")

@@ -17,7 +17,7 @@ from hypothesis import strategies as st
 
 from harness.core.run import Ending
 from harness.core.verdict import ExitCode
-from harness.reports.annotations import SUMMARY_LIMIT, commands, emit, summary
+from harness.reports.exports.annotations import SUMMARY_LIMIT, commands, emit, summary
 from harness.reports.model import build
 from tests.unit.reports import golden, records
 from tests.unit.reports.records import HOSTILE

@@ -36,11 +36,13 @@ from harness.core.protocols import NodeStatus
 from harness.core.run import Ending, Noticed, RunRecord
 from harness.core.units import SECOND
 from harness.core.verdict import ExitCode, Verdict
-from harness.reports import html, json_output, junit, live
-from harness.reports.console import Console
+from harness.reports.exports import json_output, junit
 from harness.reports.model import build
-from harness.reports.plain import fault_line, guarded
-from harness.reports.progress import Progress
+from harness.reports.pages import html
+from harness.reports.terminal import live
+from harness.reports.terminal.console import Console
+from harness.reports.terminal.plain import fault_line, guarded
+from harness.reports.terminal.progress import Progress
 from tests.unit.reports import golden, records
 from tests.unit.reports.records import FAULTS, FOLDER, HOSTILE, PLAN, ROLES
 

@@ -11,9 +11,10 @@ from harness.core.faults import Effect, EffectSpan, FaultRecord, Proof
 from harness.core.operations import Call, History
 from harness.core.results.copies import Copies, Copy
 from harness.core.units import SECOND
-from harness.reports import build, final, write_picture
+from harness.reports import build, final
 from harness.reports.copies import count_words, dots
 from harness.reports.opening import opening
+from harness.reports.pages import write_picture
 from tests.unit.reports import records
 from tests.unit.reports.counted import EARLIER, WRITE, copies, lost_write, passed, stored
 from tests.unit.reports.pages import data_of, page

@@ -13,8 +13,10 @@ from harness.core.run import RunRecord
 from harness.core.units import SECOND
 from harness.engine.liveness import process_watch
 from harness.privacy.public import public_record
-from harness.reports import build, events, html, issue
-from harness.reports.clues import clues
+from harness.reports import build
+from harness.reports.exports import issue
+from harness.reports.pages import events, html
+from harness.reports.pages.clues import clues
 from harness.store import node_logs
 from tests.unit.reports import records
 from tests.unit.reports.logs import with_logs

@@ -16,8 +16,10 @@ from harness.core.operations import History
 from harness.core.results.explanation import Estimate, Explanation
 from harness.core.results.settings import Settings
 from harness.core.run import RunRecord
-from harness.reports import build, final, html, issue, json_line, junit, lanes, overview
+from harness.reports import build, final, json_line
 from harness.reports.counterexample import counterexample_of
+from harness.reports.exports import issue, junit
+from harness.reports.pages import html, lanes, overview
 from harness.reports.probability import MOST_LABELS, Curve, percent
 from harness.runs.judge.verdict import with_doubt
 from harness.runs.triage.steps import triage

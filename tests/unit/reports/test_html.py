@@ -16,9 +16,9 @@ from harness import reports
 from harness.core.operations import Call, History, Operation, Outcome
 from harness.core.units import MILLISECOND, SECOND
 from harness.core.verdict import Verdict
-from harness.reports import html
 from harness.reports.figures import KEPT_LIMIT, SLOWEST, figures
 from harness.reports.model import build
+from harness.reports.pages import html
 from harness.runs.judge.descriptions import described
 from tests.unit.reports import records
 from tests.unit.reports.pages import Page, data_of, page, unpacked

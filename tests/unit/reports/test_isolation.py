@@ -19,10 +19,12 @@ from harness.core.operations import Call, History, Operation, Outcome
 from harness.core.results import causes as ids
 from harness.core.run import RunRecord
 from harness.core.verdict import Anomaly, ExitCode, Verdict
-from harness.reports import build, cycle, final, html, issue, junit, steps
-from harness.reports.annotations import commands
-from harness.reports.console import Console
+from harness.reports import build, final, steps
+from harness.reports.exports import issue, junit
+from harness.reports.exports.annotations import commands
 from harness.reports.isolation import Proof
+from harness.reports.pages import cycle, html
+from harness.reports.terminal.console import Console
 from harness.result import result_of
 from harness.store import load_run
 from tests.unit.reports import golden, records

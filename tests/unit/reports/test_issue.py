@@ -21,8 +21,9 @@ from harness.core.results.settings import Settings
 from harness.core.results.setup import CLIENT, REPLAYS, SEEDS, SERVER, SUITE, Repeats, Setup, Source
 from harness.core.run import RunRecord
 from harness.debug.repeats import note_replays
-from harness.reports import build, issue, log_excerpt, markdown
-from harness.reports.events import merged_events
+from harness.reports import build
+from harness.reports.exports import issue, log_excerpt, markdown
+from harness.reports.pages.events import merged_events
 from harness.runs.setup import packages
 from harness.runs.setup.recorder import SetupRecorder
 from harness.store import load_run

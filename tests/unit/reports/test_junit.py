@@ -15,7 +15,7 @@ from harness.checker.checks.registry import CHECKERS
 from harness.core.protocols import Evidence, Limits
 from harness.core.run import Ending
 from harness.core.verdict import ExitCode, Verdict
-from harness.reports import junit
+from harness.reports.exports import junit
 from harness.reports.model import build
 from harness.runs.judge.run_checks import run_checks
 from tests.unit.reports import golden, records

@@ -11,7 +11,9 @@ from harness.core.results.causes import Cause
 from harness.core.results.defects import Defect, Harm
 from harness.core.results.settings import Settings
 from harness.core.run import RunRecord
-from harness.reports import build, final, html, issue
+from harness.reports import build, final
+from harness.reports.exports import issue
+from harness.reports.pages import html
 from tests.unit.reports import records
 from tests.unit.reports.walks import walked
 

@@ -19,11 +19,12 @@ from harness.core.operations import Call, History, Operation, Outcome
 from harness.core.run import RoleSpan, RunRecord
 from harness.core.units import MILLISECOND
 from harness.core.verdict import Anomaly, Disk, LaneSegment
-from harness.reports import lanes, overview, textline, timeline
+from harness.reports import textline
 from harness.reports.counterexample import Counterexample, counterexample_of
 from harness.reports.figures import figures
-from harness.reports.glyphs import fitting
 from harness.reports.model import build
+from harness.reports.pages import lanes, overview, timeline
+from harness.reports.terminal.glyphs import fitting
 from harness.reports.timescale import Need, scale
 from tests.unit.reports import golden, records
 from tests.unit.reports.records import HOSTILE, STALE, ms

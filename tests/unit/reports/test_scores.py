@@ -9,7 +9,7 @@ from xml.etree import ElementTree
 from harness.cli import cli
 from harness.core.plan import RunSpec
 from harness.core.verdict import ExitCode
-from harness.reports.scores import HEADS, to_html, to_json, to_markdown
+from harness.reports.pages.scores import HEADS, to_html, to_json, to_markdown
 from harness.suites.campaign import RunSummary, Score
 
 BUG = "early-ack"

@@ -11,12 +11,14 @@ from rich.console import Console as Terminal
 
 from harness.analysis.walk_suspects import likely_starts
 from harness.core.verdict import Anomaly
-from harness.reports import final, html, issue, steps
-from harness.reports.json_output import json_line
-from harness.reports.live import panel
+from harness.reports import final, steps
+from harness.reports.exports import issue
+from harness.reports.exports.json_output import json_line
 from harness.reports.model import build, fault_summary
-from harness.reports.progress import Progress
+from harness.reports.pages import html
 from harness.reports.story import MOST_NEAR
+from harness.reports.terminal.live import panel
+from harness.reports.terminal.progress import Progress
 from harness.runs.triage.steps import triage
 from tests.unit.reports.records import stale_read, valid
 from tests.unit.reports.walks import scene, walked

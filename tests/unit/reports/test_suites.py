@@ -16,8 +16,9 @@ from harness.core.plan import RunSpec
 from harness.core.results import causes
 from harness.core.run import Listed
 from harness.core.verdict import ExitCode
-from harness.reports import index, suites
-from harness.reports.suite_screen import Summary
+from harness.reports.exports import suites
+from harness.reports.pages import index
+from harness.reports.terminal.suite_screen import Summary
 from harness.runs.judge.verdict import of_suite
 from harness.series.suite_log import SuiteLog
 from harness.store.results import Results

@@ -13,13 +13,15 @@ from harness.core.operations import MISMATCH, Call, History, Outcome
 from harness.core.results.setup import Setup
 from harness.core.run import RoleSpan, RunRecord
 from harness.core.verdict import Anomaly, LaneSegment
-from harness.reports import build, final, html, issue, timeline
-from harness.reports.embedded import skewed_clocks
-from harness.reports.events import merged_events
+from harness.reports import build, final
+from harness.reports.exports import issue
 from harness.reports.model import fault_summary
-from harness.reports.plain import fault_line
-from harness.reports.step_table import StepTable
-from harness.reports.svg import text_width
+from harness.reports.pages import html, timeline
+from harness.reports.pages.embedded import skewed_clocks
+from harness.reports.pages.events import merged_events
+from harness.reports.pages.step_table import StepTable
+from harness.reports.pages.svg import text_width
+from harness.reports.terminal.plain import fault_line
 from harness.runs.judge.adequacy import adequacy
 from harness.runs.judge.verdict import ending
 from tests.unit.reports import records

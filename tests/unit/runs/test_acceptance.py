@@ -22,7 +22,9 @@ from harness.core.results.defects import Defect, Harm, Sighting, id_of
 from harness.core.run import Noticed, RunRecord
 from harness.core.verdict import UNJUDGED, Anomaly, CheckResult, ExitCode, Verdict
 from harness.debug.shrink.walk_replays import compared_violations
-from harness.reports import annotations, build, final, html, json_line, junit
+from harness.reports import build, final, json_line
+from harness.reports.exports import annotations, junit
+from harness.reports.pages import html
 from harness.runs.judge.verdict import ending, ending_again
 from harness.runs.plan.all_faults import loses_unsynced
 from harness.runs.triage import cause

@@ -10,7 +10,7 @@ from harness.core.points import CRASH_POINT
 from harness.core.results import causes
 from harness.core.verdict import ExitCode
 from harness.core.walks import SITUATION
-from harness.reports.suites import coverage
+from harness.reports.exports.suites import coverage
 from harness.runs.plan.options import spec_from
 from harness.series.choice.explorer import Explorer
 from harness.series.choice.scenarios import CLUSTER, SCENARIOS, SERVICE_SCENARIOS

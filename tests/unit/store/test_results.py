@@ -21,7 +21,7 @@ from hypothesis import strategies as st
 from harness.core.errors import EnvironmentFailure, UsageError
 from harness.core.plan import RunSpec
 from harness.core.verdict import ExitCode
-from harness.reports.suites import coverage
+from harness.reports.exports.suites import coverage
 from harness.series.job import scope_of
 from harness.series.suite_log import SuiteLog
 from harness.store.results import Results, pack, unpack

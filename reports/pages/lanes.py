@@ -20,9 +20,9 @@ from harness.core.verdict import Anomaly
 from harness.core.walks import walks_of
 from harness.reports.counterexample import Counterexample, overlaps
 from harness.reports.node_states import CUT_OFF, PAUSED, absences
-from harness.reports.palette import fault_colour
+from harness.reports.pages.palette import fault_colour
+from harness.reports.pages.svg import Picture, text_width
 from harness.reports.story import banded_faults
-from harness.reports.svg import Picture, text_width
 from harness.reports.words import clean, instant, joined, numeral, shorten, split_words
 
 WIDTH = 1080.0

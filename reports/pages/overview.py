@@ -9,16 +9,16 @@ from markupsafe import Markup
 
 from harness.core.results.copies import Copies
 from harness.core.units import MILLISECOND, show_ms
-from harness.reports import lanes
 from harness.reports.copies import copies_of, count_words, dots
-from harness.reports.embedded import decades
 from harness.reports.figures import Figures
-from harness.reports.lanes import LEFT, WIDTH, Frame
 from harness.reports.model import Report
-from harness.reports.palette import fault_colour
+from harness.reports.pages import lanes
+from harness.reports.pages.embedded import decades
+from harness.reports.pages.lanes import LEFT, WIDTH, Frame
+from harness.reports.pages.palette import fault_colour
+from harness.reports.pages.svg import Picture, text_width
 from harness.reports.probability import percent
 from harness.reports.story import banded_faults
-from harness.reports.svg import Picture, text_width
 from harness.reports.words import counted, shorten
 
 HEIGHT = 170.0

@@ -27,17 +27,17 @@ from harness.core.run import RunRecord
 from harness.privacy.public import public, public_record, redactor_for
 from harness.privacy.redaction import Redactor
 from harness.reports import final
-from harness.reports.glyphs import fitting
 from harness.reports.model import Report, build
-from harness.reports.plain import PlainView, guarded
-from harness.reports.progress import Progress
 from harness.reports.screen import HEIGHT
+from harness.reports.terminal.glyphs import fitting
+from harness.reports.terminal.plain import PlainView, guarded
+from harness.reports.terminal.progress import Progress
 from harness.reports.words import clean, outcome_style
 
 if TYPE_CHECKING:
     from rich.console import Console as Terminal
 
-    from harness.reports.live import LiveView
+    from harness.reports.terminal.live import LiveView
 
 
 TONES = {"good": "bold green", "bad": "bold red", "warn": "bold yellow"}
@@ -87,7 +87,7 @@ class Console:
         self._redactor = Redactor()
         self._view: PlainView | LiveView = PlainView(self.say)
         if self._terminal is not None:
-            from harness.reports.live import LiveView
+            from harness.reports.terminal.live import LiveView
 
             self._view = LiveView(self._terminal, self.say)
 

@@ -16,8 +16,8 @@ from harness.core.points import searches_states
 from harness.core.results.outcome import ACCEPTED, RunOutcome
 from harness.core.walks import SITUATION
 from harness.reports import findings
-from harness.reports.annotations import fenced, inline
-from harness.reports.junit import add_case, document
+from harness.reports.exports.annotations import fenced, inline
+from harness.reports.exports.junit import add_case, document
 from harness.reports.model import ISSUE_FILE
 from harness.reports.words import (
     cause_label,

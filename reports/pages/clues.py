@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from harness.analysis.log_entries import TRACEBACK, Level, level_of, shape_of
 from harness.core.cluster.node_logs import ESCAPE
 from harness.core.units import SECOND, show_ms
-from harness.reports.events import LOG, LOG_WARNING, NEAR_NS, PROOF, REPEAT, SHORT, Event
+from harness.reports.pages.events import LOG, LOG_WARNING, NEAR_NS, PROOF, REPEAT, SHORT, Event
 
 MOST = 4
 MOST_CANDIDATES = 2000

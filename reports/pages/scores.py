@@ -6,7 +6,7 @@ import json
 from collections.abc import Mapping, Sequence
 from math import inf
 
-from harness.reports.html import page
+from harness.reports.pages.html import page
 from harness.reports.words import spec_command
 from harness.suites.campaign import RunSummary, Score, cost_of_finding, time_to_violation
 

@@ -11,8 +11,8 @@ from urllib.parse import quote
 
 from harness.core.results.outcome import ACCEPTED, RunOutcome
 from harness.core.run import Listed
-from harness.reports import suites
-from harness.reports.html import page
+from harness.reports.exports import suites
+from harness.reports.pages.html import page
 from harness.reports.words import count, counted
 from harness.suites.campaign import Failure, Suite
 

@@ -27,9 +27,9 @@ from harness.core.nemeses.names import fault_name
 from harness.core.units import show_ms
 from harness.core.verdict import Verdict
 from harness.core.walks import ordinary_faults
-from harness.reports.plain import FAIL, INFO, OK, has_failed, lines_of
-from harness.reports.progress import Progress
 from harness.reports.screen import folded
+from harness.reports.terminal.plain import FAIL, INFO, OK, has_failed, lines_of
+from harness.reports.terminal.progress import Progress
 from harness.reports.words import clean, outcome_style, shorten, so_far, split_words
 
 BAR = 38

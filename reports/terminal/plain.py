@@ -19,7 +19,7 @@ from harness.core.events import (
 from harness.core.faults import PART_OF, FaultRecord
 from harness.core.units import SECOND
 from harness.reports.figures import OUTCOMES
-from harness.reports.progress import Progress
+from harness.reports.terminal.progress import Progress
 from harness.reports.words import (
     fault_words,
     noticed_words,

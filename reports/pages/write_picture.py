@@ -15,9 +15,9 @@ from harness.core.results.copies import Copy
 from harness.core.run import RoleSpan, RunRecord
 from harness.core.walks import LEADER
 from harness.reports.copies import FollowedWrite
-from harness.reports.lanes import LEFT, WIDTH, fitted
 from harness.reports.node_states import CUT_OFF, DOWN, PAUSED, absences, new_leaders
-from harness.reports.svg import Picture, text_width
+from harness.reports.pages.lanes import LEFT, WIDTH, fitted
+from harness.reports.pages.svg import Picture, text_width
 from harness.reports.timescale import Scale, scale
 from harness.reports.words import instant, shorten
 

@@ -24,7 +24,7 @@ from harness.core.plan import Plan, RunSpec
 from harness.core.transactions import APPEND, DELETE, READ, SELECT, WRITE, Step
 from harness.core.values import Value, show
 from harness.core.verdict import Anomaly
-from harness.reports.interleaving import (
+from harness.reports.sql.interleaving import (
     BEGIN,
     END,
     Event,
@@ -33,8 +33,8 @@ from harness.reports.interleaving import (
     is_read,
     rows_of,
 )
-from harness.reports.serial_orders import may_be_serial
-from harness.reports.statements import Ran
+from harness.reports.sql.serial_orders import may_be_serial
+from harness.reports.sql.statements import Ran
 from harness.reports.words import clean, counted, joined, shorten
 from harness.sql import dialects as sql
 from harness.sql.forms import attempts

@@ -21,8 +21,8 @@ from harness.reports.counterexample import (
     decisive,
     segment_words,
 )
-from harness.reports.palette import fault_colour
-from harness.reports.svg import Picture, text_width
+from harness.reports.pages.palette import fault_colour
+from harness.reports.pages.svg import Picture, text_width
 from harness.reports.timescale import Need, Scale, scale
 from harness.reports.words import counted, fault_span, fault_words, instant, numeral, shorten
 

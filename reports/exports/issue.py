@@ -20,7 +20,8 @@ from harness.core.results.settings import HIDDEN
 from harness.core.results.setup import CLIENT, REPLAYS, SEEDS, SERVER, SHRUNK, SUITE, Setup, Source
 from harness.core.units import SECOND
 from harness.core.verdict import REMARK, Anomaly
-from harness.reports import crashes, log_excerpt, markdown, sequence, steps
+from harness.reports import crashes, sequence, steps
+from harness.reports.exports import log_excerpt, markdown
 from harness.reports.model import Report
 from harness.reports.words import counted, folder_command, instant, run_command, shorten
 

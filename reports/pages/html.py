@@ -21,31 +21,20 @@ from harness.core.isolation import describe_level
 from harness.core.nemeses.names import fault_name
 from harness.core.units import show_ms
 from harness.core.verdict import Anomaly, CheckResult
-from harness.reports import (
-    crashes,
-    cycle,
-    embedded,
-    final,
-    findings,
-    issue,
-    lanes,
-    overview,
-    timeline,
-    waits,
-    words,
-    write_picture,
-)
-from harness.reports.clues import clues
+from harness.reports import crashes, final, findings, waits, words
 from harness.reports.copies import copies_of, count_words, name_in
 from harness.reports.counterexample import LEFT_OUT, decisive, segment_words
-from harness.reports.events import KINDS, OPERATION, PART, REPEAT, Event, merged_events
+from harness.reports.exports import issue
 from harness.reports.figures import Figures, figures
 from harness.reports.isolation import LEVEL_WORDS
 from harness.reports.model import Report, clock_words, fault_summary, run_name
 from harness.reports.opening import opening
-from harness.reports.palette import properties
+from harness.reports.pages import cycle, embedded, lanes, overview, timeline, write_picture
+from harness.reports.pages.clues import clues
+from harness.reports.pages.events import KINDS, OPERATION, PART, REPEAT, Event, merged_events
+from harness.reports.pages.palette import properties
+from harness.reports.pages.step_table import StepTable
 from harness.reports.sequence import grid
-from harness.reports.step_table import StepTable
 from harness.reports.story import banded_faults
 from harness.reports.words import clean, counted, fault_words, numeral
 

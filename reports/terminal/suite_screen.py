@@ -11,7 +11,8 @@ from pathlib import Path
 from harness.core.results.causes import Cause
 from harness.core.results.outcome import RunOutcome
 from harness.core.verdict import ExitCode
-from harness.reports import findings, suites
+from harness.reports import findings
+from harness.reports.exports import suites
 from harness.reports.screen import HEIGHT, height, title_line, wrapped
 from harness.reports.textline import WIDTH
 from harness.reports.words import (

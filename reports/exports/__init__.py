@@ -1,0 +1,1 @@
+"""Files for other programs: JSON, JUnit XML, Markdown and GitHub annotations."""

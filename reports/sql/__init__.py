@@ -1,0 +1,1 @@
+"""A violation of an isolation level as a SQL script."""

@@ -1,0 +1,1 @@
+"""Output on a terminal or in a CI log."""
