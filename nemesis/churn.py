@@ -22,7 +22,7 @@ from harness.core.util.clock import here
 from harness.core.values import Value
 from harness.nemesis.faults import REFUSED, give_up_if_late, having, state_of, until
 from harness.nemesis.kill import KillFault
-from harness.nemesis.partition import PartitionFault
+from harness.nemesis.network.partition import PartitionFault
 from harness.nemesis.planner import Draft, Family, log_uniform
 from harness.nemesis.selectors import DOWN, majority
 

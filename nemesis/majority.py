@@ -41,7 +41,8 @@ from harness.nemesis.faults import (
 )
 from harness.nemesis.intact import ask_voters
 from harness.nemesis.kill import KillFault, PowerFault
-from harness.nemesis.partition import PartitionFault
+from harness.nemesis.network.partition import PartitionFault
+from harness.nemesis.network.shapes import RANDOM, Cut, across, between
 from harness.nemesis.planner import Draft, Family
 from harness.nemesis.selectors import (
     DOWN,
@@ -53,7 +54,6 @@ from harness.nemesis.selectors import (
     majority,
     patience,
 )
-from harness.nemesis.shapes import RANDOM, Cut, across, between
 
 GAPS_S = (0.02, 0.03, 0.05, 0.1, 0.3, 0.7)
 """The times between additional writes. Most are early, because a leader may soon step down."""

@@ -53,7 +53,8 @@ from harness.nemesis.faults import (
     wait_to_begin,
 )
 from harness.nemesis.intact import DAMAGED
-from harness.nemesis.links import COUNTERS, grown
+from harness.nemesis.network.links import COUNTERS, grown
+from harness.nemesis.network.shapes import between
 from harness.nemesis.planner import Draft, Family
 from harness.nemesis.rounds.pace import (
     ASK_S,
@@ -66,7 +67,6 @@ from harness.nemesis.rounds.pace import (
 )
 from harness.nemesis.selectors import DOWN, LEADER_WAIT_S, Who
 from harness.nemesis.servers import crash, restart
-from harness.nemesis.shapes import between
 from harness.nemesis.shortage import CrashRiskFault
 
 STEERING = "steering"

@@ -22,9 +22,7 @@ from harness.core.protocols import (
     Target,
     Variant,
 )
-from harness.nemesis.faults import REFUSED, until
-from harness.nemesis.intact import MEMBERS, NO_VOTE, catch_up, leaves_majority
-from harness.nemesis.membership import (
+from harness.nemesis.admin.membership import (
     CHANGING,
     all_vote,
     announce_change,
@@ -32,7 +30,9 @@ from harness.nemesis.membership import (
     try_all_vote,
     why_unfit,
 )
-from harness.nemesis.rejoin import member_operator
+from harness.nemesis.admin.rejoin import member_operator
+from harness.nemesis.faults import REFUSED, until
+from harness.nemesis.intact import MEMBERS, NO_VOTE, catch_up, leaves_majority
 from harness.nemesis.rounds.base import (
     POLL_S,
     STEERING,

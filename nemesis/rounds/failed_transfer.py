@@ -21,6 +21,7 @@ from harness.core.protocols import (
     Variant,
 )
 from harness.nemesis.faults import having
+from harness.nemesis.network.shapes import around, between
 from harness.nemesis.rounds.base import (
     POLL_S,
     Steering,
@@ -29,7 +30,6 @@ from harness.nemesis.rounds.base import (
     logs_of,
     transfer,
 )
-from harness.nemesis.shapes import around, between
 
 RESUME_S = 7.0
 """How long a fault waits for the next write. The availability check allows less time."""

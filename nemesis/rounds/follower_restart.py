@@ -12,6 +12,7 @@ from random import Random
 
 from harness.core.protocols import FaultContext, NodeStatus, Variant
 from harness.nemesis.faults import until
+from harness.nemesis.network.shapes import between
 from harness.nemesis.rounds.base import (
     POLL_S,
     Late,
@@ -23,7 +24,6 @@ from harness.nemesis.rounds.pace import (
     ELECTION_S,
     patience_s,
 )
-from harness.nemesis.shapes import between
 
 
 class BounceFault(SteeringFault):

@@ -13,8 +13,8 @@ from random import Random
 from harness.core.errors import NodeFailure
 from harness.core.faults import Effect
 from harness.core.protocols import FaultContext, NodeStatus, Variant
+from harness.nemesis.network.shapes import around, between
 from harness.nemesis.rounds.base import Steering, SteeringFault
-from harness.nemesis.shapes import around, between
 
 WRITING_S = 0.3
 """How long clients write before each round."""

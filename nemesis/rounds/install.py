@@ -16,10 +16,10 @@ from harness.core.protocols import FaultContext, NodeStatus
 from harness.core.util.tasks import shielded
 from harness.nemesis.disk import disks_of
 from harness.nemesis.faults import required, state_of, until
+from harness.nemesis.network.shapes import around
 from harness.nemesis.rounds.base import POLL_S, SteeringFault, compact, is_disturbed
 from harness.nemesis.rounds.pace import patience_s, writes_again
 from harness.nemesis.selectors import DOWN
-from harness.nemesis.shapes import around
 
 WRITES = 120
 """How many writes the follower should miss. They are enough for a small threshold of snapshots."""

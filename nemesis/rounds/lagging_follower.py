@@ -21,6 +21,7 @@ from harness.core.protocols import (
 )
 from harness.core.util.tasks import shielded
 from harness.nemesis.faults import serving, until
+from harness.nemesis.network.shapes import across, around, between
 from harness.nemesis.rounds.base import (
     POLL_S,
     Steering,
@@ -36,7 +37,6 @@ from harness.nemesis.rounds.pace import (
     writes_again,
 )
 from harness.nemesis.selectors import DOWN, majority
-from harness.nemesis.shapes import across, around, between
 
 START_S = 0.5
 STALL_S = 0.15

@@ -12,6 +12,7 @@ from random import Random
 from typing import Literal
 
 from harness.core.protocols import Fault, FaultContext, LogStatus, NodeStatus, ReportsLogs, Variant
+from harness.nemesis.network.shapes import between
 from harness.nemesis.rounds.base import (
     STEERING,
     Steering,
@@ -21,7 +22,6 @@ from harness.nemesis.rounds.base import (
 from harness.nemesis.rounds.stepwise import StepwiseFault
 from harness.nemesis.rounds.witness import WitnessFault
 from harness.nemesis.selectors import majority
-from harness.nemesis.shapes import between
 
 Rank = Callable[[LogStatus], tuple[int, ...]]
 

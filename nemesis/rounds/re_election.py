@@ -18,6 +18,7 @@ from harness.core.protocols import (
     Variant,
 )
 from harness.nemesis.faults import let_go, until
+from harness.nemesis.network.shapes import across, around, between
 from harness.nemesis.rounds.base import (
     Late,
     Steering,
@@ -33,7 +34,6 @@ from harness.nemesis.rounds.pace import (
     patience_s,
 )
 from harness.nemesis.selectors import DOWN, PAUSED, majority
-from harness.nemesis.shapes import across, around, between
 
 POLL_S = 0.005
 TRANSFER_S = 0.3

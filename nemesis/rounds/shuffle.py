@@ -22,11 +22,11 @@ from harness.core.protocols import (
     Variant,
 )
 from harness.nemesis.faults import REFUSED
+from harness.nemesis.network.shapes import around, between
 from harness.nemesis.rounds.base import Late, Steering, SteeringFault
 from harness.nemesis.rounds.pace import (
     ask_s,
 )
-from harness.nemesis.shapes import around, between
 
 SPEEDS = (0.0, 0.0, 0.1, 0.3)
 """The probabilities that a slow link delivers a waiting message in one step."""

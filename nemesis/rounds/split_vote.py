@@ -17,7 +17,8 @@ from harness.core.protocols import FaultContext, NodeStatus, Resolved, Variant
 from harness.core.units import MILLISECOND
 from harness.nemesis.faults import Ms, required
 from harness.nemesis.kill import KillFault
-from harness.nemesis.links import COUNTERS
+from harness.nemesis.network.links import COUNTERS
+from harness.nemesis.network.shapes import around, between
 from harness.nemesis.rounds.base import (
     Steering,
     SteeringFault,
@@ -27,7 +28,6 @@ from harness.nemesis.rounds.pace import (
     ASK_S,
 )
 from harness.nemesis.selectors import Who
-from harness.nemesis.shapes import around, between
 
 SETTLE_S = 0.1
 """How long the leader has to reach all followers at the same moment, before it is killed."""

@@ -12,6 +12,7 @@ from functools import partial
 from random import Random
 
 from harness.core.protocols import FaultContext, HasTransfer, NodeStatus, Variant
+from harness.nemesis.network.shapes import across, around, between
 from harness.nemesis.rounds.base import (
     Steering,
     SteeringFault,
@@ -20,7 +21,6 @@ from harness.nemesis.rounds.base import (
     transfer,
 )
 from harness.nemesis.selectors import majority
-from harness.nemesis.shapes import across, around, between
 
 TRANSFER_S = 0.4
 """Most leaders give up a transfer after this time."""

@@ -15,10 +15,10 @@ from typing import Literal
 from harness.core.cluster import HoldsPackets, Link
 from harness.core.protocols import FaultContext, NodeStatus
 from harness.nemesis.faults import required
+from harness.nemesis.network.shapes import between
 from harness.nemesis.rounds.base import SteeringFault, await_system, successor
 from harness.nemesis.rounds.pace import patience_s
 from harness.nemesis.selectors import majority
-from harness.nemesis.shapes import between
 
 TERMS = 8
 """The most leaders of a round."""

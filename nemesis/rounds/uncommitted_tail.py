@@ -13,8 +13,8 @@ from random import Random
 from harness.core.cluster import HoldsPackets
 from harness.core.protocols import FaultContext, HasCompaction, NodeStatus, Variant
 from harness.nemesis.faults import until
+from harness.nemesis.network.shapes import between
 from harness.nemesis.rounds.base import POLL_S, Steering, SteeringFault, compact, follows
-from harness.nemesis.shapes import between
 
 HEARTBEAT_S = 0.15
 """How long a restarted follower may take to hear the commit index. The leader steps down soon."""

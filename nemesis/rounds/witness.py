@@ -15,9 +15,9 @@ from harness.core.protocols import FaultContext, NodeStatus
 from harness.nemesis.disk import DamageFault
 from harness.nemesis.faults import state_of
 from harness.nemesis.intact import ask_non_voters, leaves_majority
+from harness.nemesis.network.shapes import across
 from harness.nemesis.rounds.base import SteeringFault, compact
 from harness.nemesis.selectors import DOWN, majority
-from harness.nemesis.shapes import across
 
 FLIPS = 5
 """How many places of its data are tried, if a witness refuses to start with the damage."""

@@ -18,8 +18,8 @@ from harness.core.protocols import FaultContext, HasLeader
 from harness.core.units import SECOND
 from harness.core.util.reference_counts import NO_NEW_CALLS
 from harness.core.util.tasks import cancel_all
+from harness.nemesis.admin.rejoin import changed_nodes, start_exited
 from harness.nemesis.faults import REFUSED, in_state, until
-from harness.nemesis.rejoin import changed_nodes, start_exited
 from harness.nemesis.servers import RESTART_LIMIT_S, is_free, listens
 
 MOMENT_S = 0.005

@@ -15,7 +15,7 @@ from random import Random
 from typing import Any, Literal, TypeVar, get_args
 
 from harness.core.operators import MEMBERS, operator_of
-from harness.nemesis.rejoin import member_operator
+from harness.nemesis.admin.rejoin import member_operator
 from harness.nemesis.selectors import majority
 from harness.nemesis.walk import ways
 from harness.nemesis.walk.steps import (

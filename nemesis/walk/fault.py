@@ -19,7 +19,7 @@ from harness.core.util.reference_counts import NO_NEW_CALLS
 from harness.core.values import Value, freeze
 from harness.core.walks import SITUATION, STORY, TALLY
 from harness.nemesis.faults import having
-from harness.nemesis.ports import used_ports
+from harness.nemesis.network.ports import used_ports
 from harness.nemesis.walk.episodes import REFUSALS, Episodes
 from harness.nemesis.walk.old_steps import BRIDGE, Translation, read_old_steps
 from harness.nemesis.walk.snapshot_advice import snapshot_advice

@@ -12,8 +12,8 @@ from harness.core.faults import Effect, Proof
 from harness.core.protocols import FaultContext, Resolved
 from harness.core.units import SECOND
 from harness.nemesis.faults import until
-from harness.nemesis.links import if_used
-from harness.nemesis.shapes import Cut, across, between
+from harness.nemesis.network.links import if_used
+from harness.nemesis.network.shapes import Cut, across, between
 from harness.nemesis.walk.ways import HOLD, RESET
 
 CLOSED, OPEN = GateOrder(is_open=False), GateOrder(is_open=True)

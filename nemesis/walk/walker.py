@@ -13,8 +13,8 @@ from harness.core.cluster import SeesConnections
 from harness.core.nemeses.names import parse_fault
 from harness.core.protocols import Fault, FaultContext, Parts
 from harness.core.units import SECOND
-from harness.nemesis.membership import MembersFault
-from harness.nemesis.ports import AtPort
+from harness.nemesis.admin.membership import MembersFault
+from harness.nemesis.network.ports import AtPort
 from harness.nemesis.walk.absence import Absence
 from harness.nemesis.walk.conditions import MOMENT_S, Conditions
 from harness.nemesis.walk.links import OPEN, Gates, Separation

@@ -13,8 +13,8 @@ from harness.core.operations import Outcome
 from harness.debug.shrink.named_faults import named_faults
 from harness.debug.shrink.pytest_file import _options, write_test
 from harness.debug.shrink.statements import Statements, literal
-from harness.nemesis.partition import Partition
-from harness.nemesis.shapes import SHAPES, across, between, lay
+from harness.nemesis.network.partition import Partition
+from harness.nemesis.network.shapes import SHAPES, across, between, lay
 from harness.runs.plan.prepare import prepare_again
 from harness.runs.scripted.calls import why_untested
 from harness.store import load_run

@@ -19,15 +19,15 @@ from harness.engine.faults.injection import Injector
 from harness.engine.journal import Journal
 from harness.nemesis.churn import Churn
 from harness.nemesis.clock import Clock
-from harness.nemesis.delayed_packets import Late
 from harness.nemesis.disk import Disk
 from harness.nemesis.kill import Kill
-from harness.nemesis.links import Corrupt, Duplicate, Loss, Rate, Reorder
-from harness.nemesis.partition import Partition
+from harness.nemesis.network.delayed_packets import Late
+from harness.nemesis.network.links import Corrupt, Duplicate, Loss, Rate, Reorder
+from harness.nemesis.network.partition import Partition
+from harness.nemesis.network.slow import Slow
 from harness.nemesis.pause import Pause
 from harness.nemesis.resources import Resources
 from harness.nemesis.restart import Restart
-from harness.nemesis.slow import Slow
 from tests.fakes import FakeCluster, FakeTarget, run
 
 NODES = st.integers(3, 6)

@@ -28,15 +28,15 @@ from harness.nemesis.churn import Churn
 from harness.nemesis.clock import Clock
 from harness.nemesis.disk import Disk
 from harness.nemesis.kill import Kill, Power
-from harness.nemesis.links import Corrupt, Duplicate, Loss, Rate, Reorder
-from harness.nemesis.partition import Partition
+from harness.nemesis.network.links import Corrupt, Duplicate, Loss, Rate, Reorder
+from harness.nemesis.network.partition import Partition
+from harness.nemesis.network.shapes import SHAPES
+from harness.nemesis.network.slow import Slow
 from harness.nemesis.pause import Pause
 from harness.nemesis.planner import INTENSITIES, SHORTEST_LOAD_NS, windows
 from harness.nemesis.resources import Resources
 from harness.nemesis.restart import Restart
 from harness.nemesis.selectors import majority
-from harness.nemesis.shapes import SHAPES
-from harness.nemesis.slow import Slow
 from harness.store.codec import decode, encode
 
 FAMILIES: tuple[Callable[[], Nemesis], ...] = (

@@ -9,9 +9,9 @@ from typing import Literal
 from hypothesis import given
 from hypothesis import strategies as st
 
-from harness.nemesis.partition import Partition, PartitionFault
+from harness.nemesis.network.partition import Partition, PartitionFault
+from harness.nemesis.network.shapes import ONE_WAY, RANDOM, SHAPES, Cut, random_cut, random_links
 from harness.nemesis.selectors import majority
-from harness.nemesis.shapes import ONE_WAY, RANDOM, SHAPES, Cut, random_cut, random_links
 
 SIZES = st.integers(2, 9)
 SEEDS = st.integers(0, 2**32)

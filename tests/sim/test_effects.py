@@ -16,7 +16,7 @@ from harness.core.plan import RunSpec
 from harness.core.run import RunRecord
 from harness.core.verdict import Verdict
 from harness.nemesis.kill import Kill
-from harness.nemesis.partition import Partition
+from harness.nemesis.network.partition import Partition
 from harness.runs.execute import run_quietly
 from harness.runs.plan.prepare import prepare
 from harness.runs.plan.schedule import make_schedule

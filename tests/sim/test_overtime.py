@@ -53,7 +53,7 @@ def test_faults_wait_for_a_leader_only_during_the_load(
         return None
 
     monkeypatch.setattr("harness.core.protocols.FaultContext.leading", no_leader)
-    monkeypatch.setattr("harness.nemesis.transfer.leader_of", lambda _: None)
+    monkeypatch.setattr("harness.nemesis.admin.transfer.leader_of", lambda _: None)
     record = run(tmp_path, *(step(f"X{it}", it, 0.5, kind, **params) for it in (1, 2, 3)))
     assert [(it.id, it.is_too_late, it.began_ns) for it in record.faults] == [("X1", True, None)]
     assert record.duration_ns < 7 * SECOND

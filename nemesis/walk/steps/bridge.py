@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 
 from harness.core.cluster.network import GateOrder
-from harness.nemesis.shapes import across
+from harness.nemesis.network.shapes import across
 from harness.nemesis.walk.conditions import ASK_S, POLL_S
 from harness.nemesis.walk.steps.base import Step
 from harness.nemesis.walk.walker import Walker, listed

@@ -10,8 +10,8 @@ from typing import Literal, NamedTuple, Self
 from harness.core.cluster import Link
 from harness.core.cluster.network import GateOrder
 from harness.core.units import MILLISECOND, SECOND
+from harness.nemesis.network.shapes import across, between
 from harness.nemesis.selectors import majority
-from harness.nemesis.shapes import across, between
 from harness.nemesis.walk.conditions import ASK_S, MOMENT_S, WAITING_S
 from harness.nemesis.walk.links import OPEN
 from harness.nemesis.walk.steps.base import Place, Step

@@ -10,11 +10,11 @@ from typing import Self
 
 from harness.core.units import SECOND
 from harness.core.util.tasks import cancel_all
-from harness.nemesis.action import ActionFault
+from harness.nemesis.admin.action import ActionFault
+from harness.nemesis.admin.membership import MembersFault, Request
+from harness.nemesis.admin.snapshot import SnapshotFault
+from harness.nemesis.admin.transfer import TransferFault
 from harness.nemesis.faults import REFUSED, until
-from harness.nemesis.membership import MembersFault, Request
-from harness.nemesis.snapshot import SnapshotFault
-from harness.nemesis.transfer import TransferFault
 from harness.nemesis.walk.conditions import ASK_S, POLL_S
 from harness.nemesis.walk.steps.base import NodeStep, Step
 from harness.nemesis.walk.steps.hop import Hop

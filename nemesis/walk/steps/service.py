@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from typing import Self
 
 from harness.core.units import SECOND
-from harness.nemesis.shapes import between
+from harness.nemesis.network.shapes import between
 from harness.nemesis.walk.links import OPEN
 from harness.nemesis.walk.steps.base import NodeStep, Step
 from harness.nemesis.walk.walker import Walker, listed

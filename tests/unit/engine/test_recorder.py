@@ -18,8 +18,8 @@ from harness.core.units import SECOND
 from harness.engine.faults.injection import Injector
 from harness.engine.faults.recorder import Recorder
 from harness.engine.journal import Journal
+from harness.nemesis.admin.upgrade import Upgrade
 from harness.nemesis.resources import Resources
-from harness.nemesis.upgrade import Upgrade
 from tests.fakes import FakeCluster, FakeTarget, run
 
 NODES = FakeCluster().nodes

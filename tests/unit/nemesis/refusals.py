@@ -7,8 +7,8 @@ from dataclasses import replace
 from harness.core.errors import EnvironmentFailure
 from harness.core.faults import FaultSpec
 from harness.core.protocols import Fault, FaultContext
+from harness.nemesis.admin.membership import Membership
 from harness.nemesis.disk import DAMAGES, Disk
-from harness.nemesis.membership import Membership
 
 
 def fault(how: str, *order: str, who: str = "one") -> Fault:

@@ -10,8 +10,8 @@ import pytest
 
 from harness.core.errors import NodeFailure
 from harness.core.protocols import FaultContext
+from harness.nemesis.admin.membership import ALONE
 from harness.nemesis.disk import DAMAGES, Disk
-from harness.nemesis.membership import ALONE
 from harness.target.adapters.raft import RaftTarget
 from tests.fakes import FakeCluster, FakeTarget, context, run
 from tests.unit.nemesis.clusters import NODES, identities, in_a_cluster, target_of
@@ -21,8 +21,8 @@ from tests.unit.nemesis.refusals import fault, is_refused
 @pytest.fixture(autouse=True)
 def short_waits(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("harness.nemesis.selectors.LEADER_WAIT_S", 0.5)
-    monkeypatch.setattr("harness.nemesis.membership.BEGIN_LIMIT_S", 1.0)
-    monkeypatch.setattr("harness.nemesis.membership.UNDO_LIMIT_S", 1.0)
+    monkeypatch.setattr("harness.nemesis.admin.membership.BEGIN_LIMIT_S", 1.0)
+    monkeypatch.setattr("harness.nemesis.admin.membership.UNDO_LIMIT_S", 1.0)
 
 
 async def refuse(*_: object) -> None:

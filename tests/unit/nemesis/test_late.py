@@ -11,7 +11,7 @@ import pytest
 from harness.core.errors import EnvironmentFailure, UsageError
 from harness.core.faults import FaultSpec
 from harness.core.util.reference_counts import NO_NEW_CALLS
-from harness.nemesis.delayed_packets import Late
+from harness.nemesis.network.delayed_packets import Late
 from tests.fakes import FakeCluster, FakeTarget, context, run
 from tests.unit.nemesis.course import Course, course
 

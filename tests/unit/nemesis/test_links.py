@@ -12,8 +12,8 @@ from harness.core.errors import UsageError
 from harness.core.faults import FaultSpec
 from harness.core.protocols import Nemesis
 from harness.core.values import Value
-from harness.nemesis.links import Corrupt, Duplicate, Loss, Rate, Reorder
-from harness.nemesis.slow import Slow
+from harness.nemesis.network.links import Corrupt, Duplicate, Loss, Rate, Reorder
+from harness.nemesis.network.slow import Slow
 from tests.fakes import FakeCluster, FakeTarget, context, run
 from tests.unit.nemesis.course import Course, course
 

@@ -10,7 +10,7 @@ from harness.core.errors import UsageError
 from harness.core.faults import FaultSpec
 from harness.core.units import SECOND
 from harness.core.values import Value
-from harness.nemesis.partition import Partition
+from harness.nemesis.network.partition import Partition
 from tests.fakes import FakeCluster, FakeTarget, context, run
 from tests.unit.nemesis.course import course
 

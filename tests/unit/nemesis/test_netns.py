@@ -15,20 +15,20 @@ from harness.core.faults import FaultSpec
 from harness.core.operations import Call
 from harness.core.protocols import FaultContext, Nemesis, Target, TargetOptions
 from harness.core.values import Value
+from harness.nemesis.admin.membership import Membership
+from harness.nemesis.admin.snapshot import Snapshot
+from harness.nemesis.admin.transfer import Transfer
 from harness.nemesis.churn import Churn
 from harness.nemesis.clock import Clock
-from harness.nemesis.delayed_packets import Late
 from harness.nemesis.disk import Disk
 from harness.nemesis.kill import Kill, Power
-from harness.nemesis.links import Corrupt, Duplicate, Loss, Rate, Reorder
-from harness.nemesis.membership import Membership
-from harness.nemesis.partition import Partition
+from harness.nemesis.network.delayed_packets import Late
+from harness.nemesis.network.links import Corrupt, Duplicate, Loss, Rate, Reorder
+from harness.nemesis.network.partition import Partition
+from harness.nemesis.network.slow import Slow
 from harness.nemesis.pause import Pause
 from harness.nemesis.resources import Resources
 from harness.nemesis.restart import Restart
-from harness.nemesis.slow import Slow
-from harness.nemesis.snapshot import Snapshot
-from harness.nemesis.transfer import Transfer
 from harness.runtime.netns import NetnsRuntime
 from harness.target.adapters.raft import RaftTarget
 from tests.conftest import unavailable

@@ -17,7 +17,7 @@ from harness.core.errors import UsageError
 from harness.core.faults import FaultSpec
 from harness.core.protocols import Target
 from harness.core.values import Record, Value
-from harness.nemesis.partition import Partition
+from harness.nemesis.network.partition import Partition
 from harness.nemesis.selectors import DOWN
 from tests.fakes import FakeCluster, FakeTarget, context, run
 from tests.unit.nemesis.course import Course, course

@@ -21,7 +21,7 @@ from harness.core.units import SECOND
 from harness.core.util.reference_counts import ReferenceCounts
 from harness.engine.faults.aiming import Aiming
 from harness.engine.liveness.exits import Exits
-from harness.nemesis.shapes import across
+from harness.nemesis.network.shapes import across
 from harness.runs.execute import run_quietly
 from harness.runs.plan.options import spec_from
 from harness.runs.plan.prepare import prepare

@@ -16,7 +16,7 @@ from harness.core.units import MILLISECOND, SECOND
 from harness.engine.faults.failovers import with_visited_points
 from harness.hypothesis.faults import kinds_of
 from harness.nemesis.kill import Kill
-from harness.nemesis.link_values import measured_delay, measured_rate, measured_share
+from harness.nemesis.network.link_values import measured_delay, measured_rate, measured_share
 from harness.runs.plan import plugins
 from harness.runs.plan.options import spec_from
 from harness.runs.plan.prepare import prepare

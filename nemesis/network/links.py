@@ -1,7 +1,7 @@
 """Links that lose, duplicate, reorder or corrupt packets, or that have a limited rate.
 
 Each link counts the affected packets, which proves that a fault took effect. Faults that delay
-packets are in :mod:`harness.nemesis.slow`.
+packets are in :mod:`harness.nemesis.network.slow`.
 """
 
 from __future__ import annotations
@@ -22,11 +22,11 @@ from harness.core.units import MILLISECOND, SECOND
 from harness.core.util.clock import here
 from harness.core.values import Value
 from harness.nemesis.faults import having
-from harness.nemesis.link_values import GIVEN, RATE, SHARE, measured_rate, measured_share
+from harness.nemesis.network.link_values import GIVEN, RATE, SHARE, measured_rate, measured_share
+from harness.nemesis.network.ports import PORT, at_its_port
+from harness.nemesis.network.shapes import across, around, between
 from harness.nemesis.planner import Draft, Family
-from harness.nemesis.ports import PORT, at_its_port
 from harness.nemesis.selectors import LEADER_WAIT_S, bracket, patience
-from harness.nemesis.shapes import across, around, between
 
 MAX_PROBE_ROUNDS = 8
 """How many times a fault sends probes, at most, until a packet is affected."""

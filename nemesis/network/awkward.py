@@ -22,7 +22,7 @@ from harness.core.units import MILLISECOND
 from harness.core.util.reference_counts import NO_SAMPLES
 from harness.core.values import Value
 from harness.nemesis.faults import Ms, having, until
-from harness.nemesis.lost_responses import EFFECT_LIMIT_S, OFF_S, Answers
+from harness.nemesis.network.lost_responses import EFFECT_LIMIT_S, OFF_S, Answers
 from harness.nemesis.planner import Draft
 
 VARIANTS = {

@@ -17,11 +17,13 @@ from harness.core.faults import Effect, EffectSpan, FaultSpec, Proof
 from harness.core.nemeses.values import FaultValue, Text
 from harness.core.protocols import Fault, FaultContext, HasLeader, Resolved, Variant
 from harness.core.values import Value, freeze
-from harness.nemesis import shapes
 from harness.nemesis.faults import ASK_S, REFUSED, Times, in_state, read, serving, stop, until
-from harness.nemesis.links import if_used
+from harness.nemesis.network import shapes
+from harness.nemesis.network.links import if_used
+from harness.nemesis.network.ports import PORT, at_its_port
+from harness.nemesis.network.shapes import ONE_WAY, RANDOM, SHAPES, TWO_WAY, Cut, around, between
+from harness.nemesis.network.staged_heal import heal_followers
 from harness.nemesis.planner import Draft, Family, Story
-from harness.nemesis.ports import PORT, at_its_port
 from harness.nemesis.selectors import (
     DOWN,
     PAUSED,
@@ -33,8 +35,6 @@ from harness.nemesis.selectors import (
     leader_first,
     minority,
 )
-from harness.nemesis.shapes import ONE_WAY, RANDOM, SHAPES, TWO_WAY, Cut, around, between
-from harness.nemesis.staged_heal import heal_followers
 
 LEADER_NAME_S = 0.2
 """How long to wait for the name of the leader if only the report needs it."""
@@ -168,7 +168,7 @@ class PartitionFault:
         """Checks that exactly the planned links are cut, and that packets were dropped.
 
         Packets must have been dropped on every front. A front is a set of links that are cut
-        together, such as all links from one side to the other (:mod:`harness.nemesis.shapes`).
+        together, such as all links from one side to the other (:mod:`.network.shapes`).
         """
         cut, network = self.cut, context.cluster.network
         quick = await self.prove_quickly(context)

@@ -37,6 +37,14 @@ from harness.core.protocols import (
 )
 from harness.core.util.reference_counts import MAY_EXIT
 from harness.core.values import Value, freeze
+from harness.nemesis.admin.rejoin import (
+    OLD_DISK,
+    add_again,
+    changed_nodes,
+    member_operator,
+    prepare_return,
+    start_exited,
+)
 from harness.nemesis.faults import (
     POLL_S,
     REFUSED,
@@ -53,14 +61,6 @@ from harness.nemesis.faults import (
 )
 from harness.nemesis.intact import DAMAGED, MEMBERS, NO_VOTE, catch_up, leaves_majority
 from harness.nemesis.planner import Draft, Family
-from harness.nemesis.rejoin import (
-    OLD_DISK,
-    add_again,
-    changed_nodes,
-    member_operator,
-    prepare_return,
-    start_exited,
-)
 from harness.nemesis.selectors import DOWN, ServerFault, count_of, few
 
 BEGIN_LIMIT_S = 20.0

@@ -15,10 +15,10 @@ from harness.core.protocols import Fault, FaultContext
 from harness.core.units import MILLISECOND
 from harness.core.values import Value
 from harness.nemesis.faults import stop, until
-from harness.nemesis.link_values import DELAY, JITTER, measured_delay
-from harness.nemesis.links import COUNTERS, LONGEST_DRAWN_MS, LinkFault, Links, if_used
+from harness.nemesis.network.link_values import DELAY, JITTER, measured_delay
+from harness.nemesis.network.links import COUNTERS, LONGEST_DRAWN_MS, LinkFault, Links, if_used
+from harness.nemesis.network.ports import PORT
 from harness.nemesis.planner import Draft
-from harness.nemesis.ports import PORT
 
 MEASURED = 3
 """The number of links on which round trips are measured.

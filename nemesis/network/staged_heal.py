@@ -16,7 +16,7 @@ from harness.analysis.reachability import connected
 from harness.core.cluster import CountsTraffic, Link
 from harness.core.protocols import FaultContext
 from harness.nemesis.faults import ASK_S, until
-from harness.nemesis.shapes import Cut, around, between
+from harness.nemesis.network.shapes import Cut, around, between
 
 CONTACT_S = 4.0
 """How long to wait for a packet of an old leader, because TCP pauses after a long cut."""

@@ -21,10 +21,10 @@ from harness.core.units import MILLISECOND
 from harness.core.util.reference_counts import NO_NEW_CALLS
 from harness.core.values import Value
 from harness.nemesis.faults import ASK_S, Times, stop
-from harness.nemesis.links import LinkFault, Links, grown
+from harness.nemesis.network.links import LinkFault, Links, grown
+from harness.nemesis.network.shapes import across, between
 from harness.nemesis.planner import Draft
 from harness.nemesis.selectors import find_leader, leader_first
-from harness.nemesis.shapes import across, between
 
 BASE_MS = 60
 """The latency of all links during the whole fault, in milliseconds.

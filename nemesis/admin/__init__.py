@@ -1,0 +1,1 @@
+"""An operator's actions: changes of members and leaders, snapshots and upgrades."""
