@@ -41,7 +41,7 @@ test-newcomer:
 # The quick tests of what the newcomer lacks: the compiled core, root and FUSE.
 test-core: $(VENV)/.installed-dev
 	$(COMPUTING) -m 'not $(SLOW) and not $(NIGHTLY)' \
-	    tests/property tests/unit/agent tests/unit/check tests/unit/histories $(ARGS)
+	    tests/property tests/unit/agent tests/unit/checker tests/unit/histories $(ARGS)
 
 # Each kind of test keeps two cores busy. Side by side, they would only starve the real nodes.
 test-ci:

@@ -12,7 +12,7 @@ theme:
 markdown_extensions: [tables, toc, pymdownx.highlight, pymdownx.superfences]
 validation:
   links:
-    # Links to source files are outside the site. tests/unit/test_docs.py checks them.
+    # Links to source files are outside the site. tests/project/test_docs.py checks them.
     not_found: info
 nav:
   - Start:

@@ -20,7 +20,7 @@ from tests.packages import need_file
 
 SHELL = """
 trap 'echo "failed with $?: $BASH_COMMAND"' ERR
-make() { command make "$@" "ARGS=$([ "$1" != test ] || echo tests/unit/test_compatibility.py)"; }
+make() { command make "$@" "ARGS=$([ "$1" != test ] || echo tests/project/test_compatibility.py)"; }
 """
 """Reports each command that fails, and limits the tests of ``make test`` to one file."""
 

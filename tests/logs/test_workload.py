@@ -32,7 +32,7 @@ from harness.target.adapters.custom.user_client import UserClient
 from harness.workloads.log import Log
 from tests.logs.broker import Broker
 from tests.properties import FEW_EXAMPLES
-from tests.unit.check.make import fault, operation, record
+from tests.unit.checker.make import fault, operation, record
 
 NODES = ("n1", "n2")
 UNUSED: Any = None

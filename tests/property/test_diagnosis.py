@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from harness.core.units import MILLISECOND
-from tests.unit.check.raft.diagnoses import diagnosed, traces
+from tests.unit.checker.raft.diagnoses import diagnosed, traces
 
 ERROR_NS = 20 * MILLISECOND
 

@@ -36,8 +36,8 @@ from harness.runs.plan.prepare import prepare
 from harness.store import load_evidence, load_run
 from tests.datadriven.chaos import Chaos, drawn
 from tests.property.recording import Recording
-from tests.unit.check.make import write_traces
-from tests.unit.check.raft.lines import (
+from tests.unit.checker.make import write_traces
+from tests.unit.checker.raft.lines import (
     BOOTS,
     GOOD,
     NODES,

@@ -10,8 +10,8 @@ from hypothesis import strategies as st
 
 from harness.core.verdict import Verdict
 from harness.traces.node import DurableLog
-from tests.unit.check.make import traced, write_traces
-from tests.unit.check.raft.lines import BOOTS, NODES, Line, ack, durable
+from tests.unit.checker.make import traced, write_traces
+from tests.unit.checker.raft.lines import BOOTS, NODES, Line, ack, durable
 
 Runs = list[tuple[int, int, int]]
 """Ranges of log entries with the same term: (first index, last index, term)."""

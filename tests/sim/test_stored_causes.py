@@ -22,8 +22,8 @@ from harness.core.verdict import Anomaly, Verdict
 from harness.runs.triage.steps import triage
 from harness.store import load_evidence, load_run
 from tests.marks import in_soak
-from tests.unit.check.raft.diagnoses import run_of, traces
-from tests.unit.check.raft.lines import GOOD, judged
+from tests.unit.checker.raft.diagnoses import run_of, traces
+from tests.unit.checker.raft.lines import GOOD, judged
 
 
 @pytest.fixture(scope="module")

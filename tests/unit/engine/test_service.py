@@ -38,7 +38,7 @@ from harness.engine.liveness.operations import in_hindsight
 from harness.runs.judge.verdict import ending
 from harness.runs.plan import plugins
 from tests import fakes
-from tests.unit.check.make import record
+from tests.unit.checker.make import record
 from tests.unit.engine.parts import ScriptedClient
 
 pytestmark = pytest.mark.slow

@@ -17,7 +17,7 @@ from harness.core.values import freeze
 from harness.core.verdict import Anomaly, CheckResult, ExitCode, Verdict
 from harness.runs.judge.adequacy import adequacy
 from harness.runs.judge.verdict import ending
-from tests.unit.check.make import FAIL, INFO, fault, operation, record
+from tests.unit.checker.make import FAIL, INFO, fault, operation, record
 
 DURING = operation("write", 1, 110, 120)
 AFTER = operation("write", 2, 300, 310)

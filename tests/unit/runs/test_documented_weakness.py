@@ -10,7 +10,7 @@ from harness.checker.checks.isolation import check_isolation
 from harness.core.plan import Plan, RunSpec
 from harness.core.results.settings import Settings
 from harness.runs.judge.remarks import remarks
-from tests.unit.check.make import FAIL, history, record
+from tests.unit.checker.make import FAIL, history, record
 from tests.unit.runs.transactions import txn
 
 UPDATES = [txn(("r", 1, None), ("append", 1, value), start=2 * value) for value in (1, 2)]

@@ -7,7 +7,7 @@ import pytest
 from harness.core.faults import FaultRecord, Proof
 from harness.core.plan import Plan, RunSpec
 from harness.runs.judge.remarks import remarks
-from tests.unit.check.make import FAIL, operation, record
+from tests.unit.checker.make import FAIL, operation, record
 
 DONE = Proof(True, "")
 

@@ -17,7 +17,7 @@ from harness.core.units import SECOND
 from harness.core.verdict import IDLE, REMARK, UNJUDGED
 from harness.engine.faults.data_reach import Use, judged
 from harness.engine.faults.requested_faults import RequestedFaults
-from tests.unit.check.make import INFO, OK, fault, operation, record
+from tests.unit.checker.make import INFO, OK, fault, operation, record
 
 NODES = ("n1", "n2", "n3")
 

@@ -17,7 +17,7 @@ from harness.runs.judge.path import judge
 from harness.runs.judge.run_checks import Choices
 from tests.fuzz_shapes import text_of
 from tests.random_transactions import random_history
-from tests.unit.check.steps import step
+from tests.unit.checker.steps import step
 
 SI, RC, SERIAL = "snapshot-isolation", "read-committed", "serializable"
 LOAD = "; ".join(f"y+{it} z:null" for it in range(12))

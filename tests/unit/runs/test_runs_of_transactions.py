@@ -17,7 +17,7 @@ from harness.runs.judge.adequacy import adequacy
 from harness.runs.plan.system import System
 from harness.series.choice.swarm import swarm
 from harness.series.seeded_bugs import MIXES, cells
-from tests.unit.check.make import FAIL, history, record
+from tests.unit.checker.make import FAIL, history, record
 from tests.unit.runs.transactions import txn
 
 IDLE = [txn(("r", 99, None))] * 89

@@ -15,7 +15,7 @@ from harness.core.run import Ending
 from harness.core.verdict import Anomaly, CheckResult, ExitCode, Verdict
 from harness.runs.judge.verdict import ending_again, ending_of_history, of_seeded_bugs, of_seeds
 from harness.suites.campaign import RunSummary
-from tests.unit.check.make import FAIL, fault, operation, record
+from tests.unit.checker.make import FAIL, fault, operation, record
 
 TABLE = {
     "valid": (0, "PASSED"),

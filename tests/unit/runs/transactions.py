@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from harness.core.operations import FIRST_FINAL
-from tests.unit.check.make import OK, operation
+from tests.unit.checker.make import OK, operation
 
 
 def txn(*steps, outcome=OK, final=False, start=0, **rest):

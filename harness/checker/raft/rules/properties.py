@@ -1,6 +1,6 @@
 """The rules: properties of Raft and of storage that every correct node has.
 
-A new rule needs a short trace in ``tests/unit/check/raft/test_rules.py``.
+A new rule needs a short trace in ``tests/unit/checker/raft/test_rules.py``.
 ``tests/property/test_diagnosis.py`` checks that correct nodes break no rule.
 """
 

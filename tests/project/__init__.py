@@ -1,0 +1,1 @@
+"""Tests of the repository itself: its docs, packages, imports and benchmarks."""
