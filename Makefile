@@ -87,10 +87,10 @@ published: $(VENV)/.installed-dev
 
 # Writes the pages that are generated from the code.
 docs: $(VENV)/.installed
-	$(BIN)/python -m tests.option_reference > docs/options.md
-	$(BIN)/python -m tests.api_reference > docs/api.md
-	$(BIN)/python -m tests.feature_table > docs/features.md
-	$(BIN)/python -m tests.config_schema > docs/harness.schema.json
+	$(BIN)/python -m docs.generate.option_reference > docs/options.md
+	$(BIN)/python -m docs.generate.api_reference > docs/api.md
+	$(BIN)/python -m docs.generate.feature_table > docs/features.md
+	$(BIN)/python -m docs.generate.config_schema > docs/harness.schema.json
 
 lint: $(VENV)/.installed-dev rustfmt
 	$(BIN)/ruff check .

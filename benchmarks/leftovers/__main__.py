@@ -39,7 +39,7 @@ from tempfile import TemporaryDirectory
 from benchmarks.leftovers.audit import audit, settled
 from benchmarks.leftovers.box import restart_engine
 from harness.core.verdict import ExitCode
-from tests.killing import Run, sweep
+from tests.support.killing import Run, sweep
 
 SPAN = 1.6, 6.0
 """Two numbers to estimate how long a run takes, in seconds.

@@ -14,7 +14,7 @@ from collections.abc import Callable, Mapping
 from contextlib import suppress
 from pathlib import Path
 
-from tests.audit import processes
+from tests.support.audit import processes
 
 Section = tuple[str, ...]
 

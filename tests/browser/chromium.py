@@ -6,7 +6,7 @@ import shutil
 from functools import cache
 
 from tests.conftest import unavailable
-from tests.packages import install
+from tests.support.packages import install
 
 SHELL = "chromium-headless-shell"
 """The name of headless Chromium, both as a program and as a Debian package.

@@ -29,7 +29,7 @@ from tests.cli.commands import (
     start,
     until,
 )
-from tests.rates import at_rate
+from tests.support.rates import at_rate
 
 pytestmark = pytest.mark.slow
 

@@ -28,7 +28,7 @@ from harness.runs.execute import run_quietly
 from harness.runs.plan.prepare import plan_of, prepare, prepare_again
 from harness.store import load_run
 from tests.cli.commands import harness, last_json, start, until
-from tests.marks import in_soak
+from tests.support.marks import in_soak
 
 pytestmark = pytest.mark.slow
 

@@ -33,7 +33,7 @@ from harness.store.results import Results
 from harness.suites.campaign import Combination, RunSummary
 from tests.cli.commands import command, environment, harness, last_json, need
 from tests.cli.files import answered, rows
-from tests.marks import in_soak
+from tests.support.marks import in_soak
 
 SUITE = """
 [target]

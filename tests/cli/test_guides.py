@@ -12,8 +12,8 @@ from pathlib import Path
 import pytest
 
 from tests.cli.commands import environment, harness, need
-from tests.doc_pages import BLOCK, PAGES
-from tests.packages import need_file
+from tests.support.doc_pages import BLOCK, PAGES
+from tests.support.packages import need_file
 
 pytestmark = pytest.mark.soak
 

@@ -15,8 +15,8 @@ import pytest
 import yaml
 
 from tests.cli.commands import ROOT, need
-from tests.doc_pages import PAGES, TUTORIALS, follow
-from tests.packages import need_file
+from tests.support.doc_pages import PAGES, TUTORIALS, follow
+from tests.support.packages import need_file
 
 SHELL = """
 trap 'echo "failed with $?: $BASH_COMMAND"' ERR

@@ -11,8 +11,8 @@ import pytest
 
 from harness.cli.meter import Meter
 from harness.store import digest, load_run
-from tests.audit import TOKEN, processes
 from tests.cli.commands import harness, harness_process, last_json, start, until
+from tests.support.audit import TOKEN, processes
 
 pytestmark = pytest.mark.slow
 

@@ -20,7 +20,7 @@ from harness.core.run import RunRecord
 from harness.runs.plan.prepare import plan_of
 from harness.store import load_run
 from tests.cli.commands import harness, last_json, need
-from tests.rates import conclusive
+from tests.support.rates import conclusive
 
 QUICK = ("--nodes", "3", "--time-limit", "6", "--seed", "2")
 

@@ -7,7 +7,7 @@ import pytest
 from harness.core.operations import Outcome
 from harness.store.load import load_run
 from tests.cli.commands import UNTIL_FOUND, harness, last_json, need
-from tests.load import (
+from tests.support.load import (
     are_conclusive,
     first_fault_until,
     first_fault_until_violation,

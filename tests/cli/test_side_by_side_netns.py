@@ -16,8 +16,8 @@ from harness.series.executors.side_by_side import on_real_nodes
 from harness.series.job import Job, SuiteJob
 from harness.store import load_run
 from harness.suites.campaign import RunSummary
-from tests.audit import TOKEN, processes
 from tests.cli.commands import ROOT, harness, last_json, need, start, until
+from tests.support.audit import TOKEN, processes
 
 pytestmark = pytest.mark.netns
 STORE = ROOT / "examples/store"

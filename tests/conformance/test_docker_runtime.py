@@ -34,7 +34,7 @@ from harness.runtime.docker.owner import RUN
 from harness.runtime.docker.provisioner import provisioned
 from harness.target.adapters.custom.target import CustomTarget
 from tests.conftest import unavailable
-from tests.marks import in_soak
+from tests.support.marks import in_soak
 
 pytestmark = pytest.mark.docker
 

@@ -24,9 +24,9 @@ import harness
 from harness.core.cluster import LinkBehaviour, Provision, ServerSpec
 from harness.core.errors import EnvironmentFailure
 from harness.runtime.netns import NetnsRuntime
-from tests import audit
 from tests.conformance.conftest import SERVER, until
 from tests.conftest import unavailable
+from tests.support import audit
 
 pytestmark = pytest.mark.netns
 

@@ -9,8 +9,8 @@ from unittest.mock import patch
 import pytest
 
 from tests.cli.commands import RUNTIMES, harness, need
-from tests.killing import RAISES, Run, left_after_sweeps, recorded
-from tests.marks import in_soak, mainly
+from tests.support.killing import RAISES, Run, left_after_sweeps, recorded
+from tests.support.marks import in_soak, mainly
 
 KILL, INT, TERM = signal.SIGKILL, signal.SIGINT, signal.SIGTERM
 
@@ -27,7 +27,7 @@ Agent.close = close
 
 HOLDS_FIRST_FAULT = """
 import os
-from tests.load import are_conclusive, first_fault_until
+from tests.support.load import are_conclusive, first_fault_until
 first_fault_until(lambda calls: os.path.exists({released!r}) and are_conclusive(calls)).start()
 """
 """The first fault and the load last until a file exists, and until the run is conclusive."""

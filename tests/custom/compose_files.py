@@ -8,8 +8,8 @@ import shutil
 import stat
 import subprocess
 
-from tests import audit
 from tests.custom.redirected_store import SCRIPT
+from tests.support import audit
 
 
 def docker(*words):

@@ -17,7 +17,7 @@ from harness.runs.plan.prepare import prepare
 from harness.runs.plan.system import System
 from harness.target.adapters.custom.command_line import ANY_PLACE, expand_rejoin
 from tests.cli.commands import need
-from tests.fakes import FakeCluster
+from tests.support.fakes import FakeCluster
 
 PROGRAM = """
 import json, sys

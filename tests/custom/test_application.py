@@ -25,7 +25,7 @@ from harness.store import load_run
 from harness.workloads.application import ApplicationWorkload
 from tests.cli.commands import ROOT, harness, harness_process, need
 from tests.custom import wallet_server
-from tests.load import rules_wait
+from tests.support.load import rules_wait
 
 HOTEL = ROOT / "examples" / "application" / "hotel.py"
 SERVER = f"{sys.executable} -S {wallet_server.__file__}"

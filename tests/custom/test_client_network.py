@@ -21,10 +21,10 @@ import pytest
 import harness
 from harness.core.cluster import CLIENTS
 from harness.runtime import socket_redirect
-from tests import audit
 from tests.cli.commands import RUNTIMES, need
 from tests.conftest import unavailable
 from tests.custom.redirected_store import SCRIPT, Store, get
+from tests.support import audit
 
 SERVER = f"python3 {SCRIPT} {{node}} {{nodes:{{node}}={{address}}}}"
 NODES = ["n1", "n2", "n3"]

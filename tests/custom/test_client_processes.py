@@ -21,8 +21,8 @@ from harness.store.load import load_meta
 from tests.cli.commands import need
 from tests.custom import witness_client
 from tests.custom.example_store import SERVER, STORE
-from tests.load import load_until
-from tests.marks import in_soak
+from tests.support.load import load_until
+from tests.support.marks import in_soak
 
 URL = "postgresql://127.0.0.1/shop"
 

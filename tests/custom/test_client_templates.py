@@ -17,8 +17,8 @@ import pytest
 from harness.cli.new import LANGUAGES
 from harness.runs.plan import plugins
 from tests.cli.commands import ROOT, harness, harness_process, need
-from tests.packages import need_programs
-from tests.rates import conclusive
+from tests.support.packages import need_programs
+from tests.support.rates import conclusive
 
 TOOLS = {
     "go": ("go", "conda:go-nocgo@1.26"),

@@ -27,9 +27,9 @@ from harness.runtime.docker import compose_config
 from tests.cli.commands import harness as run_command
 from tests.custom.compose_files import docker, inside, left_over, node, state_of, write
 from tests.custom.redirected_store import Store, get
-from tests.load import load_until_written
-from tests.long_lease import lengthen
-from tests.marks import in_soak
+from tests.support.load import load_until_written
+from tests.support.long_lease import lengthen
+from tests.support.marks import in_soak
 
 pytestmark = pytest.mark.docker
 

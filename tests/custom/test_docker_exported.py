@@ -21,7 +21,7 @@ from harness.runtime.exported.runtime import ExportedRuntime
 from harness.store import codec
 from tests.cli.commands import ROOT, harness_process
 from tests.custom.compose_files import FILL, docker, left_over, state_of, write
-from tests.packages import need_emulator
+from tests.support.packages import need_emulator
 
 pytestmark = [pytest.mark.docker, pytest.mark.soak]
 as_root = pytest.mark.skipif(os.geteuid() != 0, reason="exported images need root")

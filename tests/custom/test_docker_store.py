@@ -14,8 +14,8 @@ from harness.runtime.docker import compose_config
 from harness.runtime.docker.engine import Engine
 from harness.store import load_run
 from harness.store.node_logs import read_logs
-from tests import audit
 from tests.cli.commands import ROOT, SLOW_START, harness_process, start
+from tests.support import audit
 
 pytestmark = pytest.mark.docker
 
@@ -80,7 +80,7 @@ def test_containers_that_run_are_left_running(engine: Engine, tmp_path: Path) ->
         *("--time-limit", "12", "--keep-going", "--seed", "3", "--json", SLOW_START),
         cwd=tmp_path,
         timeout_s=540,
-        module="tests.long_lease",
+        module="tests.support.long_lease",
     )
     assert done.returncode == 1, done.stdout + done.stderr
     (faults,) = (tmp_path / "runs").glob("*/2*/faults.jsonl")

@@ -15,7 +15,7 @@ from harness.core.results.outcome import RunOutcome
 from harness.store import load_run
 from harness.workloads.application import workload_of
 from tests.cli.commands import ROOT, need
-from tests.rates import at_rate
+from tests.support.rates import at_rate
 
 
 class Prices:

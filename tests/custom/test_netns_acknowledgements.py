@@ -17,11 +17,11 @@ from harness.nemesis.majority import UnsyncedFault
 from harness.store.load import load_run
 from seeded.client import Store
 from tests.cli.commands import need
-from tests.load import (
+from tests.support.load import (
     LIMIT_NS,
     first_fault_until,
 )
-from tests.rates import at_rate
+from tests.support.rates import at_rate
 
 pytestmark = pytest.mark.netns
 

@@ -10,11 +10,11 @@ import harness
 from harness.core.results.outcome import RunOutcome
 from tests.cli.commands import need
 from tests.custom import line_server
-from tests.load import (
+from tests.support.load import (
     are_conclusive,
     first_fault_until,
 )
-from tests.marks import in_soak
+from tests.support.marks import in_soak
 
 pytestmark = pytest.mark.netns
 

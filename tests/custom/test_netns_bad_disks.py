@@ -12,7 +12,7 @@ from harness.core.verdict import Verdict
 from harness.runs.judge.lost_files import lost_files
 from harness.store.load import load_run
 from tests.cli.commands import need
-from tests.marks import in_soak
+from tests.support.marks import in_soak
 
 pytestmark = pytest.mark.netns
 

@@ -12,8 +12,8 @@ import harness
 from tests import services
 from tests.cli.commands import harness as command
 from tests.cli.commands import need, run_pytest
-from tests.doc_pages import blocks
-from tests.marks import in_soak
+from tests.support.doc_pages import blocks
+from tests.support.marks import in_soak
 
 pytestmark = pytest.mark.netns
 

@@ -15,7 +15,7 @@ from harness.debug.shrink.shrink import first_failure, signature_of
 from harness.debug.shrink.shrinking import shrink
 from harness.store import load_run
 from tests.cli.commands import need
-from tests.marks import in_soak
+from tests.support.marks import in_soak
 
 pytestmark = pytest.mark.netns
 

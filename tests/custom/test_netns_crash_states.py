@@ -23,7 +23,7 @@ from harness.runs.plan.options import spec_from
 from harness.runs.plan.prepare import prepare, prepare_again
 from harness.runs.triage.steps import triage
 from harness.store import load_run
-from tests.ordinary_user import as_ordinary_user
+from tests.support.ordinary_user import as_ordinary_user
 
 pytestmark = pytest.mark.netns
 

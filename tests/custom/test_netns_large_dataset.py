@@ -8,7 +8,7 @@ import harness
 from harness.core.results.outcome import RunOutcome
 from harness.store import load_run
 from tests.cli.commands import need
-from tests.load import load_until_written
+from tests.support.load import load_until_written
 
 pytestmark = pytest.mark.netns
 

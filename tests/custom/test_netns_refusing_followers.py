@@ -19,8 +19,8 @@ from harness.core import findings
 from harness.core.operations import Outcome
 from harness.store.load import load_run
 from tests.cli.commands import need
-from tests.load import overload_ignored
-from tests.marks import in_soak
+from tests.support.load import overload_ignored
+from tests.support.marks import in_soak
 
 pytestmark = pytest.mark.netns
 

@@ -9,7 +9,7 @@ from harness.analysis.reachability import spared_majority
 from harness.core.operations import Outcome
 from tests import services
 from tests.cli.commands import need
-from tests.rates import at_rate
+from tests.support.rates import at_rate
 
 pytestmark = [pytest.mark.netns, pytest.mark.soak]
 

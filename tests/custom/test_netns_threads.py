@@ -19,11 +19,11 @@ from harness.store import load_run
 from tests.cli.commands import harness as run_command
 from tests.cli.commands import need
 from tests.conftest import unavailable
-from tests.load import (
+from tests.support.load import (
     are_conclusive,
     first_fault_until,
 )
-from tests.rates import at_rate
+from tests.support.rates import at_rate
 
 pytestmark = pytest.mark.netns
 

@@ -11,7 +11,7 @@ from harness.core.verdict import IDLE
 from harness.runs.judge.path import judge
 from harness.runs.judge.run_checks import Choices
 from tests.cli.commands import ROOT, need
-from tests.load import load_until_written
+from tests.support.load import load_until_written
 
 pytestmark = pytest.mark.netns
 

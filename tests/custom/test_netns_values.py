@@ -16,7 +16,7 @@ from harness.core.faults import Effect
 from tests.cli.commands import need
 from tests.custom import gauge_server
 from tests.custom.gauged_nodes import MAIN, OTHER, Nodes, proof_of
-from tests.marks import in_soak
+from tests.support.marks import in_soak
 
 
 @pytest.fixture(

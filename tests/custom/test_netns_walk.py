@@ -28,8 +28,8 @@ from harness.runtime.netns import NetnsRuntime
 from harness.target.options import PEER_PORT
 from tests.cli.commands import need
 from tests.custom.example_store import SERVER, STORE
-from tests.marks import in_soak
-from tests.walks import hop, planned, walked
+from tests.support.marks import in_soak
+from tests.support.walks import hop, planned, walked
 
 pytestmark = pytest.mark.netns
 

@@ -23,7 +23,7 @@ from harness.store import load_run
 from harness.target.adapters.custom.user_client import UserClient
 from harness.workloads.definitions import define_functions
 from tests.cli.commands import harness, harness_process, need
-from tests.doc_pages import blocks
+from tests.support.doc_pages import blocks
 
 SERVER = Path(__file__).with_name("names_server.py")
 PEEK = Function("peek-at", argument=True, result=True, changes=False)

@@ -9,7 +9,7 @@ from types import SimpleNamespace
 
 from harness.runs.plan import plugins
 from tests.custom.example_store import STORE
-from tests.doc_pages import blocks
+from tests.support.doc_pages import blocks
 
 CLIENT = STORE / "minimal.py"
 

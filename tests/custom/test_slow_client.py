@@ -4,7 +4,7 @@ import asyncio
 
 from harness.core.protocols import TargetOptions
 from harness.runs.plan import plugins
-from tests.fakes import FakeCluster, run
+from tests.support.fakes import FakeCluster, run
 
 
 def test_a_first_call_may_take_seconds(monkeypatch):

@@ -16,8 +16,8 @@ from tests.cli.commands import need
 from tests.custom import stuck_clients
 from tests.custom.example_store import SERVER
 from tests.custom.upsetting_server import serving
-from tests.load import are_conclusive, load_until, overload_ignored
-from tests.marks import in_soak
+from tests.support.load import are_conclusive, load_until, overload_ignored
+from tests.support.marks import in_soak
 
 pytestmark = [pytest.mark.slow, pytest.mark.skipif(sys.platform != "linux", reason="needs /proc")]
 

@@ -8,11 +8,11 @@ import pytest
 
 from harness.store import load_evidence
 from tests.cli.commands import harness, last_json, need
-from tests.load import (
+from tests.support.load import (
     load_until_written,
 )
-from tests.marks import in_soak
-from tests.packages import need_file
+from tests.support.marks import in_soak
+from tests.support.packages import need_file
 from tests.systems.examples import run
 
 BROKER = Path(__file__).with_name("broker.py")

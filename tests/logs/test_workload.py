@@ -31,7 +31,7 @@ from harness.target.adapters.custom.log_client import LogClient
 from harness.target.adapters.custom.user_client import UserClient
 from harness.workloads.log import Log
 from tests.logs.broker import Broker
-from tests.properties import FEW_EXAMPLES
+from tests.support.properties import FEW_EXAMPLES
 from tests.unit.checker.make import fault, operation, record
 
 NODES = ("n1", "n2")

@@ -10,11 +10,11 @@ from pathlib import Path
 import pytest
 
 from harness.target.adapters import maelstrom
-from tests.audit import TOKEN, processes
 from tests.cli.commands import harness, last_json, start, until
 from tests.conftest import unavailable
-from tests.doc_pages import blocks
-from tests.load import (
+from tests.support.audit import TOKEN, processes
+from tests.support.doc_pages import blocks
+from tests.support.load import (
     are_conclusive,
     first_fault_until,
     load_until,

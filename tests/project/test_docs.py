@@ -18,13 +18,13 @@ from markdown.extensions.toc import slugify
 from mkdocs.commands.build import build
 from mkdocs.config import load_config
 
+from docs.generate import api_reference, option_reference
 from harness import __version__
 from harness.cli import cli
 from harness.core.operations import Call, Complete, Completion, Invoke, Outcome
 from harness.histories.jsonl import Header, HistoryWriter
 from harness.hypothesis import SIMULATION
-from tests import api_reference, option_reference
-from tests.doc_pages import BLOCK, PAGES, ROOT, blocks
+from tests.support.doc_pages import BLOCK, PAGES, ROOT, blocks
 
 
 def test_the_reference_of_options_is_up_to_date() -> None:

@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 
 from harness.core.operations import Complete, Event, Invoke, Outcome
 from harness.core.values import Value
-from tests.edn_writer import write
+from tests.support.edn_writer import write
 
 
 @dataclass(frozen=True)

@@ -6,7 +6,7 @@ import random
 
 from harness.core.operations import MISMATCH, Call, Complete, Completion, Event, Invoke, Outcome
 from harness.core.values import Value
-from tests.edn_writer import write
+from tests.support.edn_writer import write
 
 
 def register_events(rng: random.Random, length: int, keys: tuple[Value, ...]) -> list[Event]:

@@ -19,7 +19,7 @@ from harness.checker.model import State
 from harness.checker.search.engines import present
 from harness.core.operations import History, Operation, Outcome
 from harness.core.verdict import Verdict
-from tests.fuzz_checker import EXTRA, SUBJECTS, CallGenerator, arbitrary, judge
+from tests.oracles.fuzz_checker import EXTRA, SUBJECTS, CallGenerator, arbitrary, judge
 
 pytestmark = pytest.mark.slow
 

@@ -17,7 +17,7 @@ from harness.checker.search.engines import present
 from harness.checker.search.limits import Budget
 from harness.core.operations import Call, History, Operation, Outcome
 from harness.core.protocols import Limits
-from tests.toolchain import needs_core
+from tests.support.toolchain import needs_core
 
 THINGS: dict[str, tuple[str, Callable[[], clients.Thing]]] = {
     "short fifo": ("fifo-queue", partial(Queue, 0)),

@@ -12,9 +12,9 @@ from harness.core.operations import Operation
 from harness.core.values import Value
 from harness.histories.formats import read_text
 from harness.histories.source import Text
-from tests.pairing import pair
 from tests.property.dialects import DIALECTS, Dialect, write_events
 from tests.property.samples import register_events
+from tests.support.pairing import pair
 
 
 def essence(operations: Sequence[Operation]) -> list[object]:

@@ -16,9 +16,9 @@ from hypothesis import strategies as st
 from harness.core.operations import Call, Complete, Completion, Event, Invoke, Outcome
 from harness.core.values import Value, freeze
 from harness.store import Header, HistoryWriter, read_history
-from tests.edn_writer import to_edn
-from tests.pairing import pair
 from tests.property.samples import register_events
+from tests.support.edn_writer import to_edn
+from tests.support.pairing import pair
 
 pytestmark = pytest.mark.slow
 

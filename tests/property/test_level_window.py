@@ -13,8 +13,8 @@ from harness.checker.levels.strength import WEAKER
 from harness.checker.objects import judge
 from harness.checker.search.limits import Budget, LimitReached
 from harness.core.protocols import Limits
-from tests.fuzz_checker import SUBJECTS, random_history
-from tests.toolchain import need_native
+from tests.oracles.fuzz_checker import SUBJECTS, random_history
+from tests.support.toolchain import need_native
 
 need_native()
 

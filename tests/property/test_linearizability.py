@@ -15,7 +15,7 @@ from harness.checker.model import Action, Choice, Kind, Model, Refused, Shape, S
 from harness.checker.search.problem import to_problem
 from harness.core.operations import History, Operation
 from harness.core.verdict import Verdict
-from tests.fuzz_checker import (
+from tests.oracles.fuzz_checker import (
     EXTRA,
     SUBJECTS,
     CallGenerator,
@@ -25,7 +25,7 @@ from tests.fuzz_checker import (
     successors,
     undeclared,
 )
-from tests.properties import FEW_EXAMPLES, ONLY_VIOLATIONS
+from tests.support.properties import FEW_EXAMPLES, ONLY_VIOLATIONS
 
 pytestmark = pytest.mark.slow
 

@@ -26,8 +26,8 @@ from harness.checker.search.problem import Problem, Solution, to_problem
 from harness.checker.search.wgl import wgl
 from harness.core.operations import History
 from harness.core.protocols import Limits
-from tests.fuzz_checker import SUBJECTS, UNIQUE, random_history
-from tests.toolchain import need_native
+from tests.oracles.fuzz_checker import SUBJECTS, UNIQUE, random_history
+from tests.support.toolchain import need_native
 
 pytestmark = pytest.mark.slow
 

@@ -28,7 +28,7 @@ from harness.nemesis.network.slow import Slow
 from harness.nemesis.pause import Pause
 from harness.nemesis.resources import Resources
 from harness.nemesis.restart import Restart
-from tests.fakes import FakeCluster, FakeTarget, run
+from tests.support.fakes import FakeCluster, FakeTarget, run
 
 NODES = st.integers(3, 6)
 SEEDS = st.integers(0, 2**32)

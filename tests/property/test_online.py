@@ -20,8 +20,8 @@ from harness.checker.search.problem import partition
 from harness.core.operations import Complete, Completion, Event, History, Invoke, Operation, Outcome
 from harness.core.protocols import Limits
 from harness.core.verdict import Verdict
-from tests.fuzz_checker import EXTRA, SUBJECTS, CallGenerator, arbitrary, undeclared
-from tests.pairing import pair
+from tests.oracles.fuzz_checker import EXTRA, SUBJECTS, CallGenerator, arbitrary, undeclared
+from tests.support.pairing import pair
 
 pytestmark = pytest.mark.slow
 

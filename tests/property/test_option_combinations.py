@@ -25,8 +25,8 @@ from harness.histories.formats import FORMATS
 from harness.runs.plan import plugins
 from harness.runs.plan.options import FIELDS, TYPES, option_of
 from harness.target.bugs import BUGS
-from tests import faulty_histories
 from tests.cli.commands import harness
+from tests.oracles import faulty_histories
 
 CASES, SEED = int(os.environ.get("CASES", "8")), os.environ.get("SEED", "0")
 FLAG = ("",)

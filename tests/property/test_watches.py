@@ -15,8 +15,8 @@ from harness.core.operations import Call, History, Operation, Outcome
 from harness.core.protocols import Evidence, Limits
 from harness.core.verdict import Verdict
 from harness.reports.sequence import lines
-from tests.marks import in_soak
-from tests.watch_oracle import listener_is_legal, watches_are_legal
+from tests.oracles.watch_oracle import listener_is_legal, watches_are_legal
+from tests.support.marks import in_soak
 
 
 def damaged(rng: Random, events: list[Any]) -> list[Any]:

@@ -49,9 +49,9 @@ from harness.store.codec import parse
 from harness.store.layout import VERDICT, Judgement
 from harness.store.run import save_judgement
 from harness.workloads import maelstrom
-from tests import faulty_histories
-from tests.edn_writer import to_edn
-from tests.faulty_histories import WITHOUT_MODEL
+from tests.oracles import faulty_histories
+from tests.oracles.faulty_histories import WITHOUT_MODEL
+from tests.support.edn_writer import to_edn
 from tests.unit.reports import records
 
 pytestmark = pytest.mark.slow

@@ -34,8 +34,8 @@ from harness.workloads.queue import Queue
 from harness.workloads.register import Register
 from harness.workloads.set import GrowSet
 from harness.workloads.unique_ids import UniqueIds
-from tests.properties import FEW_EXAMPLES
 from tests.property.store import Store
+from tests.support.properties import FEW_EXAMPLES
 
 pytestmark = pytest.mark.slow
 

@@ -13,10 +13,10 @@ import pytest
 from harness.core.verdict import ExitCode
 from harness.store import load_run
 from tests.cli.commands import harness_process, start, until
-from tests.marks import in_soak
 from tests.remote import hosts
 from tests.remote.conftest import Lab
 from tests.remote.hosts import HOSTS, RUN, STORE, assert_passed, faults_of, on_each, output, refusal
+from tests.support.marks import in_soak
 
 pytestmark = pytest.mark.remote
 

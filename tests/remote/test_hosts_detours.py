@@ -12,9 +12,9 @@ import pytest
 
 from harness.core.verdict import ExitCode
 from tests.cli.commands import harness_process
-from tests.marks import in_soak
 from tests.remote import hosts
 from tests.remote.conftest import Lab
+from tests.support.marks import in_soak
 
 pytestmark = pytest.mark.remote
 

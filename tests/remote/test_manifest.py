@@ -19,9 +19,9 @@ import pytest
 from tests import services
 from tests.cli import commands
 from tests.cli.commands import until
-from tests.marks import in_soak
-from tests.rates import at_rate, first_conclusive, reports
 from tests.remote.conftest import Lab
+from tests.support.marks import in_soak
+from tests.support.rates import at_rate, first_conclusive, reports
 
 pytestmark = [pytest.mark.remote, pytest.mark.usefixtures("kubernetes_lab")]
 

@@ -13,9 +13,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.killing import RAISES, Run, recorded
-from tests.marks import in_soak
 from tests.remote.conftest import Lab
+from tests.support.killing import RAISES, Run, recorded
+from tests.support.marks import in_soak
 
 pytestmark = pytest.mark.remote
 

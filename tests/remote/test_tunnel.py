@@ -22,9 +22,9 @@ from harness.target.adapters.custom.client_node import Node
 from harness.target.adapters.custom.connections import watch_libraries
 from tests.cli.commands import ROOT, command, environment, start
 from tests.conformance.conftest import until
-from tests.rates import first_conclusive
 from tests.remote.conftest import Lab
 from tests.remote.statefulsets import AGENT, CLIENT, etcd, namespace
+from tests.support.rates import first_conclusive
 
 pytestmark = [pytest.mark.remote, pytest.mark.timeout(900)]
 

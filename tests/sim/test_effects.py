@@ -20,8 +20,8 @@ from harness.nemesis.network.partition import Partition
 from harness.runs.execute import run_quietly
 from harness.runs.plan.prepare import prepare
 from harness.runs.plan.schedule import make_schedule
-from tests.marks import in_soak
 from tests.sim import digests
+from tests.support.marks import in_soak
 
 VARIANTS = sorted(
     {it.nemesis for it in digests.read() if ":" in it.nemesis and "," not in it.nemesis}

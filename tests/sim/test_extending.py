@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from tests.cli.commands import ROOT, harness_process
-from tests.doc_pages import BLOCK
+from tests.support.doc_pages import BLOCK
 
 pytestmark = pytest.mark.slow
 

@@ -8,7 +8,7 @@ from harness.engine.style import Style
 from harness.runs.execute import run_quietly
 from harness.runs.plan.options import spec_from
 from harness.runs.plan.prepare import prepare
-from tests.marks import in_soak
+from tests.support.marks import in_soak
 
 
 def run(out, **options):

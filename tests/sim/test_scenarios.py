@@ -18,7 +18,7 @@ from harness.hypothesis.scenario import plan_of
 from harness.hypothesis.shrinking import shrink
 from harness.runs.plan.prepare import prepare
 from harness.store import load_run
-from tests.properties import FEW_EXAMPLES
+from tests.support.properties import FEW_EXAMPLES
 
 pytestmark = pytest.mark.slow
 

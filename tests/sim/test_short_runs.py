@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 import harness
-from tests.marks import in_soak
+from tests.support.marks import in_soak
 
 pytestmark = pytest.mark.slow
 

@@ -21,7 +21,7 @@ from harness.core.results import causes, extras
 from harness.core.verdict import Anomaly, Verdict
 from harness.runs.triage.steps import triage
 from harness.store import load_evidence, load_run
-from tests.marks import in_soak
+from tests.support.marks import in_soak
 from tests.unit.checker.raft.diagnoses import run_of, traces
 from tests.unit.checker.raft.lines import GOOD, judged
 

@@ -31,7 +31,7 @@ from harness.runs.execute import run_quietly
 from harness.runs.plan.prepare import plan_of, prepare_again
 from harness.target.adapters.raft import RaftTarget
 from harness.target.raft.core import Raft
-from tests.walks import hop, planned, walked, with_steps
+from tests.support.walks import hop, planned, walked, with_steps
 
 
 def parts(record):

@@ -27,7 +27,7 @@ from harness.nemesis.walk.steps import Heal, Step, Stop
 from harness.runs.execute import run_quietly
 from harness.runs.plan.prepare import plan_of, prepare, prepare_again
 from harness.store import load_run
-from tests.walks import hop, numbered
+from tests.support.walks import hop, numbered
 
 BUG = "log-not-fsynced"
 STEPS = numbered(

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from harness.target.adapters.systems.etcd import EtcdTarget
 from tests.cli.commands import need
-from tests.packages import need_file
+from tests.support.packages import need_file
 
 ETCD = EtcdTarget.programs[0]
 

@@ -10,7 +10,7 @@ import sys
 from pathlib import Path
 
 from tests.cli.commands import ROOT, SLOW_START, environment, need
-from tests.packages import need_programs
+from tests.support.packages import need_programs
 
 
 def run(example: str, more: str, folder: Path, runtime: str = "netns") -> tuple[int, str]:

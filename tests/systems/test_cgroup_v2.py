@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 
 from tests.cli.commands import ROOT
-from tests.packages import need_file
+from tests.support.packages import need_file
 
 pytestmark = [pytest.mark.systems, pytest.mark.soak]
 

@@ -11,7 +11,7 @@ import pytest
 from harness.runs.vm.messages import TICK_NS
 from harness.runtime.vm import cache
 from tests.cli.commands import ROOT, harness, start
-from tests.packages import need_emulator
+from tests.support.packages import need_emulator
 
 pytestmark = [pytest.mark.systems, pytest.mark.soak, pytest.mark.timeout(1200)]
 

@@ -18,13 +18,13 @@ from harness.store.load import load_run
 from harness.target.adapters.systems.etcd import EtcdTarget
 from tests.cli.commands import harness, last_json, need
 from tests.conformance.conftest import until
-from tests.load import (
+from tests.support.load import (
     are_conclusive,
     first_fault_until,
     first_fault_until_violation,
 )
-from tests.marks import mainly
-from tests.rates import conclusive
+from tests.support.marks import mainly
+from tests.support.rates import conclusive
 from tests.systems.etcd import need_etcd
 
 pytestmark = pytest.mark.systems

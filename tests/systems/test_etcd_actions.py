@@ -7,7 +7,7 @@ import pytest
 from harness.core.faults import Effect
 from harness.store.load import load_run
 from tests.cli.commands import harness
-from tests.rates import conclusive
+from tests.support.rates import conclusive
 from tests.systems.etcd import need_etcd
 
 pytestmark = [pytest.mark.systems, pytest.mark.soak, pytest.mark.netns]

@@ -10,8 +10,8 @@ from pathlib import Path
 import pytest
 
 from tests.cli.commands import RUNTIMES
-from tests.packages import need_file
-from tests.rates import at_rate, first_conclusive, reports
+from tests.support.packages import need_file
+from tests.support.rates import at_rate, first_conclusive, reports
 from tests.systems.examples import run
 
 pytestmark = [pytest.mark.systems, pytest.mark.soak]

@@ -26,7 +26,7 @@ from harness.agent.disk.in_memory import BLOCK
 from harness.agent.disk.losses import ALL, Loss
 from harness.agent.disk.tree import Change, Tree
 from tests.conftest import unavailable
-from tests.packages import need_file
+from tests.support.packages import need_file
 from tests.unit.agent.tree_files import content
 
 pytestmark = pytest.mark.slow

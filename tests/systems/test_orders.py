@@ -14,8 +14,8 @@ from harness.core.findings import BROKEN_RULE
 from harness.runtime.host_python import libraries
 from harness.store import load_run
 from tests.cli.commands import ROOT, SLOW_START, harness_process, need
-from tests.packages import need_file
-from tests.rates import conclusive
+from tests.support.packages import need_file
+from tests.support.rates import conclusive
 
 pytestmark = [pytest.mark.systems, pytest.mark.soak]
 
@@ -60,7 +60,7 @@ def test_faults_at_calls_find_each_defect(tmp_path, monkeypatch, defect) -> None
     options += ("--rate", "40", "--seed", "1")
     if defect:
         words = ("overload_ignored", "run", *options, "--out", str(tmp_path))
-        done = harness_process(*words, cwd=ORDERS, timeout_s=900, module="tests.load")
+        done = harness_process(*words, cwd=ORDERS, timeout_s=900, module="tests.support.load")
     else:
         done = run(tmp_path, *options)
     assert done.returncode == bool(defect), done.stdout + done.stderr

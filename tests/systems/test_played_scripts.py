@@ -10,7 +10,7 @@ import pytest
 from harness.runtime.docker import compose_config
 from harness.store import load_run
 from tests.cli.commands import ROOT, SLOW_START, harness_process, need
-from tests.packages import need_file
+from tests.support.packages import need_file
 
 pytestmark = [pytest.mark.systems, pytest.mark.soak]
 

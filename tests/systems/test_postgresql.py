@@ -23,11 +23,11 @@ from harness.sql.forms import GUARDS
 from harness.store import load_run
 from tests.cli.commands import harness, until
 from tests.custom.sql_runs import agrees_with_a_dict, append, running
-from tests.load import (
+from tests.support.load import (
     load_until_written,
 )
-from tests.ordinary_user import NOBODY
-from tests.packages import need_file
+from tests.support.ordinary_user import NOBODY
+from tests.support.packages import need_file
 from tests.unit.reports import transactions as made
 
 pytestmark = pytest.mark.systems

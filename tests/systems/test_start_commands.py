@@ -10,8 +10,8 @@ import shlex
 import pytest
 
 from tests.cli.commands import ROOT, SLOW_START, harness_process, need
-from tests.packages import need_programs
-from tests.rates import conclusive
+from tests.support.packages import need_programs
+from tests.support.rates import conclusive
 
 pytestmark = [pytest.mark.systems, pytest.mark.soak]
 

@@ -17,8 +17,8 @@ from harness.runs.plan.config import combinations
 from harness.sql import variety
 from isolation_table import SUITE, described
 from tests.cli.commands import ROOT, SLOW_START, UNTIL_FOUND, command, environment, need
-from tests.packages import need_file, need_programs
-from tests.rates import first_conclusive
+from tests.support.packages import need_file, need_programs
+from tests.support.rates import first_conclusive
 
 pytestmark = [pytest.mark.systems, pytest.mark.soak, pytest.mark.netns]
 

@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 
 from tests.cli.commands import harness_process, need
-from tests.packages import need_file
-from tests.rates import conclusive
+from tests.support.packages import need_file
+from tests.support.rates import conclusive
 
 pytestmark = [pytest.mark.systems, pytest.mark.soak, pytest.mark.netns]
 

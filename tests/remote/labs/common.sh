@@ -55,7 +55,7 @@ cached() {
     ) 8>"$folder.lock"
 }
 
-# Runs `apt-get install`. The lock is that of tests/packages.py, as `apt-get update` does not wait.
+# Runs `apt-get install`. The lock is that of tests/support/packages.py, as `apt-get update` does not wait.
 apt_install() {
     local apt=(flock "${TMPDIR:-/tmp}/quorum-harness-apt.lock" apt-get -qq -o Acquire::Retries=3)
     "${apt[@]}" update

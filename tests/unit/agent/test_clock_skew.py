@@ -23,7 +23,7 @@ from harness.agent.clock.rules import MONOTONIC, SECOND, WALL, Rule
 from harness.agent.machines import Process
 from harness.agent.servers import processes
 from harness.agent.tools import Refused, ToolFailed
-from tests.marks import in_soak
+from tests.support.marks import in_soak
 from tests.unit.agent.traced_server import HOUR, Server, eventually
 
 WAITS = ("sleep", "futex", "timerfd", "timer")

@@ -9,7 +9,7 @@ from harness.analysis.exits import Exited
 from harness.analysis.restarts import NotStarted, Serving, Silent, bring_all_back, bring_back
 from harness.core.cluster import ProcessState
 from harness.core.errors import EnvironmentFailure
-from tests.fakes import run
+from tests.support.fakes import run
 
 START_S = 2.0
 

@@ -31,7 +31,7 @@ from harness.core.results import causes as ids
 from harness.core.run import RoleSpan, RunRecord
 from harness.core.values import freeze
 from harness.core.verdict import REPEATED, Anomaly, CheckResult, Verdict
-from tests.evidence import facts
+from tests.support.evidence import facts
 from tests.unit.reports import golden, records
 from tests.unit.reports.records import FAULTS, STALE, fault, ms, op
 

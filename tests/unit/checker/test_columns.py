@@ -29,8 +29,8 @@ from harness.core.verdict import Verdict
 from harness.reports.model import build
 from harness.runs.judge.path import judge
 from harness.runs.judge.run_checks import Choices
-from tests.edn_writer import to_edn
-from tests.toolchain import need_native
+from tests.support.edn_writer import to_edn
+from tests.support.toolchain import need_native
 from tests.unit.checker.long_histories import long_history
 
 need_native()

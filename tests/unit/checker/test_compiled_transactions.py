@@ -22,9 +22,9 @@ from harness.histories.compiled_reader import read_plain
 from harness.histories.formats import read_history, read_in_python
 from harness.runs.judge.path import judge
 from harness.runs.judge.run_checks import Choices
-from tests.fuzz_compiled_transactions import compare_analyses, compare_files, varied_history
-from tests.fuzz_reader import compare
-from tests.toolchain import need_native
+from tests.oracles.fuzz_compiled_transactions import compare_analyses, compare_files, varied_history
+from tests.oracles.fuzz_reader import compare
+from tests.support.toolchain import need_native
 from tests.unit.histories.inputs import Trickle
 
 need_native()

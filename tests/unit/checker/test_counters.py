@@ -16,7 +16,7 @@ from harness.core.operations import History, Operation
 from harness.core.protocols import Evidence, Limits
 from harness.core.values import Value
 from harness.core.verdict import Verdict
-from tests.properties import ONLY_VIOLATIONS
+from tests.support.properties import ONLY_VIOLATIONS
 from tests.unit.checker.make import FAIL, INFO, OK, history, judged, kinds, operation
 
 ADDS = (operation("add", 5, 0, 10), operation("add", 2, 20, 30))

@@ -15,8 +15,8 @@ from harness.checker.checks.dirty_reads import dirty_reads
 from harness.core import findings
 from harness.core.operations import Operation, Outcome
 from harness.core.verdict import LEVELS, Verdict
-from tests.fuzz_checker import linearizable
-from tests.properties import ONLY_VIOLATIONS
+from tests.oracles.fuzz_checker import linearizable
+from tests.support.properties import ONLY_VIOLATIONS
 from tests.unit.checker.final_reads import NODES, final, judged, op
 
 FAIL, INFO = Outcome.FAIL, Outcome.INFO

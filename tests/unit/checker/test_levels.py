@@ -20,8 +20,8 @@ from harness.core.operations import FIRST_FINAL, MISMATCH, Call, History, Operat
 from harness.core.protocols import Evidence, Limits
 from harness.core.values import Value
 from harness.core.verdict import LEVELS, Anomaly, Verdict
-from tests.fuzz_levels import difference, disagreement, medium_case, random_case
-from tests.toolchain import needs_core
+from tests.oracles.fuzz_levels import difference, disagreement, medium_case, random_case
+from tests.support.toolchain import needs_core
 
 VALID, INVALID = Verdict.VALID, Verdict.INVALID
 ORDERED = "ordered-sequential"

@@ -17,7 +17,7 @@ from harness.core.operations import MISMATCH, Call, History, Operation, Outcome
 from harness.core.protocols import Limits
 from harness.core.values import Value
 from harness.core.verdict import Verdict
-from tests.fuzz_checker import SUBJECTS, random_history
+from tests.oracles.fuzz_checker import SUBJECTS, random_history
 
 MS = 1_000_000
 OK, FAIL, INFO = Outcome.OK, Outcome.FAIL, Outcome.INFO

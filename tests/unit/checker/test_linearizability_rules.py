@@ -25,7 +25,7 @@ from harness.checker.search.wgl import wgl
 from harness.core.operations import Call, History, Operation, Outcome
 from harness.core.protocols import Limits
 from harness.core.values import Value
-from tests.fuzz_checker import SUBJECTS, disagreement, random_history
+from tests.oracles.fuzz_checker import SUBJECTS, disagreement, random_history
 
 SEEDS = 1_000
 """The number of random histories that are tried for each broken rule.

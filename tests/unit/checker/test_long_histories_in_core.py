@@ -8,7 +8,7 @@ import pytest
 from harness.checker import check, parse_model, verify_witness
 from harness.core.operations import Call, History, Operation, Outcome
 from harness.core.verdict import Verdict
-from tests.toolchain import need_native
+from tests.support.toolchain import need_native
 
 
 def history_of(calls):

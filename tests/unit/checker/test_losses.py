@@ -18,8 +18,8 @@ from harness.core.operations import History, Operation
 from harness.core.values import Value
 from harness.core.verdict import Anomaly, CheckResult, Verdict, gravest
 from harness.runs.judge.verdict import ending_of_history
-from tests.evidence import facts
-from tests.fuzz_checker import linearizable
+from tests.oracles.fuzz_checker import linearizable
+from tests.support.evidence import facts
 from tests.unit.checker.final_reads import FAIL, INFO, NODES, OK, final, judged, op
 
 

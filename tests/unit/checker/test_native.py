@@ -27,8 +27,8 @@ from harness.core.operations import Call, History, Operation, Outcome
 from harness.core.protocols import Limits
 from harness.core.values import Value
 from harness.core.verdict import Verdict
-from tests.fuzz_checker import SUBJECTS, random_history
-from tests.toolchain import need_native
+from tests.oracles.fuzz_checker import SUBJECTS, random_history
+from tests.support.toolchain import need_native
 
 need_native()
 

@@ -16,8 +16,8 @@ from harness.core.operations import MISMATCH, Call, History, Operation, Outcome
 from harness.core.protocols import Evidence, Limits
 from harness.core.values import Value
 from harness.core.verdict import CheckResult, Verdict
-from tests.fuzz_checker import SUBJECTS, UNIQUE, CallGenerator, judge, random_history
-from tests.properties import ONLY_VIOLATIONS
+from tests.oracles.fuzz_checker import SUBJECTS, UNIQUE, CallGenerator, judge, random_history
+from tests.support.properties import ONLY_VIOLATIONS
 from tests.unit.checker.make import history, kinds
 
 OK, FAIL, INFO = Outcome.OK, Outcome.FAIL, Outcome.INFO

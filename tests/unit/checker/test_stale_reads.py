@@ -12,9 +12,9 @@ from hypothesis import strategies as st
 from harness.checker import check, parse_model
 from harness.checker.checks.stale_reads import delays
 from harness.core.operations import FIRST_FINAL, History, Outcome
-from tests.fuzz_checker import linearizable
-from tests.fuzz_levels import random_results
-from tests.properties import ONLY_VIOLATIONS
+from tests.oracles.fuzz_checker import linearizable
+from tests.oracles.fuzz_levels import random_results
+from tests.support.properties import ONLY_VIOLATIONS
 from tests.unit.checker.make import operation
 
 WRITES = operation("write", 1, 0, 5), operation("write", 2, 10, 15), operation("write", 3, 20, 25)

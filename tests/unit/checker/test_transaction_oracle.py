@@ -15,9 +15,9 @@ from harness.core.protocols import Evidence, Limits
 from harness.core.verdict import Verdict
 from harness.histories.formats import read_text
 from harness.histories.source import Text
-from tests.fuzz_transactions import Tally, describe, differences, random_case, verdicts
-from tests.transaction_oracle import LEVELS, REGISTER_LEVELS, SESSION, Oracle, implied_by
-from tests.transaction_proofs import flaws
+from tests.oracles.fuzz_transactions import Tally, describe, differences, random_case, verdicts
+from tests.oracles.transaction_oracle import LEVELS, REGISTER_LEVELS, SESSION, Oracle, implied_by
+from tests.oracles.transaction_proofs import flaws
 
 ALL = LEVELS + REGISTER_LEVELS
 STRICT, SERIAL, REPEATABLE = "strict-serializable", "serializable", "repeatable-read"

@@ -18,8 +18,8 @@ from harness.checker.search.problem import to_problem
 from harness.core.operations import MISMATCH, Call, History, Operation, Outcome
 from harness.core.protocols import Limits
 from harness.core.values import Value
-from tests.fuzz_checker import SUBJECTS, random_history
-from tests.toolchain import need_native
+from tests.oracles.fuzz_checker import SUBJECTS, random_history
+from tests.support.toolchain import need_native
 
 need_native()
 

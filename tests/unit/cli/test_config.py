@@ -8,18 +8,18 @@ from pathlib import Path
 import pytest
 from jsonschema import Draft202012Validator
 
+from docs.generate.config_schema import schema
 from harness.cli import main
 from harness.core.errors import UsageError
 from harness.core.verdict import ExitCode
 from harness.runs.plan.config import KEYS, OF_THE_COMMAND, default_file, read_run
 from harness.runs.plan.options import spec_from
-from tests.config_schema import schema
 
 ROOT = Path(__file__).parents[3]
 
 
 def test_the_published_schema_is_up_to_date() -> None:
-    """To update the schema, run ``python -m tests.config_schema > docs/harness.schema.json``."""
+    """To update the schema, run ``python -m docs.generate.config_schema > docs/harness.schema.json``."""
     published = (ROOT / "docs" / "harness.schema.json").read_text()
     assert json.loads(published) == schema()
 

@@ -21,7 +21,7 @@ from harness.engine.journal import Journal
 from harness.histories.jsonl import Header, HistoryWriter
 from harness.runs.judge import live_process
 from harness.runs.judge.live_check import EVERY, InlineLiveChecker, judged_live
-from tests.pairing import pair
+from tests.support.pairing import pair
 
 
 def write_and_reads(count: int, last: Value = 1) -> list[Event]:

@@ -13,7 +13,7 @@ from harness.debug.shrink.walk_plans import steps_in, with_steps
 from harness.debug.shrink.walk_shrinking import shrink_walk
 from harness.nemesis.walk.steps import Ending, Heal, Late, Step, Stop
 from harness.runs.plan.prepare import prepare
-from tests.walks import hop, numbered
+from tests.support.walks import hop, numbered
 
 
 def absences(*ways: str) -> list[Step]:

@@ -22,7 +22,7 @@ from harness.engine.clients.worker import GRACE_S, Pace, ReadAfterWrite, Worker,
 from harness.engine.journal import Journal
 from harness.store.load import load_run
 from harness.store.run import RunFolder
-from tests.pairing import pair
+from tests.support.pairing import pair
 from tests.unit.engine.parts import (
     NO_CLUSTER,
     Recorder,

@@ -25,7 +25,7 @@ from harness.engine.clients.worker import Pace
 from harness.engine.final_reads.reader import FinalReads
 from harness.engine.journal import Journal
 from harness.workloads.application import MOST_FAILURES, workload_of
-from tests.fakes import VirtualLoop
+from tests.support.fakes import VirtualLoop
 
 OK, FAIL, INFO = Outcome.OK, Outcome.FAIL, Outcome.INFO
 

@@ -26,8 +26,8 @@ from harness.engine.clients.fresh_clients import Clients
 from harness.engine.liveness import overload
 from harness.runs.plan import plugins
 from harness.target.adapters.custom.replaceable_client import ReplaceableClient
-from tests import fakes
-from tests.marks import in_soak
+from tests.support import fakes
+from tests.support.marks import in_soak
 from tests.unit.engine.parts import ScriptedClient
 
 pytestmark = pytest.mark.slow

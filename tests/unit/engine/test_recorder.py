@@ -20,7 +20,7 @@ from harness.engine.faults.recorder import Recorder
 from harness.engine.journal import Journal
 from harness.nemesis.admin.upgrade import Upgrade
 from harness.nemesis.resources import Resources
-from tests.fakes import FakeCluster, FakeTarget, run
+from tests.support.fakes import FakeCluster, FakeTarget, run
 
 NODES = FakeCluster().nodes
 

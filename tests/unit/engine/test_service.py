@@ -37,7 +37,7 @@ from harness.engine.liveness import overload
 from harness.engine.liveness.operations import in_hindsight
 from harness.runs.judge.verdict import ending
 from harness.runs.plan import plugins
-from tests import fakes
+from tests.support import fakes
 from tests.unit.checker.make import record
 from tests.unit.engine.parts import ScriptedClient
 

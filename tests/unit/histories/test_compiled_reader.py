@@ -17,9 +17,9 @@ import pytest
 from harness.core.util.native import COMPILED
 from harness.histories.compiled_reader import read_plain
 from harness.histories.formats import read_history, read_in_python
-from tests.fuzz_reader import compare, random_file
-from tests.marks import in_soak
-from tests.toolchain import need_native
+from tests.oracles.fuzz_reader import compare, random_file
+from tests.support.marks import in_soak
+from tests.support.toolchain import need_native
 from tests.unit.histories.inputs import Trickle
 
 need_native()

@@ -10,7 +10,7 @@ from harness.core.errors import FormatError
 from harness.core.operations import History
 from harness.histories.reading import Recorded
 from harness.store import read_history
-from tests.evidence import warned
+from tests.support.evidence import warned
 
 EVENTS = """process,type,f,key,value,time
 0,invoke,write,x,1,10

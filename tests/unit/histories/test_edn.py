@@ -10,7 +10,7 @@ from harness.core.errors import FormatError
 from harness.core.values import Record, Value, freeze
 from harness.histories.source import Text
 from harness.histories.syntax.edn import Form, Forms, read_value
-from tests.edn_writer import write
+from tests.support.edn_writer import write
 
 C_IS_NIL = Record(((":c", None),))
 

@@ -26,7 +26,7 @@ from harness.core.operations import Outcome
 from harness.histories.formats import recognise
 from harness.histories.source import Text
 from harness.store import read_history
-from tests.evidence import warned
+from tests.support.evidence import warned
 
 if sys.version_info >= (3, 14):
     from compression import zstd

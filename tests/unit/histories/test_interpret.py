@@ -13,8 +13,8 @@ from harness.histories.formats import read_text
 from harness.histories.reading import Recorded
 from harness.histories.source import Text
 from harness.store import read_history
-from tests.edn_writer import to_edn
-from tests.evidence import warned
+from tests.support.edn_writer import to_edn
+from tests.support.evidence import warned
 
 
 def recorded(text: str) -> Recorded:

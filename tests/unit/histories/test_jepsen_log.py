@@ -10,7 +10,7 @@ from harness.core.values import Record
 from harness.histories.formats import read_text
 from harness.histories.reading import Recorded
 from harness.histories.source import Text
-from tests.evidence import warned
+from tests.support.evidence import warned
 
 OPERATIONS = (
     ("3", ":invoke", ":write", "1"),

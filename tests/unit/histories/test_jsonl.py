@@ -13,8 +13,8 @@ from harness.core.values import freeze
 from harness.histories.jsonl import Header, HistoryWriter
 from harness.histories.jsonl_reader import read_jsonl
 from harness.histories.reading import Recorded
-from tests.evidence import warned
-from tests.pairing import pair
+from tests.support.evidence import warned
+from tests.support.pairing import pair
 from tests.unit.histories.inputs import HEADER
 
 CALL = '{"index":0,"type":"invoke","process":3,"time":10,"f":"write","key":"k","value":5}'

@@ -12,7 +12,7 @@ from harness.core.errors import UsageError
 from harness.histories import memory_cap
 from harness.histories.formats import read_history
 from harness.runs.plan.config import read_run
-from tests.fuzz_shapes import problem, text_of
+from tests.oracles.fuzz_shapes import problem, text_of
 
 
 @pytest.mark.parametrize("syntax", ["json", "jsonl", "edn", "csv"])

@@ -11,7 +11,7 @@ from harness.core.operations import History, Outcome
 from harness.histories.formats import read_text
 from harness.histories.reading import Recorded
 from harness.histories.source import Text
-from tests.evidence import warned
+from tests.support.evidence import warned
 
 
 def recorded(*records: object) -> Recorded:

@@ -12,8 +12,8 @@ from hypothesis import strategies as st
 from harness.core.operations import Event
 from harness.histories.jsonl import Header, HistoryWriter
 from harness.histories.tail import Tail
-from tests.pairing import pair
 from tests.property.samples import register_events
+from tests.support.pairing import pair
 
 
 @given(seed=st.integers(0, 10**6))

@@ -13,7 +13,7 @@ from harness.core.values import Value
 from harness.histories.formats import read_history
 from harness.histories.jsonl import Header, HistoryWriter
 from harness.histories.reading import Recorded
-from tests.evidence import warned
+from tests.support.evidence import warned
 
 OK, FAIL, INFO = Outcome.OK, Outcome.FAIL, Outcome.INFO
 

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from harness.core.faults import FaultSpec, Proof
 from harness.core.protocols import Nemesis, Resolved
 from harness.core.values import Value
-from tests.fakes import FakeCluster, FakeTarget, context
+from tests.support.fakes import FakeCluster, FakeTarget, context
 
 
 @dataclass(frozen=True)

@@ -10,7 +10,7 @@ from harness.core.errors import Failed, NodeFailure
 from harness.core.operators import ACTION_S, ADD, MEMBERS, REMOVE, TRANSFER
 from harness.core.protocols import NodeStatus, TargetOptions
 from harness.target.adapters.custom.actions import Actions
-from tests.fakes import FakeCluster
+from tests.support.fakes import FakeCluster
 
 NODES = ("n1", "n2", "n3")
 

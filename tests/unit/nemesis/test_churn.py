@@ -18,7 +18,7 @@ from harness.core.util.rng import derive
 from harness.core.values import Value
 from harness.nemesis.churn import Churn
 from harness.nemesis.selectors import majority
-from tests.fakes import CountingNetwork, FakeCluster, FakeTarget, context, run
+from tests.support.fakes import CountingNetwork, FakeCluster, FakeTarget, context, run
 from tests.unit.nemesis.course import Course, course
 
 How = Literal["cut", "kill"]

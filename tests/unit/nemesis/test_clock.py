@@ -17,7 +17,7 @@ from harness.core.units import MILLISECOND, SECOND
 from harness.core.values import Record, Value
 from harness.nemesis.clock import Clock, ClockFault
 from harness.nemesis.readings import ProcessReadings, Reading, judge
-from tests.fakes import FakeClocks, FakeCluster, FakeTarget, context, run
+from tests.support.fakes import FakeClocks, FakeCluster, FakeTarget, context, run
 from tests.unit.nemesis.course import Course, course
 
 ORDER = ("n3", "n1", "n2", "n5", "n4")

@@ -13,7 +13,7 @@ from harness.core.errors import EnvironmentFailure, UsageError
 from harness.core.faults import NOT_BACK, FaultSpec
 from harness.core.values import Record, Value
 from harness.nemesis.disk import Disk
-from tests.fakes import FakeCluster, FakeTarget, context, run
+from tests.support.fakes import FakeCluster, FakeTarget, context, run
 from tests.unit.nemesis.course import Course, course
 
 ORDER = ("n3", "n1", "n2", "n5", "n4")

@@ -13,7 +13,7 @@ from harness.core.protocols import FaultContext
 from harness.nemesis.admin.membership import ALONE
 from harness.nemesis.disk import DAMAGES, Disk
 from harness.target.adapters.raft import RaftTarget
-from tests.fakes import FakeCluster, FakeTarget, context, run
+from tests.support.fakes import FakeCluster, FakeTarget, context, run
 from tests.unit.nemesis.clusters import NODES, identities, in_a_cluster, target_of
 from tests.unit.nemesis.refusals import fault, is_refused
 

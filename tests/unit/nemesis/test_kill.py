@@ -14,7 +14,7 @@ from harness.core.units import SECOND
 from harness.core.values import Value
 from harness.nemesis.kill import Kill, Power
 from harness.nemesis.pause import Pause
-from tests.fakes import FakeCluster, FakeProcesses, FakeTarget, context, run
+from tests.support.fakes import FakeCluster, FakeProcesses, FakeTarget, context, run
 from tests.unit.nemesis.course import Course, course
 
 ORDER = ("n3", "n1", "n2", "n5", "n4")

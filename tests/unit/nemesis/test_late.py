@@ -12,7 +12,7 @@ from harness.core.errors import EnvironmentFailure, UsageError
 from harness.core.faults import FaultSpec
 from harness.core.util.reference_counts import NO_NEW_CALLS
 from harness.nemesis.network.delayed_packets import Late
-from tests.fakes import FakeCluster, FakeTarget, context, run
+from tests.support.fakes import FakeCluster, FakeTarget, context, run
 from tests.unit.nemesis.course import Course, course
 
 NODES = ("n1", "n2", "n3")

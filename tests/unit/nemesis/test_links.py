@@ -14,7 +14,7 @@ from harness.core.protocols import Nemesis
 from harness.core.values import Value
 from harness.nemesis.network.links import Corrupt, Duplicate, Loss, Rate, Reorder
 from harness.nemesis.network.slow import Slow
-from tests.fakes import FakeCluster, FakeTarget, context, run
+from tests.support.fakes import FakeCluster, FakeTarget, context, run
 from tests.unit.nemesis.course import Course, course
 
 ORDER = ("n3", "n1", "n2", "n5", "n4")

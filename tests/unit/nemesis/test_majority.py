@@ -15,7 +15,7 @@ from harness.core.observations import Observations
 from harness.core.operations import Call, Completion, Outcome
 from harness.engine.journal import Journal
 from harness.nemesis.majority import Unreplicated
-from tests.fakes import FakeCluster, context, run
+from tests.support.fakes import FakeCluster, context, run
 
 ORDER = ("n3", "n1", "n2", "n5", "n4")
 SPEC = FaultSpec("unreplicated", {"how": "followers", "order": ORDER})

@@ -11,7 +11,7 @@ from harness.core.faults import FaultSpec
 from harness.core.units import SECOND
 from harness.core.values import Value
 from harness.nemesis.network.partition import Partition
-from tests.fakes import FakeCluster, FakeTarget, context, run
+from tests.support.fakes import FakeCluster, FakeTarget, context, run
 from tests.unit.nemesis.course import course
 
 BY_NAME = [name for name, variant in Partition.variants.items() if variant.by_name]

@@ -14,7 +14,7 @@ from harness.core.errors import EnvironmentFailure
 from harness.core.faults import FaultSpec
 from harness.core.operators import ACTION_S, ADD, COMPACT
 from harness.runs.plan import plugins
-from tests.fakes import context, run
+from tests.support.fakes import context, run
 from tests.unit.nemesis.operator_model import NODES, Model
 
 MISHAPS = st.lists(st.sampled_from(["refused", "request lost", "answer lost", "slow"]), max_size=4)

@@ -19,7 +19,7 @@ from harness.core.protocols import Target
 from harness.core.values import Record, Value
 from harness.nemesis.network.partition import Partition
 from harness.nemesis.selectors import DOWN
-from tests.fakes import FakeCluster, FakeTarget, context, run
+from tests.support.fakes import FakeCluster, FakeTarget, context, run
 from tests.unit.nemesis.course import Course, course
 
 ORDER = ("n3", "n1", "n2", "n5", "n4")

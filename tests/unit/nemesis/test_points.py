@@ -11,7 +11,7 @@ from harness.core.values import freeze
 from harness.nemesis.points.crashes import KILL, LOAD, POWER, Step
 from harness.nemesis.points.functions import read_step
 from harness.nemesis.points.visitor import Visitor, Visits
-from tests.fakes import FakeCluster, FakeTarget, run
+from tests.support.fakes import FakeCluster, FakeTarget, run
 
 
 class Scripted(Visitor):

@@ -11,7 +11,7 @@ from harness.core.observations import Observations
 from harness.core.operations import Call, Completion, Outcome
 from harness.engine.journal import Journal
 from harness.nemesis.repair import Repair
-from tests.fakes import FakeCluster, FakeTarget, context, run
+from tests.support.fakes import FakeCluster, FakeTarget, context, run
 
 
 @pytest.mark.parametrize(

@@ -11,7 +11,7 @@ from harness.core.faults import FaultSpec
 from harness.core.units import SECOND
 from harness.core.values import Record, Value
 from harness.nemesis.resources import Resources
-from tests.fakes import FakeCluster, FakeTarget, context, run
+from tests.support.fakes import FakeCluster, FakeTarget, context, run
 from tests.unit.nemesis.course import Course, course
 
 ORDER = ("n3", "n1", "n2", "n5", "n4")

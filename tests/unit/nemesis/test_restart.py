@@ -13,7 +13,7 @@ from harness.core.protocols import FaultContext
 from harness.core.units import SECOND
 from harness.core.values import Value
 from harness.nemesis.restart import Restart
-from tests.fakes import FakeCluster, FakeTarget, context, run
+from tests.support.fakes import FakeCluster, FakeTarget, context, run
 from tests.unit.nemesis.course import Course, course
 
 ORDER = ("n3", "n1", "n2", "n5", "n4")

@@ -8,7 +8,7 @@ import pytest
 
 from harness.core.errors import EnvironmentFailure
 from harness.nemesis.majority import UnreplicatedFault, UnsyncedFault
-from tests.fakes import context, run
+from tests.support.fakes import context, run
 from tests.unit.nemesis.operator_model import NODES, Model
 from tests.unit.nemesis.refusals import fault, is_refused
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from harness.nemesis.kill import Kill
-from tests.fakes import FakeCluster
+from tests.support.fakes import FakeCluster
 from tests.unit.nemesis import (
     test_clock,
     test_disk,

@@ -17,8 +17,8 @@ from harness.core.verdict import Anomaly, Verdict
 from harness.reports.isolation import Proof, examples
 from harness.reports.sql.script import playable
 from harness.sql.script import Script
-from tests.marks import in_soak
-from tests.random_transactions import MODELS, random_history
+from tests.oracles.random_transactions import MODELS, random_history
+from tests.support.marks import in_soak
 from tests.unit.reports import golden
 from tests.unit.reports import transactions as made
 from tests.unit.reports.transactions import anomaly, answer_of, script_of, statements

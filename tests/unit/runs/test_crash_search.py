@@ -46,7 +46,7 @@ from harness.runs.crashes.timeline import (
 from harness.runs.plan import plugins
 from harness.runs.plan.workload import make_workload
 from harness.workloads.definitions import define_functions
-from tests.properties import FEW_EXAMPLES
+from tests.support.properties import FEW_EXAMPLES
 
 THREADS = 4
 

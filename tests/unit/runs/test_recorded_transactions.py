@@ -15,8 +15,8 @@ from harness.core.verdict import Verdict
 from harness.histories import formats
 from harness.runs.judge.path import judge
 from harness.runs.judge.run_checks import Choices
-from tests.fuzz_shapes import text_of
-from tests.random_transactions import random_history
+from tests.oracles.fuzz_shapes import text_of
+from tests.oracles.random_transactions import random_history
 from tests.unit.checker.steps import step
 
 SI, RC, SERIAL = "snapshot-isolation", "read-committed", "serializable"

@@ -17,7 +17,7 @@ from harness.core.errors import UsageError
 from harness.core.history import columns
 from harness.runs.judge.path import judge
 from harness.runs.judge.run_checks import Choices
-from tests.fuzz_shapes import text_of
+from tests.oracles.fuzz_shapes import text_of
 
 PASSED, BROKEN, UNDECIDED, INCONCLUSIVE = 0, 1, 3, 4
 CALL = re.compile(r"^(?:(\d+)@)?([!?]?)(\w+)(?: ([^ >#]+))?(?: >(\S+))?(?: #(\d+))?$")

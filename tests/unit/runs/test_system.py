@@ -10,6 +10,7 @@ from unittest.mock import patch
 
 import pytest
 
+from docs.generate import feature_table
 from harness import run
 from harness.cli import main
 from harness.core.cluster import Place as NodePlace
@@ -22,7 +23,6 @@ from harness.runs.plan.requirements import Picked
 from harness.runs.plan.system import ClientKind, System
 from harness.runtime.docker.runtime import DockerRuntime
 from harness.series.choice.swarm import swarm
-from tests import feature_table
 
 CLIENT = """
 class Shop:

@@ -17,7 +17,7 @@ from harness.series.choice.scenarios import CLUSTER, SCENARIOS, SERVICE_SCENARIO
 from harness.series.job import SuiteJob
 from harness.store.results import Results
 from harness.suites.campaign import Combination, RunSummary
-from tests.choices import specs_of, teach, turns
+from tests.support.choices import specs_of, teach, turns
 
 pytestmark = pytest.mark.netns  # Runs are only planned, but that asks the machine.
 

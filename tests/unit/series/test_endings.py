@@ -16,9 +16,9 @@ from harness.runs.plan.options import spec_from
 from harness.series.choice.explorer import Explorer
 from harness.series.driver import Budget, Listed, run_series
 from harness.series.executors.worker_pool import InProcess
-from tests.choices import specs_of
 from tests.cli.fake_runs import fail_on_seven
 from tests.custom import flawed_store
+from tests.support.choices import specs_of
 
 
 @pytest.fixture

@@ -19,7 +19,7 @@ from harness.series.choice.search_space import SearchSpace
 from harness.series.job import SuiteJob
 from harness.sql.variety import GROUPS, OF_FORMS
 from harness.suites.campaign import RunSummary
-from tests.choices import specs_of, teach
+from tests.support.choices import specs_of, teach
 
 pytestmark = pytest.mark.netns  # Runs are only planned, but that asks the machine.
 

@@ -35,8 +35,8 @@ from harness.workloads.queue import Queue
 from harness.workloads.register import Register
 from harness.workloads.set import GrowSet
 from harness.workloads.unique_ids import UniqueIds
-from tests.pairing import pair
 from tests.property.store import Store
+from tests.support.pairing import pair
 
 NODES = ("n1", "n2", "n3")
 WORKLOADS = (Register, GrowSet, Counter, Append, CasRegister, Queue, Lock, Bank, UniqueIds)

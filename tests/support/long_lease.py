@@ -1,6 +1,6 @@
 """Keeps the rules in running containers from expiring if their agent is starved.
 
-``python -m tests.long_lease`` is the command ``harness`` with this change.
+``python -m tests.support.long_lease`` is the command ``harness`` with this change.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
 """Compares the checker of isolation levels with a search over all commit orders.
 
-    python -m tests.fuzz_transactions --count 200000 [--seed 1]
+    python -m tests.oracles.fuzz_transactions --count 200000 [--seed 1]
 
 On a part of the histories, it also verifies the proofs of the anomalies, and that other names for
 keys and processes change no verdict. It prints the first histories with a difference, and how often
@@ -22,9 +22,9 @@ from harness.checker.transactions.analysis import analyse
 from harness.core.operations import History, Operation
 from harness.core.protocols import Evidence, Limits
 from harness.core.verdict import Verdict
-from tests.random_transactions import MODELS, random_history
-from tests.transaction_oracle import LEVELS, REGISTER_LEVELS, Oracle, steps_of
-from tests.transaction_proofs import flaws
+from tests.oracles.random_transactions import MODELS, random_history
+from tests.oracles.transaction_oracle import LEVELS, REGISTER_LEVELS, Oracle, steps_of
+from tests.oracles.transaction_proofs import flaws
 
 Tally: TypeAlias = Counter[tuple[str, Verdict]]
 """How often each level got each verdict."""

@@ -1,6 +1,6 @@
 """Compares the check of the weaker consistency levels with a search over all orders.
 
-    python -m tests.fuzz_levels --count 30000 [--seed 1]
+    python -m tests.oracles.fuzz_levels --count 30000 [--seed 1]
 
 It tests the compiled core, if it is installed, and the Python code. With ``--medium``, it compares
 the two with each other on longer histories. It prints the first history with a difference.
@@ -27,7 +27,14 @@ from harness.core.operations import MISMATCH, Call, Operation, Outcome
 from harness.core.protocols import Limits
 from harness.core.values import Value
 from harness.core.verdict import LEVELS
-from tests.fuzz_checker import EXTRA, SUBJECTS, UNIQUE, arbitrary, random_history, successors
+from tests.oracles.fuzz_checker import (
+    EXTRA,
+    SUBJECTS,
+    UNIQUE,
+    arbitrary,
+    random_history,
+    successors,
+)
 
 READS = frozenset({"read", "get", "snapshot"})
 WRITES = frozenset({"write", "put", "add", "append", "delete", "enqueue", "increment"})

@@ -9,7 +9,7 @@ from typing import Any
 from harness.core.operations import Call, Operation, Outcome
 from harness.core.transactions import Dependency
 from harness.core.verdict import Anomaly
-from tests.transaction_oracle import Oracle, matches, steps_of
+from tests.oracles.transaction_oracle import Oracle, matches, steps_of
 
 
 def flaws(anomaly: Anomaly, level: str, operations: Sequence[Operation]) -> Iterator[str]:

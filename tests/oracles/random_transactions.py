@@ -9,7 +9,7 @@ from random import Random
 from typing import Any
 
 from harness.core.operations import Call, History, Operation, Outcome
-from tests.transaction_oracle import State, apply, matches
+from tests.oracles.transaction_oracle import State, apply, matches
 
 MODELS = {
     "lists": "list-append",

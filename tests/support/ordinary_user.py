@@ -1,6 +1,6 @@
 """Runs a command without privileges, as the Unix user with the id 65534.
 
-    python -m tests.ordinary_user [--bare] FOLDER… -- COMMAND
+    python -m tests.support.ordinary_user [--bare] FOLDER… -- COMMAND
 
 The user can reach the folders even if they are in root's home. A folder that the user may not enter
 is replaced by an open one, in a private mount namespace. The user can use Docker and FUSE. With
@@ -28,7 +28,7 @@ def as_ordinary_user(command: list[str], *folders: Path) -> list[str]:
     """The command line that runs ``command``, with access to this Python and to ``folders``."""
     if os.geteuid() != 0:
         return command
-    needed = (sys.base_prefix, sys.prefix, Path(__file__).parents[1], *folders)
+    needed = (sys.base_prefix, sys.prefix, Path(__file__).parents[2], *folders)
     return [sys.executable, "-m", __name__, *map(str, needed), "--", *command]
 
 

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from itertools import pairwise
 from pathlib import Path
 
-ROOT = Path(__file__).parents[1]
+ROOT = Path(__file__).parents[2]
 PAGES = {path.name: path for path in (*ROOT.glob("*.md"), *(ROOT / "docs").glob("*.md"))}
 PAGES |= {f"track-record/{path.name}": path for path in (ROOT / "track-record").glob("*.md")}
 TUTORIALS = {f"tutorials/{path.name}": path for path in sorted(ROOT.glob("docs/tutorials/*.md"))}

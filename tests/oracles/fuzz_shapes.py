@@ -1,6 +1,6 @@
 """Gives `harness check` records of arbitrary shapes. Each file must get a verdict or one line.
 
-python -m tests.fuzz_shapes COUNT [FIRST_SEED]
+python -m tests.oracles.fuzz_shapes COUNT [FIRST_SEED]
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
 """Compares the checker with an exhaustive search, on small random histories of every model.
 
-    python -m tests.fuzz_checker --count 200000 [--seed 1] [--model cas-register]
+    python -m tests.oracles.fuzz_checker --count 200000 [--seed 1] [--model cas-register]
 
 It also verifies every witness and every counterexample. It prints the first history with a
 difference.

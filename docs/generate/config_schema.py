@@ -1,6 +1,6 @@
 """Prints the JSON Schema of ``harness.toml``, which editors use.
 
-python -m tests.config_schema > docs/harness.schema.json
+python -m docs.generate.config_schema > docs/harness.schema.json
 """
 
 from __future__ import annotations

@@ -19,8 +19,8 @@ from harness.runtime.docker.engine import Engine
 from harness.runtime.docker.leftovers import dead_runs, remove
 from harness.runtime.netns import NetnsRuntime
 from harness.store.load import load_run
-from tests.audit import TOKEN, groups, mounts, on_engine, processes, tables
 from tests.cli.commands import SLOW_START
+from tests.support.audit import TOKEN, groups, mounts, on_engine, processes, tables
 
 LOOK_S = 0.01
 

@@ -1,7 +1,7 @@
 """Compares the compiled reader with the reader in Python, on random files or on recorded ones.
 
-    python -m tests.fuzz_reader --count 100000 [--seed 1]
-    python -m tests.fuzz_reader --folder FOLDER
+    python -m tests.oracles.fuzz_reader --count 100000 [--seed 1]
+    python -m tests.oracles.fuzz_reader --folder FOLDER
 
 Both must give the same operations, warnings and errors, and the same verdict with the same words.
 It prints the first file with a difference.

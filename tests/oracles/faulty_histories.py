@@ -24,7 +24,7 @@ from harness.core.operations import (
 from harness.core.transactions import CLOSED_PREDICATE, LIST_APPEND, TRANSACTION_MODELS
 from harness.core.units import SECOND
 from harness.histories.jsonl import Header, HistoryWriter
-from tests import fuzz_checker, random_transactions
+from tests.oracles import fuzz_checker, random_transactions
 
 NODES = ("n1", "n2", "n3", "n4", "n5")
 WITHOUT_MODEL = ("unique-ids", "echo")

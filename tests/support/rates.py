@@ -1,6 +1,6 @@
 """Runs whose result depends on chance. Only the nightly tests may make them.
 
-A test in CI scripts its faults and calls, extends them with :mod:`tests.load`, or judges a stored
+A test in CI scripts its faults and calls, extends them with :mod:`tests.support.load`, or judges a stored
 run.
 """
 

@@ -1,6 +1,6 @@
 """Compares the compiled core with Python on random histories of transactions.
 
-    python -m tests.fuzz_compiled_transactions --count 100000 [--seed 1]
+    python -m tests.oracles.fuzz_compiled_transactions --count 100000 [--seed 1]
 
 Both must give the same analysis, with the same examples. Every tenth history is also written to a
 file, which may be unusual or damaged. Both must read the same from it, and give the same verdict.
@@ -30,8 +30,8 @@ from harness.core.isolation import READ_UNCOMMITTED, STRICT_SERIALIZABLE
 from harness.core.operations import FIRST_FINAL, History, Outcome
 from harness.core.protocols import Limits
 from harness.core.transactions import LIST_APPEND
-from tests.fuzz_reader import ERRORS, ODD, Raw, compare, keyword, random_file
-from tests.random_transactions import random_history
+from tests.oracles.fuzz_reader import ERRORS, ODD, Raw, compare, keyword, random_file
+from tests.oracles.random_transactions import random_history
 
 
 def varied_history(seed):

@@ -1,0 +1,1 @@
+"""Random histories, and independent searches with which the checkers are compared."""
