@@ -131,12 +131,12 @@ SOAK_unit        := tests/unit
 SOAK_manual      := tests/cli/test_manual.py tests/cli/test_guides.py
 SOAK_cli         := $(filter-out $(SOAK_manual),$(wildcard tests/cli/test_*.py))
 SOAK_conformance := tests/conformance
-SOAK_crashes     := $(patsubst %,tests/custom/test_netns_%.py,causes cluster_states copies crash_states)
-SOAK_netns       := $(filter-out $(SOAK_crashes),$(wildcard tests/custom/test_netns_*.py))
-SOAK_docker      := $(wildcard tests/custom/test_docker_*.py)
+SOAK_storage     := tests/storage
+SOAK_faults      := tests/faults
+SOAK_servers     := tests/servers tests/compose
 SOAK_databases   := $(patsubst %,tests/systems/test_%.py,mongodb orders played_scripts postgresql transactions)
 SOAK_systems     := $(filter-out $(SOAK_databases),$(wildcard tests/systems/test_*.py))
-NAMED_PARTS := diagnosis properties seeded-bugs sim unit manual cli conformance crashes netns docker databases systems
+NAMED_PARTS := diagnosis properties seeded-bugs sim unit manual cli conformance storage faults servers databases systems
 SOAK_rest := tests $(addprefix --ignore=,$(foreach part,$(NAMED_PARTS),$(SOAK_$(part))))
 SOAK_TESTS := $(addprefix soak-,$(NAMED_PARTS) rest)
 SOAK_RUNS  := soak-raft-docker soak-raft-netns

@@ -20,7 +20,7 @@ from harness.runs.scripted.calls import why_untested
 from harness.store import load_run
 from tests.cli.commands import harness as command
 from tests.cli.commands import need, run_pytest
-from tests.custom.example_store import SERVER, STORE
+from tests.programs.example_store import SERVER, STORE
 
 NODES = ("n1", "n2", "n3", "n4", "n5")
 

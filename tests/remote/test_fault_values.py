@@ -11,8 +11,8 @@ from pathlib import Path
 import pytest
 
 import harness
-from tests.custom import gauge_server
-from tests.custom.gauged_nodes import MAIN, OTHER, Nodes, proof_of
+from tests.faults.gauged_nodes import MAIN, OTHER, Nodes, proof_of
+from tests.programs import gauge_server
 
 pytestmark = pytest.mark.remote
 

@@ -14,7 +14,7 @@ import pytest
 from harness.core.operations import Outcome
 from harness.store import load_run
 from tests.cli.commands import ROOT, RUNTIMES, SLOW_START, command, environment, need
-from tests.custom.compose_files import state_of
+from tests.compose.compose_files import state_of
 from tests.support.ordinary_user import as_ordinary_user
 from tests.support.packages import need_programs
 from tests.support.rates import at_rate, first_conclusive, reports

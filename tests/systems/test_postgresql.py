@@ -22,7 +22,7 @@ from harness.reports.sql.script import playable
 from harness.sql.forms import GUARDS
 from harness.store import load_run
 from tests.cli.commands import harness, until
-from tests.custom.sql_runs import agrees_with_a_dict, append, running
+from tests.sql.sql_runs import agrees_with_a_dict, append, running
 from tests.support.load import (
     load_until_written,
 )

@@ -17,7 +17,7 @@ from harness.series.choice.explorer import Explorer
 from harness.series.driver import Budget, Listed, run_series
 from harness.series.executors.worker_pool import InProcess
 from tests.cli.fake_runs import fail_on_seven
-from tests.custom import flawed_store
+from tests.programs import flawed_store
 from tests.support.choices import specs_of
 
 

@@ -1,0 +1,1 @@
+"""Tests of faults on real nodes, except those of disks."""

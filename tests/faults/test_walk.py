@@ -1,0 +1,155 @@
+"""Tests walks on real nodes."""
+
+import asyncio
+import errno
+import secrets
+import sys
+
+import pytest
+
+from harness.core.cluster import LinkBehaviour, Provision, ServerSpec
+from harness.core.cluster.network import GateOrder
+from harness.core.effects import Effect
+from harness.core.verdict import ExitCode
+from harness.core.walks import story_of
+from harness.nemesis.faults import until
+from harness.nemesis.walk.steps import (
+    Add,
+    EmptyDisk,
+    Ending,
+    FailDisk,
+    Heal,
+    Late,
+    Remove,
+    Stop,
+    Without,
+)
+from harness.runtime.netns import NetnsRuntime
+from harness.target.options import PEER_PORT
+from tests.cli.commands import need
+from tests.programs.example_store import SERVER, STORE
+from tests.support.marks import in_soak
+from tests.support.walks import hop, planned, walked
+
+pytestmark = pytest.mark.netns
+
+
+def test_the_reference_raft_passes_a_step_of_each_way(tmp_path):
+    need("netns")
+    steps = [
+        Without(nodes=(0,), way="hold"),
+        hop(1, 2, way="reset", tail=3),
+        Stop(nodes=(1,), way="pause"),
+        hop(0, 1, ending=Ending("election", 1)),
+        Stop(nodes=(0,), way="stop"),
+        hop(0, 2, late=(Late(0, 2), Late(2, 0, 1, "overtaken"))),
+        Heal(),
+        Remove(nodes=(1,), way="replace"),
+        Add(),
+        hop(1, 2, way="port", port=PEER_PORT),
+        Heal(),
+        FailDisk(nodes=(1,), way="io-error"),
+        Stop(nodes=(0, 1, 2), way="power"),
+        Heal(),
+    ]
+    record = walked(tmp_path, steps, runtime="netns", min_operations=1, recovery_timeout=120)
+    assert record.ending.exit_code is ExitCode.VALID, record.ending.sentence
+    assert all(fault.undone for fault in record.faults)
+    assert [scene.step for scene in story_of(record.faults)] == [*range(1, len(steps) + 1)]
+    (at_port,) = [fault for fault in record.faults if fault.resolved.get("port") == PEER_PORT]
+    assert at_port.proven and at_port.took_effect.figures["at_port"] > 0
+
+
+@pytest.mark.parametrize("firewall", ["nft", in_soak("iptables")])
+def test_resets_reach_a_node_whose_links_are_cut_in_both_directions(tmp_path, firewall):
+    need("netns")
+
+    async def connect():
+        request = Provision(secrets.token_hex(4), ("n1", "n2"), tmp_path, firewall)
+        async with NetnsRuntime().provision(request) as cluster:
+            drops = {"n1": frozenset({"n2"}), "n2": frozenset({"n1"})}
+            await cluster.network.cut("F1", drops, reject=True)
+            code = (
+                f"import socket; exit(socket.socket().connect_ex(({cluster.addresses['n2']!r}, 9)))"
+            )
+            await cluster.processes.launch("n1", ServerSpec((sys.executable, "-c", code)))
+
+            async def has_ended():
+                return (await cluster.processes.state("n1")).state == "gone"
+
+            await until(has_ended, 60)
+            return (await cluster.processes.state("n1")).exit_code
+
+    assert asyncio.run(connect()) == errno.ECONNREFUSED
+
+
+RECEIVER = """
+import socket
+link, data = socket.create_server(("", 7)).accept()[0], b""
+try:
+    while len(data) < 3:
+        data += link.recv(9)
+except ConnectionResetError:
+    pass
+exit(len(data) if b"abc".startswith(data) else 9)
+"""
+SENDER = """
+import socket, sys
+while (link := socket.socket()).connect_ex((sys.argv[1], 7)):
+    link.close()
+link.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+for letter in b"a", b"b", b"c":
+    link.send(letter, socket.MSG_EOR)
+try:
+    link.recv(1)
+except ConnectionResetError:
+    exit(1)
+"""
+
+
+@pytest.mark.parametrize(
+    ("order", "received", "resets"),
+    [((0, "kept"), 3, 0), ((0, "lost"), 0, 1), ((2, "lost"), 2, 1), ((0, "overtaken"), 3, 1)],
+)
+def test_a_gate_delivers_a_beginning_of_a_connection(tmp_path, order, received, resets):
+    need("netns")
+
+    async def exit_codes():
+        request, link = Provision(secrets.token_hex(4), ("n1", "n2"), tmp_path, "nft"), ("n1", "n2")
+        async with NetnsRuntime().provision(request) as cluster:
+            network, processes = cluster.network, cluster.processes
+
+            async def all_wait():
+                return (await network.set_gates({}))[link] == 3
+
+            async def exit_code(node):
+                async def has_ended():
+                    return (await processes.state(node)).state == "gone"
+
+                await until(has_ended, 60)
+                return (await processes.state(node)).exit_code
+
+            await network.shape("F1", {link: LinkBehaviour(gated=True)})
+            await network.set_gates({link: GateOrder(False)})
+            for node, code in ("n2", RECEIVER), ("n1", SENDER):
+                command = sys.executable, "-c", code, cluster.addresses["n2"]
+                await processes.launch(node, ServerSpec(command))
+            assert await until(all_wait, 60)
+            await network.set_gates({link: GateOrder(True, *order)})
+            of_sender = await exit_code("n1")
+            await network.set_gates({link: GateOrder(True)})
+            return await exit_code("n2"), of_sender
+
+    assert asyncio.run(exit_codes()) == (received, resets)
+
+
+@pytest.mark.soak
+def test_rejoin_without_add_member_lets_a_member_lose_its_disk(tmp_path):
+    need("netns")
+    steps = [EmptyDisk(nodes=(1,))]
+    plan = planned(server=SERVER, client=str(STORE / "client.py"), runtime="netns")
+    assert "empty" not in plan.schedule[0].fault.params["ways"]
+    system = {"server": SERVER, "client": str(STORE / "client.py"), "rejoin": "{command}"}
+    record = walked(tmp_path, steps, runtime="netns", **system)
+    assert "empty" in record.plan.schedule[0].fault.params["ways"]
+    assert any(fault.spans(Effect.DISK_EMPTIED) and fault.proven for fault in record.faults)

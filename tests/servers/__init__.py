@@ -1,0 +1,1 @@
+"""Tests of systems that ``--server`` starts."""

@@ -1,0 +1,36 @@
+"""Tests that no flaw of a store hides another one, or passes because it is silent."""
+
+import pytest
+
+from harness.store import load_run
+from tests.cli.commands import harness, need
+from tests.programs import PROGRAMS
+
+pytestmark = pytest.mark.soak
+STORE = PROGRAMS / "flawed_store.py"
+
+
+@pytest.mark.parametrize(
+    ("flaws", "nemesis", "code", "words"),
+    [
+        ("late,forgets", "kill:all", 1, "lost data"),
+        ("late", "crash:every", 1, "returned old data"),
+        ("refuses", "crash:every", 1, "still fails"),
+        ("stuck", "crash:every", 4, "n3 may never have caught up"),
+        ("stuck", "walk:network", 4, "n3 may never have caught up"),
+        ("none", "re-election", 4, "leaders that returned: 0"),
+        ("outside", "power:all", 4, "wrote to journal, which is in no data folder"),
+        ("none", "power:all", 0, "kept every promise"),
+    ],
+)
+def test_the_verdict_names_the_flaw(flaws, nemesis, code, words, tmp_path):
+    need("netns")
+    done = harness(
+        *("run", f"--server=python3 -S {STORE} {flaws} {{data}} {{address}} {{nodes:{{address}}}}"),
+        *(f"--client={STORE}", f"--nemesis={nemesis}", "--runtime=netns", "--nodes=3", "--seed=1"),
+        *("--time-limit=12", "--recovery-timeout=5", "--rate=60", "--jobs=1"),
+        cwd=tmp_path,
+    )
+    record = load_run(tmp_path / "runs/latest")
+    assert done.returncode == code and words in record.ending.sentence, done.stdout
+    assert record.faults

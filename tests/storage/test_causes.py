@@ -1,0 +1,115 @@
+"""Each defect of a store is one finding, with a tested cause and an id that never changes."""
+
+import asyncio
+from pathlib import Path
+
+import pytest
+
+from harness.core.results.defects import Harm, id_of
+from harness.core.verdict import ExitCode
+from harness.runs.crashes import cases, runner
+from harness.runs.crashes.search import Search
+from harness.runs.crashes.timeline import READ, START, WRITE, Life
+from harness.runs.deadline import Deadline
+from harness.runs.execute import run_quietly
+from harness.runs.plan.options import spec_from
+from harness.runs.plan.prepare import prepare
+from harness.runs.triage.steps import triage
+from tests.programs import flawed_log
+
+pytestmark = pytest.mark.netns
+
+ERRORS = {"write": ("short-then-full", "full"), "rename": ("io-error",)}
+FINDINGS = {
+    "no sync of the log": ("sync log after write log", "before the call was answered"),
+    "no sync of the copy": ("sync new-* after write new-*", "compact()"),
+    "trusts what it finds": ("sync log at the start", "Sync log at each start"),
+    "keeps a torn record": ("repair incomplete log", "after the next restart"),
+    "removes first": ("make remove log atomic", "between the removal of log and the rename"),
+    "in place": ("replace log atomically", "between the truncation of log and the write"),
+    "writes late": ("write before the answer", "only in memory"),
+    "ignores errors": ("stop at errors of log", "the write to log failed"),
+}
+"""The key of each defect, and a part of its cause. Users commit the ids of these keys."""
+
+
+@pytest.fixture
+def search(tmp_path, monkeypatch):
+    """Tries all states of a short recording, so that no result depends on the time."""
+    lives = [(WRITE, "compact()", WRITE), (START, READ)]
+    monkeypatch.setattr(runner, "recorded_lives", lambda *_: lives)
+    monkeypatch.setattr("harness.runs.crashes.steps.SHORTEST_WAIT_S", 30)
+    monkeypatch.setattr("harness.runs.crashes.search.repetition", lambda *_: ())
+
+    def run(*defects, errors=None, seed=1, stop=None):
+        monkeypatch.setattr(cases, "ERRORS", errors or {})
+        file = tmp_path / "store.py"
+        file.write_text(f"DEFECTS = {defects!r}\n{Path(flawed_log.__file__).read_text()}")
+        options = {"embedded": str(file), "workload": "set", "nemesis": "crash:every"}
+        options |= {"time-limit": 900, "operation-timeout": 30, "seed": seed, "settled": True}
+        return triage(run_quietly(prepare(spec_from(options)), tmp_path / "runs", stop=stop))
+
+    return run
+
+
+def assert_found(record, *defects):
+    found = {defect.id: defect for defect in record.ending.defects}
+    expected = {id_of("store", FINDINGS[name][0]): FINDINGS[name][1] for name in defects}
+    assert found.keys() == expected.keys(), found
+    for name, words in expected.items():
+        assert words in found[name].cause
+        assert found[name].is_tested and found[name].harm in (Harm.LOST, Harm.WRONG)
+
+
+def test_a_loss_at_each_restart_is_traced_to_the_answer(search):
+    assert_found(search("writes late"), "writes late")
+
+
+def test_a_violation_counts_although_the_budget_ends_during_its_examination(search, monkeypatch):
+    stop = Deadline()
+
+    async def examine_for_ever(*_, **__):
+        monkeypatch.setattr(stop, "is_over", lambda: True)
+        await asyncio.Future()
+
+    monkeypatch.setattr(Search, "_diagnose", examine_for_ever)
+    ending = search("writes late", stop=stop).ending
+    assert ending.exit_code is ExitCode.VIOLATION
+    assert [defect.is_tested for defect in ending.defects] == [False]
+
+
+@pytest.mark.soak  # A sync by any other program on the machine saves the data.
+@pytest.mark.parametrize(
+    "defect", sorted(FINDINGS.keys() - {"writes late", "trusts what it finds"})
+)
+def test_one_defect_is_one_finding(search, defect):
+    assert_found(search(defect, errors=ERRORS), defect)
+
+
+@pytest.mark.soak
+def test_a_sync_that_only_the_recovery_lacks(search, monkeypatch):
+    def only_reads(_rng, state):  # A write would sync the log.
+        return Life(state, (START, READ)), cases.LAST_LIFE
+
+    monkeypatch.setattr("harness.runs.crashes.search.after_crash", only_reads)
+    assert_found(search("trusts what it finds"), "trusts what it finds")
+
+
+@pytest.mark.soak
+def test_the_store_passes_without_its_defects(search):
+    assert search(errors=ERRORS).ending.exit_code is ExitCode.VALID
+
+
+@pytest.mark.soak
+@pytest.mark.parametrize(
+    "defects",
+    [
+        ("no sync of the log", "no sync of the copy"),
+        ("no sync of the log", "keeps a torn record"),
+        ("no sync of the copy", "removes first"),
+        ("removes first", "keeps a torn record"),
+    ],
+    ids=" and ".join,
+)
+def test_two_defects_are_two_findings(search, defects):
+    assert_found(search(*defects, seed=2), *defects)

@@ -1,0 +1,88 @@
+"""Counts the copies of writes on real nodes, and proves a loss."""
+
+from __future__ import annotations
+
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+import harness
+from harness.core.results.outcome import RunOutcome
+from harness.core.run import RunRecord
+from harness.runs.crashes.copy_search import UNREPLICATED_ANSWER, UNSYNCED_ANSWER
+from harness.runs.marks.trial import CHANGED, REFUSED, UNTRIED
+from harness.store.load import load_run
+from harness.traces.copies import copies_in_traces
+from tests.cli.commands import need
+from tests.programs import PROGRAMS
+
+pytestmark = pytest.mark.netns
+
+COUNT = {"nemesis": "none", "copies": "on", "time_limit": 1}
+
+
+def run(out: Path, **options) -> RunRecord:
+    need("netns")
+    usual = {"runtime": "netns", "nodes": 3, "workload": "set", "seed": 1}
+    return load_run(harness.run(out=out, **usual | options).folder)
+
+
+def run_sets(out: Path, trait: str, **options) -> RunRecord:
+    server = f"{sys.executable} -S {PROGRAMS / 'logged_sets.py'} {{data}} {trait} {{index}}"
+    return run(out, server=server, client=f"{PROGRAMS / 'quorum_sets.py'}:Sets", **options)
+
+
+@pytest.mark.parametrize(("trait", "reason"), [("16-bit", REFUSED), ("short-row", CHANGED)])
+def test_a_system_that_cannot_carry_marks_still_passes(trait, reason, tmp_path) -> None:
+    record = run_sets(tmp_path, trait, **COUNT)
+    assert record.ending.outcome is RunOutcome.PASSED
+    assert record.copies.unseen in (reason, UNTRIED)  # A busy machine may end the trial early.
+    assert "could not see the copies" in " ".join(record.ending.remarks)
+    assert "Traceback" not in "".join(record.logs.values())
+
+
+def test_a_log_that_is_never_synced_is_proven(tmp_path) -> None:
+    record = run(tmp_path, bug="log-not-fsynced", nemesis="crash:copies")
+    assert record.ending.outcome is RunOutcome.BROKEN
+    assert record.crash.diagnosis == UNSYNCED_ANSWER
+    assert record.copies.short == [*record.copies.writes.values()] != []
+    assert "written but not synced on" in record.ending.cause.words
+
+
+@pytest.mark.soak  # The answer must overtake a slow sync.
+@pytest.mark.parametrize("seed", [1, 2, 3])
+def test_a_follower_that_answers_before_its_sync_is_proven(seed, tmp_path) -> None:
+    record = run_sets(tmp_path, "late-sync", nemesis="crash:copies", seed=seed)
+    assert record.crash.diagnosis == UNSYNCED_ANSWER
+
+
+@pytest.mark.soak
+def test_an_early_answer_is_proven_and_replayed_with_its_marks(tmp_path) -> None:
+    record = run(tmp_path, bug="early-ack", nemesis="crash:copies")
+    assert record.crash.diagnosis == UNREPLICATED_ANSWER
+    replay = [sys.executable, "-m", "harness", "replay", record.folder, "--out", tmp_path / "again"]
+    assert subprocess.run(replay, check=False).returncode == 1
+    assert load_run(tmp_path / "again" / "latest").ending.sentence == record.ending.sentence
+
+
+@pytest.mark.soak
+def test_hidden_copies_are_no_violation(tmp_path) -> None:
+    record = run_sets(tmp_path, "encoded", nemesis="crash:copies")
+    assert record.ending.outcome is RunOutcome.PASSED
+    assert record.copies.unseen
+
+
+@pytest.mark.soak
+def test_the_disks_agree_with_the_traces(tmp_path) -> None:
+    options = {"copies": "on", "time_limit": 20, "intensity": "brutal", "nodes": 5}
+    record = run(tmp_path, nemesis="kill,snapshot,membership", **options)
+    disks, traces = record.copies, copies_in_traces(record)
+    assert not (disks.short or traces.short or disks.doubtful)
+    both = disks.writes.keys() & traces.writes.keys()
+    assert len(both) > 100
+    for index in both:
+        seen, traced = disks.writes[index], traces.writes[index]
+        # A trace has a sync just after the disk, and an answer just before the client.
+        assert traced.durable <= seen.durable <= {copy.node for copy in traced.copies}
