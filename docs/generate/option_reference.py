@@ -51,7 +51,7 @@ With `--json`, the last line of `harness run` is an object with these fields:
 | `noticed` | a violation that was found while the clients were still running, or null |
 | `remarks` | sentences about outages, panics in the logs, and replicas that differ |
 | `settings`, `settings_error` | the client's [settings](clients.md#settings), or its error |
-| `explanation` | [the result](../harness/core/results/explanation.py) of `harness explain`, or null |
+| `explanation` | [the result](../harness/core/results/explanation.py) of `explain`, or null |
 | `not_shown` | the parts of the report that are missing |
 
 For `harness bisect --json`, the fields are `exit_code`, `suspects`, `confidence` and `commits`."""

@@ -81,8 +81,8 @@ def test_an_element_that_is_read_twice_gets_its_whole_report(folder: Path) -> No
     [
         ("twice", "checker.transactions.minimize.Shrinker.shrunk"),
         ("twice", "checker.transactions.explain.Proof.anomaly"),
-        ("twice", "reports.script.script"),
-        ("twice", "reports.cycle.draw"),
+        ("twice", "reports.sql.script.script"),
+        ("twice", "reports.pages.cycle.draw"),
         ("twice", "reports.model.isolation_of"),
         ("stale", "checker.explain.violation.shrink"),
         ("stale", "checker.explain.violation.classify"),
@@ -92,9 +92,9 @@ def test_an_element_that_is_read_twice_gets_its_whole_report(folder: Path) -> No
         ("stale --promise sequential", "checker.explain.violation.classify"),
         ("stale", "runs.triage.cause.likely_cause"),
         ("stale", "reports.model.counterexample_of"),
-        ("stale", "reports.timeline.draw"),
-        ("stale", "reports.overview.draw"),
-        ("stale", "reports.embedded.data"),
+        ("stale", "reports.pages.timeline.draw"),
+        ("stale", "reports.pages.overview.draw"),
+        ("stale", "reports.pages.embedded.data"),
     ],
 )
 def test_a_part_that_fails_is_named(

@@ -2,8 +2,9 @@
 
 The load or a fault lasts until something has happened, instead of for a planned time.
 
-``python -m tests.support.load FUNCTION run …`` is the command ``harness`` under one of these functions. It
-is for the clients of examples, which leave sockets to the garbage collector. In this process, the
+``python -m tests.support.load FUNCTION run …`` is the command ``harness`` under one of these
+functions. It is for the clients of examples, which leave sockets to the garbage collector.
+In this process, the
 warning would fail a later test.
 """
 

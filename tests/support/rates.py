@@ -1,7 +1,7 @@
 """Runs whose result depends on chance. Only the nightly tests may make them.
 
-A test in CI scripts its faults and calls, extends them with :mod:`tests.support.load`, or judges a stored
-run.
+A test in CI scripts its faults and calls, extends them with :mod:`tests.support.load`, or
+judges a stored run.
 """
 
 from __future__ import annotations

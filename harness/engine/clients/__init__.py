@@ -1,1 +1,1 @@
-"""The clients of a run: which calls they send to which nodes, and what follows if they are stuck."""
+"""The clients of a run: which calls they send to which nodes, and whether they are stuck."""

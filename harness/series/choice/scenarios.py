@@ -33,15 +33,15 @@ class Scenario:
     """A kind of run.
 
     Attributes:
-        faults: as for ``--nemesis``. The scenario is skipped if the first fault is not possible, and
-            the other faults are optional. None lets the swarm choose.
+        faults: as for ``--nemesis``. The scenario is skipped if the first fault is not possible,
+            and the other faults are optional. None lets the swarm choose.
         seconds: the usual time limit.
         wants: the workloads that the scenario gets first.
         nodes: the size of the cluster, if the system can have it.
         datasets: they take turns in this order.
         lengths: a factor for the time limit of each turn. Then they repeat.
-        shortest_s: the time that a verdict needs. If it is set, the scenario gets a shorter run when
-            the budget has no room for a whole one.
+        shortest_s: the time that a verdict needs. If it is set, the scenario gets a shorter run
+            when the budget has no room for a whole one.
         milder: the faults that replace ``faults`` in turn, when these are no longer chosen.
         stretches: whether the speed of the servers replaces ``seconds`` after the suite's first
             run. Slow servers get longer runs, and fast ones get more workloads.

@@ -19,7 +19,7 @@ ROOT = Path(__file__).parents[3]
 
 
 def test_the_published_schema_is_up_to_date() -> None:
-    """To update the schema, run ``python -m docs.generate.config_schema > docs/harness.schema.json``."""
+    """To update the schema, run ``make docs``."""
     published = (ROOT / "docs" / "harness.schema.json").read_text()
     assert json.loads(published) == schema()
 

@@ -217,5 +217,5 @@ def test_the_load_and_the_final_reads_use_the_same_fresh_keys():
 
 
 def test_the_table_of_features_is_current():
-    stored = Path(feature_table.__file__).parents[1] / "docs/features.md"
+    stored = Path(feature_table.__file__).parents[2] / "docs/features.md"
     assert stored.read_text() == feature_table.page() + "\n", feature_table.__doc__
