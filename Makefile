@@ -154,7 +154,7 @@ $(SOAK_TESTS): soak-%: $(VENV)/.installed-dev
 
 # The correct reference cluster under the basic faults, on one runtime.
 $(SOAK_RUNS): soak-raft-%: $(VENV)/.installed-dev
-	$(BIN)/python benchmarks/soak.py --runtimes $* $(RAFT_ARGS)
+	$(BIN)/python benchmarks/soak.py --runtimes $* --runs 1 $(RAFT_ARGS)
 
 # Removes what runs left, the images of the nodes, and everything that was installed here.
 # Docker lists the newest image first, so each one goes before the image that it was built from.

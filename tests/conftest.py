@@ -36,6 +36,12 @@ if PROFILE == "quick":
     # depend on the tests that its process has run before.
     providers.is_local_module_file = lambda _: False
 
+SPREAD = ("tests/systems/",)
+"""The tests of these files are spread over all processes, because they outlast their fixtures."""
+if PROFILE == "soak":
+    SPREAD += ("tests/storage/", "tests/servers/", "tests/faults/", "tests/cli/test_manual.py")
+SHARES_A_MACHINE = "tests/systems/test_emulated_machine.py"
+
 current_marks: set[str] = set()
 """The marks of the test that is running."""
 
@@ -142,5 +148,5 @@ class ByFixtures(LoadScopeScheduling):
     def _split_scope(self, nodeid: str) -> str:
         if cluster := re.match(r"tests/conformance/.*\b((docker|netns)-(nft|iptables))", nodeid):
             return cluster[1]
-        # Tests of third-party systems take much longer than their fixtures.
-        return nodeid if nodeid.startswith("tests/systems/") else nodeid.partition("::")[0]
+        file = nodeid.partition("::")[0]
+        return nodeid if file.startswith(SPREAD) and file != SHARES_A_MACHINE else file

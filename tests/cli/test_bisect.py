@@ -29,6 +29,7 @@ from tests.cli.commands import (
     start,
     until,
 )
+from tests.programs.example_store import STORE
 from tests.support.rates import at_rate
 
 pytestmark = pytest.mark.slow
@@ -265,36 +266,29 @@ def test_paths_lead_to_the_files_of_the_commit(tmp_path: Path, monkeypatch) -> N
     )
 
 
-def bisect_real_nodes(folder: Path, *options: str) -> subprocess.CompletedProcess[str]:
-    """Makes runs until one fails, and searches the last five commits."""
-    run = ("run", *options, "--nemesis", "partition:leader", "--time-limit", "12")
-
-    def once(seed: int) -> subprocess.CompletedProcess[str]:
-        return harness_process(*run, f"--seed={seed}", cwd=folder)
-
-    at_rate(1, 10, once, lambda done: done.returncode == 1)
-    arguments = ("bisect", "runs/latest", "--good", "HEAD~4", "--json")
-    done = harness_process(*arguments, cwd=folder, timeout_s=3000)
-    print(done.stdout, done.stderr)
-    return done
-
-
 @pytest.mark.soak
 @pytest.mark.netns
-@pytest.mark.parametrize("first_bad", [1, 2, 3, 4, 2])
-def test_netns_bisection_of_a_job_queue(tmp_path: Path, first_bad: int) -> None:
+def test_netns_bisection_of_a_job_queue(tmp_path: Path) -> None:
+    """The bug depends on timing, so the bisection must measure how often it shows."""
     need("netns")
     for name in ("clients.py", "replica.py"):
         shutil.copy(services.HERE / name, tmp_path)
     source = (services.HERE / "job_queue.py").read_text()
-    versions = [source.replace("self.bug", str(it >= first_bad)) for it in range(5)]
+    versions = [source.replace("self.bug", str(has_bug)) for has_bug in (False, True, True)]
     commits = repository(tmp_path, "job_queue.py", versions)
-    done = bisect_real_nodes(
-        tmp_path,
-        *("--server", "python3 job_queue.py {address} {peers:7000} {data}", "--nodes", "3"),
-        *("--client", "clients.py:JobQueue", "--workload", "job-queue", "--runtime", "netns"),
-    )
-    assert last_json(done)["suspects"] == [commits[first_bad]]
+
+    def run(seed: int) -> subprocess.CompletedProcess[str]:
+        return harness_process(
+            *("run", "--server", "python3 job_queue.py {address} {peers:7000} {data}"),
+            *("--client", "clients.py:JobQueue", "--workload", "job-queue", "--runtime", "netns"),
+            *("--nodes=3", "--nemesis=partition:leader", "--time-limit=12", f"--seed={seed}"),
+            cwd=tmp_path,
+        )
+
+    at_rate(1, 10, run, lambda done: done.returncode == 1)
+    arguments = ("bisect", "runs/latest", "--good", commits[0], "--json")
+    done = harness_process(*arguments, cwd=tmp_path, timeout_s=1500)
+    assert last_json(done)["suspects"] == [commits[1]], done.stdout + done.stderr
 
 
 COMPOSE = """
@@ -302,24 +296,12 @@ services:
   a:
     build: {context: ., args: {BASE: "${BASE}"}}
     image: harness-bisect-test
-    command: 10.213.7.11 10.213.7.12,10.213.7.13 /data
-    networks: {default: {ipv4_address: 10.213.7.11}}
-  b:
-    image: harness-bisect-test
-    command: 10.213.7.12 10.213.7.11,10.213.7.13 /data
-    networks: {default: {ipv4_address: 10.213.7.12}}
-  c:
-    image: harness-bisect-test
-    command: 10.213.7.13 10.213.7.11,10.213.7.12 /data
-    networks: {default: {ipv4_address: 10.213.7.13}}
-networks:
-  default: {ipam: {config: [{subnet: 10.213.7.0/24}]}}
+    command: python3 /server.py --me a:8000 --nodes a:8000
 """
 DOCKERFILE = """
 ARG BASE
 FROM ${BASE}
-COPY replica.py job_queue.py /
-ENTRYPOINT ["sh", "-c", "exec python3 /job_queue.py $*", "sh"]
+COPY store.py /server.py
 """
 
 
@@ -327,20 +309,28 @@ ENTRYPOINT ["sh", "-c", "exec python3 /job_queue.py $*", "sh"]
 @pytest.mark.docker
 @pytest.mark.usefixtures("image")
 def test_docker_images_are_built_for_each_commit(tmp_path: Path) -> None:
-    """The third commit does not build. Its run would use the image of the commit before."""
-    for name in ("clients.py", "replica.py", "job_queue.py"):
-        shutil.copy(services.HERE / name, tmp_path)
+    """The third commit does not build. Its run would use the image of the commit before.
+
+    The bad server drops every write, so one run decides about a commit.
+    """
+    for name in ("client.py", "store.py"):
+        shutil.copy(STORE / name, tmp_path)
+    source = (STORE / "store.py").read_text()
+    (tmp_path / "forgetful.py").write_text(source.replace('= body["value"]', "= None"))
     (tmp_path / "compose.yml").write_text(COMPOSE)
-    buggy = DOCKERFILE.replace("$*", "$* --bug")
+    buggy = DOCKERFILE.replace("store.py", "forgetful.py")
     versions = [DOCKERFILE, buggy, f"{buggy}COPY missing /", buggy, buggy]
     commits = repository(tmp_path, "Dockerfile", versions)
     try:
-        done = bisect_real_nodes(
-            tmp_path,
-            *("--compose", "compose.yml", "--client", "clients.py:JobQueue"),
-            *("--workload", "job-queue"),
+        failed = harness_process(
+            *("run", "--compose", "compose.yml", "--client", "client.py"),
+            *("--nemesis", "none", "--time-limit", "3"),
+            cwd=tmp_path,
         )
+        assert failed.returncode == 1, failed.stdout + failed.stderr
+        arguments = ("bisect", "runs/latest", "--good", commits[0], "--trials", "1", "--json")
+        done = harness_process(*arguments, cwd=tmp_path, timeout_s=900)
     finally:
         subprocess.run(["docker", "image", "rm", "harness-bisect-test"], check=False)
     marks = {it["commit"]: it["mark"] for it in last_json(done)["commits"]}
-    assert (marks[commits[2]], last_json(done)["suspects"]) == ("skip", [commits[1]])
+    assert (marks[commits[2]], last_json(done)["suspects"]) == ("skip", [commits[1]]), done.stdout

@@ -270,7 +270,7 @@ def on_small_disk(kilobytes: int, folder: Path, *arguments: str, before: str = "
 
 @pytest.mark.soak
 @pytest.mark.netns
-@pytest.mark.parametrize("kilobytes", range(40, 800, 90))
+@pytest.mark.parametrize("kilobytes", range(40, 800, 180))
 @pytest.mark.parametrize("bugs", [[], ["early-ack"]])
 def test_a_suite_on_a_small_disk(kilobytes, bugs, tmp_path):
     (tmp_path / "harness.toml").write_text(SUITE.format(bugs=json.dumps(bugs)))

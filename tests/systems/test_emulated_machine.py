@@ -63,19 +63,6 @@ def test_a_run_repeats_from_its_snapshot_although_the_server_has_changed(project
     assert "store.py" in seen["output"]
 
 
-def test_a_violation_repeats_from_a_pack_alone_and_is_explained(project, tmp_path):
-    run = made(project, *STORE, "--nemesis", "partition", "--time-limit", "8", code=1)["run"]
-    made(project, "replay", run, "--pack", "../bug.zip")
-    before = recorded(project / run)
-    shutil.rmtree(project)
-    shutil.rmtree(cache.root())
-    again = made(tmp_path, "replay", "bug.zip", code=1)["run"]
-    assert recorded(tmp_path / again) == before
-    found = made(tmp_path, "explain", again, "--moments", "2", "--test-count", "2")["estimates"]
-    assert [(it["violations"], it["runs"]) for it in found] == [(0, 2), (2, 2)]
-    assert found[-1]["at_ns"] % TICK_NS == 0
-
-
 def with_trouble(project, statement):
     """Makes the client execute a statement after some calls of the load."""
     with (project / "client.py").open("a") as file:
@@ -113,3 +100,17 @@ def test_an_interrupted_run_keeps_its_history_and_leaves_no_process(project):
     assert children
     assert not any(Path("/proc", it).exists() for it in children)
     assert (project / "runs/latest/history.jsonl").read_text().count("\n") > 4
+
+
+def test_a_violation_repeats_from_a_pack_alone_and_is_explained(project, tmp_path):
+    """This test is the last one, because it empties the cache that the others share."""
+    run = made(project, *STORE, "--nemesis", "partition", "--time-limit", "8", code=1)["run"]
+    made(project, "replay", run, "--pack", "../bug.zip")
+    before = recorded(project / run)
+    shutil.rmtree(project)
+    shutil.rmtree(cache.root())
+    again = made(tmp_path, "replay", "bug.zip", code=1)["run"]
+    assert recorded(tmp_path / again) == before
+    found = made(tmp_path, "explain", again, "--moments", "2", "--test-count", "2")["estimates"]
+    assert [(it["violations"], it["runs"]) for it in found] == [(0, 2), (2, 2)]
+    assert found[-1]["at_ns"] % TICK_NS == 0

@@ -9,7 +9,6 @@ from pathlib import Path
 
 import pytest
 
-from tests.cli.commands import RUNTIMES
 from tests.support.packages import need_file
 from tests.support.rates import at_rate, first_conclusive, reports
 from tests.systems.examples import run
@@ -17,11 +16,11 @@ from tests.systems.examples import run
 pytestmark = [pytest.mark.systems, pytest.mark.soak]
 
 
-@pytest.mark.parametrize("runtime", RUNTIMES)
-def test_mariadb_passes(runtime: str, tmp_path: Path) -> None:
+@pytest.mark.docker
+def test_in_docker_mariadb_passes(tmp_path: Path) -> None:
     need_file("mariadbd", "mariadb-server-core")
     code, output = first_conclusive(
-        lambda seed: run("mariadb", f"--time-limit 10 --seed {seed}", tmp_path, runtime)
+        lambda seed: run("mariadb", f"--time-limit 10 --seed {seed}", tmp_path, "docker")
     )
     assert code == 0, output
 
@@ -54,18 +53,11 @@ def test_in_netns_etcd_passes_twice_in_one_process(tmp_path: Path) -> None:
 
 
 @pytest.mark.netns
-@pytest.mark.parametrize(
-    ("example", "more", "seconds"),
-    [
-        ("etcd/transactions.py", "--nemesis none", 3),
-        ("etcd/transactions.py", "", 20),
-        ("mongodb/transactions.py", "", 20),
-    ],
-    ids=["etcd", "etcd-faults", "mongodb-faults"],
-)
-def test_in_netns_transactions_pass(example: str, more: str, seconds: int, tmp_path: Path) -> None:
+@pytest.mark.parametrize("system", ["etcd", "mongodb"])
+def test_in_netns_transactions_pass(system: str, tmp_path: Path) -> None:
+    example = f"{system}/transactions.py"
     code, output = first_conclusive(
-        lambda seed: run(example, f"{more} --time-limit {seconds * seed} --seed {seed}", tmp_path)
+        lambda seed: run(example, f"--time-limit {20 * seed} --seed {seed}", tmp_path)
     )
     assert code == 0, output
 

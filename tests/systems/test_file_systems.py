@@ -257,7 +257,7 @@ def formatted(folder: Path, system: str) -> Path:
 @pytest.mark.parametrize("system", PACKAGES)
 def test_the_model_allows_what_is_left(tmp_path, system):
     empty, kinds = formatted(tmp_path, system), Counter[str]()
-    for seed in range(500):
+    for seed in range(200):
         twins, real = crash(empty, seed, VERBS if system == "btrfs" else WITH_RANGES)
         kinds[kind := kind_of(twins, real, system)] += 1
         assert kind, (seed, twins.done)

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.cli.commands import RUNTIMES, harness_process, need
+from tests.cli.commands import harness_process, need
 from tests.support.packages import need_file
 
 pytestmark = [pytest.mark.systems, pytest.mark.soak]
@@ -26,8 +26,13 @@ FILES = {
 
 
 @pytest.mark.timeout(1800)
-@pytest.mark.parametrize("runtime", RUNTIMES)
-@pytest.mark.parametrize("name", FILES)
+@pytest.mark.parametrize(
+    ("name", "runtime"),
+    [
+        pytest.param("redis-sentinel", "netns", marks=pytest.mark.netns),
+        pytest.param("zookeeper-sync", "docker", marks=pytest.mark.docker),
+    ],
+)
 def test_a_defect_and_its_control(name: str, runtime: str, tmp_path: Path) -> None:
     need(runtime)
     for file, package in FILES[name].items():

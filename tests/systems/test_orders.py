@@ -45,11 +45,8 @@ def run(out, *options):
     return harness_process("run", *options, "--out", str(out), cwd=ORDERS, timeout_s=900)
 
 
-def test_each_order_is_charged_once_although_workers_are_killed(tmp_path) -> None:
-    need("netns")
+def test_the_workload_is_short() -> None:
     assert len((ORDERS / "orders.py").read_text().splitlines()) < 50
-    done = conclusive(harness_process, "run", *SHORT, SLOW_START, f"--out={tmp_path}", cwd=ORDERS)
-    assert done.returncode == 0, done.stdout + done.stderr
 
 
 @pytest.mark.parametrize("defect", DEFECTS)
@@ -104,10 +101,9 @@ def _images(tmp_path, monkeypatch, image, postgresql):
 
 @pytest.mark.docker
 @pytest.mark.usefixtures("_images")
-def test_the_compose_file_runs(tmp_path) -> None:
-    done = run(
-        tmp_path / "runs", "--compose", "docker-compose.yml", "--workload", "orders.py", *SHORT
-    )
+def test_each_order_is_charged_once_although_workers_are_killed(tmp_path) -> None:
+    system = ("--compose", "docker-compose.yml", "--workload", "orders.py", SLOW_START)
+    done = conclusive(harness_process, "run", *system, *SHORT, f"--out={tmp_path}/runs", cwd=ORDERS)
     assert done.returncode == 0, done.stdout + done.stderr
 
 

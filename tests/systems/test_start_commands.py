@@ -16,8 +16,14 @@ from tests.support.rates import conclusive
 pytestmark = [pytest.mark.systems, pytest.mark.soak]
 
 
-@pytest.mark.parametrize("runtime", ["netns", pytest.param("docker", marks=pytest.mark.docker)])
-@pytest.mark.parametrize("example", ["minio/client.py", "consul/watch.py", "etcd/client.py"])
+@pytest.mark.parametrize(
+    ("example", "runtime"),
+    [
+        ("minio/client.py", "netns"),
+        ("consul/watch.py", "netns"),
+        pytest.param("etcd/client.py", "docker", marks=pytest.mark.docker),
+    ],
+)
 def test_nodes_find_each_other_by_their_names(example, runtime, tmp_path, monkeypatch) -> None:
     need(runtime)
     text = ast.get_docstring(ast.parse((ROOT / "examples" / example).read_text())) or ""

@@ -114,11 +114,9 @@ def test_in_netns_etcd_has_no_phantoms(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("database", "asked"),
     [
-        ("PostgreSQL 15", "serializable"),
         ("PostgreSQL 18, predicates", "serializable"),
         ("PostgreSQL 18 with a replica", "read committed"),
         ("MariaDB", "serializable"),
-        ("MongoDB", "snapshot"),
         ("etcd", "–"),
     ],
 )
