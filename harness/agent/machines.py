@@ -18,7 +18,8 @@ from harness.agent.netlink import Netlink, attributes
 Link = tuple[str, str]
 """A directed link: (from node, to node).
 
-If the sender is ``NODE:PORT``, the link has only the packets from and to this port.
+If the sender is ``NODE:PORTS``, the link has only the packets from and to these ports. They are
+written as in ``2380``, ``2379+2380`` or ``7000-7005``.
 """
 
 CLIENTS = "clients"
@@ -38,7 +39,8 @@ class Behaviour:
     """How a directed link treats packets. The default is a link without any fault.
 
     Attributes:
-        delay_ns, jitter_ns: each packet is delayed by ``delay ± jitter``.
+        delay_ns, jitter_ns: each packet is delayed by ``delay ± jitter``. On a link from
+            :data:`CLIENTS`, so are the TCP packets in the opposite direction.
         loss, duplicate, reorder, corrupt: probabilities in 0..1.
         late_ns: the mean extra delay of a duplicate, and of a packet that is reordered.
         bytes_per_s: the rate limit. 0 means no limit.
@@ -76,6 +78,12 @@ class Behaviour:
 def node_of(end: str) -> str:
     """The node at an end of a link, without a port."""
     return end.partition(":")[0]
+
+
+def ports_of(end: str) -> list[range]:
+    """The ports at an end of a link. Empty if the link has all packets."""
+    spans = [part.split("-") for part in end.partition(":")[2].split("+") if part]
+    return [range(int(span[0]), int(span[-1]) + 1) for span in spans]
 
 
 @dataclass(frozen=True)

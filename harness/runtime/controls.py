@@ -37,7 +37,7 @@ from harness.core.cluster import (
     ResourceControl,
     ServerSpec,
 )
-from harness.core.cluster.network import PORTS, GateOrder, node_of
+from harness.core.cluster.network import CLIENT_DELAY, PORTS, GateOrder, node_of
 from harness.core.errors import EnvironmentFailure
 from harness.core.operators import COMMAND, extended
 from harness.runtime.client_network import ClientNetwork
@@ -48,7 +48,7 @@ from harness.runtime.transport import ANSWER_S, Agent, Requests
 
 SHAPING = frozenset(
     ("slow", "loss", "rate", "duplicate", "reorder", "corrupt", "late", "answers", PORTS)
-)
+) | {CLIENT_DELAY}
 TOOLS = ("nft", "iptables", "nfqueue", "disks", "limits", "prlimit", "clocks")
 _PROBE_TRIES = 3
 """How many datagrams a probe sends over a link at most. One could be lost in a full buffer."""
@@ -151,7 +151,9 @@ class LinkFaults:
         Returns the behaviour of each changed link, in which the changes of all faults are combined.
         """
         ends = (
-            link[1:] if link[0] == CLIENTS and (how.answers or how.awkward) else link
+            link[1:]
+            if link[0] == CLIENTS and (how.answers or how.awkward or how.delay_ns)
+            else link
             for link, how in links.items()
         )
         check_nodes(map(node_of, itertools.chain(*ends)), self._nodes)

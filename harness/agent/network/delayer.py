@@ -19,7 +19,7 @@ name to counts: how many packets were ``delayed``, ``lost``, ``duplicated``, ``r
 for which the released packets were held. The clients have the counts of their own faults.
 ``seen`` counts all packets, and ``carried`` the bytes that have passed a rate limit.
 
-A sender ``NODE:PORT`` stands for the node's packets from and to this port. They get its behaviour
+A sender ``NODE:PORTS`` has the node's packets from and to these ports. They get its behaviour
 first, and then that of the node. It also counts the packets that were ``dropped``, and ``probes``.
 """
 
@@ -38,7 +38,7 @@ from functools import partial
 from typing import Any
 
 from harness.agent.helper import Action, Timers, serve
-from harness.agent.machines import CLIENTS, Behaviour
+from harness.agent.machines import CLIENTS, Behaviour, node_of, ports_of
 from harness.agent.network.answers import Answers
 from harness.agent.network.awkward import Awkward
 from harness.agent.network.calls import Calls
@@ -46,10 +46,13 @@ from harness.agent.network.gates import Gate
 from harness.agent.network.nfqueue import Packet, addresses, packets, verdict
 from harness.agent.network.packet_corruption import ip_header, with_checksum, with_flipped_bit
 from harness.agent.network.probes import probed_port
+from harness.agent.network.segments import segment_of
 
 _RECEIVE = 1 << 17
 """The size of the receive buffer, in bytes. Every message of the kernel about a packet fits."""
 _BATCH = 128
+_PROBED_PORT = 1
+"""The harness connects to this unused port to measure the delay of clients."""
 BUFFER_NS = 500_000_000
 """How long a packet may wait at most until a link with a rate limit sends it.
 
@@ -96,7 +99,8 @@ class IncomingLinks:
     def __init__(self, uniform: Callable[[], float] = random.random) -> None:
         self._uniform = uniform
         self._behaviours: Mapping[str, Behaviour] = {}
-        self._has_ports = False
+        self._parts: dict[str, dict[str, list[range]]] = {}
+        """Node → each sender ``NODE:PORTS`` that has a behaviour → its ports."""
         self._idle_from_ns: dict[str, int] = {}
         """Sender → when a link with a rate limit has sent everything in its buffer."""
         self._held: defaultdict[str, deque[tuple[int, Action]]] = defaultdict(deque)
@@ -112,7 +116,10 @@ class IncomingLinks:
         hold packets, those that it has held so far are forwarded.
         """
         self._behaviours = behaviours
-        self._has_ports = any(":" in source for source in behaviours)
+        self._parts = {}
+        for source in behaviours:
+            if ports := ports_of(source):
+                self._parts.setdefault(node_of(source), {})[source] = ports
         for source in self._held:
             if source not in behaviours or not behaviours[source].holds:
                 self.release(source, None, now_ns)
@@ -138,15 +145,19 @@ class IncomingLinks:
             self.counts[source].update(released=1, waited_ns=now_ns - since_ns)
 
     def parts_of(self, source: str, packet: Packet) -> list[str]:
-        """The senders ``NODE:PORT`` whose behaviour applies to a packet. Counts it if it probes."""
-        if not self._has_ports:
+        """The senders ``NODE:PORTS`` whose behaviour applies to a packet. Counts probes."""
+        if source not in self._parts:
             return []
         at, protocol, _ = ip_header(packet)
         if protocol not in (socket.IPPROTO_TCP, socket.IPPROTO_UDP) or len(packet.payload) < at + 8:
             return []
         probed = probed_port(packet.payload[at + 8 :]) if protocol == socket.IPPROTO_UDP else None
         ports = {probed} if probed else {*struct.unpack_from("!HH", packet.payload, at)}
-        parts = [part for port in ports if (part := f"{source}:{port}") in self._behaviours]
+        parts = [
+            part
+            for part, spans in self._parts[source].items()
+            if any(port in span for port in ports for span in spans)
+        ]
         for part in parts if probed else ():
             self.counts[part]["probes"] += 1
         return parts
@@ -179,6 +190,13 @@ class IncomingLinks:
         copy_delay_ns = delay_ns + self._late_ns(behaviour) if duplicate else None
         delay_ns += self._late_ns(behaviour) if reorder else 0
         return Fate(delay_ns, copy_delay_ns, corrupt)
+
+    def client_delay_ns(self) -> int:
+        """Draws the delay of a packet from or to a client."""
+        behaviour = self._behaviours.get(CLIENTS)
+        if behaviour is None or not behaviour.delay_ns:
+            return 0
+        return max(0, behaviour.delay_ns + int((2 * self._uniform() - 1) * behaviour.jitter_ns))
 
     def _sending_ns(self, source: str, bytes_per_s: int, size: int, now_ns: int) -> int | None:
         """The time until a link has sent a new packet at its rate limit. 0 if there is no limit.
@@ -266,11 +284,9 @@ class _NodeQueue(IncomingLinks):
 
     def _handle(self, packet: Packet, now_ns: int) -> None:
         to = self.senders.get(addresses(packet.family, packet.payload)[1], "")
-        if to == CLIENTS:
-            self._answers.handle(packet, now_ns, self.counts[CLIENTS])
-            return
         source = self.senders.get(packet.source, "")
-        if source == CLIENTS and self._awkward.takes(packet, now_ns, self.counts[CLIENTS]):
+        if CLIENTS in (source, to):
+            self._handle_client(packet, now_ns, is_answer=to == CLIENTS)
             return
         fate = self._fate([*self.parts_of(source, packet), source], len(packet.payload), now_ns)
         if fate.delay_ns is None:
@@ -289,6 +305,20 @@ class _NodeQueue(IncomingLinks):
             copy = changed or with_checksum(packet)
             forward = partial(self._send_copy, packet.family, copy)
             self._forward_later(source, forward, now_ns, fate.copy_delay_ns)
+
+    def _handle_client(self, packet: Packet, now_ns: int, *, is_answer: bool) -> None:
+        """Delays a packet from or to a client. The other faults of clients get it afterwards."""
+        counts, delay_ns = self.counts[CLIENTS], self.client_delay_ns()
+
+        def forward() -> None:
+            if is_answer:
+                self._answers.handle(packet, now_ns + delay_ns, counts)
+            elif not self._awkward.takes(packet, now_ns + delay_ns, counts):
+                self._send_verdict(verdict(packet, accept=True))
+
+        if delay_ns and not is_answer and (segment := segment_of(packet)):
+            counts["requests"] += segment.port != _PROBED_PORT
+        self._forward_later(CLIENTS, forward, now_ns, delay_ns)
 
     def _fate(self, senders: Sequence[str], size: int, now_ns: int) -> Fate:
         """Applies the behaviours of the senders in turn, until one drops the packet."""

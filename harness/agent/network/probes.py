@@ -12,7 +12,7 @@ from contextlib import suppress
 from ipaddress import IPv6Network
 
 from harness.agent.linux import in_netns
-from harness.agent.machines import Link, Machine, ipv6_addresses, node_of
+from harness.agent.machines import Link, Machine, ipv6_addresses, node_of, ports_of
 
 _IP_FREEBIND = 15
 _REMEMBERED = 4096
@@ -77,8 +77,10 @@ class Probes:
 
     def send(self, link: Link, number: int, kind: bytes = b"there") -> None:
         """Sends a datagram with a number from a node of this agent."""
-        (source, _, port), to = link[0].partition(":"), link[1]
-        datagram = (b"%s %d %s" % (kind, number, port.encode())).rstrip()
+        source, to = node_of(link[0]), link[1]
+        datagram = b"%s %d" % (kind, number)
+        if ports := ports_of(link[0]):
+            datagram += b" %d" % ports[0].start
         addresses: dict[IPv6Network | None, tuple[str, int]] = (
             {network: it.getsockname() for network, it in self._sockets[to].items()}
             if to in self._sockets

@@ -60,6 +60,8 @@ def _raw_socket(family: int) -> socket.socket:
 
 def _verdicts(link: Link, behaviour: Behaviour) -> str:
     """The rules that queue the packets of a link, and those in the opposite direction."""
+    if link[0] == CLIENTS and behaviour.delay_ns:
+        return f"queue {rules.ANSWERS}"
     if link[0] == CLIENTS and not behaviour.awkward:
         return rules.ANSWERS
     return f"queue {rules.ANSWERS}" if behaviour.answers else "queue"

@@ -11,12 +11,17 @@ Link = tuple[str, str]
 
 PORTS = "ports"
 """The capability of a runtime to shape and probe the links of :func:`at_port`."""
+CLIENT_DELAY = "client-delay"
+"""The capability of a runtime to delay a link from :data:`CLIENTS`."""
+UNUSED_PORT = 1
+"""A node refuses connections to this port, so they probe a link from :data:`CLIENTS`."""
 
 
-def at_port(link: Link, port: int) -> Link:
+def at_port(link: Link, port: int | str) -> Link:
     """The part of a link that carries the packets from and to a port. It has its own counts.
 
-    Packets pass this part first, and then the whole link.
+    Packets pass this part first, and then the whole link. Several ports are written as in
+    ``2379+2380`` or ``7000-7005``.
     """
     return f"{link[0]}:{port}", link[1]
 
@@ -31,6 +36,8 @@ class LinkBehaviour:
     """How a directed link treats packets. Delays are in nanoseconds, probabilities from 0 to 1.
 
     Attributes:
+        delay_ns, jitter_ns: on a link from :data:`CLIENTS`, they apply in both directions, and need
+            the capability :data:`CLIENT_DELAY`.
         loss: the probability that a packet is lost. TCP connections send lost packets again.
         drop, duplicate, reorder, corrupt: the probabilities that this happens to a whole message.
             The connection does not repair it. Runtimes that see packets instead of messages apply
@@ -40,8 +47,8 @@ class LinkBehaviour:
         holds: whether the link holds all messages back. They are delivered in order when this ends,
             or earlier by :meth:`HoldsPackets.let_go`.
         answers, answer_share: what happens to this share of the answers on a link from
-            :data:`CLIENTS`: ``late`` (by ``late_ns``), ``lost`` or ``reset``. Such a link has no
-            other behaviour, and needs the capability ``answers``.
+            :data:`CLIENTS`: ``late`` (by ``late_ns``), ``lost`` or ``reset``. This needs the
+            capability ``answers``.
         calls: whether :class:`~harness.core.capabilities.calls.TrapsCalls` sees the link.
         awkward, awkward_share: what this share of the connections on a link from :data:`CLIENTS`
             does for ``turn_ns``: ``stop-reading``, ``slow-requests`` or ``disconnect``. It needs
@@ -79,7 +86,7 @@ class LinkCounts:
     held all packets back. ``released`` is the number of held packets that were delivered later, and
     ``waited_ns`` is the sum of their waiting times. A link from :data:`CLIENTS` counts the answers
     that were ``delayed``, ``lost`` or ``reset``, and the hits of ``awkward`` in ``stalled`` to
-    ``disconnected``.
+    ``disconnected``. Its ``requests`` are the clients' packets that had a delay, without probes.
 
     ``seen`` counts all packets that arrived while the link had a behaviour, and ``carried`` the
     bytes that passed its rate limit. A link of :func:`at_port` also counts the packets that it has
@@ -104,6 +111,7 @@ class LinkCounts:
     carried: int = 0
     dropped: int = 0
     probes: int = 0
+    requests: int = 0
 
 
 class NetworkControl(Protocol):

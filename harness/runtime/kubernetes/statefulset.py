@@ -17,6 +17,7 @@ from functools import cached_property
 
 from harness.core.capabilities.process_clocks import PROCESS_CLOCKS
 from harness.core.cluster import Cluster, Provision
+from harness.core.cluster.network import CLIENT_DELAY
 from harness.core.errors import EnvironmentFailure, UsageError, unknown
 from harness.core.plan import RunSpec
 from harness.core.util.dry_run import skips
@@ -101,7 +102,7 @@ class StatefulSetRuntime(RemoteRuntime):
         return lines
 
     def lacks(self, capability: str) -> str | None:
-        if capability == "answers":
+        if capability in ("answers", CLIENT_DELAY):
             return "clients do not reach the nodes directly"
         if self.spec is None or capability in ("disk", "power", "io", "calls"):
             return super().lacks(capability)

@@ -18,6 +18,7 @@ from harness.agent.guest import PROBE_PORT
 from harness.agent.tools import NotRunning
 from harness.core.capabilities.process_clocks import PROCESS_CLOCKS
 from harness.core.cluster import Cluster, Provision
+from harness.core.cluster.network import CLIENT_DELAY
 from harness.core.errors import EnvironmentFailure
 from harness.core.plan import RunSpec
 from harness.core.util.tasks import running_loop
@@ -92,7 +93,9 @@ class RemoteRuntime(ABC):
         agents = self._surveyed()
         if capability in LINK_FAULTS and not agents.of_links:
             return "no agent controls the links"
-        if capability == "answers" and not all(it.site.direct for it in agents.of_links.values()):
+        if capability in ("answers", CLIENT_DELAY) and not all(
+            it.site.direct for it in agents.of_links.values()
+        ):
             return "clients do not reach the nodes directly"
         concerned = agents.of_links if capability in LINK_FAULTS else agents.of_server
         needed = ("cpu", "memory", "files") if capability == "resources" else (capability,)
