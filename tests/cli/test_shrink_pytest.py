@@ -19,8 +19,9 @@ from harness.runs.plan.prepare import prepare_again
 from harness.runs.scripted.calls import why_untested
 from harness.store import load_run
 from tests.cli.commands import harness as command
-from tests.cli.commands import need, run_pytest
+from tests.cli.commands import last_json, need, run_pytest
 from tests.programs.example_store import SERVER, STORE
+from tests.support.rates import at_rate
 
 NODES = ("n1", "n2", "n3", "n4", "n5")
 
@@ -103,9 +104,14 @@ def shrunk(folder: Path, runtime: str, *more: str) -> str:
     (folder / "harness.toml").write_text(
         f'[run]\nruntime = "{runtime}"\nbug = ["local-read-leader"]\n'
     )
-    options = "--nodes 3 --nemesis partition:leader --time-limit 6 --seed 1"
-    more_runs = "--rate", "12", "--concurrency", "3", "--test-count", "5"
-    assert command("run", *options.split(), *more_runs, cwd=folder).returncode == 1
+
+    def run(seed: int):
+        # The check answered-alone also finds this bug, often before any read is stale.
+        options = "--nodes 3 --nemesis partition:leader --time-limit 6 --keep-going --json"
+        load = "--rate", "12", "--concurrency", "3", "--seed", str(seed)
+        return last_json(command("run", *options.split(), *load, cwd=folder))["checkers"]
+
+    at_rate(1, 10, run, lambda checks: checks["linearizable"]["verdict"] == "invalid")
     writing = "shrink", "runs/latest", "--pytest", "test_old.py", *more
     assert command(*writing, cwd=folder).returncode == 1
     assert "exists already" in command(*writing, cwd=folder).stderr

@@ -15,6 +15,7 @@ from harness.debug.shrink.shrink import first_failure, signature_of
 from harness.debug.shrink.shrinking import shrink
 from harness.store import load_run
 from tests.cli.commands import need
+from tests.support.load import overload_ignored
 from tests.support.marks import in_soak
 
 pytestmark = pytest.mark.netns
@@ -99,7 +100,8 @@ def test_only_a_kill_before_a_call_keeps_it_from_taking_effect(tmp_path, action)
 
 @pytest.mark.soak
 def test_the_cause_names_the_call_and_shrink_tries_it_first(tmp_path):
-    record, _ = run(tmp_path, "lose")
+    with overload_ignored():  # The order is never shipped, however long the rule waits.
+        record, _ = run(tmp_path, "lose")
     assert record.ending.outcome is RunOutcome.BROKEN
     assert record.ending.cause.node == "api"
     assert "`POST /save/*`" in record.ending.cause.words

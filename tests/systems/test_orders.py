@@ -45,6 +45,12 @@ def run(out, *options):
     return harness_process("run", *options, "--out", str(out), cwd=ORDERS, timeout_s=900)
 
 
+def run_with_defect(out, *options):
+    """A rule that a defect has broken never holds again, however busy the machine is."""
+    words = ("overload_ignored", "run", *options, "--out", str(out))
+    return harness_process(*words, cwd=ORDERS, timeout_s=900, module="tests.support.load")
+
+
 def test_the_workload_is_short() -> None:
     assert len((ORDERS / "orders.py").read_text().splitlines()) < 50
 
@@ -55,11 +61,7 @@ def test_faults_at_calls_find_each_defect(tmp_path, monkeypatch, defect) -> None
     monkeypatch.setenv("DEFECT", defect)
     options = ("--nemesis", DEFECTS[defect], "--intensity", "brutal", "--time-limit", "45")
     options += ("--rate", "40", "--seed", "1")
-    if defect:
-        words = ("overload_ignored", "run", *options, "--out", str(tmp_path))
-        done = harness_process(*words, cwd=ORDERS, timeout_s=900, module="tests.support.load")
-    else:
-        done = run(tmp_path, *options)
+    done = (run_with_defect if defect else run)(tmp_path, *options)
     assert done.returncode == bool(defect), done.stdout + done.stderr
     results = load_run(tmp_path / "latest").results
     assert {found.kind for result in results for found in result.anomalies} <= {BROKEN_RULE}
@@ -112,6 +114,6 @@ def test_each_order_is_charged_once_although_workers_are_killed(tmp_path) -> Non
 def test_calls_are_caught_in_restarted_containers(tmp_path, monkeypatch) -> None:
     monkeypatch.setenv("DEFECT", "no-idempotency-key")
     system = ("--compose", "docker-compose.yml", "--workload", "orders.py")
-    done = run(tmp_path / "runs", *system, "--nemesis", "calls", "--rate", "25")
+    done = run_with_defect(tmp_path / "runs", *system, "--nemesis", "calls", "--rate", "25")
     assert done.returncode == 1, done.stdout + done.stderr
     assert all(fault.proven for fault in load_run(tmp_path / "runs" / "latest").faults)
