@@ -14,6 +14,7 @@ from harness.core.clients import client_watch
 from harness.core.clients.client_watch import ClientWatch, Stuck
 from harness.core.clients.user_code import import_file
 from harness.core.util.live_threads import Interrupted, stack_of, waits_for_input
+from harness.runs.plan.options import spec_from
 from harness.runs.plan.reimport import forget_imports
 from harness.target.adapters.custom.client_variables import after_set_up, assign, variables_in
 
@@ -244,6 +245,15 @@ def test_a_later_run_does_not_inherit_the_lock_of_a_stuck_driver(files):
     assert not second.stuck_driver.lock.locked()
     assert second.shared_driver is first.shared_driver
     assert sys.modules["threading"] is threading
+
+
+def test_the_caller_and_a_given_class_keep_their_modules(files):
+    (files / "given_client.py").write_text("class Client: ...")
+    (files / "caller.py").write_text("def call(function, argument): function(argument)")
+    sys.path.append(str(files))
+    spec_from({"client": __import__("given_client").Client})
+    __import__("caller").call(forget_imports, ["caller", "given_client"])
+    assert {"caller", "given_client"} <= sys.modules.keys()
 
 
 def test_a_copy_gets_the_names_of_a_client_but_not_its_state(files):

@@ -7,21 +7,27 @@ stay as the stuck clients have left it, and no later run could begin.
 from __future__ import annotations
 
 import sys
+import traceback
 from collections.abc import Iterable
 from types import FunctionType, ModuleType
 
 from harness.core.clients.user_code import FILE_PREFIX, imported_modules
+from harness.runs.plan.plugins import CLIENT_CLASSES
 
 
 def forget_imports(suspects: Iterable[str]) -> None:
     """Forgets the user's own modules, and the packages of the modules ``suspects``.
 
-    A package stays if it has compiled code, or if another package uses it. These would mix the
-    classes of both imports.
+    A package stays if it has compiled code, or if it is still in use: by another package, as the
+    caller of this run, or through a class that a run was given. These would mix the classes of both
+    imports.
     """
     modules = {name: vars(one) for name, one in [*sys.modules.items()] if type(one) is ModuleType}
     packages = {*map(_package, (*imported_modules(), *suspects))}
     packages -= {"harness", "__main__", *sys.stdlib_module_names}
+    callers = traceback.walk_stack(sys._getframe())
+    packages -= {_package(frame.f_globals.get("__name__")) for frame, _ in callers}
+    packages -= {_package(given.__module__) for given in CLIENT_CLASSES.values()}
     for name, members in modules.items():
         if str(members.get("__file__")).endswith((".so", ".pyd")):
             packages.discard(_package(name))
