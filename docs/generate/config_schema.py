@@ -84,6 +84,8 @@ def _of_field(field: Field[Any]) -> dict[str, Any]:
         found["pattern"] = r"^$|^[\w.+-]+://"
     elif option.choices:
         found = {"enum": list(option.choices)}
+    elif field.name == "localhost":
+        found = {**TEXTS, "items": {"type": ["integer", "string"]}}
     elif field.name == "options":
         found = {"type": "object", "additionalProperties": {"type": "string"}}
     elif kind == tuple[str, ...] or field.name == "compose":

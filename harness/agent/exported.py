@@ -59,8 +59,13 @@ class Exported(Agent):
                 raise Refused(f"{source} is too large for a copy. Mount its folder instead.")
             containers.set_owners(self._place(source), owners)
 
-    def _do_build(self, nodes: list[tuple[str, str]], subnet: int = 0) -> Answer:
-        answer, services = super()._do_build(nodes, subnet), self._project["services"]
+    def _do_build(
+        self,
+        nodes: list[tuple[str, str]],
+        subnet: int = 0,
+        ports: dict[str, list[int]] | None = None,
+    ) -> Answer:
+        answer, services = super()._do_build(nodes, subnet, ports), self._project["services"]
         assert self._bridge is not None
         numbers = {name: at for at, name in enumerate({**self._machines, **services}, start=1)}
         self._addresses = {name: address(number, subnet) for name, number in numbers.items()}

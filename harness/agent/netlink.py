@@ -15,6 +15,7 @@ from dataclasses import dataclass
 
 REQUEST = 1
 ACK = 4
+REPLACE = 0x100
 EXCLUSIVE = 0x200
 CREATE = 0x400
 APPEND = 0x800
@@ -111,6 +112,15 @@ class Netlink:
             OSError: the kernel refused. The message begins with ``action``.
         """
         list(self._exchange(f"{action}: ", kind, flags | ACK, body))
+
+    def get(self, kind: int, body: bytes) -> bytes:
+        """Requests one object, and returns the body of its message.
+
+        Raises:
+            OSError: the kernel refused.
+        """
+        (answer,) = self._exchange("", kind, ACK, body)
+        return answer
 
     def dump(self, kind: int, body: bytes) -> Iterator[bytes]:
         """Requests a list, and yields the body of each of its messages.

@@ -13,6 +13,7 @@ import subprocess
 import sys
 from collections.abc import Sequence
 from contextlib import suppress
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -22,7 +23,7 @@ from harness.agent.clock import containers
 from harness.agent.clock.clocks import NodeTracer
 from harness.agent.disk import copies, disks, temporary
 from harness.agent.machines import CLIENTS, Behaviour, Link, Machine
-from harness.agent.network import host_names, rules
+from harness.agent.network import host_names, localhost, rules
 from harness.agent.network.bridge import MAX_NODES, Bridge, address
 from harness.agent.network.client_network import ClientNetwork
 from harness.agent.network.links import OBSERVERS, Links
@@ -78,6 +79,8 @@ class Agent:
         self._tracers: dict[str, NodeTracer] = {}
         self._peers: dict[str, Sequence[str]] = {}
         """The nodes of other agents → their addresses."""
+        self._localhost: dict[Machine, list[int]] = {}
+        """The ports of 127.0.0.1 that lead to each node."""
         self._renewing: asyncio.Task[None] | None = None
 
     async def serve(self) -> None:
@@ -198,11 +201,17 @@ class Agent:
         }
         return answer | {"lacks": abilities.why_unavailable()} if probe else answer
 
-    def _do_build(self, nodes: list[tuple[str, str]], subnet: int = 0) -> Answer:
+    def _do_build(
+        self,
+        nodes: list[tuple[str, str]],
+        subnet: int = 0,
+        ports: dict[str, list[int]] | None = None,
+    ) -> Answer:
         """Creates the ``nodes``, [[node, home], …], in 10.77.``subnet``.0/24.
 
         This is possible once, in a netns cluster. Returns their ``addresses``, and the clients'
-        address ``hub``.
+        address ``hub``. After ``firewall``, the ``ports`` of each node lead to it from every
+        127.0.0.1 of the cluster.
         """
         if self._bridge is None:
             raise Refused("nodes can only be built by an agent that was started with 'cluster'")
@@ -212,7 +221,9 @@ class Agent:
             netns = self._bridge.add_node(number, subnet)
             self._add(Machine(node, address(number, subnet), netns, Path(home)))
         addresses = {node: machine.address for node, machine in self._machines.items()}
-        host_names.show_names(addresses)
+        self._localhost = {self._machine(node): own for node, own in (ports or {}).items()}
+        # The links have no IPv6, so a shared localhost must not mean ::1.
+        host_names.show_names(addresses | ({"localhost": localhost.LOOPBACK} if ports else {}))
         return {"addresses": addresses, "hub": self._bridge.join(subnet)}
 
     def _do_register(self, node: str, init: int, address: str, home: str) -> None:
@@ -262,7 +273,13 @@ class Agent:
             raise Refused("the firewall exists already")
         others = {CLIENTS: clients.split(",") if clients else [], OBSERVERS: observers}
         nodes = list(self._machines.values())
-        self._links = Links(nodes, how, {**self._peers, **others}, self._guard(lease=lease))
+        guard = replace(self._guard(lease=lease), translates=bool(self._localhost))
+        self._links = Links(nodes, how, {**self._peers, **others}, guard)
+        if self._localhost:
+            localhost.share(self._links.tool, clients, self._localhost)
+            for machine in nodes:  # A probe may have got a port that is reserved now.
+                self._probes.close(machine.node)
+                self._probes.open(machine)
         if lease:
             self._renewing = asyncio.create_task(self._renew(self._links))
         return {"why": self._links.why}
@@ -380,6 +397,13 @@ class Agent:
         """Returns the ``addresses`` [[host, port], …] on which the node's server listens."""
         sockets = ServerSockets(self._machine(node), only_listening=True)
         return {"addresses": sorted(sockets.listening)}
+
+    def _do_bound(self) -> Answer:
+        """Returns where the servers take TCP or UDP: ``nodes`` {node: [[host, port], …]}."""
+        found = {node: ServerSockets(machine) for node, machine in self._machines.items()}
+        return {
+            "nodes": {node: sorted(own.listening | own.receiving) for node, own in found.items()}
+        }
 
     def _do_socket(self, number: int) -> None:
         """Sends ``number`` and an unconnected TCP socket of the clients' network.

@@ -44,7 +44,7 @@ CORE = {
 GROUPS = {
     "Most used": tuple(CORE),
     "System under test": (
-        *("containers", "maelstrom", "upgrade", "runtime", "vm_memory_mb", "vm_env"),
+        *("localhost", "containers", "maelstrom", "upgrade", "runtime", "vm_memory_mb", "vm_env"),
         *("ready_timeout_s", "election_timeout_ms", "options", "bugs", "plugins"),
     ),
     "Other machines": (
@@ -243,6 +243,11 @@ def _kind(
         return {"multiple": True}
     if kind is str:
         return {}
-    shown = {"nodes": "nodes", tuple[int, ...]: "milliseconds", tuple[str, ...]: "names"}
+    shown = {
+        "nodes": "nodes",
+        "localhost": "ports",
+        tuple[int, ...]: "milliseconds",
+        tuple[str, ...]: "names",
+    }
     seconds = "seconds" if kind is float and option.least is None else "number"
     return {"type": checked(shown.get(name) or shown.get(kind) or seconds, check)}

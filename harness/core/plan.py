@@ -8,6 +8,7 @@ from dataclasses import dataclass, field, fields, replace
 from pathlib import PurePath
 from typing import Any
 
+from harness.core.cluster.localhost import Localhost
 from harness.core.cluster.services import Service, entry_nodes
 from harness.core.faults import FaultStep
 from harness.core.history.payloads import FILLING_SHARE, LARGE, SMALL
@@ -383,6 +384,13 @@ class RunSpec:
         "The firewall that creates partitions.",
         choices=("auto", "nft", "iptables"),
     )
+    localhost: tuple[str, ...] = _named(
+        (),
+        "--localhost",
+        "For servers that call each other at 127.0.0.1 or localhost: the port of each node, such "
+        "as 8001,8002,8003. Join several ports of one node with +, as in 8001+9001.",
+        joined=True,
+    )
     host_network: bool = _named(
         False,
         "--host-network",
@@ -451,6 +459,11 @@ class RunSpec:
     def node_names(self) -> tuple[str, ...]:
         """The names of the nodes: ``names`` if it is set, otherwise ``n1 … nN``."""
         return self.names or node_names(self.nodes)
+
+    @property
+    def localhost_ports(self) -> Localhost:
+        """The value of ``localhost`` by node. Raises UsageError if it is wrong."""
+        return Localhost.parse(self.localhost, self.node_names)
 
     @property
     def called_nodes(self) -> tuple[str, ...]:

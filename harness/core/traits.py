@@ -220,6 +220,8 @@ class ClusterTraits(_Traits):
     """Gives coroutines that never return. One raises EnvironmentFailure when control is lost."""
     threads: ThreadControl | None = None
     """Holds threads of the servers, if the runtime has the capability ``threads``."""
+    bound_addresses: Callable[[], Awaitable[Mapping[str, Sequence[tuple[str, int]]]]] | None = None
+    """Gives the open TCP and UDP addresses of each server, if ``--localhost`` is possible."""
 
     def end_set_up(self) -> None:
         """Is called when the services are ready. From then on, the nodes stay the same."""

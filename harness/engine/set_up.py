@@ -15,7 +15,7 @@ from harness.core.capabilities.calls import CALLS, TrapsCalls
 from harness.core.capabilities.power import tracker_of
 from harness.core.clients.client_watch import ClientWatch, Stuck
 from harness.core.cluster import Cluster, Provision, SeesConnections
-from harness.core.errors import HarnessError, NodeFailure
+from harness.core.errors import HarnessError, NodeFailure, UsageError
 from harness.core.nemeses.names import parse_fault
 from harness.core.nemesis_values import needed_by_values
 from harness.core.operations import Operation
@@ -39,6 +39,7 @@ from harness.engine.liveness.recovery import (
     WATCH_PERIOD_S,
     check_alive,
 )
+from harness.engine.localhost_ports import OpenPorts, advice_after_exit
 from harness.engine.prepared import PreparedRun, SingleClient
 from harness.engine.settings import ask_settings
 from harness.engine.wrong_ports import await_ready
@@ -110,6 +111,7 @@ def provision_for(run: PreparedRun, folder: Path, run_id: str) -> Provision:
         disks=uses_disks(run.plan, run.nemeses),
         capabilities=frozenset(_capabilities(plan, run.nemeses)),
         fixed_homes=plan.searches_crashes,
+        localhost=plan.spec.localhost_ports,
     )
 
 
@@ -183,22 +185,28 @@ async def start(
 
     Raises:
         NodeFailure: a server exited, or not all servers serve within ``limit_s``.
+        UsageError: ``--localhost`` does not fit the servers.
     """
     await launch_all(cluster, target, limit_s, note)
     async with task_group() as group:
-        watch = group.create_task(_fail_if_server_exits(cluster))
+        watch = group.create_task(_fail_if_server_exits(cluster, note))
         await await_ready(cluster, target, limit_s, note)
         watch.cancel()
+    ports = await OpenPorts.of(cluster)
+    if mistake := ports.mistake():  # Servers that cannot replicate would be blamed for it.
+        raise UsageError(mistake)
     await observe_services(cluster, target, limit_s, note)
     if disks := tracker_of(cluster):
         await disks.end_set_up(settled=settled)
     if isinstance(network := getattr(cluster, "network", None), SeesConnections):
         # A server that a fault has killed no longer shows how it reaches the others.
         with suppress(HarnessError):  # A run without faults of links may have no firewall.
-            await network.is_direct([*permutations(cluster.nodes, 2)])
+            have_met = await network.is_direct([*permutations(cluster.nodes, 2)])
+            if not have_met and (advice := ports.advice()):
+                note(f"No connection between the nodes was seen yet, and {advice}")
 
 
-async def _fail_if_server_exits(cluster: Cluster) -> None:
+async def _fail_if_server_exits(cluster: Cluster, note: Callable[[str], None]) -> None:
     """Raises an exception if a server exits before the load. Runs until it is cancelled.
 
     There are no faults yet, so a server that exits now would never serve.
@@ -207,7 +215,12 @@ async def _fail_if_server_exits(cluster: Cluster) -> None:
         NodeFailure: a server exited. The message contains the end of its log.
     """
     while True:
-        await check_alive(cluster, "does not start")
+        try:
+            await check_alive(cluster, "does not start")
+        except NodeFailure as failure:
+            if advice := advice_after_exit(cluster, str(failure)):
+                note(advice)
+            raise
         await asyncio.sleep(WATCH_PERIOD_S)
 
 

@@ -10,11 +10,13 @@ from ipaddress import ip_address
 
 from harness.analysis.crash_log import fatal_line, quoted
 from harness.core.cluster import Cluster, SeesConnections
+from harness.core.cluster.localhost import localhost_of
 from harness.core.cluster.node_logs import lines_since
 from harness.core.cluster.services import HasServices, accepts, called_nodes
 from harness.core.cluster.views import view_of
 from harness.core.errors import HarnessError, NodeFailure
 from harness.core.protocols import Target
+from harness.engine.localhost_ports import OpenPorts
 
 NOTE_S = 5.0
 """When the user gets a hint. The wait continues, because some servers open their port late."""
@@ -68,11 +70,11 @@ class _Ports:
         self.called: defaultdict[str, set[int]] = defaultdict(set)
 
     def address(self, node: str, port: int) -> tuple[str, int]:
-        self.called[node].add(port)
+        self.called[node].add(localhost_of(self._cluster).own_port(node, port))
         return self._cluster.address(node, port)
 
     async def dial(self, node: str, port: int, timeout_s: float) -> object:
-        self.called[node].add(port)
+        self.called[node].add(localhost_of(self._cluster).own_port(node, port))
         return await self._cluster.dial(node, port, timeout_s)
 
     async def listening(self, node: str) -> list[tuple[str, int]]:
@@ -81,7 +83,9 @@ class _Ports:
         return []
 
     async def mismatch(self) -> str:
-        """Describes a called port that is closed although the server listens elsewhere, if any."""
+        """Describes how the ports of the servers differ from those that are called, if they do."""
+        if advice := (await OpenPorts.of(self._cluster)).advice():
+            return advice
         for node, ports in sorted(self.called.copy().items()):
             found, address = await self.listening(node), self._cluster.addresses[node]
             for port in sorted(ports.copy()) if found else ():

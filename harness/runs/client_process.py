@@ -46,7 +46,8 @@ class _Cluster:
         if set_up.host_network is not None:
             self.client_network = SimpleNamespace(loop=asyncio.get_running_loop())
         self.request = SimpleNamespace(
-            target=SimpleNamespace(node_services=set_up.plan.spec.services)
+            target=SimpleNamespace(node_services=set_up.plan.spec.services),
+            localhost=set_up.plan.spec.localhost_ports,
         )
         self.processes = SimpleNamespace(state=self._state)
         self._harness, self._lock = harness, threading.Lock()

@@ -41,8 +41,9 @@ class PortForwarder:
 
     poll_s = 0.02
 
-    def __init__(self, agent: Requests) -> None:
-        self._agent = agent
+    def __init__(self, agent: Requests, taken: Collection[int] = ()) -> None:
+        """``taken`` are ports that already lead to a node in the clients' network."""
+        self._agent, self._taken = agent, taken
         self._lock = threading.Lock()
         self._sockets: dict[tuple[str, int], list[socket.socket]] = {}
         """(node, port) → a socket on this host, and perhaps one in the clients' network."""
@@ -69,6 +70,9 @@ class PortForwarder:
         """Binds a port of this host and of the clients' network. 0 means any free port."""
         while True:
             on_host = bind(socket.socket(), number)
+            if on_host.getsockname()[1] in self._taken:
+                on_host.close()
+                continue
             if self._clients is None:
                 return [on_host]
             try:

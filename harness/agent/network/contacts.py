@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
+from collections.abc import Mapping
 from typing import Any
 
 from harness.agent.machines import Machine
+from harness.agent.network.conntrack import as_on_links
+from harness.agent.network.rules import Guard
 from harness.agent.network.sockets import ServerSockets, datagram_senders
 
 MAX_CONNECTIONS = 1000
@@ -13,11 +15,11 @@ MAX_CONNECTIONS = 1000
 
 
 async def describe(
-    machine: Machine, nodes: Mapping[str, str], spared: Collection[int], listen_s: float
+    machine: Machine, nodes: Mapping[str, str], guard: Guard, listen_s: float
 ) -> dict[str, Any] | None:
     """The connections of one server. None if the kernel hides them.
 
-    ``nodes`` maps addresses to their nodes. No rule applies to the ``spared`` ports.
+    ``nodes`` maps addresses to their nodes.
 
     The result has the listening ``ports``, the ``peers`` that the server talks to, the [node, port]
     that closed connections have ``called``, the ``open`` connections, and the server's ports that
@@ -25,6 +27,9 @@ async def describe(
     """
     try:
         found, senders = ServerSockets(machine), set()
+        if guard.translates:
+            found.tcp = as_on_links(machine.netns, found.tcp)
+            found.closed = as_on_links(machine.netns, found.closed[:MAX_CONNECTIONS])
         if listen_s and found.udp_ports:
             senders = await datagram_senders(machine, found.udp_ports, listen_s)
     except OSError:
@@ -33,7 +38,7 @@ async def describe(
     peer = {
         it: others[it.remote[0]]
         for it in found.tcp + found.closed
-        if it.remote[0] in others and it.remote[1] not in spared and it.local[1] not in spared
+        if it.remote[0] in others and {it.remote[1], it.local[1]}.isdisjoint(guard.spared)
     }
     own = {it for it in peer if it.inode or it.local[1] in found.ports}
     heard = {(others[address], port) for address, port in senders if address in others}

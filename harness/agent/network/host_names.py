@@ -63,7 +63,9 @@ def is_unknown(answer: BaseException | Sequence[tuple[Any, ...]]) -> bool:
 
 def with_nodes(hosts: str, addresses: Mapping[str, str]) -> str:
     """The text of a hosts file in which each node's name has only the node's address."""
-    names = {node.lower() for node in addresses} - {"localhost"}
+    names = {node.lower() for node in addresses}
+    if addresses.get("localhost") != "127.0.0.1":  # A node must not take this name away.
+        names.discard("localhost")
     lines = [f"{addresses[node]} {node}" for node in addresses if node.lower() in names]
     for line in hosts.splitlines():
         words = [word for word in line.partition("#")[0].split() if word.lower() not in names]

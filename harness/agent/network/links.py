@@ -54,7 +54,7 @@ class Links:
         }
         """Each sender → its addresses. Those of a stopped node are the ones that it may get."""
         self._senders = dict(self._addresses)
-        self._spared = guard.spared
+        self._guard = guard
         self._cuts: Mapping[Link, str] = {}
         self._passed: Counter[Link] = Counter()
         """The packets that the firewall has counted without dropping them."""
@@ -62,6 +62,7 @@ class Links:
         tool, reasons = rules.pick(rules.CUT, how, ipv6=ipv6, guard=guard)
         if guard.lease:  # a killed agent may have left its rules
             rules.remove_all([it.netns for it in nodes], [tool, tool.for_ipv6()][: 1 + ipv6])
+        self.tool = tool
         self.firewall = Rules(tool, rules.CUT, nodes, self._senders)
         self.shaper = Shaper(nodes, self._senders, guard)
         self.why = f"{tool.name} in each node" + (", for IPv4 and IPv6" if ipv6 else "")
@@ -99,7 +100,7 @@ class Links:
         senders = self._addresses.keys() - {CLIENTS, OBSERVERS}
         nodes = {address: it for it in sorted(senders) for address in self._addresses[it]}
         own = dict(self._machines)
-        asked = (contacts.describe(it, nodes, self._spared, listen_s) for it in own.values())
+        asked = (contacts.describe(it, nodes, self._guard, listen_s) for it in own.values())
         return dict(zip(own, await asyncio.gather(*asked)))
 
     def shape(self, links: Mapping[Link, Behaviour]) -> None:

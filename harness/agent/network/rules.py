@@ -50,17 +50,19 @@ Otherwise a cut in one direction would also stop the other direction.
 
 @dataclass(frozen=True)
 class Guard:
-    """What makes rules safe on the user's machines.
+    """How rules must fit the nodes, above all to be safe on the user's machines.
 
     Attributes:
         lease: whether the rules expire after :data:`LEASE_S`.
         spared: TCP ports to which and from which all packets pass, such as that of SSH.
         forwards: whether the rules also apply to packets for the machine's containers.
+        translates: whether the nodes translate addresses (:mod:`.localhost`).
     """
 
     lease: bool = False
     spared: tuple[int, ...] = ()
     forwards: bool = False
+    translates: bool = False
 
 
 UNGUARDED = Guard()
@@ -132,7 +134,8 @@ class Nft:
         ]
         for chain in _hooks(self.guard, purpose):
             lines.append(f"flush chain {table} {chain}")
-            chosen = outgoing if chain == "output" else rules
+            is_outgoing = purpose == SHAPE and chain in ("output", "postrouting")
+            chosen = outgoing if is_outgoing else rules
             lines += [f"add rule {table} {chain} {it}" for it in chosen if verdicts]
         return "".join(f"{it}\n" for it in lines)
 
@@ -270,6 +273,10 @@ Tool = Union[Nft, Iptables]
 
 
 def _hooks(guard: Guard, purpose: str) -> list[str]:
+    if guard.translates:
+        # Queued packets need the destination that they have on the link. A duplicate has its
+        # sender's address only until it passes the loopback device, so a cut must drop it before.
+        return ["prerouting", "postrouting"] if purpose == SHAPE else ["input", "output"]
     return ["input", *["forward"] * guard.forwards, *["output"] * (purpose == SHAPE)]
 
 

@@ -45,6 +45,7 @@ class ServerSockets:
 
     Attributes:
         listening: the addresses at which they accept connections.
+        receiving: the addresses at which they accept datagrams from any sender.
         ports, udp_ports: the ports on which they accept connections, and datagrams.
         tcp: their other TCP sockets.
         closed: the connections that any process of the node has closed in the last minute.
@@ -72,6 +73,7 @@ class ServerSockets:
             own -= socket_inodes([os.getpid()] if own else [])
         self.listening = {it.local for it in tcp if it.inode in own and it.state == LISTEN}
         self.ports = {port for _, port in self.listening}
+        self.receiving = {it.local for it in udp if it.inode in own and not it.remote[1]}
         self.udp_ports = {it.local[1] for it in udp if it.inode in own}
         self.tcp = [it for it in tcp if it.inode in own and it.state != LISTEN]
         self.closed = [it for it in tcp if not it.inode]

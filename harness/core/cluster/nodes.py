@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING, Protocol, runtime_checkable
 
+from harness.core.cluster.localhost import Localhost
 from harness.core.cluster.network import NetworkControl
 from harness.core.cluster.node_logs import lines_since
 from harness.core.cluster.processes import ClockControl, ProcessControl
@@ -51,6 +52,7 @@ class Provision:
             thread.
         capabilities: what the run's faults need, such as ``partition``. None means anything.
         fixed_homes: whether the servers must see the same paths in every run.
+        localhost: the ports of 127.0.0.1 that must lead to each node.
     """
 
     run_id: str
@@ -63,6 +65,7 @@ class Provision:
     say: Callable[[str], None] = _silently
     capabilities: frozenset[str] | None = None
     fixed_homes: bool = False
+    localhost: Localhost = field(default_factory=Localhost)
 
 
 class Cluster(Protocol):

@@ -9,6 +9,7 @@ from ipaddress import ip_address
 from typing import Protocol, runtime_checkable
 
 from harness.core.cluster import Cluster, SeesConnections
+from harness.core.cluster.localhost import localhost_of
 from harness.core.errors import HarnessError
 
 MOST_NODES = 32
@@ -110,7 +111,10 @@ async def open_ports(cluster: Cluster, node: str) -> set[int]:
     with suppress(HarnessError):
         if isinstance(cluster.network, SeesConnections):
             found = await cluster.network.listening(node)
-            return {port for host, port in found if not ip_address(host).is_loopback}
+            shared = localhost_of(cluster).ports.get(node, ())
+            return {
+                port for host, port in found if port in shared or not ip_address(host).is_loopback
+            }
     return set()
 
 

@@ -354,9 +354,9 @@ def _as_script(search: _Search) -> None:
 
 
 def has_equal_nodes(plan: Plan) -> bool:
-    """Whether the nodes can take each other's names. The user's machines and services cannot."""
+    """Whether the nodes can take each other's names. Machines, services and ports are fixed."""
     is_aimed = any(step.fault.aim for step in plan.schedule)
-    return not (plan.spec.is_remote or plan.spec.services or is_aimed)
+    return not (plan.spec.is_remote or plan.spec.services or plan.spec.localhost or is_aimed)
 
 
 def without_idle_nemeses(plan: Plan) -> Plan:

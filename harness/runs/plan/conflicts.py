@@ -28,10 +28,12 @@ NEEDED_BY = {
     **DETAILS,
     "pid_file": ("start_command",),
     "compose": ("data",),
+    "server": ("localhost",),
     "sql": ("sql_replica",),
 }
 
 ONE_OF = (
+    *(((other, "localhost"), "do not work together") for other in (*DETAILS, "host_network")),
     (("hosts", "kubernetes", "compose", "maelstrom"), "both say where the nodes run"),
     (("hosts", "nodes"), "both name the nodes"),
     (("compose", "containers", "unit", "pid_file", "server", "maelstrom"), "both give the servers"),
@@ -97,6 +99,8 @@ def check_options(spec: RunSpec) -> None:
         raise Conflict.of("target", "maelstrom", "mean different systems")
     for name in sorted(given & {"vm_memory_mb", "vm_env"}) if spec.runtime != VM else ():
         raise Conflict(f"{FLAGS[name]} needs --runtime vm. Pass it, or remove {FLAGS[name]}.", name)
+    if spec.localhost and spec.runtime not in ("netns", VM):
+        raise Conflict("--localhost needs --runtime netns or vm.", "localhost", "runtime")
     if spec.maelstrom and spec.runtime not in ("auto", "maelstrom"):
         raise Conflict.of("runtime", "maelstrom", "both say where the nodes run")
 

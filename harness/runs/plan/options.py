@@ -77,6 +77,8 @@ def spec_from(options: Mapping[str, Any]) -> RunSpec:
             values[field.name] = parse(field, value)
         except UsageError as error:
             raise UsageError(f"{option_of(field).flag}: {error}") from error
+    if values.get("localhost") and not service_commands(values.get("server", "")):
+        values.setdefault("nodes", len(values["localhost"]))
     given = tuple(sorted(values.keys() - {"yes"}))  # The permission is never stored.
     if values.get("hosts"):
         values["nodes"] = len(values["hosts"])
@@ -120,6 +122,8 @@ def _with_defaults(spec: RunSpec) -> RunSpec:
             spec = replace(spec, workload=LIST_APPEND)
         elif "workload" not in spec.given and spec.embedded:
             spec = replace(spec, workload=_fitting_workload(plugins.client(spec.embedded)))
+    if spec.localhost_ports.ports and spec.runtime == "auto":
+        spec = replace(spec, runtime="netns")
     if "nemeses" not in spec.given and is_unmanaged(spec):
         spec = replace(spec, nemeses=())
     return replace(

@@ -129,6 +129,7 @@ async def _database(run: PreparedRun, folder: Path) -> AsyncIterator[tuple[SqlTa
             spec.firewall,
             target,
             capabilities=frozenset(),
+            localhost=spec.localhost_ports,
         )
         request.folder.chmod(folder.stat().st_mode)  # noqa: ASYNC240  # Servers may change their user.
         async with runtime.provision(request) as cluster, in_control(cluster):

@@ -63,7 +63,14 @@ class NetnsCluster(AgentCluster):
         return _place(node, self.addresses, self.homes)
 
     def address(self, node: str, port: int) -> tuple[str, int]:
-        return self.forwarder.address(node, port)
+        return self.forwarder.address(node, self.request.localhost.own_port(node, port))
+
+    async def bound_addresses(self) -> Mapping[str, Sequence[tuple[str, int]]]:
+        """See :class:`~harness.core.traits.ClusterTraits`."""
+        if not TargetTraits.of(self.request.target).inherits_environment:  # There is no --server.
+            return {}
+        found = (await self.agent.request("bound"))["nodes"]
+        return {node: [(host, port) for host, port in found[node]] for node in found}
 
     async def dial(
         self, node: str, port: int, timeout_s: float
@@ -73,6 +80,7 @@ class NetnsCluster(AgentCluster):
         The agent creates the socket inside the cluster's network, because this process is outside
         of it.
         """
+        port = self.request.localhost.own_port(node, port)
         async with asyncio.timeout(timeout_s):
             passed = await self.agent.pass_socket()
             try:
@@ -137,6 +145,11 @@ class NetnsRuntime:
                 cluster.client_network = await stack.enter_async_context(
                     client_network.entered(agent, channel, names, request.say)
                 )
+                if request.localhost.ports and cluster.client_network is None:
+                    # A redirect would lead clients to whatever listens on this host.
+                    raise EnvironmentFailure(
+                        "--localhost needs clients in the cluster's network. Run as root."
+                    )
             async with cluster.forwarder.running(cluster.dial, cluster.client_network):
                 yield cluster
 
@@ -182,7 +195,8 @@ def _free_subnet() -> int:
 async def _build(
     agent: Agent, request: Provision, homes: Sequence[tuple[str, str]]
 ) -> NetnsCluster:
-    built = await agent.request("build", nodes=homes, subnet=_free_subnet())
+    ports = request.localhost.ports
+    built = await agent.request("build", nodes=homes, subnet=_free_subnet(), ports=ports)
     network = await prepare_network(agent, request, built["hub"], request.say)
     if request.disks:
         inside = {node: f"{home}/{disks.DATA}" for node, home in homes}
@@ -194,7 +208,7 @@ async def _build(
         variables = environment.inherited(node) if inherits else {}
         await agent.request("spawn", node=node, argv=spec.argv, env={**variables, **spec.env})
 
-    forwarder = PortForwarder(agent)
+    forwarder = PortForwarder(agent, [port for own in ports.values() for port in own])
     return NetnsCluster(
         agent=agent,
         request=request,

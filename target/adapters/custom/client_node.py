@@ -9,6 +9,7 @@ from typing import NamedTuple, TypeVar
 from weakref import WeakKeyDictionary
 
 from harness.core.cluster import Cluster, client_loop
+from harness.core.cluster.localhost import localhost_of
 from harness.core.cluster.services import called_nodes, entry_nodes, service_names, services_of
 from harness.core.errors import UsageError, unknown
 from harness.core.operations import OR_PEER
@@ -48,17 +49,21 @@ class Node:
         :meta private:
         """
         self._cluster = cluster
+        self._localhost = localhost_of(cluster)
+        self.ports = self._localhost.ports.get(name, ())
+        """The node's ports in ``--localhost``. Clients reach them at 127.0.0.1."""
         self._hosts: set[str] = set()
         """The hosts that :meth:`address` has returned."""
         self._hidden: frozenset[str] | None = getattr(cluster, "hidden", None)
         """The nodes that this host does not reach at their addresses. None if they are local."""
-        if self._hidden:
+        if self._hidden or self.ports:
             private_nodes[self] = None
 
     def address(self, port: int) -> Address:
         """The address at which clients and other programs on this computer reach a port.
 
-        While no server listens on the port, connections are refused.
+        While no server listens on the port, connections are refused. With ``--localhost``, a listed
+        port of any node stands for the corresponding port of this node.
         """
         found = Address(*self._cluster.address(self.name, port))
         self._hosts.add(found.host)
@@ -106,7 +111,10 @@ class Node:
     def seeds(self, port: int) -> list[Address]:
         """The addresses of all nodes in the cluster's network, starting with this node."""
         self.answering = self.name + OR_PEER
-        return [Address(host, port) for host in self._members()]
+        hosts, own_port = self._members(), self._localhost.own_port
+        if self.ports:
+            return [Address(host, own_port(self.named_by(host), port)) for host in hosts]
+        return [Address(host, port) for host in hosts]
 
     def _members(self) -> list[str]:
         if self._hidden:
@@ -127,20 +135,25 @@ class Node:
                 addresses = {node: addresses[node] for node in nodes if node in addresses}
         return [addresses.pop(self.name), *addresses.values()]
 
-    def note_connection(self, host: object) -> None:
+    def note_connection(self, host: object, port: object = None) -> None:
         """Records that the client connects to a host, for example after a redirect.
 
         :meta private:
         """
         addresses = self._cluster.addresses
+        if owner := self._localhost.node_at(host, port):
+            host = addresses[owner]
         if host != addresses[self.name] and host in addresses.values():
             self.answering = self.name + OR_PEER
 
-    def hides(self, host: object) -> bool:
+    def hides(self, host: object, port: object = None) -> bool:
         """Whether a host is the address of a node that the host's network cannot reach.
 
         :meta private:
         """
+        if self._localhost.node_at(host, port):
+            # After the cluster has ended, the address means this host again.
+            return self.loop is not None and not self.loop.is_closed()
         addresses = self._cluster.addresses
         if self._hidden is not None:
             return any(host == addresses[it] for it in self._hidden)
@@ -151,6 +164,7 @@ class Node:
 def direct_address(node: Node, port: int) -> Address:
     """Like :meth:`Node.address`, but only for clients. It avoids the slow port forwarder."""
     found = node.address(port)  # The harness also learns from this which port should be open.
+    port = node._localhost.own_port(node.name, port)
     return Address(node.host, port) if node.loop and node._cluster.runtime == "netns" else found
 
 
@@ -180,11 +194,13 @@ def node_of(answer: str, cluster: Cluster) -> str | None:
     """Finds the node that a client has named. None if it did not name exactly one node.
 
     The answer may contain the name of the node, a part of its name (``a`` means the container
-    ``shop_a_1``), or its address.
+    ``shop_a_1``), its address, or one of its ports in ``--localhost``.
     """
     if answer in (nodes := all_nodes(cluster)):
         return answer
     parts = answer.replace("/", " ").replace(":", " ").split()
     named = [it for it in nodes if it in parts or cluster.addresses.get(it) in parts]
+    ports = localhost_of(cluster).ports
+    named = named or [node for node in ports if {*parts} & {*map(str, ports[node])}]
     named = named or [it for it in nodes if {*parts} & {*re.split(r"[-_.]", it)}]
     return named[0] if len(named) == 1 else None

@@ -38,16 +38,25 @@ def begin_call(node: Node) -> list[Any]:
 
 
 def _note_connection(made: socket, address: Any, host_network: bytes) -> None:
-    """Records a connection attempt. Refuses one from the host's network to a node's own address.
+    """Records a connection attempt."""
+    addresses = _connections.get()
+    if addresses is not None:
+        addresses.append(repr(address))
+    _note_destination(made, address, host_network)
+    if addresses is not None:
+        with suppress(TypeError):  # a socket of the C class has no weak references
+            _sockets[made] = repr(address)
+
+
+def _note_destination(made: socket, address: Any, host_network: bytes) -> None:
+    """Records which node may answer. Refuses a node's own address in the host's network.
 
     Outside the cluster's network, another computer may have the same address as a node.
     """
-    addresses, called = _connections.get(), _called.get()
-    if addresses is not None:
-        addresses.append(repr(address))
+    called = _called.get()
     if isinstance(address, tuple):
         nodes = [called] if called else [it() for it in private_nodes.keyrefs()]
-        node = next((it for it in nodes if it is not None and it.hides(address[0])), None)
+        node = next((it for it in nodes if it is not None and it.hides(*address[:2])), None)
         # An old kernel does not tell the network of a socket.
         if node is not None and (node.loop is None or network_of(made) == host_network != b""):
             advice = "create the connection and its threads in the client's __init__"
@@ -56,10 +65,7 @@ def _note_connection(made: socket, address: Any, host_network: bytes) -> None:
                 + (f"or {advice}" if node.loop else "and raise harness.Failed after a redirect")
             )
         if called is not None:
-            called.note_connection(address[0])
-    if addresses is not None:
-        with suppress(TypeError):  # a socket of the C class has no weak references
-            _sockets[made] = repr(address)
+            called.note_connection(*address[:2])
 
 
 def open_connections() -> set[str]:
@@ -86,6 +92,8 @@ def watch_libraries(host_network: bytes = b"") -> None:
     def audit(event: str, arguments: tuple[Any, ...]) -> None:
         if event == "socket.connect":
             _note_connection(arguments[0], arguments[1], host_network)
+        elif event == "socket.sendto":
+            _note_destination(arguments[0], arguments[1], host_network)
         elif event in STARTS:
             OF_PROCESS.move_thread(None)
 
