@@ -39,8 +39,9 @@ if PROFILE == "quick":
 SPREAD = ("tests/systems/",)
 """The tests of these files are spread over all processes, because they outlast their fixtures."""
 if PROFILE == "soak":
-    SPREAD += ("tests/storage/", "tests/servers/", "tests/faults/", "tests/cli/test_manual.py")
-SHARES_A_MACHINE = "tests/systems/test_emulated_machine.py"
+    SPREAD += ("tests/clients/", "tests/faults/", "tests/servers/", "tests/storage/")
+    SPREAD += ("tests/cli/test_manual.py",)
+COSTLY_FIXTURES = "tests/clients/test_client_templates.py", "tests/systems/test_emulated_machine.py"
 
 current_marks: set[str] = set()
 """The marks of the test that is running."""
@@ -149,4 +150,4 @@ class ByFixtures(LoadScopeScheduling):
         if cluster := re.match(r"tests/conformance/.*\b((docker|netns)-(nft|iptables))", nodeid):
             return cluster[1]
         file = nodeid.partition("::")[0]
-        return nodeid if file.startswith(SPREAD) and file != SHARES_A_MACHINE else file
+        return nodeid if file.startswith(SPREAD) and file not in COSTLY_FIXTURES else file

@@ -2,15 +2,14 @@
 
 from __future__ import annotations
 
+from contextlib import nullcontext
 from pathlib import Path
 
 import pytest
 
 from harness.store import load_evidence
 from tests.cli.commands import harness, last_json, need
-from tests.support.load import (
-    load_until_written,
-)
+from tests.support.load import load_until_written, overload_ignored
 from tests.support.marks import in_soak
 from tests.support.packages import need_file
 from tests.systems.examples import run
@@ -49,11 +48,12 @@ def test_servers_in_netns(client: str, bug: str, tmp_path: Path) -> None:
 @pytest.mark.parametrize("bug", ["", in_soak("drops")])
 @pytest.mark.parametrize("workload", ["kafka", "txn-list-append", "txn-rw-register"])
 def test_maelstrom(workload: str, bug: str, tmp_path: Path) -> None:
-    done = harness(
-        *("run", "--maelstrom", f"python3 {BROKER} node {bug}", "--workload", workload, *SHORT),
-        *("--time-limit", "1", "--rate", "500", "--recovery-timeout", "5", "--json"),
-        cwd=tmp_path,
-    )
+    with overload_ignored() if bug else nullcontext():  # Dropped records never arrive.
+        done = harness(
+            *("run", "--maelstrom", f"python3 {BROKER} node {bug}", "--workload", workload, *SHORT),
+            *("--time-limit", "1", "--rate", "500", "--recovery-timeout", "5", "--json"),
+            cwd=tmp_path,
+        )
     assert load_evidence(tmp_path / "runs/latest").promised_recovery_s == 5
     # On a busy machine, so short a run is inconclusive. Its check still has a verdict.
     result = last_json(done)["checkers"]["log" if workload == "kafka" else "strict-serializable"]
