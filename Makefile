@@ -14,7 +14,7 @@ COMPUTING := $(PYTEST) --numprocesses 2
 # The tests start thousands of Python processes, which are faster with compiled files.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: run test lint lint-rust rustfmt tests test-slow test-newcomer test-core test-ci test-remote soak-remote museum isolation published clean soak soak-parts constraints native wheel repair docs
+.PHONY: run test lint lint-rust rustfmt tests test-slow test-newcomer test-core test-ci test-remote soak-remote museum isolation evidence evidence-servers clean soak soak-parts constraints native wheel repair docs
 
 run: $(VENV)/.installed
 	$(BIN)/harness run --nemesis partition $(ARGS)
@@ -66,7 +66,7 @@ soak-remote: $(VENV)/.installed-dev
 museum: $(VENV)/.installed-dev
 	$(BIN)/harness museum all $(ARGS)
 
-# Measures the table in track-record/isolation.md. Takes half an hour. Needs Debian 12 and micromamba.
+# Prints the isolation levels of databases. Takes half an hour. Needs Debian 12 and micromamba.
 # Some databases break their level, so the suite ends with exit code 1.
 DATABASES := postgresql-15 mariadb-server etcd-server
 isolation: $(VENV)/.installed-dev
@@ -77,20 +77,51 @@ isolation: $(VENV)/.installed-dev
 	    $(BIN)/harness suite examples/isolation.toml --out runs/isolation $(ARGS) || [ $$? = 1 ]
 	$(BIN)/python track-record/isolation_table.py runs/isolation
 
-# Measures the tables in track-record/. Takes hours, and continues after an interruption.
-# Some fixed versions come from Debian unstable, which does not keep old packages.
-SERVERS := $(DATABASES) go-dqlite libunbound8 libxdp1 nats-server openvswitch-common redis-server socat tarantool zookeeper
-published: $(VENV)/.installed-dev
+# Measures the figures of the manual, which takes hours. Each part is a target, such as
+# evidence-seeded. track-record/README.md says what they need.
+EVIDENCE_viewstamped  := count_viewstamped.py --jobs 4
+EVIDENCE_blind-3      := count_published.py --list blind-3
+EVIDENCE_tuned        := count_published.py --list tuned --seed 1 2 3
+EVIDENCE_seeded       := count_seeded.py
+EVIDENCE_false-alarms := count_false_alarms.py
+EVIDENCE_speeds       := compare_speeds.py $(PORCUPINE)
+EVIDENCE := $(addprefix evidence-,viewstamped blind-3 tuned seeded false-alarms speeds)
+.PHONY: $(EVIDENCE) evidence-performance
+
+evidence:
+	$(if $(PORCUPINE),,$(error Pass a checkout of Porcupine as PORCUPINE=PATH))
+	$(MAKE) --no-print-directory --jobs 1 --keep-going $(EVIDENCE) evidence-performance
+
+$(EVIDENCE): evidence-%: $(VENV)/.installed-dev
+	$(BIN)/python track-record/$(EVIDENCE_$*) $(ARGS)
+	$(BIN)/python track-record/write_pages.py
+
+evidence-speeds: export PYTHONPATH := .
+evidence-blind-3 evidence-tuned evidence-performance: evidence-servers
+
+# The scripts also fetch versions from Debian unstable, which does not keep old packages.
+SERVERS := etcd-server go-dqlite libunbound8 libxdp1 openvswitch-common redis-server socat zookeeper
+evidence-servers:
 	dpkg --status $(SERVERS) >/dev/null 2>&1 || \
 	    { apt-get update && apt-get install --yes --no-install-recommends $(SERVERS); }
-	$(BIN)/python track-record/count_published.py --write $(ARGS)
 
-# Writes the pages that are generated from the code.
+# Prints the figures of docs/performance.md.
+BENCHMARKS := 'checker.files --operations 1000000 --only "edn · unique values"' \
+    'transactions --only edn' logs watch budget walk 'walk suite' crash_states cluster_states \
+    calls threads 'simulation --runs 1' vm 'engine --runs 3 --workload register' \
+    $(if $(POSTGRESQL),'load "$(POSTGRESQL)"')
+evidence-performance: $(VENV)/.installed-dev
+	@$(if $(POSTGRESQL),,echo "Not run: benchmarks.load, which needs POSTGRESQL=URL.")
+	@status=0; for benchmark in $(BENCHMARKS); do echo "== $${benchmark%% *}"; \
+	    eval "$(BIN)/python -m benchmarks.$$benchmark" || status=1; done; exit $$status
+
+# Writes the pages that are generated from the code and from stored results.
 docs: $(VENV)/.installed
 	$(BIN)/python -m docs.generate.option_reference > docs/options.md
 	$(BIN)/python -m docs.generate.api_reference > docs/api.md
 	$(BIN)/python -m docs.generate.feature_table > docs/features.md
 	$(BIN)/python -m docs.generate.config_schema > docs/harness.schema.json
+	$(BIN)/python track-record/write_pages.py
 
 lint: $(VENV)/.installed-dev rustfmt
 	$(BIN)/ruff check .

@@ -68,5 +68,4 @@ nav:
           - reference-raft.md
   - Evidence:
       - track-record.md
-      - real-systems.md
       - performance.md

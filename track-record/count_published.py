@@ -1,86 +1,90 @@
 """Counts the published bugs that ``harness suite`` finds without hints.
 
-    python track-record/count_published.py --write    # all versions; rewrites the tables and totals
-    python track-record/count_published.py 'etcd*'    # only these versions, such as etcd@3.4.16
-    python track-record/count_published.py --list blind-2 --budget 5m
+    python track-record/count_published.py --list blind-3
+    python track-record/count_published.py --list tuned --seed 1 2 3
+    python track-record/count_published.py 'etcd*'    # only these versions, and stores no result
 
-Versions that have a result in --out are run again only if they are named. A fixed version is run
-only if the suite has found its bug.
+A fixed version is run only if the suite has found its bug.
 """
 
 from __future__ import annotations
 
 import argparse
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from fnmatch import fnmatch
 from pathlib import Path
+from tempfile import mkdtemp
 
+import measurement
 from harness.core.errors import HarnessError
 from harness.core.units import parse_time
-from published import pages
-from published.catalogue import LISTS, SYSTEMS, Version, bugs, tuned_bugs
-from published.suite import RESULT, search
-from published.table import Table
+from measurement import Case
+from published.catalogue import Bug, Version, counted_bugs, known_bugs
+from published.judge import Judge
+from published.suite import search
+
+
+def count(bugs: Sequence[Bug], out: Path, budget_s: float, seed: int, jobs: int) -> list[Case]:
+    """Gives one suite to each version with one of the bugs, and then to the fixed versions."""
+    # In a new folder, a suite that does not start cannot inherit an earlier result.
+    out.mkdir(parents=True, exist_ok=True)
+    judge = Judge(known_bugs(), Path(mkdtemp(prefix=f"seed-{seed}.", dir=out.absolute())))
+    fixed = {bug.fixed for bug in bugs}
+
+    def run(version: Version) -> None:
+        # The evidence of a blind list is a guess from the reports, so it must not end a suite.
+        tuned = [bug for bug in bugs if bug.affected == version and bug.tuned]
+        enough = [] if version in fixed else tuned
+        try:
+            code = search(version, judge.out / version.name, budget_s, seed, enough)
+        except HarnessError as error:
+            print(f"{version.name}: {error}", flush=True)
+            return
+        print(f"{version.name}: exit code {code}", flush=True)
+        for violation in judge.unexplained(version):
+            print(f"  not listed: {violation.folder}", flush=True)
+
+    def run_all(versions: Iterable[Version]) -> None:
+        due = [version for version in dict.fromkeys(versions) if judge.exit_code(version) is None]
+        with ThreadPoolExecutor(jobs) as pool:
+            list(pool.map(run, due))
+
+    run_all(bug.affected for bug in bugs)
+    run_all(bug.fixed for bug in bugs if bug.fixed and judge.found_s(bug) is not None)
+    return [judge.case(bug, seed) for bug in bugs]
 
 
 def main() -> None:
+    lists = counted_bugs()
     parser = argparse.ArgumentParser(
         description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
     parser.add_argument("versions", nargs="*")
-    parser.add_argument("--list", choices=LISTS, default=SYSTEMS.name, help="The bugs' folder.")
-    parser.add_argument("--budget", type=parse_time, default="10m")
-    parser.add_argument("--seed", type=int, default=1)
-    parser.add_argument("--jobs", type=int, default=1, help="How many suites run at a time.")
+    parser.add_argument("--list", choices=lists, default="tuned")
+    parser.add_argument("--budget", type=parse_time, default="5m")
+    parser.add_argument("--seed", type=int, nargs="+", default=[1])
+    parser.add_argument("--jobs", type=int, default=2, help="How many suites run at a time.")
     parser.add_argument("--out", type=Path, default=Path("runs/published"))
-    parser.add_argument("--write", action="store_true", help="Rewrite the tables and the totals.")
     given = parser.parse_args()
-    if given.write and given.list not in pages.PAGES:
-        parser.error(f"The list {given.list} has no page. Leave out --write to print its tables.")
-    is_blind = given.list != SYSTEMS.name
-    listed = [*bugs(LISTS[given.list])] if is_blind else tuned_bugs()
-    table = Table(listed, given.out.absolute() / given.list)
-    affected = [bug.affected for bug in table.bugs]
-    fixed = [bug.fixed for bug in table.bugs if bug.fixed]
-    versions = dict.fromkeys([*affected, *fixed])
-
-    def run(version: Version) -> None:
-        own = [bug for bug in table.bugs if bug.affected == version]
-        # The evidence of a blind list is a guess from the reports, so it must not end a suite.
-        enough = [] if is_blind or version in fixed else own
-        try:
-            code = search(version, table.out / version.name, given.budget, given.seed, enough)
-        except HarnessError as error:
-            print(f"{version.name}: {error}", flush=True)
-            return
-        found = ", ".join(bug.name for bug in own if table.found_s(bug) is not None)
-        print(f"{version.name}: exit code {code}, found {found or 'no listed bug'}", flush=True)
-        for violation in table.unexplained(version):
-            print(f"  not listed: {violation.folder}", flush=True)
-
-    named = [
-        version
-        for pattern in given.versions
-        for version in versions
-        if fnmatch(version.name, pattern)
+    bugs = [
+        bug
+        for bug in lists[given.list]
+        if any(fnmatch(bug.affected.name, pattern) for pattern in given.versions or ["*"])
     ]
-    if given.versions and not named:
-        names = ", ".join(version.name for version in versions)
+    if not bugs:
+        names = ", ".join(dict.fromkeys(bug.affected.name for bug in lists[given.list]))
         parser.error(f"There is no such version. Name {names}.")
-
-    def run_all(wanted: Iterable[Version]) -> None:
-        due = (one for one in wanted if named or not (table.out / one.name / RESULT).exists())
-        with ThreadPoolExecutor(given.jobs) as pool:
-            list(pool.map(run, dict.fromkeys(due)))
-
-    run_all(named or affected)
-    if not named:
-        run_all(bug.fixed for bug in table.bugs if bug.fixed and table.found_s(bug) is not None)
-    if given.write:
-        pages.write(table, given.list)
-    elif not named:
-        print(table.totals(), table.tables(), sep="\n\n")
+    seeds = " ".join(map(str, given.seed))
+    options = f"--list {given.list} --budget {given.budget:g}s --jobs {given.jobs} --seed {seeds}"
+    begun = measurement.begin(__file__, options)
+    cases = []
+    for seed in given.seed:
+        for case in count(bugs, given.out / given.list, given.budget, seed, given.jobs):
+            print(f"{case.name}, seed {seed}: {case.outcome}. {case.remark}", flush=True)
+            cases.append(case)
+    if not given.versions:
+        measurement.store(given.list, begun, cases)
 
 
 if __name__ == "__main__":

@@ -1,9 +1,9 @@
-"""Writes the results of ``examples/isolation.toml`` into ``track-record/isolation.md``.
+"""Prints the strongest isolation level that each database of ``examples/isolation.toml`` kept.
 
     python track-record/isolation_table.py runs/isolation
 
-Each cell shows the newest run of its combination in this folder of runs. The output has the command
-of each cell.
+Each cell shows the newest run of its combination in this folder of runs. A tick means only that
+one short run kept the level. The commands of the cells follow the table.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ from harness.store import load_run
 from harness.store.failures import RUNS, spec_of
 from harness.store.results import FILE
 
-SUITE, PAGE = Path("examples/isolation.toml"), Path("track-record/isolation.md")
+SUITE = Path("examples/isolation.toml")
 
 TITLES = {
     "postgresql/15": "PostgreSQL 15",
@@ -52,7 +52,7 @@ BROKEN_IN_OTHER_RUNS = {
     ("PostgreSQL 18 with a replica", "serializable"),
     ("MariaDB Galera", "serializable"),
 }
-"""The rows that get no tick even if their runs pass. docs/real-systems.md has the reasons."""
+"""The rows that get no tick even if their runs pass. docs/sql.md has the reasons."""
 
 _KEPT = re.compile(r"; (?:kept |(?=no violation))(.*?)(?:;| in \d|, which [a-z ]+ allows|\.|$)")
 
@@ -136,12 +136,9 @@ def sections(specs: Sequence[RunSpec], cells: Mapping[RunSpec, Cell]) -> dict[st
 
 
 def main(out: Path) -> None:
-    """Replaces the table of the page, and prints the commands."""
+    """Prints the table and the commands."""
     lines = sections([it for it, _ in combinations(SUITE)], measured(out))
-    before, begin, rest = PAGE.read_text().partition("<!-- table -->\n")
-    after = rest[rest.index("<!-- end -->") :]
-    PAGE.write_text("\n".join((before + begin, *lines["table"], "", after)))
-    print(*lines["commands"], sep="\n")
+    print(*lines["table"], "", *lines["commands"], sep="\n")
 
 
 if __name__ == "__main__":

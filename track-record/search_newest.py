@@ -15,26 +15,18 @@ from pathlib import Path
 
 from harness.core.errors import HarnessError
 from harness.core.units import parse_time
-from published.catalogue import LISTS, SYSTEMS, Bug, Version, bugs
+from published.catalogue import SYSTEMS, Bug, Version, known_bugs
 from published.evidence import violations
 from published.suite import search
 
 NEWEST = {
-    "blind-1/consul/harness.toml": "debian:bullseye/consul@1.8.7",
-    "blind-1/mongodb/harness.toml": "conda:mongodb@8.3.7",
-    "blind-1/rabbitmq/harness.toml": "conda:rabbitmq-server@4.2.5",
-    "blind-1/redis-cluster/harness.toml": "conda:redis-server@8.8.0",
-    "blind-1/tarantool-replicas/harness.toml": "host:tarantool@2.6.0",
-    "blind-2/minio/harness.toml": "conda:minio-server@2025.01.20.14.49.07",
-    "blind-2/postgresql-standby/harness.toml": "conda:postgresql@18.6",
-    "blind-2/seaweedfs-cluster/harness.toml": "conda:seaweedfs@4.18",
-    "blind-3/dqlite/harness.toml": "debian:sid/libdqlite0@1.18.7",
-    "blind-3/nats/harness.toml": "debian:sid/nats-server@2.15.1",
-    "systems/etcd/harness.toml": "debian:sid/etcd-server@3.5.30",
-    "systems/mariadb/galera.toml": "host:mariadb-server@10.11.19",
-    "systems/ovsdb/harness.toml": "debian:sid/openvswitch-common@4.0.0",
-    "systems/pysyncobj/harness.toml": "pypi:pysyncobj@0.3.17",
-    "systems/zookeeper/harness.toml": "debian:sid/libzookeeper-java@3.9.6",
+    "systems/consul": "debian:bullseye/consul@1.8.7",
+    "systems/dqlite": "debian:sid/libdqlite0@1.18.7",
+    "systems/etcd": "debian:sid/etcd-server@3.5.30",
+    "blind-3/nats": "debian:sid/nats-server@2.15.1",
+    "systems/ovsdb": "debian:sid/openvswitch-common@4.0.0",
+    "systems/pysyncobj": "pypi:pysyncobj@0.3.17",
+    "systems/zookeeper": "debian:sid/libzookeeper-java@3.9.6",
 }
 """The origin for each deployment, by its path in ``published/``."""
 
@@ -48,11 +40,11 @@ def main() -> None:
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--out", type=Path, default=Path("runs/newest"))
     given = parser.parse_args()
-    listed = [bug for folder in LISTS.values() for bug in bugs(folder)]
+    listed = known_bugs()
     for deployment, origin in NEWEST.items():
-        config = SYSTEMS.parent / deployment
-        own = next(bug for bug in listed if bug.affected.folder == config.parent)
-        version = replace(own.affected, config=config.name, origin=origin)
+        folder = SYSTEMS.parent / deployment
+        own = next(bug for bug in listed if bug.affected.folder == folder)
+        version = replace(own.affected, origin=origin)
         if any(fnmatch(version.name, pattern) for pattern in given.versions):
             known = [bug for bug in listed if bug.system == own.system]
             _search(version, known, given.out.absolute() / version.name, given.budget, given.seed)

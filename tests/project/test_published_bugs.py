@@ -1,4 +1,4 @@
-"""Tests when the track record counts a published bug, and how it writes its pages."""
+"""Tests when the track record counts a published bug or a false alarm."""
 
 import json
 import re
@@ -9,20 +9,22 @@ from pathlib import Path
 
 import pytest
 
+import count_false_alarms
+import count_published
+from harness.core.errors import EnvironmentFailure
 from harness.core.plan import RunSpec
 from harness.core.verdict import ExitCode
 from harness.runs.plan.config import has_lists, read_run
 from harness.store.results import Results
 from harness.suites.campaign import Combination, RunSummary
-from published import pages
-from published.catalogue import LISTS, SYSTEMS, Bug, Version, bugs, tuned_bugs
-from published.evidence import FILES
-from published.table import UNLISTED, Table
+from measurement import FOUND, INCONCLUSIVE, MISSED, NOT_RUN, PASSED, REAL_BUG, UNEXPLAINED
+from published.catalogue import BLIND, CONFIG, SYSTEMS, Bug, Version, bugs, known_bugs
+from published.evidence import FILES, endings
+from published.judge import UNLISTED, Judge
 
-OLD, NEW = (Version(Path("shop"), "harness.toml", f"pypi:shop@{it}", ()) for it in "12")
+OLD, NEW = (Version(Path("shop"), f"pypi:shop@{it}", ()) for it in "12")
 LOSS = Bug("shop", "loss", "", OLD, NEW, evidence={"verdict": "lost", "command": "partition"})
 OTHER = replace(LOSS, affected=NEW, fixed=None, evidence={"verdict": "stale"})
-BLIND_SIZES = {"blind-1": 20, "blind-2": 20, "blind-3": 10}
 
 
 def store(out, verdict, code):
@@ -47,69 +49,67 @@ def store(out, verdict, code):
     ],
 )
 def test_a_bug_needs_its_evidence_and_a_control_without_it(tmp_path, affected, fixed, code, counts):
-    table = Table([LOSS, OTHER], tmp_path)
+    judge = Judge([LOSS, OTHER], tmp_path)
     store(tmp_path / OLD.name, affected, 1)
-    assert not table.counts(LOSS)
+    assert not judge.counts(LOSS)
     store(tmp_path / NEW.name, fixed, code)
-    assert table.counts(LOSS) == counts
-    assert (table.control(LOSS) == UNLISTED) == (fixed == "crashed")
+    assert judge.counts(LOSS) == counts
+    assert (judge.control(LOSS) == UNLISTED) == (fixed == "crashed")
+    assert judge.case(LOSS, 1).outcome == (FOUND if counts else MISSED)
 
 
-@pytest.mark.parametrize("name", pages.PAGES)
-def test_the_tables_go_to_their_page_and_the_totals_to_the_manual(
-    tmp_path: Path, name: str
-) -> None:
-    page = pages.PAGES[name]
-    assert (pages.ROOT / page.path).read_text().startswith(page.introduction())
-    before = (pages.ROOT / pages.MANUAL).read_text()
-    (tmp_path / "docs").mkdir()
-    (tmp_path / "track-record").mkdir()
-    (tmp_path / pages.MANUAL).write_text(before)
-    store(tmp_path / OLD.name, "lost", 1)
-    store(tmp_path / NEW.name, "", 0)
-    reported = replace(LOSS, url="report", harm="Loses a write.")
-    unreported = replace(OTHER, name="stale", confirmed_by="confirm/stale.py")
+def test_a_version_that_does_not_install_inherits_no_earlier_find(tmp_path, monkeypatch):
+    def search(version, out, *_):
+        store(out, *(("lost", 1) if version == OLD else ("", 0)))
 
-    pages.write(Table([reported, unreported], tmp_path), name, tmp_path)
+    def fail(*_):
+        raise EnvironmentFailure("There is no such package.")
 
-    tables = (tmp_path / page.path).read_text()
-    assert re.search(r"\| shop 1, \[loss\]\(report\) \| Loses a write. \| \d+ \| 2 passes ", tables)
-    assert "| shop 2, [stale](published/confirm/stale.py) |  | missed |" in tables
-    after = (tmp_path / pages.MANUAL).read_text()
-    changed = [
-        new for old, new in zip(before.splitlines(), after.splitlines(), strict=True) if new != old
-    ]
-    assert changed == [
-        "The suite found **1 of 1** bugs, in 1 system.",
-        "We ran the fixed version for 1 of them: 1 passed.",
-    ]
+    for suite, outcome in ((search, FOUND), (fail, NOT_RUN)):
+        monkeypatch.setattr(count_published, "search", suite)
+        (case,) = count_published.count([LOSS], tmp_path, 600, seed=1, jobs=1)
+        assert case.outcome == outcome
 
 
-@pytest.mark.parametrize("name", sorted(LISTS.keys() - {SYSTEMS.name}))
-def test_a_blind_list_keeps_its_rules(name):
-    listed = [bug for bug in bugs(LISTS[name]) if bug.url and not bug.documented]
-    others = {bug.url for other in LISTS.keys() - {name} for bug in bugs(LISTS[other])}
-    assert len({bug.url for bug in listed} - others) == len(listed) == BLIND_SIZES[name]
+@pytest.mark.parametrize(
+    ("verdict", "code", "outcome"),
+    [
+        ("", 0, PASSED),
+        ("lost", 1, REAL_BUG),
+        ("stale", 1, UNEXPLAINED),
+        ("", 1, UNEXPLAINED),
+        ("", 4, INCONCLUSIVE),
+        ("", 5, NOT_RUN),
+    ],
+)
+def test_only_a_bug_of_its_version_explains_an_alarm(tmp_path, monkeypatch, verdict, code, outcome):
+    monkeypatch.setattr(count_false_alarms, "VERSIONS", {"shop": OLD})
+    monkeypatch.setattr(count_false_alarms, "known_bugs", lambda: [LOSS, OTHER])
+    store(tmp_path, verdict, code)
+    assert count_false_alarms.judge("shop", 1, tmp_path, code).outcome == outcome
+    assert endings(tmp_path)["invalid"] == bool(verdict)
+
+
+def test_the_blind_list_keeps_its_rules():
+    listed = [*bugs(BLIND)]
+    assert len({bug.url for bug in listed} - {bug.url for bug in bugs()}) == len(listed) == 10
     assert max(Counter(bug.system for bug in listed).values()) <= 2
 
 
-@pytest.mark.parametrize("name", LISTS)
-def test_each_bug_has_a_source_and_its_suite_gets_no_hint(name):
-    for bug in bugs(LISTS[name]):
+def test_each_bug_has_a_source_and_its_suite_gets_no_hint():
+    for bug in known_bugs():
         assert bug.url or (SYSTEMS.parent / bug.confirmed_by).is_file(), bug.name
-        assert bug.evidence or bug.crash or bug.needs, bug.name
+        assert bug.evidence or bug.crash, bug.name
         assert all(
             key in (*FILES, "command") and re.compile(it) for key, it in bug.evidence.items()
         )
-        config = bug.affected.folder / bug.affected.config
+        config = bug.affected.folder / CONFIG
         hints = {"dataset", "nemesis", "rate", "seed", "intensity", "sql-variety", "time-limit"}
         options = read_run(config)
         assert not has_lists(config) and not hints & options.keys(), config
         assert options.get("workload", "app.py").endswith(".py"), config
 
 
-def test_only_the_blind_bugs_that_we_have_learnt_from_are_tuned():
-    moved = [bug for bug in tuned_bugs() if bug.url and bug.affected.folder.parent != SYSTEMS]
-    assert moved and all(bug.tuned for bug in moved)
-    versions = {version for bug in tuned_bugs() for version in (bug.affected, bug.fixed) if version}
+def test_each_version_has_a_folder_of_its_own():
+    versions = {version for bug in known_bugs() for version in (bug.affected, bug.fixed) if version}
     assert len({version.name for version in versions}) == len(versions)

@@ -34,7 +34,7 @@ CONDA = {"PostgreSQL 18": "conda:postgresql@18", "MongoDB": "conda:mongodb@8.0"}
 def run(
     database: str, asked: str, folder: Path, *more: str, faults: bool = False
 ) -> tuple[int, dict[str, Any]]:
-    """Runs a cell of track-record/isolation.md. Returns the exit code and the level's check."""
+    """Runs a case of examples/isolation.toml. Returns the exit code and the level's check."""
     need("netns")
     name, path = database.partition(",")[0].removesuffix(" with a replica"), os.environ["PATH"]
     if name in CONDA:
@@ -121,7 +121,7 @@ def test_in_netns_etcd_has_no_phantoms(tmp_path: Path) -> None:
     ],
 )
 def test_in_netns_a_level_holds_during_faults(database: str, asked: str, tmp_path: Path) -> None:
-    # Without a binary log, a kill can undo a commit that was read (docs/real-systems.md).
+    # Without a binary log, a kill can undo a commit that was read (docs/sql.md).
     durable = "sh examples/mariadb/mariadb.sh {address} --log-bin=bin --sync-binlog=1"
     more = ("--server", durable) if database == "MariaDB" else ()
     code, check = run(database, asked, tmp_path, *more, faults=True)

@@ -8,8 +8,10 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 SYSTEMS = Path(__file__).with_name("systems")
-"""The bugs that the harness was tuned on from the start."""
-LISTS = {folder.name: folder for folder in (SYSTEMS, *sorted(SYSTEMS.parent.glob("blind-*")))}
+"""The clusters that the harness was tuned on, with their known bugs."""
+BLIND = SYSTEMS.with_name("blind-3")
+"""Ten bugs that were chosen by their reports alone."""
+CONFIG = "harness.toml"
 
 
 @dataclass(frozen=True)
@@ -21,7 +23,6 @@ class Version:
     """
 
     folder: Path
-    config: str
     origin: str
     drivers: tuple[str, ...]
 
@@ -31,9 +32,8 @@ class Version:
 
     @property
     def name(self) -> str:
-        config = "" if self.config == "harness.toml" else f"-{Path(self.config).stem}"
         source = "" if self.folder.parent == SYSTEMS else f"+{self.folder.parent.name}"
-        return f"{self.folder.name}{config}@{self.number}{source}"
+        return f"{self.folder.name}@{self.number}{source}"
 
 
 @dataclass(frozen=True)
@@ -44,10 +44,9 @@ class Bug:
         evidence: regular expressions that must all match in one run with a violation.
         crash: replaces them for a finding of ``crash:every``, whose ``crash.json`` it must match.
         also_in: other origins that are known to have the bug.
-        documented: whether the vendor documents this behaviour, so that it does not count.
         confirmed_by: for a bug without a report, the script that shows it without the harness.
         needs: what the harness would need to find the bug.
-        tuned: for a bug of a blind list, whether the harness has since learnt from it.
+        tuned: whether the bug is in the table of the bugs that the search was tuned on.
     """
 
     system: str
@@ -59,31 +58,33 @@ class Bug:
     evidence: Mapping[str, str] = field(default_factory=dict)
     crash: str = ""
     also_in: Sequence[str] = ()
-    documented: bool = False
     confirmed_by: str = ""
     needs: str = ""
     tuned: bool = False
 
+    @property
+    def title(self) -> str:
+        return f"{self.system} {self.affected.number}, {self.name}"
+
     def is_in(self, version: Version) -> bool:
         origins = (self.affected.origin, *self.also_in)
-        is_deployed = version.config == self.affected.config or not self.documented
-        return version.folder == self.affected.folder and version.origin in origins and is_deployed
+        return version.folder == self.affected.folder and version.origin in origins
 
 
 def bugs(systems: Path = SYSTEMS) -> Iterator[Bug]:
     for path in sorted(systems.glob("*/bugs.toml")):
         file = tomllib.loads(path.read_text())
+        drivers = tuple(file.get("drivers", ()))
         for entry in file.get("bug", ()):
-            config, drivers = entry.pop("config", "harness.toml"), tuple(file.get("drivers", ()))
             for key in entry.keys() & {"affected", "fixed"}:
-                entry[key] = Version(path.parent, config, entry[key], drivers)
+                entry[key] = Version(path.parent, entry[key], drivers)
             yield Bug(file["system"], **entry)
 
 
-def tuned_bugs() -> list[Bug]:
-    """The bugs that the harness was tuned on. Blind lists keep theirs, to document their scores."""
-    learnt = [bug for folder in LISTS.values() for bug in bugs(folder) if bug.tuned]
-    versions = {bug.affected for bug in learnt}
-    others = (bug for folder in LISTS.values() for bug in bugs(folder) if bug.confirmed_by)
-    tuned = [*bugs(), *learnt, *(bug for bug in others if bug.affected in versions)]
-    return sorted(tuned, key=lambda bug: bug.system.lower())
+def counted_bugs() -> dict[str, list[Bug]]:
+    """The bugs of each table. The other known bugs only explain failed runs."""
+    return {"tuned": [bug for bug in bugs() if bug.tuned], BLIND.name: [*bugs(BLIND)]}
+
+
+def known_bugs() -> list[Bug]:
+    return [*bugs(), *bugs(BLIND)]

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 import sqlite3
+from collections import Counter
 from collections.abc import Iterable
 from contextlib import closing
 from dataclasses import dataclass, replace
@@ -19,8 +20,6 @@ FILES = {
     "verdict": "verdict.json",
     "faults": "faults.jsonl",
     "logs": "nodes/*/log.txt",
-    "history": "history.jsonl",
-    "script": "anomaly.sql",
 }
 """The files of a run for each key of the evidence. The key ``command`` needs no file."""
 
@@ -64,6 +63,14 @@ def violations(out: Path) -> list[Violation]:
             for folder, spec, seed, after_s in db.execute(query)
             for path in (out / folder, *sorted((out / folder).glob("findings/*")))
         ]
+
+
+def endings(out: Path) -> Counter[str]:
+    """How many runs of the suite in a folder have each outcome, such as ``valid``."""
+    if not (out / "results.sqlite").exists():
+        return Counter()
+    with closing(sqlite3.connect(out / "results.sqlite")) as db:
+        return Counter(word for (word,) in db.execute("select word from runs"))
 
 
 def unexplained(runs: Iterable[Violation], known: Iterable[Bug]) -> list[Violation]:

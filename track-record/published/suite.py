@@ -14,7 +14,7 @@ from tempfile import NamedTemporaryFile
 
 from harness.core.errors import EnvironmentFailure
 from harness.runtime import programs
-from published.catalogue import Bug, Version
+from published.catalogue import CONFIG, Bug, Version
 from published.debian import unpack
 from published.evidence import violations
 
@@ -29,7 +29,7 @@ def search(version: Version, out: Path, budget_s: float, seed: int, enough: Sequ
     env = {"PATH": ":".join(map(str, path)), "PYTHONPATH": ":".join(map(str, folders))}
     shutil.rmtree(out, ignore_errors=True)
     out.mkdir(parents=True)
-    text = (version.folder / version.config).read_text()
+    text = (version.folder / CONFIG).read_text()
     with (
         NamedTemporaryFile("w", dir=version.folder, prefix=".", suffix=".toml") as config,
         (out / "output.txt").open("w") as output,

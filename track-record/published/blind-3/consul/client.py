@@ -1,4 +1,4 @@
-"""Extends the earlier client for Consul with reads at its own server, and changes of members."""
+"""Extends the basic client for Consul with reads at its own server, and changes of members."""
 
 import json
 from base64 import b64decode
@@ -10,8 +10,8 @@ from uuid import uuid4
 
 import harness
 
-EARLIER = run_path(str(Path(__file__).parents[2] / "blind-1/consul/client.py"))
-Keys: Any = EARLIER["Consul"]
+BASIC = run_path(str(Path(__file__).parents[2] / "systems/consul/client.py"))
+Keys: Any = BASIC["Consul"]
 
 
 class Consul(Keys):
@@ -25,7 +25,7 @@ class Consul(Keys):
 
     def read(self, key: str) -> bytes | None:
         # The server's own copy is up to date once it has a mark that was written during this call.
-        [written] = self._commit([EARLIER["step"]("set", "mark", uuid4().bytes)])
+        [written] = self._commit([BASIC["step"]("set", "mark", uuid4().bytes)])
         index = written["KV"]["ModifyIndex"]
         if self._own_copy("mark", f"&index={index - 1}&wait=2s").get("ModifyIndex", 0) < index:
             raise harness.Failed("the server lags behind")

@@ -1,4 +1,4 @@
-"""Extends the earlier client for OVSDB with the commands of ``ovs-appctl``."""
+"""Extends the basic client for OVSDB with the commands of ``ovs-appctl``."""
 
 import json
 import re
@@ -10,7 +10,7 @@ from typing import Any
 
 import harness
 
-Rows: Any = run_path(str(Path(__file__).parents[2] / "blind-1/ovsdb/client.py"))["Ovsdb"]
+Rows: Any = run_path(str(Path(__file__).with_name("rows.py")))["Ovsdb"]
 
 
 def command(node: harness.Node, name: str, *arguments: str) -> str:

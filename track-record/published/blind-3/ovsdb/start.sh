@@ -4,7 +4,7 @@ lists=$(dirname "$0")/../.. me=tcp:$2:6643
 run="sh $lists/systems/with_libraries.sh"
 if [ ! -e "$3/db" ]; then
     if [ "$1" = 1 ] && [ "$5" != join ]; then
-        $run ovsdb-tool create-cluster "$3/db" "$lists/blind-1/ovsdb/schema.json" "$me"
+        $run ovsdb-tool create-cluster "$3/db" "$lists/blind-3/ovsdb/schema.json" "$me"
     else
         $run ovsdb-tool join-cluster "$3/db" test "$me" $(echo "$4" | tr , ' ')
     fi

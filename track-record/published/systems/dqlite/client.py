@@ -4,6 +4,7 @@ dqlite documents that a transaction without a write may read old data. So each t
 """
 
 import io
+import json
 import socket
 import struct
 from collections.abc import Iterable
@@ -24,6 +25,7 @@ LEADER, OPEN, EXECUTE, QUERY, ADD, ASSIGN, REMOVE, CLUSTER, TRANSFER = (
     17,
 )
 VOTER = 0
+MORE_ROWS = b"\xee" * 8
 DATABASE = 0  # A connection has only one.
 IDS: dict[str, int] = {}  # The id of each address, which outlives the removal of its node.
 
@@ -38,6 +40,8 @@ class Answer(io.BytesIO):
 
 
 class Dqlite:
+    value_type = str
+
     def __init__(self, node: harness.Node) -> None:
         self.node = node
         self.is_open = False
@@ -51,23 +55,29 @@ class Dqlite:
     def set_up_cluster(self) -> None:
         if len(self.members()) < 3:
             raise harness.Failed("some nodes are not voters yet")
-        self._sql("CREATE TABLE IF NOT EXISTS lists (key TEXT PRIMARY KEY, elements)")
+        self._sql("CREATE TABLE IF NOT EXISTS items (key TEXT PRIMARY KEY, json TEXT)")
 
     def read(self, key: str) -> object:
         return self.transaction([("r", key)])[0]
 
-    def append(self, key: str, element: int) -> None:
+    def write(self, key: str, value: object) -> None:
+        self._sql(f"REPLACE INTO items VALUES ('{key}', '{json.dumps(value)}')")
+
+    def delete(self, key: str) -> None:
+        self.transaction([("delete", key)])  # A delete that finds no row writes nothing.
+
+    def append(self, key: str, element: object) -> None:
         self._sql(
-            f"INSERT INTO lists VALUES ('{key}', '{element}') "
-            f"ON CONFLICT DO UPDATE SET elements = elements || ' {element}'"
+            f"INSERT INTO items VALUES ('{key}', '{json.dumps([element])}') ON CONFLICT "
+            f"DO UPDATE SET json = rtrim(json, ']') || ',{json.dumps(element)}]'"
         )
 
     def transaction(self, ops: Iterable[tuple[Any, ...]]) -> list[object]:
+        steps: dict[str, Any] = {"r": self._select, "append": self.append, "delete": self._delete}
         try:
             self._sql("BEGIN")
-            steps: dict[str, Any] = {"r": self._select, "append": self.append}
             answers = [steps[f](*args) for f, *args in ops]
-            self._sql("REPLACE INTO lists VALUES ('touched', random())")
+            self._sql("REPLACE INTO items VALUES ('touched', random())")
         except (RuntimeError, harness.Failed) as error:
             self.close()  # This rolls the transaction back.
             raise harness.Failed(str(error)) from error
@@ -107,12 +117,15 @@ class Dqlite:
             IDS[address], roles[address] = number, answer.number()
         return roles
 
-    def _select(self, key: str) -> list[int]:
+    def _select(self, key: str) -> object:
         answer = self._sql(
-            f"SELECT ifnull(max(elements), '') AS e FROM lists WHERE key = '{key}'", QUERY
+            f"SELECT ifnull(max(json), 'null') AS j FROM items WHERE key = '{key}'", QUERY
         )
         answer.seek(24)  # The number of columns, the name and the type have one word each.
-        return [int(element) for element in answer.text().split()]
+        return json.loads(answer.text())
+
+    def _delete(self, key: str) -> None:
+        self._sql(f"DELETE FROM items WHERE key = '{key}'")
 
     def _sql(self, statement: str, kind: int = EXECUTE) -> Answer:
         if not self.is_open:
@@ -135,6 +148,12 @@ class Dqlite:
             body += bytes(-len(body) % 8)
         self.stream.write(struct.pack("<II", len(body) // 8, kind) + body)
         self.stream.flush()
+        answer = self._answer()
+        if kind == QUERY and answer.getvalue().endswith(MORE_ROWS):
+            self._answer()  # Queries have one row. After a long one, their end comes separately.
+        return answer
+
+    def _answer(self) -> Answer:
         words, succeeded = struct.unpack("<IB3x", self._receive(8))
         answer = Answer(self._receive(8 * words))
         if not succeeded:

@@ -1,0 +1,89 @@
+"""Tests that the README and the track record show the stored results."""
+
+import re
+import shutil
+
+import pytest
+
+import measurement
+from benchmarks.checker.measure import DIED, Measured
+from compare_speeds import compare
+from measurement import FOUND, MISSED, NOT_RUN, RESULTS, ROOT, Case, begin, load, store
+from published.catalogue import counted_bugs
+from write_pages import BLOCK, PAGES, PARTS, cases_of, filled, score
+
+README, TRACK_RECORD = PAGES
+
+
+@pytest.fixture
+def begun(tmp_path, monkeypatch):
+    """A measurement that is stored in a copy of the results."""
+    monkeypatch.setattr(measurement, "RESULTS", shutil.copytree(RESULTS, tmp_path / "results"))
+    return begin("/somewhere/count.py", "--seed 1")
+
+
+def test_the_pages_show_each_part_once_and_are_up_to_date():
+    texts = [page.read_text() for page in PAGES]
+    assert sorted(BLOCK.findall("".join(texts))) == sorted(PARTS)
+    assert [filled(text) for text in texts] == texts, "Run `make docs`."
+
+
+def test_the_blind_scores_never_change():
+    assert score(cases_of("viewstamped-first")) == "11 of 15"
+    assert score(cases_of("blind-3-first")) == "1 of 10"
+
+
+def test_each_stored_case_of_a_published_bug_has_a_row():
+    for name, listed in counted_bugs().items():
+        stored = {case.name for case in cases_of(name) + cases_of(f"{name}-first")}
+        assert stored == {bug.title for bug in listed}
+
+
+def test_results_have_no_paths_of_a_machine():
+    for path in RESULTS.iterdir():
+        assert not re.search(r"""["'= ]/\w""", path.read_text()), path
+
+
+def test_each_confirming_script_is_listed():
+    listed = {*re.findall(r"published/confirm/([\w.]+)", TRACK_RECORD.read_text())}
+    assert listed == {path.name for path in ROOT.glob("track-record/published/confirm/[a-z]*")}
+
+
+def test_a_new_score_stands_beside_the_blind_one(begun):
+    cases = [Case("primary-resumes", FOUND, seconds=7), Case("b", MISSED), Case("c", NOT_RUN)]
+    store("viewstamped", begun, cases)
+    assert "| **11 of 15** | 1 of 3 (1 could not run) |" in filled(README.read_text())
+    page = filled(TRACK_RECORD.read_text())
+    assert "| `primary-resumes` | missed | found after 7 s |" in page
+    assert re.search(r"\(commit [0-9a-f]{8}.*`python track-record/count.py --seed 1`", page)
+
+
+def test_a_measurement_that_could_not_run_replaces_nothing(begun):
+    before = load("seeded")
+    with pytest.raises(SystemExit, match="could run"):
+        store("seeded", begun, [Case("early-ack", NOT_RUN)])
+    assert load("seeded") == before
+
+
+def timed(verdicts, milliseconds=1):
+    return Measured(verdicts, milliseconds, milliseconds, 0)
+
+
+def test_the_median_speed_leaves_out_what_a_checker_did_not_decide(begun):
+    cases = [
+        compare("slower", timed("v", 2), timed("v", 1)),
+        compare("faster", timed("i"), timed("i", 3)),
+        compare("fastest", timed("v"), timed("v", 9)),
+        compare("they stop", timed("vv"), timed("vu", 900)),
+        compare("they lack memory", timed("v"), timed("m", 900)),
+        compare("we stop", timed("u", 900), timed("v")),
+    ]
+    store("speeds", begun, cases)
+    assert "3.0 times as fast in the median, and slower on 2 of 6" in filled(README.read_text())
+    assert "---|\n| slower | 2.00 | 1.00 |" in filled(TRACK_RECORD.read_text())
+
+
+@pytest.mark.parametrize(("ours", "message"), [(timed("vi"), "disagree"), (DIED, "no result")])
+def test_a_checker_that_crashes_or_disagrees_gets_no_speed(ours, message):
+    with pytest.raises(SystemExit, match=message):
+        compare("register", ours, timed("vv"))

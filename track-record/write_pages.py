@@ -1,0 +1,227 @@
+"""Writes the figures in ``results/`` into ``docs/track-record.md`` and the README.
+
+    python track-record/write_pages.py
+
+It replaces the text between each line ``<!-- PART -->`` and the next ``<!-- end -->``.
+"""
+
+from __future__ import annotations
+
+import re
+from collections import defaultdict
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from statistics import median
+
+from measurement import (
+    BOTH,
+    FOUND,
+    NEITHER,
+    NOT_RUN,
+    ONLY_PORCUPINE,
+    ONLY_WE,
+    ROOT,
+    Case,
+    Measurement,
+    load,
+)
+from published.catalogue import Bug, counted_bugs
+
+PAGES = (ROOT / "README.md", ROOT / "docs" / "track-record.md")
+BLOCK = re.compile(r"^<!-- ([\w-]+) -->\n.*?^<!-- end -->$", re.MULTILINE | re.DOTALL)
+NOT_MEASURED = "not measured"
+SHOWN_FAMILIES = 5
+
+
+def table(heads: Sequence[str], rows: Iterable[Sequence[object]]) -> str:
+    lines = [f"| {' | '.join(map(str, row))} |" for row in (heads, *rows)]
+    return "\n".join([lines[0], "|---" * len(heads) + "|", *lines[1:]])
+
+
+def total(cases: Iterable[Case], outcome: str = "") -> int:
+    return sum(case.count for case in cases if outcome in ("", case.outcome))
+
+
+def grouped(cases: Iterable[Case], field: str) -> list[tuple[str, list[Case]]]:
+    groups = defaultdict(list)
+    for case in cases:
+        groups[getattr(case, field)].append(case)
+    return sorted(groups.items())
+
+
+def score(cases: Sequence[Case]) -> str:
+    if not cases:
+        return NOT_MEASURED
+    not_run = total(cases, NOT_RUN)
+    return f"{total(cases, FOUND)} of {total(cases)}" + (
+        f" ({not_run} {NOT_RUN})" if not_run else ""
+    )
+
+
+def cases_of(part: str, name: str = "") -> list[Case]:
+    measured = load(part)
+    return [case for case in measured.cases if name in ("", case.name)] if measured else []
+
+
+def remarks(cases: Iterable[Case]) -> str:
+    return " ".join(dict.fromkeys(case.remark for case in cases if case.remark))
+
+
+def link(bug: Bug) -> str:
+    return f"{bug.system} {bug.affected.number}, [{bug.name}]({bug.url})"
+
+
+def source(measured: Measurement | None) -> str:
+    """How the figures were measured, and their caveats."""
+    if measured is None:
+        return "This is not measured for this release."
+    commit = f" (commit {measured.commit})" if measured.commit else ""
+    how = f"Measured with {measured.version}{commit} on {measured.machine}: `{measured.command}`."
+    return " ".join([how, *measured.notes])
+
+
+def both_scores(part: str) -> Iterator[str]:
+    """The first score of a part, which alone is blind, and its latest score."""
+    yield f"**Blind: {score(cases_of(f'{part}-first'))}.** {source(load(f'{part}-first'))}"
+    if latest := load(part):
+        yield f"**No longer blind: {score(latest.cases)}.** {source(latest)}"
+    else:
+        yield "We have not measured this again."
+
+
+def outcomes(part: str, name: str) -> str:
+    words = (
+        case.outcome if case.seconds is None else f"{case.outcome} after {case.seconds:.0f} s"
+        for case in cases_of(part, name)
+    )
+    return ", ".join(words) or NOT_MEASURED
+
+
+def viewstamped() -> Iterator[str]:
+    yield from both_scores("viewstamped")
+    rows = (
+        (f"`{case.name}`", case.outcome, outcomes("viewstamped", case.name))
+        for case in cases_of("viewstamped-first")
+    )
+    yield table(("defect", "blind", "no longer blind"), rows)
+
+
+def blind_list() -> Iterator[str]:
+    yield from both_scores("blind-3")
+    rows = []
+    for bug in counted_bugs()["blind-3"]:
+        latest = outcomes("blind-3", bug.title)
+        if remark := remarks(cases_of("blind-3", bug.title)):
+            latest += f". {remark}"
+        rows.append((link(bug), bug.needs, outcomes("blind-3-first", bug.title), latest))
+    yield table(("bug", "probably needs", "blind", "no longer blind"), rows)
+
+
+def tuned() -> Iterator[str]:
+    rows = []
+    for bug in counted_bugs()["tuned"]:
+        cases = cases_of("tuned", bug.title)
+        rows.append((link(bug), bug.harm, score(cases), remarks(cases)))
+    yield table(("bug", "harm", "suites that found it", "remarks"), rows)
+    yield source(load("tuned"))
+
+
+def names(cases: Iterable[Case]) -> str:
+    return ", ".join(f"`{case.name}`" for case in cases if case.name) or "not recorded"
+
+
+def seeded() -> Iterator[str]:
+    cases = cases_of("seeded")
+    yield f"**Found: {score(cases)}.** {source(load('seeded'))}"
+    for field, head in (("outcome", "outcome"), ("cause", "cause in the verdict")):
+        rows = [(key, total(group), names(group)) for key, group in grouped(cases, field) if key]
+        if rows:
+            yield table((head, "bugs", "names"), rows)
+
+
+def false_alarms() -> Iterator[str]:
+    rows = (
+        (name, total(group), outcome, remarks(group))
+        for name, cases in grouped(cases_of("false-alarms"), "name")
+        for outcome, group in grouped(cases, "outcome")
+    )
+    yield table(("system", "suites", "outcome", "remarks"), rows)
+    yield source(load("false-alarms"))
+
+
+def factor(case: Case) -> float:
+    """How many times as long Porcupine took."""
+    return case.porcupine_seconds / case.seconds
+
+
+def speed_summary(cases: Sequence[Case]) -> str:
+    factors = [factor(case) for case in cases if case.outcome == BOTH]
+    if not factors:
+        return NOT_MEASURED
+    slower = sum(each < 1 for each in factors) + total(cases, ONLY_PORCUPINE)
+    return (
+        f"{median(factors):.1f} times as fast in the median, "
+        f"and slower on {slower} of {len(cases)} kinds of histories"
+    )
+
+
+def speeds() -> Iterator[str]:
+    if cases := cases_of("speeds"):
+        yield f"The harness is **{speed_summary(cases)}**."
+        deciders = (BOTH, ONLY_WE, ONLY_PORCUPINE, NEITHER)
+        yield table(("decided by", "kinds"), ((who, total(cases, who)) for who in deciders))
+        yield (
+            "The median covers the kinds that both decided. Of these, the following are the worst "
+            "for the harness. [The result file](../track-record/results/speeds.json) has all."
+        )
+        worst = sorted((case for case in cases if case.outcome == BOTH), key=factor)
+        rows = (
+            (case.name, f"{case.seconds * 1000:,.2f}", f"{case.porcupine_seconds * 1000:,.2f}")
+            for case in worst[:SHOWN_FAMILIES]
+        )
+        yield table(("histories", "harness, ms", "Porcupine, ms"), rows)
+    yield source(load("speeds"))
+
+
+def headline() -> Iterator[str]:
+    tests = {
+        "viewstamped": "textbook defects in a replicated store that a language model wrote",
+        "blind-3": "published bugs of real clusters, chosen by their reports (model-labelled)",
+    }
+    rows = (
+        (words, f"**{score(cases_of(f'{part}-first'))}**", score(cases_of(part)))
+        for part, words in tests.items()
+    )
+    yield table(("what suites found", "first try, blind", "latest try, not blind"), rows)
+    if cases := cases_of("speeds"):
+        yield (
+            f"Beside Porcupine, the compiled checker is {speed_summary(cases)}. "
+            "This is not blind, because we tuned it on these histories."
+        )
+    else:
+        yield "The checker's speed beside Porcupine is not measured for this release."
+
+
+PARTS: dict[str, Callable[[], Iterator[str]]] = {
+    "headline": headline,
+    "viewstamped": viewstamped,
+    "blind-3": blind_list,
+    "tuned": tuned,
+    "seeded": seeded,
+    "false-alarms": false_alarms,
+    "speeds": speeds,
+}
+"""Each function yields the paragraphs of its part."""
+
+
+def filled(text: str) -> str:
+    """A page with the current figures."""
+
+    def block(match: re.Match[str]) -> str:
+        return "\n\n".join([f"<!-- {match[1]} -->", *PARTS[match[1]](), "<!-- end -->"])
+
+    return BLOCK.sub(block, text)
+
+
+if __name__ == "__main__":
+    for page in PAGES:
+        page.write_text(filled(page.read_text()))
