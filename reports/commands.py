@@ -9,13 +9,14 @@ from pathlib import Path
 from harness.core.findings import BROKEN_INVARIANT, UNLIKE_THE_MODEL, Severity, finding
 from harness.core.history.steps import only_reads
 from harness.core.isolation import SERIALIZABLE
+from harness.core.modes import mode_of_run
 from harness.core.operations import Outcome
 from harness.core.plan import VM, Plan, RunSpec
 from harness.core.results.crash_findings import START_FILE
 from harness.core.results.outcome import RunOutcome
 from harness.core.run import RunRecord
 from harness.core.verdict import Verdict
-from harness.core.walks import story_of, walks_of
+from harness.core.walks import story_of
 from harness.privacy.public import has_secret
 from harness.reports import findings
 from harness.reports.words import clean, folder_command, path_words, run_command
@@ -116,17 +117,15 @@ def _offered(record: RunRecord) -> dict[str, Command]:
         found["check"] = _check_again(record, folder)
         # The other commands know only the promise and the model of the stored run.
         as_stored = plan == record.plan and "--model" not in record.check_options
-        if outcome is RunOutcome.BROKEN and plan and as_stored and not plan.searches_crashes:
-            is_walk = bool(walks_of(record.faults))
-            words = (
-                f"Finds the fewest {'steps' if is_walk else 'faults and calls'} that still fail."
-            )
+        mode = mode_of_run(record)
+        if outcome is RunOutcome.BROKEN and plan and as_stored and mode.shrinks:
+            words = f"Finds the fewest {mode.shrinks} that still fail."
             smaller = folder_command("shrink", folder)
             found["shrink"] = Command("Make it smaller", smaller, words)
             # On real nodes, the moments of an explanation are the faults.
             is_explained = record.explanation is not None and record.explanation.complete
             has_moments = plan.simulated or plan.runtime == VM or plan.schedule
-            if has_moments and not (is_explained or is_walk):
+            if has_moments and mode.can_explain and not is_explained:
                 words = "Finds when the violation became inevitable."
                 explain = folder_command("explain", folder)
                 found["explain"] = Command("Find when it went wrong", explain, words)

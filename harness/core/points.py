@@ -10,7 +10,6 @@ from heapq import nsmallest
 from random import Random
 
 from harness.core.faults import FaultRecord
-from harness.core.plan import VM, RunSpec
 from harness.core.values import Record
 from harness.core.verdict import CheckResult
 
@@ -90,22 +89,6 @@ class Points:
         equal = (point for point in first if turns[point][0] == turn[0])
         better = (point for point in (*shuffled, *self.visits) if self.rank(point) < turn)
         return [*dict.fromkeys((*equal, *better))]
-
-
-COPY_SEARCH = "crash:copies"
-
-
-def searches_states(spec: RunSpec) -> bool:
-    """Whether the options ask for a search of crash states, instead of crashes under load.
-
-    Two nodes have no majority without each other, and services have no common roles.
-    """
-    is_direct = spec.runtime not in ("sim", VM)
-    nodes = len(spec.node_names)
-    is_cluster = nodes >= 3 and not (spec.services or spec.is_remote or spec.containers)
-    if spec.nemeses == (COPY_SEARCH,):
-        return is_direct and is_cluster
-    return is_direct and spec.nemeses == ("crash:every",) and (nodes == 1 or is_cluster)
 
 
 @lru_cache(maxsize=1 << 16)

@@ -7,8 +7,8 @@ from dataclasses import replace
 from itertools import count
 from math import inf
 
+from harness.core.modes import mode_of
 from harness.core.plan import RunSpec
-from harness.core.points import searches_states
 from harness.reports.exports.suites import label
 from harness.series.choice.explorer import Choice, Explorer
 from harness.series.driver import Budget
@@ -80,7 +80,7 @@ class Exploration:
             self._log.say(f"{name} does not fit this system, and is left out.", run)
             return False
         is_new = self._log.add(run, choice.combination)
-        if is_new and not searches_states(run.spec):
+        if is_new and not mode_of(run.spec).restores_disks:
             self._repeats += [choice] * REPEATS
         return is_new
 

@@ -20,9 +20,10 @@ from harness.core.errors import DiskFull, HarnessError
 from harness.core.faults import FaultRecord
 from harness.core.history.steps import only_reads
 from harness.core.isolation import ISOLATION_LEVELS, describe_level
+from harness.core.modes import mode_of
 from harness.core.operations import Outcome
 from harness.core.plan import RunSpec
-from harness.core.points import searches_states, visits_of
+from harness.core.points import visits_of
 from harness.core.protocols import HasLimits, HasTrace
 from harness.core.results.causes import Cause
 from harness.core.results.crash_findings import listed_findings
@@ -136,7 +137,7 @@ def scope_of(spec: RunSpec) -> object:
 
     A search makes too many to share them with faults, and its states depend on the number of nodes.
     """
-    return spec.target, len(spec.node_names) if searches_states(spec) else None
+    return spec.target, len(spec.node_names) if mode_of(spec).restores_disks else None
 
 
 def _with_findings(record: RunRecord, run: RunSummary) -> RunSummary:

@@ -30,8 +30,8 @@ from pathlib import Path
 from typing import Concatenate, ParamSpec, TypeVar
 
 from harness.core.errors import DiskFull, EnvironmentFailure, FormatError, UsageError
+from harness.core.modes import mode_of
 from harness.core.plan import RunSpec
-from harness.core.points import searches_states
 from harness.core.results.outcome import ACCEPTED, RunOutcome
 from harness.core.results.settings import HIDDEN
 from harness.core.results.stored_formats import STORED
@@ -485,7 +485,7 @@ class Results:
         )
         rows = self._db.execute(query, (number,))
         points = {kind: Share(*counts) for kind, *counts in rows}
-        searches = (key for key, made in combinations.items() if searches_states(made.spec))
+        searches = (key for key, made in combinations.items() if mode_of(made.spec).restores_disks)
         states = sum(sum(self.visits(search).values()) for search in searches)
         suite = replace(suite, accepted=accepted_findings(self._db, number, combinations))
         return replace(suite, points=points, states=states, promises=promises(self._db, number))

@@ -55,7 +55,10 @@ class Walk(Family):
             "no power losses and no disk errors", by_name=True, loses_unsynced=False
         ),
         "network": Variant(
-            "the servers keep running, so steps are faster", by_name=True, loses_unsynced=False
+            "the servers keep running, so steps are faster",
+            by_name=True,
+            loses_unsynced=False,
+            spares_servers=True,
         ),
     }
     _ways: tuple[str, ...] = tuple(way for way in WAYS if way != EMPTY)

@@ -11,8 +11,8 @@ from datetime import datetime
 from pathlib import Path
 
 from harness.core.findings import finding
+from harness.core.modes import mode_of
 from harness.core.nemeses.names import fault_name
-from harness.core.points import searches_states
 from harness.core.results.outcome import ACCEPTED, RunOutcome
 from harness.core.walks import SITUATION
 from harness.reports import findings
@@ -236,7 +236,7 @@ def _details(failure: Failure, suite: Suite, out: Path) -> Iterator[str]:
 
 def repeat_command(example: Example, out: Path) -> str:
     """The command that shows a failure again. A new search may try other states first."""
-    if example.folder and searches_states(example.spec):
+    if example.folder and mode_of(example.spec).restores_disks:
         return folder_command("replay", out / example.folder)
     return spec_command(named(example.spec))
 

@@ -9,10 +9,11 @@ from typing import Any
 
 import pytest
 
-from harness.cli import main, replay, shrink
+from harness.cli import main, shrink
 from harness.core.operations import Outcome
 from harness.core.plan import Plan
 from harness.core.run import RunRecord
+from harness.debug import replay
 from harness.debug.shrink import shrink as search
 from harness.debug.shrink.smallest import Smallest
 from harness.engine.prepared import PreparedRun

@@ -13,11 +13,12 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from harness.checker.causes.likely import likely_cause
-from harness.cli import main, replay
+from harness.cli import main
 from harness.core.plan import Plan, RunSpec
 from harness.core.results.causes import UNREPLICATED
 from harness.core.run import RunRecord
 from harness.core.walks import story_of
+from harness.debug import replay
 from harness.debug.shrink.needed_faults import with_needed_faults
 from harness.debug.shrink.shrink import first_violation
 from harness.debug.shrink.walk_plans import steps_in, with_steps

@@ -217,6 +217,7 @@ class Variant:
         builds_up: whether its effect takes long to build up. If the user names the variant, its
             faults also fill the load.
         loses_unsynced: whether the variant loses unsynced data, if it differs from its nemesis.
+        spares_servers: whether the servers keep running, although other variants stop them.
     """
 
     words: str
@@ -230,6 +231,7 @@ class Variant:
     at_functions: bool = False
     builds_up: bool = False
     loses_unsynced: bool | None = None
+    spares_servers: bool = False
 
 
 class Nemesis(Protocol):

@@ -9,13 +9,13 @@ from tempfile import TemporaryDirectory
 
 from harness import reports
 from harness.core.errors import UsageError
+from harness.core.modes import mode_of_run
 from harness.core.plan import VM
 from harness.core.results.explanation import Explanation, Jump
 from harness.core.run import RunRecord
 from harness.core.units import SECOND
 from harness.core.util.files import replace_file
 from harness.core.verdict import Anomaly
-from harness.core.walks import walks_of
 from harness.debug.explain import sentences
 from harness.debug.explain.continuations import Continuations
 from harness.debug.explain.events import Timeline
@@ -73,7 +73,7 @@ class Inquiry:
         """
         plan, signature = plan_of(record, yes=yes), signature_of(record, check, "explain")
         signature = first_violation(record, check) or signature  # Later ones may follow from it.
-        if walks_of(record.faults):
+        if not mode_of_run(record).can_explain:
             command = folder_command("shrink", record.folder)
             raise UsageError(f"A walk cannot be explained. `{command}` finds the steps it needs.")
         run = repetition(record) if plan.runtime == VM else prepare_again(plan)

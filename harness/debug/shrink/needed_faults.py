@@ -14,10 +14,10 @@ from dataclasses import replace
 
 from harness.analysis.operation_context import restarted_by
 from harness.core.faults import Effect, FaultRecord, FaultSpec, FaultStep
+from harness.core.modes import mode_of_run
 from harness.core.nemeses.names import parse_fault
 from harness.core.run import RunRecord
 from harness.core.units import MILLISECOND, SECOND
-from harness.core.walks import walks_of
 from harness.debug.shrink.shrink import SearchEnded, Trials, first_failure, worst_violation
 from harness.nemesis.selectors import leader_first
 
@@ -43,7 +43,7 @@ def with_needed_faults(record: RunRecord) -> RunRecord:
     signature, plan = worst_violation(record), record.plan
     if signature is None or plan is None or not plan.simulated or record.interrupted:
         return record
-    if walks_of(record.faults):
+    if mode_of_run(record).chooses_steps:
         return record
     first = first_failure(record, signature)
     before = tuple(step for step in plan.schedule if step.at_ns < first.at_ns)

@@ -22,8 +22,8 @@ from harness.core.cluster.services import open_ports
 from harness.core.errors import HarnessError, UsageError
 from harness.core.history.columns import called_within
 from harness.core.history.steps import only_reads
+from harness.core.modes import COPY_SEARCH
 from harness.core.plan import Plan
-from harness.core.points import COPY_SEARCH
 from harness.core.results.settings import Settings
 from harness.core.run import RunRecord
 from harness.core.units import SECOND

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+from harness.core.modes import COPY_SEARCH, mode_of
 from harness.core.plan import Plan
-from harness.core.points import COPY_SEARCH, searches_states
 from harness.core.results.copies import Copies
 from harness.core.run import RunRecord
 from harness.reports.words import counted
@@ -48,6 +48,6 @@ def _shortage(copies: Copies) -> str:
 def _proof(plan: Plan) -> str:
     if plan.searches_crashes:
         return "This alone is no violation, and no crash has proven a loss."
-    is_cluster = searches_states(replace(plan.spec, nemeses=(COPY_SEARCH,)))
+    is_cluster = mode_of(replace(plan.spec, nemeses=(COPY_SEARCH,))).restores_disks
     fault = COPY_SEARCH if is_cluster else "unsynced"
     return f"This alone is no violation. To prove a loss, run again with --nemesis {fault}."

@@ -33,6 +33,12 @@ def loses_unsynced(fault: str) -> bool:
     return NemesisTraits.of(nemesis).loses_unsynced if declared is None else declared
 
 
+def spares_servers(fault: str) -> bool:
+    """Whether a fault names a variant that declares that it stops no server."""
+    family, variant = variant_of(fault)
+    return bool(variant and plugins.nemesis(family).variants[variant].spares_servers)
+
+
 def needs_disks(fault: str) -> bool:
     """Whether a fault works only on the file system that the harness provides."""
     family, variant = variant_of(fault)

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from harness.core.errors import EnvironmentFailure, UsageError
+from harness.core.modes import COPY_SEARCH
 from harness.core.plan import VM, Plan, RunSpec
-from harness.core.points import COPY_SEARCH
 from harness.core.protocols import HasTrace, Nemesis, Workload
 from harness.core.traits import TargetTraits
 from harness.engine.set_up import uses_disks

@@ -15,10 +15,10 @@ from harness.core.cluster import Cluster
 from harness.core.cluster.services import service_names
 from harness.core.errors import EnvironmentFailure, UsageError
 from harness.core.history.payloads import LARGE, Payloads
+from harness.core.modes import mode_of, mode_of_run
 from harness.core.nemeses.names import parse_fault
 from harness.core.operations import FIRST_FINAL
 from harness.core.plan import Plan, RunSpec
-from harness.core.points import searches_states
 from harness.core.protocols import Client, Nemesis, Target, Workload
 from harness.core.run import RunRecord
 from harness.core.traits import NemesisTraits, TargetTraits, WorkloadTraits
@@ -273,7 +273,7 @@ def _plan(
     system: System, spec: RunSpec, workload: Workload, nemeses: Mapping[str, Nemesis]
 ) -> Plan:
     _check_spelling(system, workload, nemeses)
-    searches = searches_states(replace(spec, runtime=system.runtime.name))
+    searches = mode_of(replace(spec, runtime=system.runtime.name)).restores_disks
     schedule = () if searches else make_schedule(spec, nemeses, system.refusal)
     is_all = "all" in system.spec.asked_nemeses
     system.require_functions(workload)
@@ -337,7 +337,7 @@ def plan_of(record: RunRecord, *, yes: bool = False) -> Plan:
     """
     if record.plan is None:
         raise UsageError(f"{record.folder}: The run has no plan.json, so it cannot be repeated.")
-    if record.plan.searches_crashes:
+    if not mode_of_run(record).shrinks:
         raise UsageError(
             f"{record.folder}: The search has already reduced its findings to the mildest crash. "
             "Read its report, or use harness replay."

@@ -26,12 +26,12 @@ from harness.core.capabilities.threads import THREADS
 from harness.core.cluster import Runtime
 from harness.core.cluster.services import Service, tested_disks
 from harness.core.errors import EnvironmentFailure, HarnessError, UsageError
+from harness.core.modes import mode_asked_by
 from harness.core.nemeses.names import fault_name, parse_fault
 from harness.core.nemesis_values import needed_by_values
 from harness.core.operations import Call
 from harness.core.operators import operator_of
 from harness.core.plan import REFERENCE, VM, RunSpec
-from harness.core.points import COPY_SEARCH
 from harness.core.protocols import (
     AcceptsExternalContainers,
     Containers,
@@ -216,8 +216,8 @@ class System(Hosting):
 
     @property
     def _restores_disks(self) -> bool:
-        is_searched = self.spec.is_embedded or bool(
-            {"crash:every", COPY_SEARCH} & {*self.spec.nemeses}
+        is_searched = self.spec.is_embedded or any(
+            mode_asked_by(fault).restores_disks for fault in self.spec.nemeses
         )
         return is_searched and not self.servers.outlive_run
 

@@ -16,9 +16,9 @@ from dataclasses import dataclass, replace
 from math import floor, inf
 from statistics import median
 
+from harness.core.modes import mode_of
 from harness.core.nemeses.names import BUILT_IN, fault_name, parse_fault
 from harness.core.plan import FLAGS, RunSpec
-from harness.core.points import searches_states
 from harness.core.verdict import ExitCode
 from harness.privacy.public import public, redactor_for
 from harness.reports.words import budget_words
@@ -146,7 +146,7 @@ class Explorer:
     def learn(self, turn: Turn) -> bool:
         """Learns from a run. Returns False if it only showed that a choice does not fit."""
         spec = turn.spec
-        is_wasted = searches_states(spec) and turn.exit_code is ExitCode.INADEQUATE
+        is_wasted = mode_of(spec).restores_disks and turn.exit_code is ExitCode.INADEQUATE
         self._shares.end(spec.seed, turn.wall_s * LONGER_SEARCH if is_wasted else turn.wall_s)
         if turn.exit_code is not ExitCode.VIOLATION and turn.wall_s > spec.time_limit_s:
             self._overheads_s[spec.nodes].append(turn.wall_s - spec.time_limit_s)
@@ -219,7 +219,7 @@ class Explorer:
         if not load or not (spec := self._with_faults(scenario, load)):
             return None
         if scenario is STATES:
-            is_search = space.chooses_faults and spec.nodes == 1 and searches_states(spec)
+            is_search = space.chooses_faults and spec.nodes == 1 and mode_of(spec).restores_disks
             if not (is_search and self._rotation.has_used_all_levels()):
                 return None
         if "all" not in spec.nemeses and not can_plan(space.with_nodes(spec), spec.nemeses):
@@ -229,7 +229,7 @@ class Explorer:
             self._feedback.has_failed_with_faults and not self._rotation.turns[scenario.name] % 2
         )
         if self._feedback.spares_first_start:  # Searches still show whether it is fixed.
-            is_due = not searches_states(spec)
+            is_due = not mode_of(spec).restores_disks
         if (
             is_due
             and spec.nemeses
@@ -254,7 +254,7 @@ class Explorer:
         spec = self._rotation.load(scenario, workloads)
         length = scenario.lengths[self._rotation.turns[scenario.name] % len(scenario.lengths)]
         nodes = space.size_for(scenario.nodes)
-        if scenario.faults == STATES.faults:
+        if scenario.mode.tries_many_states:
             length = max(length, LONGER_SEARCH ** self._feedback.thin_searches[nodes])
         seconds = max(self._shortest_s(scenario), round(scenario.seconds * length * self._scale))
         if scenario.stretches and self._rotation.runs:
@@ -328,7 +328,7 @@ class Explorer:
 
 def _with_filling(seconds: float, scenario: Scenario, spec: RunSpec) -> float:
     """The time limit that leaves this many seconds after the filling. A search needs no more."""
-    is_search = scenario.faults == STATES.faults
+    is_search = scenario.mode.tries_many_states
     return float(seconds if is_search else round(seconds / (1 - filling_share(spec))))
 
 

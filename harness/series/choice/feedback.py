@@ -11,23 +11,23 @@ from typing import Any
 from harness.analysis.walk_remarks import missing_failover, slow_elections
 from harness.core.history.payloads import SMALL
 from harness.core.isolation import ISOLATION_LEVELS
+from harness.core.modes import mode_asked_by, mode_of
 from harness.core.nemeses.names import fault_name, parse_fault
 from harness.core.plan import FLAGS, RunSpec
-from harness.core.points import COPY_SEARCH, searches_states
 from harness.core.results.causes import NEVER_SYNCS, NOT_ON_DISK
 from harness.core.results.defects import Harm
 from harness.core.verdict import ExitCode
 from harness.runs.crashes.results import FEWEST_STATES
-from harness.runs.plan.all_faults import loses_unsynced, needs_files
+from harness.runs.plan.all_faults import loses_unsynced, needs_files, spares_servers
 from harness.runs.plan.system import ClientKind
 from harness.series.choice.retirement import Retirement, faults_of
-from harness.series.choice.search_space import WALK, SearchSpace
+from harness.series.choice.search_space import SearchSpace
 from harness.suites.accepted import Entry
 from harness.suites.turns import Turn
 
 
 class Feedback:
-    """Learns from turns. Removes the workloads, sizes and levels that cannot run from ``can``.
+    """Learns from turns. Removes the workloads, sizes and levels that cannot run from ``space``.
 
     Attributes:
         failing_at_once: the workloads that have ended a run before its first fault.
@@ -90,15 +90,15 @@ class Feedback:
         """Whether a fault would find no files, or lose unsynced data again."""
         if self._is_diskless and needs_files(fault):
             return True
-        if fault != COPY_SEARCH and searches_states(replace(spec, nemeses=(fault,))):
+        if mode_of(replace(spec, nemeses=(fault,))).tries_many_states:
             return False
         if loses_unsynced(fault) and (self._never_syncs or "power" in self.avoided):
             return True
         family = parse_fault(fault).family
         if self._avoids_only_power:
             return False
-        if family == WALK:
-            has_kills = "kill" in self.avoided and fault != "walk:network"
+        if mode_asked_by(fault).chooses_steps:
+            has_kills = "kill" in self.avoided and not spares_servers(fault)
             return has_kills or ("disk" in self.avoided and needs_files(fault))
         return fault_name(family) in self.avoided
 
@@ -129,7 +129,7 @@ class Feedback:
         if is_inconclusive:
             is_hurried = spec.intensity == "brutal" and "intensity" not in spec.given
             self._inconclusive.add((turn.theme, is_hurried))
-        if searches_states(spec) and COPY_SEARCH not in spec.nemeses:
+        if mode_of(spec).tries_many_states:
             self.thin_searches[spec.nodes] += is_inconclusive or 0 < turn.states < FEWEST_STATES
         return self._learn_start(turn, usual)
 
@@ -141,10 +141,9 @@ class Feedback:
             self.failed_levels.add(level)
         elif spec.nemeses and not turn.faults and spec.dataset == SMALL:
             self.failing_at_once.add(spec.workload)
-        self.has_failed_with_faults |= bool(spec.nemeses) and not searches_states(spec)
+        self.has_failed_with_faults |= bool(spec.nemeses) and not mode_of(spec).restores_disks
         # A walk has few runs, so it cannot wait for three of them to show the same failure.
-        is_walk = [parse_fault(name).family for name in spec.nemeses] == [WALK]
-        if self._space.walks and is_walk and any(map(needs_files, turn.faults)):
+        if self._space.walks and mode_of(spec).chooses_steps and any(map(needs_files, turn.faults)):
             reason = "one failed after a fault of a disk, so later walks have milder steps"
             self._retirement.reasons.setdefault(faults_of(spec), reason)
 

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections import defaultdict, deque
 
+from harness.core.modes import mode_of
 from harness.core.nemeses.names import fault_name
 from harness.core.plan import RunSpec
-from harness.core.points import searches_states
 from harness.core.verdict import ExitCode
 from harness.reports.words import counted
 from harness.suites.grouping import Signs, group
@@ -44,14 +44,14 @@ class Retirement:
         if {*turn.spec.nemeses} <= {"upgrade"}:
             return
         accepted = sum(one.is_accepted for one in [*latest][-ENOUGH_ACCEPTED:])
-        if accepted == ENOUGH_ACCEPTED and not searches_states(turn.spec):
+        if accepted == ENOUGH_ACCEPTED and not mode_of(turn.spec).restores_disks:
             self.reasons.setdefault(choice, f"{accepted} runs in a row had only accepted findings")
         if len(latest) < ENOUGH:
             return
         if codes.isdisjoint((ExitCode.VALID, ExitCode.VIOLATION)):
             self.reasons.setdefault(choice, f"{ENOUGH} runs in a row had no verdict")
         # A search continues after a finding, so a known failure hides nothing there.
-        is_hiding = codes == {ExitCode.VIOLATION} and not searches_states(turn.spec)
+        is_hiding = codes == {ExitCode.VIOLATION} and not mode_of(turn.spec).restores_disks
         if is_hiding and len(group(map(_signs, latest))) == 1:
             self.reasons.setdefault(choice, f"{ENOUGH} runs in a row had the same failure")
 

@@ -7,8 +7,8 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from harness.core.history.payloads import LARGE, SMALL
+from harness.core.modes import mode_asked_by
 from harness.core.plan import RunSpec
-from harness.core.points import COPY_SEARCH
 from harness.core.transactions import LIST_APPEND, TRANSACTION_MODELS
 from harness.series.choice.scenarios import LOSSES, PLAIN_LOSSES, READS, Scenario
 from harness.series.choice.search_space import WEIGHTS, SearchSpace, unless_given
@@ -35,8 +35,8 @@ class Rotation:
     def count(self, scenario: str, spec: RunSpec) -> None:
         """Counts a run of the scenario with this name."""
         self.turns[scenario] += 1
-        if COPY_SEARCH in spec.nemeses:
-            return  # Its few writes are no test of the workload.
+        if not mode_asked_by(*spec.nemeses).tests_workload:
+            return
         self.runs += 1
         for context in ("any", scenario, spec.dataset):
             self._uses[context, spec.workload] += 1
@@ -80,14 +80,18 @@ class Rotation:
         if wants == LOSSES and not {*wants} & {*workloads}:
             wants = READS  # The final reads of registers still show more losses than a watch.
         wanted = [name for name in workloads if name in wants and self.turns[scenario.name] % 3 < 2]
-        if scenario.is_walk:
+        if scenario.mode.chooses_steps:
             is_other_turn = not wanted and self.turns[scenario.name] % 6 == 2
             wanted = [name for name in workloads if name in READS] if is_other_turn else wanted
             wanted = [name for name in wanted if name in PLAIN_LOSSES] or wanted
 
         def use(name: str) -> tuple[float, float, bool]:
             own = self.uses(scenario, name) / WEIGHTS.get(name, 1)
-            return own, self._weighted_use(name), scenario.is_walk and name in TRANSACTION_MODELS
+            return (
+                own,
+                self._weighted_use(name),
+                scenario.mode.chooses_steps and name in TRANSACTION_MODELS,
+            )
 
         return min(wanted or workloads, key=use)
 

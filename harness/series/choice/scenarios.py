@@ -12,6 +12,7 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 
 from harness.core.history.payloads import LARGE, SMALL
+from harness.core.modes import Mode, mode_asked_by
 from harness.core.transactions import TRANSACTION_MODELS
 from harness.series.choice.search_space import WALK, SearchSpace
 
@@ -60,8 +61,8 @@ class Scenario:
     stretches: bool = False
 
     @property
-    def is_walk(self) -> bool:
-        return (self.faults or "").partition(":")[0] == WALK
+    def mode(self) -> Mode:
+        return mode_asked_by(*(self.faults or "").split(","))
 
     @property
     def name(self) -> str:

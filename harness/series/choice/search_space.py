@@ -10,9 +10,9 @@ from typing import Any
 
 from harness.core.errors import HarnessError
 from harness.core.isolation import READ_COMMITTED, SNAPSHOT_ISOLATION
+from harness.core.modes import mode_asked_by, mode_of
 from harness.core.nemeses.names import fault_name
 from harness.core.plan import RunSpec
-from harness.core.points import COPY_SEARCH, searches_states
 from harness.core.protocols import HasFunctions, HasLeader
 from harness.core.traits import NemesisTraits, WorkloadTraits
 from harness.core.transactions import LIST_APPEND, TRANSACTION_MODELS
@@ -111,10 +111,10 @@ class SearchSpace:
 
     def allows(self, fault: str, spec: RunSpec) -> bool:
         """Whether a run with these options can have a fault."""
-        if fault == COPY_SEARCH:
+        if not mode_asked_by(fault).tests_workload:  # Such a run is only worth it as a search.
             alone = replace(self.with_nodes(spec), nemeses=(fault,))
             lacks_data = spec.server and "{data}" not in spec.server
-            if lacks_data or spec.upgrade or not searches_states(alone):
+            if lacks_data or spec.upgrade or not mode_of(alone).restores_disks:
                 return False
         return not self.system.refusal(fault) and can_plan(self.with_nodes(spec), (fault,))
 

@@ -12,14 +12,13 @@ from multiprocessing import Pipe
 from multiprocessing.connection import Connection
 from operator import attrgetter
 
-from harness.core.nemeses.names import parse_fault
+from harness.core.modes import mode_of
 from harness.core.plan import VM, RunSpec
 from harness.core.util.processors import cores
 from harness.core.verdict import ExitCode
 from harness.runs.plan.system import System
 from harness.runs.sharing import shared_by_options, written_outside
 from harness.runs.workers import Workers, result_of
-from harness.series.choice.search_space import WALK
 from harness.series.driver import POLL_S, Executor
 from harness.series.executors.headroom import Headroom
 from harness.series.executors.worker_pool import InProcess, Started
@@ -109,9 +108,9 @@ class SideBySide:
 
     def _can_add(self) -> bool:
         running = self._running().values()
-        families = {parse_fault(name).family for run in running for name in run.spec.nemeses}
+        has_pauses = any(mode_of(run.spec).has_pauses for run in running)
         loading = sum(run.has_load for run in running)
-        fitting = self.headroom.runs_that_fit(loading, has_pauses=WALK in families)
+        fitting = self.headroom.runs_that_fit(loading, has_pauses=has_pauses)
         return len(running) < (self.jobs or min(fitting, MOST_PER_CORE * cores())) and all(
             run.spec.runtime == VM
             or (_system(run.spec) in self._started and not self._needs_machine(run))

@@ -13,6 +13,7 @@ from hypothesis import strategies as st
 from harness.agent.disk.points import has_template
 from harness.core.capabilities.crash_states import KILL, UNSYNCED, CrashState, FileOperation
 from harness.core.effects import Effect
+from harness.core.modes import mode_of
 from harness.core.operations import (
     FIRST_FINAL,
     Call,
@@ -23,7 +24,6 @@ from harness.core.operations import (
     operation,
 )
 from harness.core.plan import RunSpec
-from harness.core.points import searches_states
 from harness.core.results.crash_findings import Diagnosis
 from harness.core.verdict import Anomaly, CheckResult, Verdict
 from harness.runs.crashes import cluster_cases, spans
@@ -258,4 +258,4 @@ def test_only_what_catch_ups_alone_do_is_rare(monkeypatch):
     ],
 )
 def test_which_clusters_get_a_search(options, searches):
-    assert searches_states(RunSpec(nemeses=("crash:every",), **options)) is searches
+    assert mode_of(RunSpec(nemeses=("crash:every",), **options)).restores_disks is searches

@@ -9,7 +9,7 @@ from unittest.mock import Mock
 import pytest
 
 from harness.cli import main
-from harness.core.points import searches_states
+from harness.core.modes import mode_of
 from harness.core.results import causes
 from harness.core.results.outcome import RunOutcome
 from harness.core.verdict import ExitCode
@@ -142,14 +142,16 @@ def test_the_workloads_take_turns_at_large_data_and_deletes_come_first(client, m
 
 
 def searches_end(code, states):
-    return lambda spec: {"exit_code": code, "states": states} if searches_states(spec) else {}
+    return lambda spec: (
+        {"exit_code": code, "states": states} if mode_of(spec).restores_disks else {}
+    )
 
 
 def test_searches_that_are_too_short_become_longer_and_rarer(client):
     def searches_s(code, states):
         explorer = Explorer(spec_from({"server": "sh", "client": client()}), 600)
         specs = specs_of(explorer, 22, searches_end(code, states))
-        return [spec.time_limit_s for spec in specs if searches_states(spec)]
+        return [spec.time_limit_s for spec in specs if mode_of(spec).restores_disks]
 
     usual, thin = searches_s(ExitCode.VALID, 50), searches_s(ExitCode.INADEQUATE, 0)
     assert searches_s(ExitCode.VIOLATION, 2)[:2] == thin[:2]
@@ -299,7 +301,7 @@ def test_a_system_that_cannot_run_ends_the_suite_at_once(suite, code):
 @pytest.mark.soak
 def test_a_slow_system_gets_more_time_between_faults(suite):
     _, specs, _ = suite(lambda it: 4 * (it.intensity == "brutal"), "--nodes=1")
-    specs = [spec for spec in specs if not searches_states(spec)]
+    specs = [spec for spec in specs if not mode_of(spec).restores_disks]
     (place,) = (at for at, it in enumerate(specs) if it.intensity == "brutal")
     assert specs[place + 1].nemeses == specs[place].nemeses
     _, specs, _ = suite(lambda it: 4 * ("power:all" in it.nemeses), "--nodes=1")
@@ -321,8 +323,8 @@ def test_no_listed_run_starts_that_would_end_after_the_budget(suite):
 def test_crash_states_come_early_and_keep_their_share_after_findings(client):
     explorer = Explorer(spec_from({"server": "sh", "client": client()}), 600)
     specs = specs_of(explorer, 40, searches_end(ExitCode.VIOLATION, 50))
-    searched_s = sum(spec.time_limit_s for spec in specs if searches_states(spec))
-    assert searches_states(specs[1])
+    searched_s = sum(spec.time_limit_s for spec in specs if mode_of(spec).restores_disks)
+    assert mode_of(specs[1]).restores_disks
     assert searched_s / sum(spec.time_limit_s for spec in specs) == pytest.approx(0.5, abs=0.1)
 
 
@@ -353,6 +355,6 @@ def test_a_thin_search_returns_sooner_if_it_has_found_a_bug(client):
     def second_place(code):
         explorer = Explorer(spec_from({"server": "sh", "client": client()}), 600)
         specs = specs_of(explorer, 16, searches_end(code, 2))
-        return [place for place, spec in enumerate(specs) if searches_states(spec)][1]
+        return [place for place, spec in enumerate(specs) if mode_of(spec).restores_disks][1]
 
     assert second_place(ExitCode.VIOLATION) < second_place(ExitCode.INADEQUATE)

@@ -1,0 +1,79 @@
+"""The ways in which a run is made, and what follows from each for later stages.
+
+General code reads a fact of a mode, and never compares modes or the names of faults. The mode is
+derived from the options or the record, so it is not stored.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, replace
+from typing import TYPE_CHECKING
+
+from harness.core.nemeses.names import parse_fault
+from harness.core.plan import VM, RunSpec
+from harness.core.walks import walks_of
+
+if TYPE_CHECKING:
+    from harness.core.run import RunRecord
+
+
+@dataclass(frozen=True, slots=True)
+class Mode:
+    """One way to make a run.
+
+    Attributes:
+        restores_disks: it restarts the servers on recorded disks, instead of following a schedule.
+            It then confirms each finding itself, and continues after it.
+        tries_many_states: more time lets it try more crash states.
+        tests_workload: it makes enough calls to count as a test of its workload.
+        chooses_steps: it chooses faults of several families while it runs.
+        has_pauses: it often waits, so a short measurement underrates its need for processors.
+        shrinks: what ``harness shrink`` leaves out. Empty if the run cannot be shrunk.
+        can_explain: ``harness explain`` can continue it from earlier moments.
+    """
+
+    restores_disks: bool = False
+    tries_many_states: bool = False
+    tests_workload: bool = True
+    chooses_steps: bool = False
+    has_pauses: bool = False
+    shrinks: str = ""
+    can_explain: bool = False
+
+
+SCHEDULE = Mode(shrinks="faults and calls", can_explain=True)
+WALK = Mode(chooses_steps=True, has_pauses=True, shrinks="steps")
+CRASH_STATES = Mode(restores_disks=True, tries_many_states=True)
+COPY_PROOF = replace(CRASH_STATES, tries_many_states=False, tests_workload=False)
+"""Tries only the crash states in which a write has too few copies."""
+
+COPY_SEARCH = "crash:copies"
+_SEARCHES = {"crash:every": CRASH_STATES, COPY_SEARCH: COPY_PROOF}
+
+
+def mode_asked_by(*faults: str) -> Mode:
+    """The mode that these faults have on a system that allows it."""
+    if any(parse_fault(fault).family == "walk" for fault in faults):
+        return WALK
+    return _SEARCHES.get(faults[0], SCHEDULE) if len(faults) == 1 else SCHEDULE
+
+
+def mode_of(spec: RunSpec) -> Mode:
+    """The mode of a run with these options. Where no search is possible, servers crash under load.
+
+    Two nodes have no majority without each other, and services have no common roles.
+    """
+    asked = mode_asked_by(*spec.nemeses)
+    if not asked.restores_disks:
+        return asked
+    nodes = len(spec.node_names)
+    is_cluster = nodes >= 3 and not (spec.services or spec.is_remote or spec.containers)
+    fits = is_cluster or (nodes == 1 and asked is CRASH_STATES)
+    return asked if fits and spec.runtime not in ("sim", VM) else SCHEDULE
+
+
+def mode_of_run(record: RunRecord) -> Mode:
+    """The mode that a run has had. A walk that never began does not count."""
+    if record.plan and record.plan.searches_crashes:
+        return COPY_PROOF if COPY_SEARCH in record.plan.spec.nemeses else CRASH_STATES
+    return WALK if walks_of(record.faults) else SCHEDULE

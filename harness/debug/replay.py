@@ -1,0 +1,252 @@
+"""Repeats a stored run. Each kind of replay has its own plan, doubt and comparison."""
+
+from __future__ import annotations
+
+from abc import ABC, abstractmethod
+from dataclasses import dataclass, replace
+from pathlib import Path
+
+from harness.core.modes import mode_of_run
+from harness.core.operations import Operation, Outcome
+from harness.core.plan import VM, Plan
+from harness.core.run import RunRecord
+from harness.core.values import show
+from harness.core.verdict import ExitCode, worst_exit
+from harness.debug.shrink.shrink import first_violation, violations, worst_violation
+from harness.debug.shrink.walk_replays import compared_violations, skipped_steps
+from harness.engine import PreparedRun
+from harness.engine.clients.scripts import Divergence, divergence, script_of
+from harness.engine.faults.failovers import has_failover
+from harness.reports.words import instant, outcome
+from harness.runs.execute import going_on, run_once
+from harness.runs.plan.prepare import plan_of, prepare_again
+from harness.runs.triage.steps import STORED, triage
+from harness.runs.versions import changed
+from harness.runs.vm import replay as vm
+from harness.runs.vm.recipe import Recipe, outputs_of
+from harness.store import digest
+from harness.store.accepted import accepted_for
+from harness.store.digest import comparable_digest
+
+
+@dataclass(frozen=True, slots=True)
+class Replayed:
+    """A repeated run, and how it compares with the original run.
+
+    ``why`` has sentences that describe the differences, or say that there are none. ``doubt``
+    is a clause about what the original run had and this one lacks.
+    """
+
+    record: RunRecord
+    same: bool
+    why: tuple[str, ...]
+    exit_code: ExitCode
+    doubt: str = ""
+
+
+class Replay(ABC):
+    """Repeats the run ``then`` with a ``plan``, as often as the caller wants."""
+
+    is_exact = False
+
+    def __init__(self, then: RunRecord, plan: Plan) -> None:
+        self._accepted = accepted_for(plan.spec.config)
+        self.then = triage(then, self._accepted, STORED)
+        # A lesser violation must not end the replay.
+        if not self.is_exact and worst_violation(self.then) != first_violation(self.then):
+            plan = replace(plan, spec=replace(plan.spec, keep_going=True))
+        self.plan = plan
+
+    def run(self, out: Path) -> Replayed:
+        """Makes one replay."""
+        # A run that repeats exactly must also stop where it stopped before.
+        run = self.prepare() if self.is_exact else going_on(self.prepare(), self._accepted)
+        now = run_once(run, out, doubt=self.doubt, accepted=self._accepted, original=self.then)
+        return replace(self.compare(now), doubt=self.doubt(now))
+
+    def has_recurred(self, now: RunRecord) -> bool:
+        """Whether a failed replay has the original's harm. After a pass, any violation counts."""
+        return not worst_violation(self.then) or compared_violations(self.then, now)[0]
+
+    def prepare(self) -> PreparedRun:
+        """The run to execute."""
+        return prepare_again(self.plan)
+
+    def doubt(self, _now: RunRecord, /) -> str:
+        """A clause that says why a pass would prove nothing, if so."""
+        return ""
+
+    @abstractmethod
+    def compare(self, now: RunRecord) -> Replayed:
+        """How a replay differs from the original run."""
+
+
+def replay_of(then: RunRecord, *, yes: bool) -> Replay:
+    """The replay that suits a run. ``yes`` allows faults on other machines."""
+    mode = mode_of_run(then)
+    if then.plan and then.plan.runtime == VM:
+        return _InVm(then)
+    if then.plan and mode.restores_disks:
+        seed = then.crash.seed if then.crash else then.plan.spec.seed
+        return _OfCrash(then, replace(then.plan, spec=replace(then.plan.spec, seed=seed)))
+    plan = plan_of(then, yes=yes)
+    if prepare_again(plan).simulated:
+        return _Simulated(then, plan)
+    if mode.chooses_steps:
+        return _OfSteps(then, plan)
+    if plan.script is None:
+        plan = replace(plan, script=script_of(plan, then.history))
+    return _OfCalls(then, plan)
+
+
+class _OfCalls(Replay):
+    """Sends the same calls to real nodes, under the same faults."""
+
+    def doubt(self, now: RunRecord, /) -> str:
+        return _missed_failover(self.then, now, self.plan)
+
+    def compare(self, now: RunRecord) -> Replayed:
+        return _same_answers(self.then, now, self.plan)
+
+
+class _OfSteps(Replay):
+    """Takes the steps of a walk on real nodes."""
+
+    def doubt(self, now: RunRecord, /) -> str:
+        return skipped_steps(self.then, now)
+
+    def compare(self, now: RunRecord) -> Replayed:
+        return Replayed(now, *compared_violations(self.then, now), now.ending.command_exit_code)
+
+
+class _OfCrash(Replay):
+    """Starts the servers on the stored files of a finding, or repeats a search without one."""
+
+    def prepare(self) -> PreparedRun:
+        return replace(super().prepare(), replays=self.then if self.then.crash else None)
+
+    def compare(self, now: RunRecord) -> Replayed:
+        same = now.ending.word == self.then.ending.word
+        why = f"The verdict {_verdicts(self.then, now)}."
+        return Replayed(now, same, (why,), now.ending.command_exit_code)
+
+
+class _Simulated(Replay):
+    """Repeats a simulation byte for byte."""
+
+    is_exact = True
+
+    def compare(self, now: RunRecord) -> Replayed:
+        if now.ending.command_exit_code is ExitCode.INTERRUPTED:
+            return _same_answers(self.then, now, self.plan)
+        return _same_bytes(self.then, now, self.plan)
+
+
+class _InVm(Replay):
+    """Gives an emulated machine the recorded inputs."""
+
+    is_exact = True
+
+    def __init__(self, then: RunRecord) -> None:
+        self._repetition = vm.repetition(then)
+        super().__init__(then, self._repetition.plan)
+
+    def prepare(self) -> PreparedRun:
+        return self._repetition
+
+    def compare(self, now: RunRecord) -> Replayed:
+        if now.ending.command_exit_code is ExitCode.INTERRUPTED:
+            return _same_answers(self.then, now, self.plan)
+        return _same_files(self.then, now)
+
+
+def _verdicts(then: RunRecord, now: RunRecord) -> str:
+    return f"before: {outcome(then.ending.word)}, now: {outcome(now.ending.word)}"
+
+
+def _same_answers(then: RunRecord, now: RunRecord, plan: Plan) -> Replayed:
+    code, verdicts = now.ending.command_exit_code, _verdicts(then, now)
+    first = divergence(plan, then.history, now.history, original=then.plan)
+    if first is None:
+        return Replayed(now, True, ("Every call had the same answer as before.",), code)
+    why = compared_violations(then, now)[1] if violations(then) and violations(now) else ()
+    return Replayed(now, False, (f"{divergence_words(first)} ({verdicts})", *why), code)
+
+
+def _missed_failover(then: RunRecord, now: RunRecord, plan: Plan) -> str:
+    """A clause that the last failover before the original violation did not happen again, if so."""
+    wanted = worst_violation(then)
+    found_ns = (wanted.found_ns(then) if wanted else None) or 0
+    before, again = (
+        [it for it in run.faults if has_failover(it, run.history.operations, plan.nodes)]
+        for run in (then, now)
+    )
+    last = next((it.id for it in reversed(before) if it.asked_ns < found_ns), None)
+    if last is None or any(it.id == last for it in again):
+        return ""
+    return f"no failover during {last} this time. The command of the original run waits for one"
+
+
+def _same_files(then: RunRecord, now: RunRecord) -> Replayed:
+    code, why = now.ending.command_exit_code, [*vm.changed_inputs(then.folder)]
+    before, after = Recipe.load(then.folder), Recipe.load(now.folder)
+    where = vm.first_difference(then.folder, now.folder)
+    if where is None:
+        words = "The run repeated exactly: the history, the faults and the logs have the same bytes"
+        end = "." if before.outputs else ", as far as the original run got."
+        return Replayed(now, True, (*why, words + end), code)
+    why.append(f"The run differs first in {where}")
+    if not after.outputs:
+        why.append("The repetition ended early.")
+    elif before.outputs and before.outputs != outputs_of(then.folder):
+        why.append("The files of the original run were changed after it had ended.")
+    elif others := changed(then.plan.versions if then.plan else {}):
+        why.append(f"The two runs used different versions: {'; '.join(others)}.")
+    elif before.qemu == after.qemu:
+        why.append("The inputs are the same. This is a bug in the harness: please report it.")
+        code = worst_exit((code, ExitCode.INTERNAL))
+    # Another run that passes says nothing about the original one.
+    return Replayed(now, False, tuple(why), worst_exit((code, ExitCode.INADEQUATE)))
+
+
+def _same_bytes(then: RunRecord, now: RunRecord, plan: Plan) -> Replayed:
+    code = now.ending.command_exit_code
+    before = comparable_digest(then.folder)
+    if before == now.digest:
+        return Replayed(now, True, (f"The run repeated exactly. Digest: {before}.",), code)
+    first = divergence(plan, then.history, now.history, exact=True)
+    where = "the calls are the same, but the faults or the traces are not"
+    if first is not None:
+        where = divergence_words(first)
+    why = [f"The run differs (digest {before[:12]}… before, {now.digest[:12]}… now): {where}"]
+    if then.ending.word in ("interrupted", "environment", "internal"):
+        why.append(f"The original run ended early ({outcome(then.ending.word)}).")
+    elif others := changed(then.plan.versions if then.plan else {}):
+        why.append(f"The two runs used different versions: {'; '.join(others)}.")
+    elif then.digest and then.digest != digest(then.folder):
+        why.append("The files of the original run were changed after it had been checked.")
+    else:
+        why.append("The versions are the same. This is a bug in the harness: please report it.")
+        code = worst_exit((code, ExitCode.INTERNAL))
+    return Replayed(now, False, tuple(why), code)
+
+
+def divergence_words(first: Divergence) -> str:
+    """The first difference between two runs in words.
+
+    For example: ``client 3 at n2 differs first: before, read k5 → 3 at 2.100 s; now, read k5 → 4
+    …``.
+    """
+    known = first.then or first.now
+    node = "" if known is None or known.node is None else f" at {known.node}"
+    who = "a final read" if first.client is None else f"client {first.client}"
+    then, now = _called(first.then), _called(first.now)
+    return f"{who}{node} differs first: before, {then}; now, {now}"
+
+
+def _called(item: Operation | None) -> str:
+    if item is None:
+        return "no call"
+    key = "" if item.call.key is None else f" on {show(item.call.key)}"
+    why = "" if item.outcome is Outcome.OK else f" ({item.error or 'no reason'})"
+    return f"{item.words()}{key} at {instant(item.start)}, {item.outcome.value}{why}"
