@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from harness.core.nemeses.names import BUILT_IN, NAMES, SPECIALISED, fault_id, fault_name
+from harness.core.nemeses.names import BUILT_IN, GROUPS, NAMES, fault_id, fault_name
 from harness.core.plugins import PLUGGED
 from harness.hypothesis.faults import kinds_of
 from harness.runs.plan import plugins
@@ -37,7 +37,7 @@ def test_each_common_fault_has_one_short_line(tmp_path):
     assert sorted(BUILT_IN) == [*plugins.found("nemeses")]
     lines = harness("list", "nemeses", cwd=tmp_path).stdout.splitlines()
     listed = [line.split()[0] for line in lines if line.startswith("    ")]
-    common = [fault_name(name) for name in BUILT_IN if name not in SPECIALISED.split()]
+    common = [fault_name(name) for names in GROUPS.values() for name in names.split()]
     assert listed == [*common, "crash:copies", "crash:every", "pause:threads"]
     assert max(map(len, lines)) <= 80
     assert "`harness list nemeses all`" in lines[-1]

@@ -39,13 +39,13 @@ GROUPS = {
 }
 """The sections of ``harness list nemeses``."""
 
-SPECIALISED = (
-    "churn unaware deposed comeback survivors stalemate steady handover "
-    "laggard bounce backlog rivals idle shuffle"
-)
-"""Faults of elections and replication. They overlap with ``walk``, so only full lists have them."""
+SPECIALISED = {
+    "Elections": "churn unaware deposed comeback survivors stalemate steady handover",
+    "Replication": "laggard bounce backlog rivals idle shuffle",
+}
+"""These faults overlap with ``walk``, so only full lists have them."""
 
-BUILT_IN = " ".join((*GROUPS.values(), SPECIALISED)).split()
+BUILT_IN = " ".join((GROUPS | SPECIALISED).values()).split()
 """The ids, beginning with the most common faults."""
 
 
