@@ -264,17 +264,19 @@ def search(first: Failure, attempts: Trials, observer: Callable[[str], None]) ->
 def require_failure(first: Failure, attempts: Trials) -> None:
     """Makes sure that a run still fails with this version of the harness.
 
-    This is called if the search found no smaller run.
+    This is called if the search found no smaller run. Its own runs do not count as trials.
 
     Raises:
         UsageError: the run no longer fails.
     """
+    tried = attempts.tried
     attempts.until, attempts.most = float("inf"), 0
     with suppress(SearchEnded):  # now only by an interruption
         if attempts(first.plan) is None:
             raise UsageError(
                 "The run no longer fails. Run `harness replay` to see what is different."
             )
+    attempts.tried = tried
 
 
 def size(failure: Failure) -> str:
