@@ -24,6 +24,9 @@ from harness.core.util.tasks import shielded
 ANSWER_S = 15.0
 """The default time limit of a request."""
 
+START_S = 60.0
+"""The time limit of the first request, which includes the start of Python on a busy machine."""
+
 HARNESS = str(Path(harness.__file__).resolve().parents[1])
 """The folder that holds the package ``harness`` on this host."""
 
@@ -113,7 +116,7 @@ class Agent:
                 contains the last lines of its standard error.
         """
         self._reading = asyncio.create_task(self._read())
-        hello = await self.request("hello")
+        hello = await self.request("hello", START_S)
         if hello["protocol"] != PROTOCOL:
             raise EnvironmentFailure(
                 f"the agent speaks protocol {hello['protocol']}, this harness {PROTOCOL}: "
@@ -169,7 +172,8 @@ class Agent:
                 await self._transport.send(line)
                 reply = await answer
         except TimeoutError:
-            raise EnvironmentFailure(f"no answer to {op!r} within {limit_s:g} s") from None
+            message = f"the harness's agent gave no answer to {op!r} within {limit_s:g} s"
+            raise EnvironmentFailure(message) from None
         except OSError as error:
             raise self._ended_error() from error
         finally:
