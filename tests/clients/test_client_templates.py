@@ -7,6 +7,7 @@ import shutil
 import socket
 import subprocess
 from contextlib import contextmanager
+from functools import cache
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from threading import Thread
 from types import SimpleNamespace
@@ -68,16 +69,22 @@ def test_only_clients_have_a_language_and_nothing_is_overwritten(tmp_path, langu
         assert harness("new", kind, "shop", "--language", language, cwd=tmp_path).returncode == code
 
 
-@pytest.fixture(scope="module", params=LANGUAGES)
-def program(request, tmp_path_factory):
-    folder, (tool, package) = tmp_path_factory.mktemp("client"), TOOLS[request.param]
-    with pytest.MonkeyPatch.context() as patch:
-        if not shutil.which(tool):
-            patch.setenv("PATH", str(need_programs(package)), prepend=os.pathsep)
-        done = harness("new", "client", "shop", "--language", request.param, cwd=folder)
-        _, *build, run = done.stdout.splitlines()
-        subprocess.run("\n".join(build), shell=True, cwd=folder, check=True)
-        yield folder, shlex.split(run)[-1]
+@cache
+def built(language, parent):
+    """The folder and the command of a new client. It is built once, in any order of the tests."""
+    (folder := parent / f"client-{language}").mkdir()
+    done = harness("new", "client", "shop", "--language", language, cwd=folder)
+    _, *build, run = done.stdout.splitlines()
+    subprocess.run("\n".join(build), shell=True, cwd=folder, check=True)
+    return folder, shlex.split(run)[-1]
+
+
+@pytest.fixture(params=LANGUAGES)
+def program(request, tmp_path_factory, monkeypatch):
+    tool, package = TOOLS[request.param]
+    if not shutil.which(tool):
+        monkeypatch.setenv("PATH", str(need_programs(package)), prepend=os.pathsep)
+    return built(request.param, tmp_path_factory.getbasetemp())
 
 
 @pytest.mark.soak
