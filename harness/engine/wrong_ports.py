@@ -45,13 +45,15 @@ async def await_ready(
         words = ""
         while not words:
             await asyncio.sleep(NOTE_S)
-            words = await ports.mismatch()
+            words = (await OpenPorts.of(cluster)).advice() or await ports.mismatch()
         note(f"Still waiting: {words}")
 
     hinting = asyncio.create_task(hint())
     try:
         await target.await_ready(view, limit_s)
     except NodeFailure as failure:
+        if advice := (await OpenPorts.of(cluster)).advice():
+            raise NodeFailure(f"{advice} As it is, {failure}") from None
         if words := await ports.mismatch():
             raise NodeFailure(f"{words} So {failure}") from None
         first = called_nodes(cluster)[0]
@@ -83,9 +85,7 @@ class _Ports:
         return []
 
     async def mismatch(self) -> str:
-        """Describes how the ports of the servers differ from those that are called, if they do."""
-        if advice := (await OpenPorts.of(self._cluster)).advice():
-            return advice
+        """Describes a called port that is closed although the server listens elsewhere, if any."""
         for node, ports in sorted(self.called.copy().items()):
             found, address = await self.listening(node), self._cluster.addresses[node]
             for port in sorted(ports.copy()) if found else ():
