@@ -74,6 +74,8 @@ def test_a_cut_peer_is_silent_and_a_dead_one_refuses(firewall):
         assert await ask("udp/9002/1/0.1") == "TimeoutError"
         assert await ask("tcp/8003/1/15") == [3, "127.0.0.1", 1]
         assert await cluster.client("n2").ask("tcp/8002/1/15") == [2, "127.0.0.1", 1]
+        await cluster._cluster.agent.request("cut", links=[], rejected=[("n1", "n2")])
+        assert await ask("tcp/8002/1/15") == "ConnectionRefusedError"
         await cluster.heal()
 
         await cluster.kill("n2")
@@ -100,6 +102,19 @@ def test_duplicates_keep_their_sender_and_do_not_cross_a_cut():
         await n1.ask("tell/9002/cut")
         await n3.ask("tell/9002/last")
         assert (await heard(n2, 4))[2:] == [["last", "127.0.0.1", 9003]] * 2
+
+    in_cluster(story)
+
+
+def test_held_datagrams_of_a_first_contact_keep_their_sender():
+    async def story(cluster):
+        n1, n2, _ = map(cluster.client, cluster.nodes)
+        await cluster._cluster.agent.request("shape", links=[("n1", "n2", {"holds": True})])
+        for text in "abc":
+            await n1.ask(f"tell/9002/{text}")
+        await n2.ask("tell/9001/crossing")
+        await cluster._cluster.agent.request("shape", links=[("n1", "n2", {})])
+        assert await heard(n2, 3) == [[text, "127.0.0.1", 9001] for text in "abc"]
 
     in_cluster(story)
 
