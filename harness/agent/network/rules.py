@@ -99,6 +99,8 @@ class Nft:
         """
         counters = "".join(f"  counter c{index} {{ }}\n" for index in range(senders))
         priority = -150 if purpose == SHAPE else -10
+        if purpose == SHAPE and self.guard.translates:
+            priority = -300  # This is the table raw of iptables. See Iptables._tables_of.
         chains = "".join(
             f"  chain {it} {{ type filter hook {it} priority {priority}; }}\n"
             for it in _hooks(self.guard, purpose)
@@ -190,6 +192,16 @@ class Iptables:
         """Returns the same tool for IPv6."""
         return Iptables(self.name.replace("iptables", "ip6tables"), self.guard)
 
+    def _tables_of(self, purpose: str) -> Mapping[str, Sequence[str]]:
+        """The tables that have the rules, each with its hooks."""
+        hooks = _hooks(self.guard, purpose)
+        if purpose == SHAPE and self.guard.translates:
+            # Packets must wait before connection tracking sees them. Otherwise each of the first
+            # datagrams would begin a connection, and NAT would give their sender another port.
+            incoming, outgoing = hooks
+            return {"raw": [incoming], "mangle": [outgoing]}
+        return {self._tables[purpose]: hooks}
+
     def build(self, purpose: str, senders: int) -> str:
         """Returns the text that creates the chains.
 
@@ -197,9 +209,11 @@ class Iptables:
         """
         chains = "".join(f":QUORUM-{index} - [0:0]\n" for index in range(senders))
         rules = "".join(f"-A QUORUM-{index}\n" for index in range(senders))
-        jumps = "".join(f"-I {it.upper()} 1 -j QUORUM\n" for it in _hooks(self.guard, purpose))
-        body = f":QUORUM - [0:0]\n{chains}{rules}{jumps}"
-        return f"*{self._tables[purpose]}\n{body}COMMIT\n"
+        text = ""
+        for table, hooks in self._tables_of(purpose).items():
+            jumps = "".join(f"-I {hook.upper()} 1 -j QUORUM\n" for hook in hooks)
+            text += f"*{table}\n:QUORUM - [0:0]\n{chains}{rules}{jumps}COMMIT\n"
+        return text
 
     def replace(self, purpose: str, verdicts: Sequence[tuple[int, str, str]]) -> str:
         """Returns the text that replaces the rules.
@@ -223,7 +237,8 @@ class Iptables:
             for action in self._actions[verdict]
         ]
         body = "".join(rules) if verdicts else ""
-        return f"*{self._tables[purpose]}\n:QUORUM - [0:0]\n{body}COMMIT\n"
+        tables = self._tables_of(purpose)
+        return "".join(f"*{table}\n:QUORUM - [0:0]\n{body}COMMIT\n" for table in tables)
 
     def find_command(self) -> Sequence[str]:
         """Returns the command that prints all tables. It creates none."""
@@ -232,7 +247,7 @@ class Iptables:
     def remove(self, printed: str, purposes: Sequence[str] = (CUT, SHAPE)) -> str:
         """Returns the text that deletes the agent's chains and the jumps to them."""
         text = ""
-        for name in (f"*{self._tables[it]}" for it in purposes):
+        for name in (f"*{table}" for purpose in purposes for table in self._tables_of(purpose)):
             table = printed.partition(f"{name}\n")[2].partition("\nCOMMIT")[0]
             chains = re.findall(r"^:(QUORUM(?:-\d+)?) ", table, re.MULTILINE)
             jumps = re.findall(r"^-A (\w+ -j QUORUM)$", table, re.MULTILINE)
