@@ -23,6 +23,9 @@ such as “Key: `target.server`”, which means the key `server` in `[target]`.
 For tab completion, add `eval "$(_HARNESS_COMPLETE=bash_source harness)"` to `~/.bashrc`. Other \
 shells use `zsh_source` or `fish_source`."""
 
+TAUGHT = ("--test-count", "--budget")
+"""If an option has several names, the manual prefers these."""
+
 ENDING = """\
 ## Environment variables
 
@@ -68,7 +71,7 @@ def item(option: click.Option, context: click.Context) -> str:
         words += f" One of {', '.join(f'`{it}`' for it in option.type.choices)}."
     if default := re.search(r"\[default: ([^;\]]+)", record[1]):
         words += f" Default: `{default[1]}`."
-    flag = "--test-count" if "--test-count" in option.opts else option.opts[0]
+    flag = next((name for name in TAUGHT if name in option.opts), option.opts[0])
     return f"- `{flag}`: {words}"
 
 
