@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
+
 from harness.agent.clock import clocks
 from harness.agent.disk import disks
 from harness.agent.network import queueing, rules
@@ -17,14 +19,22 @@ def why_unavailable(guard: rules.Guard = rules.UNGUARDED) -> dict[str, str | Non
     Network mechanisms are tried in a temporary network namespace.
     """
     return {
-        "nft": _why_no_firewall("nft", guard),
-        "iptables": _why_no_firewall("iptables", guard),
-        "nfqueue": queueing.why_unavailable(guard),
-        "disks": _NO_DISKS if guard.lease else disks.why_unavailable(),
-        "limits": limits.why_no_cgroups(),
-        "prlimit": limits.why_no_prlimit(),
-        "clocks": clocks.why_unavailable(),
+        "nft": _probe(_why_no_firewall, "nft", guard),
+        "iptables": _probe(_why_no_firewall, "iptables", guard),
+        "nfqueue": _probe(queueing.why_unavailable, guard),
+        "disks": _NO_DISKS if guard.lease else _probe(disks.why_unavailable),
+        "limits": _probe(limits.why_no_cgroups),
+        "prlimit": _probe(limits.why_no_prlimit),
+        "clocks": _probe(clocks.why_unavailable),
     }
+
+
+def _probe(why_not: Callable[..., str | None], *arguments: object) -> str | None:
+    """An unusual kernel can break a probe in any way. The other mechanisms may still work."""
+    try:
+        return why_not(*arguments)
+    except Exception as error:
+        return f"a trial on this machine failed ({type(error).__name__}: {error})"
 
 
 def _why_no_firewall(tool: str, guard: rules.Guard) -> str | None:

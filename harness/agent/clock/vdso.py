@@ -77,6 +77,8 @@ class Patch:
         self.entries: dict[int, bytes] = {}
         for name in _FUNCTIONS:
             at, size = symbols.get(f"__vdso_{name}", (0, 0))
+            if at >= len(image):  # User-mode Linux links its vDSO at a fixed address.
+                raise Refused("the vDSO of this kernel has an unknown layout")
             if size < JUMP_BYTES or start < _used(image):
                 raise Refused(f"the vDSO of this kernel has no room to redirect {name}")
             self.entries[at] = _jump(at, start + len(stub.code(name)))

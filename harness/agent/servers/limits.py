@@ -35,7 +35,8 @@ _FILES = {
     "memory": ("memory.max", "memory.limit_in_bytes"),
 }
 """Controller → the file with its limit, in cgroup v2 and in v1."""
-_CAP_SYS_RESOURCE = 24
+_CAP_SETGID, _CAP_SETUID, _CAP_SYS_RESOURCE = 1 << 6, 1 << 7, 1 << 24
+_DELEGATE = ". Without root, put `systemd-run --user --scope -p Delegate=yes` before the command"
 
 
 @dataclass
@@ -263,18 +264,24 @@ def why_no_cgroups() -> str | None:
             finally:
                 group.rmdir()
         except OSError as error:
-            return f"no cgroup for {controller}: {error.strerror or error} ({error.filename})"
+            reason = f"no cgroup for {controller}: {error.strerror or error} ({error.filename})"
+            return reason + _DELEGATE if _needs_delegation(error) else reason
     return None
+
+
+def _needs_delegation(error: OSError) -> bool:
+    """Whether a cgroup belongs to another user. systemd hands over only those of version 2."""
+    return error.errno == errno.EACCES and cgroups.is_v2(Path(error.filename or "").parent)
 
 
 def why_no_prlimit() -> str | None:
     """The reason why the agent cannot limit open files of other users' processes. None if it can.
 
-    See capabilities(7).
+    See :func:`file_limits` and capabilities(7).
     """
     status = Path("/proc/self/status").read_text()
     effective = int(status.partition("CapEff:")[2].split()[0], 16)
-    if effective >> _CAP_SYS_RESOURCE & 1:
+    if effective & _CAP_SYS_RESOURCE or (effective & _CAP_SETUID and effective & _CAP_SETGID):
         return None
     return "limiting the open files of another user's server needs CAP_SYS_RESOURCE"
 

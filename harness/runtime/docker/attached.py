@@ -25,7 +25,7 @@ HOMES = "/homes"
 
 _CAPABILITIES = (
     *("NET_ADMIN", "NET_RAW", "NET_BIND_SERVICE", "SYS_ADMIN", "SYS_PTRACE", "KILL"),
-    *("DAC_OVERRIDE", "CHOWN", "FOWNER", "FSETID"),
+    *("DAC_OVERRIDE", "CHOWN", "FOWNER", "FSETID", "SETUID", "SETGID"),
 )
 _DISK_CAPABILITIES = ("MKNOD", "SYS_CHROOT")
 _DISK_DEVICES = ("c 10:229 rwm",)
@@ -50,6 +50,7 @@ def agent_container(name: str, image: str, labels: dict[str, str], *, disks: boo
     - KILL: send signals to processes that belong to other users.
     - DAC_OVERRIDE: write the file with the clock's skew into a home that belongs to another user.
     - CHOWN, FOWNER and FSETID: give copies of the user's files their owners and permissions.
+    - SETUID and SETGID: limit the open files of processes that belong to other users.
     - MKNOD and SYS_CHROOT, only with ``disks``: create the FUSE device, and enter a node's mounts.
 
     Docker's seccomp profile forbids setns and unshare, and its AppArmor profile forbids signals to
