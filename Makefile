@@ -201,7 +201,7 @@ unless_works = $(shell $(BIN)/$(1) --version >/dev/null 2>&1 || echo repair)
 # venv replaces neither a broken link to Python nor a broken pip.
 $(BIN)/pip: $(call unless_works,pip)
 	if [ -f $(VENV)/pyvenv.cfg ]; then \
-	    find $(BIN) -name 'python*' -xtype l -delete; \
+	    find $(BIN) -name 'python*' -type l ! -exec test -e {} \; -delete; \
 	    rm -rf $(VENV)/lib/*/site-packages/pip $(VENV)/lib/*/site-packages/pip-*.dist-info; fi
 	$(PYTHON) -m venv $(VENV)
 

@@ -58,7 +58,8 @@ class Directory:
 
     def sync(self, name: str) -> None:
         """Makes the contents of a file durable."""
-        os.fdatasync(self._descriptor(name))
+        sync = os.fdatasync if hasattr(os, "fdatasync") else os.fsync  # macOS lacks it.
+        sync(self._descriptor(name))
 
     def _descriptor(self, name: str) -> int:
         """The descriptor for writing to a file. It stays open until another file is written to."""

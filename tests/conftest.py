@@ -9,6 +9,7 @@ import fcntl
 import gc
 import os
 import re
+import sys
 from collections import defaultdict
 from collections.abc import Generator, Iterator
 from pathlib import Path
@@ -122,6 +123,13 @@ def pytest_runtest_protocol(item: pytest.Item) -> Generator[None, object, object
             return (yield)
         finally:
             fcntl.flock(lock, fcntl.LOCK_UN)  # A forked process may keep the file open.
+
+
+def pytest_runtest_setup(item: pytest.Item) -> None:
+    """Skips the tests that need Linux. The agent never runs anywhere else."""
+    needs_linux = "linux" in marks(item) or item.path.is_relative_to(TESTS / "unit/agent")
+    if needs_linux and sys.platform != "linux":
+        pytest.skip("needs Linux")
 
 
 def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:

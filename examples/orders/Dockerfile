@@ -1,4 +1,4 @@
-ARG BASE=python:3-slim
+ARG BASE=python:3.13-slim-trixie
 FROM ${BASE}
 WORKDIR /app
 COPY requirements.txt .

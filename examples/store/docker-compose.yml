@@ -1,6 +1,6 @@
 services:
   a:
-    build: {context: ., args: {BASE: "${BASE:-python:3-slim}"}}
+    build: {context: ., args: {BASE: "${BASE:-python:3.13-slim-trixie}"}}
     image: example-store
     command: --me a:8000
     ports: ["8000:8000"]

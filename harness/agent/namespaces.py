@@ -16,6 +16,7 @@ from harness.agent import linux
 
 _NEW_NAMESPACES = linux.CLONE_NEWPID | linux.CLONE_NEWNET | linux.CLONE_NEWNS
 
+_AS_OUR_CONTAINER = "as root, with the options in docs/container.md"
 _APPARMOR = "kernel.apparmor_restrict_unprivileged_userns"
 _SETTINGS = {
     _APPARMOR: ("1", "0"),
@@ -42,12 +43,11 @@ def how_to_allow(settings: Path = Path("/proc/sys")) -> str:
     if changes:
         return (
             f"To allow them, run `sudo sysctl -w {' '.join(changes)}`. If this is a container, "
-            "run that on its host, and start the container with --privileged."
+            f"start it {_AS_OUR_CONTAINER} instead."
         )
     return (
         "No setting of this kernel forbids them, so a sandbox or a container does. Leave the "
-        "sandbox, or start the container with --privileged. If its host has Ubuntu 24.04 or "
-        f"later, also run `sudo sysctl -w {_APPARMOR}=0` there."
+        f"sandbox, or start the container {_AS_OUR_CONTAINER}."
     )
 
 
@@ -80,8 +80,8 @@ def enter() -> None:
         linux.mount("proc", "/proc", "proc", linux.MS_NOSUID_NODEV | linux.MS_NOEXEC)
     except OSError as error:
         raise CannotIsolate(
-            f"{error.strerror}: this process may not mount file systems "
-            "(is it in a container without --privileged?)"
+            f"{error.strerror}: this process may not mount file systems. "
+            f"If this is a container, start it {_AS_OUR_CONTAINER}."
         ) from error
 
 

@@ -139,6 +139,7 @@ def test_a_command_that_is_ended_leaves_no_process(
         assert list(tmp_path.glob("harness-*")) == []
 
 
+@pytest.mark.linux
 def test_on_one_core_a_signal_ends_all_runs(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -88,7 +88,7 @@ def test_processes_reach_the_nodes_in_netns(tmp_path):
 
 
 @pytest.mark.slow
-@pytest.mark.skipif(sys.platform != "linux", reason="needs pidfd")
+@pytest.mark.linux
 @pytest.mark.parametrize(
     "number",
     [signal.SIGKILL, *(in_soak(it) for it in (signal.SIGINT, 0))],

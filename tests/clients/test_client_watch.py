@@ -18,7 +18,7 @@ from harness.runs.plan.options import spec_from
 from harness.runs.plan.reimport import forget_imports
 from harness.target.adapters.custom.client_variables import after_set_up, assign, variables_in
 
-pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="needs the times of threads")
+pytestmark = pytest.mark.linux
 
 LIMIT_S = 60
 """Only a test that fails waits this long."""

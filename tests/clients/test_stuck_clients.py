@@ -19,7 +19,7 @@ from tests.programs.upsetting_server import serving
 from tests.support.load import are_conclusive, load_until, overload_ignored
 from tests.support.marks import in_soak
 
-pytestmark = [pytest.mark.slow, pytest.mark.skipif(sys.platform != "linux", reason="needs /proc")]
+pytestmark = [pytest.mark.slow, pytest.mark.linux]
 
 
 @pytest.fixture

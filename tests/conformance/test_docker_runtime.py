@@ -350,12 +350,12 @@ def test_an_engine_that_dies(engine: Engine, run_id: str, tmp_path: Path, relay:
 
 
 def test_a_pull_that_hangs(relay: Relay) -> None:
-    """If the engine does not answer during a pull, the harness gives up after ``silence_s``."""
+    """If the engine does not answer during a pull, the harness gives up after ``timeout_s``."""
     relay.swallowed = b"/images/create"
     through = Engine.connect()
     try:
         with pytest.raises(EngineFailure, match="pulling some/image:1"):
-            through.pull("some/image", "1", silence_s=0.3, limit_s=3600)
+            next(through.pull("some/image:1", timeout_s=0.3))
     finally:
         through.close()
 

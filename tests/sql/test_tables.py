@@ -51,7 +51,7 @@ def test_a_second_run_without_the_lock_leaves_the_data_of_the_first(tmp_path):
     asyncio.run(main(f"sqlite:///{tmp_path}/db"))
 
 
-@pytest.mark.skipif(os.uname().sysname != "Linux", reason="needs /proc")
+@pytest.mark.linux
 @pytest.mark.parametrize(("is_here", "is_alive"), [(True, False), (True, True), (False, False)])
 def test_tables_are_dropped_only_if_their_run_has_surely_ended(tmp_path, is_here, is_alive):
     async def run(**more):

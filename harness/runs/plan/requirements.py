@@ -8,6 +8,7 @@ from importlib.util import find_spec
 from harness.core.capabilities.remote import OnOtherMachines
 from harness.core.cluster import Runtime
 from harness.core.errors import EnvironmentFailure
+from harness.core.platforms import needs_linux
 from harness.core.programs import BringsPrograms, HasFolders, Program, programs_of
 from harness.core.protocols import AcceptsExternalContainers, ExternalContainers, Target
 from harness.core.simulation import OwnsEventLoop, Simulable
@@ -56,6 +57,8 @@ def pick_runtime(name: str, target: Target | None = None) -> Picked:
     """
     if name == Unmanaged.name:
         return Picked(Unmanaged(), f"{name} (the harness starts no nodes and injects no faults)")
+    if name in ("auto", "docker") and (reason := _needs_linux_for_servers(target)):
+        return Picked(plugins.runtime("docker"), "", reason)
     if name != "auto":
         return as_asked(plugins.runtime(name))
     reasons: list[str] = []
@@ -74,6 +77,15 @@ def pick_runtime(name: str, target: Target | None = None) -> Picked:
     return Picked(runtime, "", "No runtime works here: " + "; ".join(reasons))
 
 
+def _needs_linux_for_servers(target: Target | None) -> str | None:
+    """Outside Linux, nodes can run only images and Debian's packages."""
+    if isinstance(target, ExternalContainers):
+        return None
+    if isinstance(target, HasFolders) or not all(it.package for it in programs_of(target)):
+        return needs_linux("A server that is a program of this machine")
+    return None
+
+
 def check_programs(runtime: Runtime, target: Target, *, own_servers: bool) -> None:
     """Makes sure that the client can run here, and with ``own_servers`` also the servers.
 
@@ -82,7 +94,8 @@ def check_programs(runtime: Runtime, target: Target, *, own_servers: bool) -> No
     """
     if isinstance(runtime, OwnsEventLoop) and not isinstance(target, Simulable):
         raise EnvironmentFailure(
-            f"Target {target.name} has no simulated server. Use --runtime docker or netns, "
+            needs_linux(f"Target {target.name} has no simulated server, and a real one")
+            or f"Target {target.name} has no simulated server. Use --runtime docker or netns, "
             "or vm for runs that repeat exactly."
         )
     needed = programs_of(target) if own_servers else ()

@@ -123,8 +123,8 @@ def for_run(
 ) -> File:
     """Adapts a Compose file for one run, as described at the top of this module.
 
-    ``free`` are subnets that are not in use. With ``publish``, each port of a node is published at
-    a free port of this host's loopback interface. Other services do not publish ``used_ports``.
+    ``free`` are subnets that are not in use. With ``publish``, the ports of nodes are published at
+    free ports of this host's loopback interface. Other services do not publish ``used_ports``.
     """
     services: File = {}
     for name, service in file["services"].items():
@@ -134,9 +134,9 @@ def for_run(
         if "build" in changed:
             changed["image"] = image_of(file, name)
         if name in chosen:
-            ports = sorted({_container_port(port) for port in changed.pop("ports", [])})
+            changed.pop("ports", None)
             if publish:
-                changed["ports"] = [f"127.0.0.1::{port}" for port in ports]
+                changed["ports"] = [f"127.0.0.1::{port}" for port in _ports_of(file, chosen)]
         elif "ports" in changed:
             changed["ports"] = [
                 entry
@@ -210,6 +210,13 @@ async def provide_images(
         error = await do("build", *built) if built else None
         missing = [it for it in names if it not in built and not has_image(services[it]["image"])]
         return error or (await do("pull", *missing) if missing else None)
+
+
+def _ports_of(file: File, nodes: Sequence[str]) -> list[int]:
+    """The ports that any node publishes or exposes. Many files name them for only one node."""
+    services = [service for name, service in file["services"].items() if name in nodes]
+    lists = (service.get(key) or () for service in services for key in ("ports", "expose"))
+    return sorted({_container_port(entry) for entries in lists for entry in entries})
 
 
 def _container_port(port: Any) -> int:

@@ -14,7 +14,7 @@ import socket
 import time
 import traceback
 from collections import defaultdict
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Generator, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
 from datetime import datetime
@@ -24,6 +24,7 @@ from typing import IO, TYPE_CHECKING, Any
 
 from harness.core.capabilities.power import OtherFile
 from harness.core.errors import EnvironmentFailure
+from harness.core.platforms import or_netns
 
 if TYPE_CHECKING:
     from docker import DockerClient
@@ -282,26 +283,24 @@ class Engine:
             for tag in image.get("RepoTags") or ["<none>:<none>"]
         ]
 
-    def pull(self, repository: str, tag: str, silence_s: float, limit_s: float) -> None:
-        """Pulls an image. Gives up after ``silence_s`` without a response, or after ``limit_s`` in
-        all.
+    def pull(self, image: str, timeout_s: float) -> Generator[Mapping[str, Any], None, None]:
+        """Pulls ``REPOSITORY:TAG``, and yields the engine's events. Closing this cancels the pull.
 
-        The limits are necessary because a pull hangs for minutes in a network that drops packets.
-        The SDK's call has no time-out, so this sends the request itself (Docker Engine API, "Create
-        an image").
+        ``timeout_s`` limits the wait for each event. The SDK's call has no time-out, so this sends
+        the request itself (Docker Engine API, "Create an image").
 
         Raises:
             EngineFailure: the image was not pulled.
         """
-        action = f"pulling {repository}:{tag}"
-        deadline = time.monotonic() + limit_s
+        action = f"pulling {image}"
+        repository, _, tag = image.rpartition(":")
         with (
             _errors_named(action),
             self._api.post(
                 f"{self.address}/v{self._api.api_version}/images/create",
                 params={"fromImage": repository, "tag": tag},
                 stream=True,
-                timeout=silence_s,
+                timeout=timeout_s,
             ) as response,
         ):
             for line in response.iter_lines():
@@ -309,8 +308,7 @@ class Engine:
                 # While the pull works, every line reports its progress.
                 if reason := _error_in(event) or event.get("message"):
                     raise EngineFailure(f"{action}: {reason}", response.status_code)
-                if time.monotonic() > deadline:
-                    raise EngineFailure(f"{action} took more than {limit_s:.0f} s")
+                yield event
 
     def import_image(self, archive: str, repository: str, tag: str, changes: list[str]) -> None:
         """Creates an image from the tar archive at the path ``archive``."""
@@ -748,10 +746,9 @@ def _no_engine(error: Exception) -> str:
     cause = _cause(error)
     if "Permission denied" in cause:
         return (
-            "this user may not open the Docker engine's socket: "
-            "join the group docker, or use --runtime netns"
+            f"this user may not open the Docker engine's socket: join the group docker{or_netns()}"
         )
-    return f"no Docker engine answers ({cause}): start it, or use --runtime netns"
+    return f"no Docker engine answers ({cause}): start it{or_netns()}"
 
 
 def _cause(error: BaseException) -> str:

@@ -1,6 +1,6 @@
 """The image of nodes and agents. Its name contains a hash of everything that it is made from.
 
-If the image does not exist, it is built on ``python:3-slim``. Without a registry it is built on a
+If the image does not exist, it is built on :data:`SLIM`. Without a registry it is built on a
 base of this host's own files (:mod:`harness.runtime.docker.hostbase`).
 """
 
@@ -11,23 +11,22 @@ import io
 import platform
 import tarfile
 import tempfile
+import threading
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 
 from harness.core.errors import EnvironmentFailure
 from harness.core.util.sources import sources
-from harness.runtime.docker import hostbase
+from harness.runtime.docker import hostbase, pulls
 from harness.runtime.docker.engine import Engine, EngineFailure
 from harness.runtime.docker.owner import IMAGE
 
 NODE_REPOSITORY = "quorum-harness-node"
 BASE_REPOSITORY = "quorum-harness-base"
-SLIM = ("python", "3-slim")
+SLIM = "python:3.13-slim-trixie"
+"""The tag fixes the versions of Python and Debian, and still gets their security updates."""
 CODE = "/opt/harness"
 """The path of the harness's packages in the image."""
-
-PULL_SILENCE_S = 8.0
-PULL_LIMIT_S = 120.0
 
 # This must work with the legacy builder, so there are no mounts, heredocs or COPY --chmod. Tools
 # that the base has are not installed. apt may hang where packets are dropped, hence the time-outs.
@@ -64,7 +63,7 @@ class Base:
 
 def bases() -> list[Base]:
     """All base images that are possible on this host, the preferred one first."""
-    slim = Base(":".join(SLIM), ":".join(SLIM), ":".join(SLIM))
+    slim = Base(SLIM, SLIM, SLIM)
     if hostbase.unavailable():
         return [slim]
     hash_ = hostbase.fingerprint()
@@ -140,13 +139,14 @@ def is_on_host_base(tag: str) -> bool:
     return base is not None and base.kind.startswith("host:")
 
 
-def ensure(engine: Engine, say: Callable[[str], None]) -> str:
+def ensure(engine: Engine, say: Callable[[str], None], stop: threading.Event | None = None) -> str:
     """Returns the name of the nodes' image. Builds the image if it does not exist.
 
-    If the image was built, ``say`` receives a line about it.
+    ``say`` receives the progress of a pull, and a line about an image that was built.
 
     Raises:
         EnvironmentFailure: the image cannot be built; the message gives the reason for each base.
+        pulls.Stopped: another thread has set ``stop`` during a pull.
     """
     tag = existing(engine)
     if tag is not None:
@@ -154,25 +154,30 @@ def ensure(engine: Engine, say: Callable[[str], None]) -> str:
     reasons: list[str] = []
     for tag, base in candidates().items():
         try:
-            _ensure_base(engine, base)
+            _ensure_base(engine, base, say, stop or threading.Event())
+            if base.reference == SLIM:
+                say("adding the firewall tools and the agent to the nodes' image")
             engine.build(context(project_files()), tag, {"BASE": base.reference})
         except EngineFailure as error:
             if not _is_reachable(engine):
                 raise
-            reasons.append(f"{base.description}: {error}")
+            reasons.append(str(error) if base.reference == SLIM else f"{base.description}: {error}")
             continue
         # The reasons concern the host's network and are long, so only the result is reported.
-        because = f" ({':'.join(SLIM)} is not available here)" if reasons else ""
+        because = f" ({SLIM} is not available here)" if reasons else ""
         say(f"image {tag} on {base.description}{because}")
         return tag
-    raise EnvironmentFailure(f"cannot build an image for the nodes: {'; '.join(reasons)}")
+    advice = "" if engine.has_image(SLIM) else f". Run `docker pull {SLIM}`, and try again."
+    raise EnvironmentFailure(f"cannot build an image for the nodes: {'; '.join(reasons)}{advice}")
 
 
-def _ensure_base(engine: Engine, base: Base) -> None:
+def _ensure_base(
+    engine: Engine, base: Base, say: Callable[[str], None], stop: threading.Event
+) -> None:
     if engine.has_image(base.reference):
         return
-    if base.reference == ":".join(SLIM):
-        engine.pull(*SLIM, silence_s=PULL_SILENCE_S, limit_s=PULL_LIMIT_S)
+    if base.reference == SLIM:
+        pulls.pull(engine, SLIM, say, stop, is_optional=not hostbase.unavailable())
         return
     engines, hosts = engine.info().architecture, platform.machine()
     if ARCHITECTURES.get(engines, engines) != ARCHITECTURES.get(hosts, hosts):

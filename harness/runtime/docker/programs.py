@@ -13,7 +13,7 @@ from pathlib import Path
 from harness.core.errors import EnvironmentFailure
 from harness.core.programs import HasFolders, Program, programs_of
 from harness.runtime import programs as host
-from harness.runtime.docker import images
+from harness.runtime.docker import hostbase, images
 from harness.runtime.docker.engine import Engine, EngineFailure
 from harness.runtime.docker.owner import BUILT_ON, IMAGE
 from harness.runtime.transport import HARNESS
@@ -94,4 +94,4 @@ def _image_with(
 
 def _has_package_manager(engine: Engine) -> bool:
     """Are nodes built on the official Python image, which has a package manager?"""
-    return engine.has_image(":".join(images.SLIM))
+    return bool(hostbase.unavailable()) or engine.has_image(images.SLIM)

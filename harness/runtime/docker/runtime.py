@@ -6,7 +6,7 @@ import asyncio
 import secrets
 import shlex
 import socket
-import sys
+import threading
 import time
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
@@ -18,6 +18,7 @@ from itertools import chain
 from harness.core.cluster import Cluster, Place, Provision
 from harness.core.cluster.services import Service, service_names
 from harness.core.errors import EnvironmentFailure, unknown
+from harness.core.platforms import is_linux, or_netns
 from harness.core.programs import Program
 from harness.core.protocols import Containers, ExternalContainers
 from harness.core.results.outline import Launch
@@ -89,9 +90,6 @@ class DockerRuntime:
         if self._abilities is None and not skips("whether containers here lack a tool for a fault"):
             with closing(Engine.connect()) as engine:
                 self._abilities = _probe(engine)
-            if self._abilities and not node_user():
-                # The servers run as the agent's user, so it may limit them without a capability.
-                self._abilities = {**self._abilities, "prlimit": None}
         return why_unavailable(capability, self._abilities or unasked)
 
     def lacks_program(self, program: Program) -> str | None:
@@ -157,7 +155,7 @@ class DockerRuntime:
                 loop.call_soon_threadsafe(request.say, line)
 
             await asyncio.to_thread(_clean_up, engine, say)
-            image = await asyncio.to_thread(images.ensure, engine, say)
+            image = await _ensure_image(engine, say)
             info = await asyncio.to_thread(engine.info)
             in_vm = _in_virtual_machine(info)
             if in_vm:
@@ -176,8 +174,8 @@ class DockerRuntime:
                 if folders and publish:
                     raise EnvironmentFailure(
                         f"{info.system} keeps nodes in a virtual machine, which cannot run "
-                        "programs of this host: put them into an image, and use it in a file for "
-                        "--compose"
+                        "programs of this host: use --runtime netns, or the harness's container "
+                        "(see docs/container.md)"
                     )
                 provisioner = NodeProvisioner(
                     engine, request, image, say, publish, user=node_user(), folders=folders
@@ -201,6 +199,15 @@ class DockerRuntime:
     def remove_old_images(self) -> Sequence[str]:
         with closing(Engine.connect()) as engine:
             return leftovers.remove_old_images(engine)
+
+
+async def _ensure_image(engine: Engine, say: Callable[[str], None]) -> str:
+    """Returns the name of the nodes' image. A cancellation also ends a pull."""
+    stop = threading.Event()
+    try:
+        return await asyncio.to_thread(images.ensure, engine, say, stop)
+    finally:
+        stop.set()
 
 
 def _lacks_data(
@@ -256,14 +263,14 @@ def _with_folders(
 
 def _in_virtual_machine(info: EngineInfo) -> bool:
     """Are the containers in a virtual machine, so that clients need published ports?"""
-    return info.system == "Docker Desktop" or sys.platform != "linux"
+    return info.system == "Docker Desktop" or not is_linux()
 
 
 def _why_unusable(engine: Engine) -> str | None:
     if not engine.is_local:
         return (
             f"the engine at {engine.address} is on another host, but the nodes' homes are folders "
-            "of this one: use an engine here, or --runtime netns"
+            f"of this one: use an engine here{or_netns()}"
         )
     info = engine.info()
     if info.kind != "linux":
@@ -271,7 +278,7 @@ def _why_unusable(engine: Engine) -> str | None:
     if info.rootless:
         return (
             "the engine is rootless, so the harness cannot change its containers' networks: use "
-            "--runtime netns, which needs no privileges either, or an engine that runs as root"
+            f"an engine that runs as root{or_netns()}"
         )
     interfaces = {name for _, name in socket.if_nameindex()}
     if not _in_virtual_machine(info) and engine.bridge() not in {None, *interfaces}:

@@ -24,6 +24,7 @@ from harness.agent.disk.temporary import HOMES
 from harness.agent.network import bridge
 from harness.core.cluster import Cluster, Place, Provision, ServerSpec
 from harness.core.errors import EnvironmentFailure
+from harness.core.platforms import needs_linux
 from harness.core.programs import programs_of
 from harness.core.traits import TargetTraits
 from harness.core.util.children import last_lines
@@ -248,6 +249,8 @@ def _abilities() -> tuple[str | None, Mapping[str, str | None]]:
     The first value is None if a cluster is possible. The second value maps each tool to None if it
     works, otherwise to the reason why it does not.
     """
+    if reason := needs_linux("a network namespace"):
+        return reason, {}
     ended = run(agent_command(sys.executable, HARNESS, "hello"), _PROBE_S)
     if ended.returncode != 0:
         return last_lines(ended.stderr, 1) or f"the agent ended with status {ended.returncode}", {}

@@ -10,6 +10,7 @@ import harness
 from harness.histories.jsonl import HistoryWriter
 
 
+@pytest.mark.linux
 def test_the_error_names_the_folder_and_is_no_crash(tmp_path, monkeypatch):
     monkeypatch.setattr(HistoryWriter, "write", lambda *_: Path("/dev/full").write_text("event"))
     with pytest.raises(harness.EnvironmentFailure) as raised:

@@ -6,6 +6,7 @@ import ctypes
 import errno
 import io
 import os
+import shutil
 import signal
 import subprocess
 import sys
@@ -32,6 +33,7 @@ def test_windows_is_sent_to_wsl2(capsys) -> None:
     assert "WSL2" in capsys.readouterr().err
 
 
+@pytest.mark.linux
 def test_a_seccomp_listener_of_wsl2_gets_advice(monkeypatch) -> None:
     monkeypatch.setattr(ctypes, "CDLL", Mock(return_value=Mock(syscall=Mock(return_value=-1))))
     monkeypatch.setattr(ctypes, "get_errno", lambda: errno.EBUSY)
@@ -50,7 +52,7 @@ def test_make_repairs_an_environment_without_pip(tmp_path: Path) -> None:
 def test_make_installs_only_a_broken_program_again(broken: str | None, tmp_path: Path) -> None:
     (tmp_path / "bin").mkdir()
     for name in ("pip", "harness"):
-        (tmp_path / "bin" / name).symlink_to("/bin/false" if name == broken else "/bin/true")
+        (tmp_path / "bin" / name).symlink_to(shutil.which("false" if name == broken else "true"))
     (tmp_path / ".installed").touch()
     planned = subprocess.check_output(["make", "--dry-run", "run", f"VENV={tmp_path}"], cwd=ROOT)
     assert (b"-m venv" in planned) == (broken == "pip")
@@ -66,6 +68,7 @@ def test_a_failed_build_is_noticed_in_both_forms(event) -> None:
 
 
 @pytest.mark.parametrize("options", [{}, {"com.docker.network.bridge.name": "elsewhere0"}])
+@pytest.mark.linux
 def test_only_a_bridge_that_the_engine_names_is_missed(options, monkeypatch) -> None:
     client = MagicMock()
     client.api.inspect_network.return_value = {"Options": options}
@@ -74,6 +77,7 @@ def test_only_a_bridge_that_the_engine_names_is_missed(options, monkeypatch) -> 
     assert bool(_why_unusable(engine)) == bool(options)
 
 
+@pytest.mark.linux
 def test_the_network_of_a_pod_without_processes_is_found(tmp_path: Path, monkeypatch) -> None:
     own = Path("/proc/self/ns/net")
     (tmp_path / "root").mkdir()
@@ -87,6 +91,7 @@ def test_the_network_of_a_pod_without_processes_is_found(tmp_path: Path, monkeyp
         assert os.fstat(found.fileno()).st_ino == own.stat().st_ino
 
 
+@pytest.mark.linux
 def test_an_open_watchdog_makes_a_server_vital(tmp_path: Path, monkeypatch) -> None:
     """/dev/full stands in for the device, because a real one would reset the host."""
     server = [Process(os.getpid(), "R", 0)]

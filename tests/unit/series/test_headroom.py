@@ -89,6 +89,7 @@ def test_a_machine_without_counters_gets_one_run(tmp_path):
         ),
     ],
 )
+@pytest.mark.linux
 def test_the_limits_of_a_container_count(tmp_path, groups, files):
     files = {f"sys/fs/cgroup/{name}": text for name, text in files.items()} | {
         "proc/self/cgroup": groups,

@@ -46,7 +46,7 @@ def entry(index: int) -> Entry:
 
 def test_log_not_fsynced(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     synced: list[int] = []
-    monkeypatch.setattr(os, "fdatasync", synced.append)
+    monkeypatch.setattr(os, "fdatasync", synced.append, raising=False)
     for bugs, expected in ((frozenset[str](), 1), (frozenset({"log-not-fsynced"}), 0)):
         synced.clear()
         storage = Storage(Directory(tmp_path / str(expected)), bugs=bugs)

@@ -59,6 +59,12 @@ def test_ports_of_nodes_do_not_conflict() -> None:
     assert for_run(publish=True)["services"]["b"]["ports"] == ["127.0.0.1::8000"]
 
 
+def test_in_a_virtual_machine_all_nodes_publish_the_ports_that_one_names() -> None:
+    services = {"a": {"ports": ["80:8000"], "expose": ["9000"]}, "b": {}, "other": {"expose": [1]}}
+    made = for_run(publish=True, services=services)["services"]
+    assert made["b"]["ports"] == ["127.0.0.1::8000", "127.0.0.1::9000"]
+
+
 def test_a_port_that_is_in_use_is_not_published_but_known_to_clients() -> None:
     free = iter(["10.0.1.0/24", "10.0.2.0/24"])
     assert compose.for_run(SHOP, "ab", {}, free, False, [80])["services"]["proxy"]["ports"] == []

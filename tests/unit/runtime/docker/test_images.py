@@ -97,11 +97,12 @@ class FakeEngine(Engine):
     def has_image(self, tag: str) -> bool:
         return tag in self.there
 
-    def pull(self, repository: str, tag: str, silence_s: float, limit_s: float) -> None:
-        self.done.append(f"pull {repository}:{tag}")
+    def pull(self, image: str, timeout_s: float):
+        self.done.append(f"pull {image}")
         if not self.pulls:
             raise EngineFailure("no such host", 500)
-        self.there.add(f"{repository}:{tag}")
+        yield {"status": "Pulling from library/python"}
+        self.there.add(image)
 
     def info(self) -> EngineInfo:
         return EngineInfo("Debian", "linux", self.architecture, False)
@@ -145,15 +146,15 @@ def _small_base(monkeypatch: pytest.MonkeyPatch) -> None:
 def test_an_image_that_is_there_is_used() -> None:
     engine, lines = FakeEngine(pulls=True), list[str]()
     tag = images.ensure(engine, lines.append)
-    assert engine.done == ["pull python:3-slim", "build on python"]
-    assert len(lines) == 1
+    assert engine.done == [f"pull {images.SLIM}", "build on python"]
+    assert [line.split()[0] for line in lines] == ["pulling", "adding", "image"]
     assert images.ensure(engine, lines.append) == tag
     assert len(engine.done) == 2
-    assert len(lines) == 1
+    assert [line.split()[0] for line in lines] == ["pulling", "adding", "image"]
 
 
 def test_a_base_that_is_there_is_not_pulled() -> None:
-    engine = FakeEngine(there={"python:3-slim"})
+    engine = FakeEngine(there={images.SLIM})
     images.ensure(engine, lambda _: None)
     assert engine.done == ["build on python"]
 
@@ -161,13 +162,13 @@ def test_a_base_that_is_there_is_not_pulled() -> None:
 def test_without_a_registry_the_base_is_made_from_the_host() -> None:
     engine, lines = FakeEngine(), list[str]()
     images.ensure(engine, lines.append)
-    assert engine.done == ["pull python:3-slim", "import", "build on quorum-harness-base"]
+    assert engine.done == [f"pull {images.SLIM}", "import", "build on quorum-harness-base"]
     assert "this host's own files" in lines[0]
-    assert lines[0].endswith("(python:3-slim is not available here)")
+    assert lines[0].endswith(f"({images.SLIM} is not available here)")
 
 
 def test_a_base_without_tools_and_no_network_to_fetch_them() -> None:
-    engine = FakeEngine(there={"python:3-slim"}, fails_on=frozenset({"python:3-slim"}))
+    engine = FakeEngine(there={images.SLIM}, fails_on=frozenset({images.SLIM}))
     images.ensure(engine, lambda _: None)
     assert engine.done == ["build on python", "import", "build on quorum-harness-base"]
 
@@ -187,7 +188,7 @@ def test_only_old_images_of_the_harness_are_removed() -> None:
     engine = FakeEngine(pulls=True)
     now = images.ensure(engine, lambda _: None)
     old = {"quorum-harness-node:111111111111", "quorum-harness-base:222222222222", "sha256:333"}
-    foreign = {"python:3-slim", "third/party:latest"}
+    foreign = {images.SLIM, "third/party:latest"}
     engine.there |= old | foreign
     assert len(remove_old_images(engine)) == 3
     assert engine.there == {now, *foreign}

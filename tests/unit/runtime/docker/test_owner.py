@@ -15,7 +15,7 @@ import pytest
 
 from harness.runtime.docker.owner import OWNER, RUN, Owner, is_dead, labels
 
-pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="reads /proc")
+pytestmark = pytest.mark.linux
 
 
 def test_this_process_is_alive() -> None:

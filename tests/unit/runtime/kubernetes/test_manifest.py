@@ -115,6 +115,7 @@ def test_a_container_ends_if_no_harness_connects() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.linux
 def test_the_copy_of_python_uses_only_its_own_files(tmp_path: Path) -> None:
     pod = rewritten_pod(changes=WITH_IMAGE)
 
