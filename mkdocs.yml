@@ -33,6 +33,7 @@ nav:
       - The harness:
           - Commands and options: options.md
           - limits.md
+          - container.md
           - What works where: features.md
           - compatibility.md
           - jepsen.md

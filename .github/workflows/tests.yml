@@ -24,6 +24,33 @@ jobs:
           target: ${{ matrix.target }}
           python-version: ${{ matrix.python-version }}
 
+  # These machines lack some features. Without the variable CI, their tests are skipped.
+  platforms:
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 30
+    strategy:
+      fail-fast: false
+      matrix:
+        runner: [macos-latest, ubuntu-24.04-arm]
+    steps:
+      - uses: actions/checkout@v7
+      - uses: actions/setup-python@v7
+        with:
+          python-version: "3.13"
+      - run: env -u CI make test PYTHON=python
+
+  # A Mac with Apple silicon builds the same image as the Arm runner.
+  container:
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 20
+    strategy:
+      fail-fast: false
+      matrix:
+        runner: [ubuntu-latest, ubuntu-24.04-arm]
+    steps:
+      - uses: actions/checkout@v7
+      - run: container/run harness run --runtime netns --nemesis partition,power
+
   # The version is fixed, because new rules could fail an unchanged commit.
   rust:
     runs-on: ubuntu-latest
