@@ -24,6 +24,7 @@ def test_a_failed_connection_leaves_no_open_socket(no_engine: None, recwarn) -> 
     assert [str(warning.message) for warning in recwarn] == []
 
 
+@pytest.mark.linux
 def test_no_engine_answers(no_engine: None) -> None:
     missing = DockerRuntime().missing()
     assert missing is not None
