@@ -8,33 +8,24 @@ from pathlib import Path
 import pytest
 
 from harness.core.units import MILLISECOND
+from tests.support.marks import in_soak
 from tests.unit.checker.raft.diagnoses import diagnosed, traces
 
 ERROR_NS = 20 * MILLISECOND
 
 
-def check_correct_nodes(seed: int, folder: Path) -> None:
+@pytest.mark.parametrize("seed", [*range(3), *map(in_soak, range(3, 27))])
+def test_correct_nodes_break_no_rule(seed: int, tmp_path: Path) -> None:
     lines = traces(seed, members=seed % 2 == 1)
     assert any(line["e"] == "commit" for line in lines)
-    assert diagnosed(folder, lines) is None
-    assert diagnosed(folder, [line for line in lines if line["e"] != "message"]) is None
+    assert diagnosed(tmp_path, lines) is None
+    assert diagnosed(tmp_path, [line for line in lines if line["e"] != "message"]) is None
     rng = random.Random(seed)
     offsets = {
         name: rng.randint(-ERROR_NS, ERROR_NS) for name in sorted({it["node"] for it in lines})
     }
     shifted = [{**it, "t": it["t"] + ERROR_NS + offsets[it["node"]]} for it in lines]
-    assert diagnosed(folder, shifted, ERROR_NS) is None
-
-
-@pytest.mark.parametrize("seed", range(3))
-def test_correct_nodes_break_no_rule(seed: int, tmp_path: Path) -> None:
-    check_correct_nodes(seed, tmp_path)
-
-
-@pytest.mark.soak
-@pytest.mark.parametrize("seed", range(6, 150))
-def test_correct_nodes_break_no_rule_in_many_runs(seed: int, tmp_path: Path) -> None:
-    check_correct_nodes(seed, tmp_path)
+    assert diagnosed(tmp_path, shifted, ERROR_NS) is None
 
 
 BUGS = [

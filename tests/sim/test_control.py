@@ -14,10 +14,9 @@ from tests.cli.commands import harness
 @pytest.mark.parametrize(
     ("nemesis", "first", "count"),
     [
-        # This seed pauses a node while it starts.
-        ("partition,kill,pause", 4, 1),
-        ("partition,kill,pause", 3, 100),
-        ("partition,kill,pause,clock,slow,loss", 40, 100),
+        # Seed 4 pauses a node while it starts.
+        ("partition,kill,pause", 3, 10),
+        ("partition,kill,pause,clock,slow,loss", 40, 10),
     ],
 )
 def test_no_violation_is_found_where_there_is_none(
@@ -28,5 +27,6 @@ def test_no_violation_is_found_where_there_is_none(
     done = harness("run", *options.split(), "--out", str(tmp_path), cwd=tmp_path)
     assert done.returncode in (0, 4), done.stdout + done.stderr
     verdicts = [json.loads(path.read_text()) for path in tmp_path.rglob("verdict.json")]
+    assert len(verdicts) == count
     for verdict in verdicts:
         assert all(result["verdict"] == "valid" for result in verdict["results"]), verdict

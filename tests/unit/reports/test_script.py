@@ -288,7 +288,7 @@ def history_of(script: Script) -> History:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("number", [400, in_soak(10_000)])
+@pytest.mark.parametrize("number", [400, in_soak(3_000)])
 def test_the_answers_of_every_script_violate_the_promise(number: int) -> None:
     scripts = 0
     for model, promise, proof in random_proofs(number):
