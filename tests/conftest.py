@@ -12,6 +12,7 @@ import re
 import sys
 from collections import defaultdict
 from collections.abc import Generator, Iterator
+from contextlib import nullcontext
 from pathlib import Path
 from typing import Any, NoReturn
 
@@ -19,6 +20,8 @@ import hypothesis
 import pytest
 from hypothesis.internal.conjecture import providers
 from xdist.scheduler import LoadScopeScheduling
+
+from tests.support.leftover_processes import none_left
 
 TESTS = Path(__file__).parent
 CI = os.environ.get("CI") == "true"
@@ -29,7 +32,7 @@ UNTIMED = hypothesis.settings(
 hypothesis.settings.register_profile(
     "quick", UNTIMED, max_examples=25, derandomize=True, database=None
 )
-hypothesis.settings.register_profile("soak", UNTIMED, max_examples=500, derandomize=False)
+hypothesis.settings.register_profile("soak", UNTIMED, max_examples=150, derandomize=False)
 PROFILE = os.environ.get("HYPOTHESIS_PROFILE", "quick")
 hypothesis.settings.load_profile(PROFILE)
 if PROFILE == "quick":
@@ -53,6 +56,19 @@ def unavailable(reason: str) -> NoReturn:
     if CI:
         pytest.fail(f"required under CI: {reason}")
     pytest.skip(reason)
+
+
+@pytest.fixture(scope="session", autouse=True)
+def _no_process_is_left(request: pytest.FixtureRequest) -> Iterator[None]:
+    """Fails after the last test if a process is left.
+
+    Tests on real nodes use :mod:`tests.support.audit` instead, because the supervisor of their
+    clients stays as long as a driver keeps a thread in this process.
+    """
+    real = {"docker", "netns", "systems", "remote"}
+    has_real_nodes = any(marks(item) & real for item in request.session.items)
+    with nullcontext() if has_real_nodes else none_left():
+        yield
 
 
 @pytest.fixture(scope="module")

@@ -49,4 +49,3 @@ def test_only_a_server_that_was_about_to_end_is_replaced(tmp_path: Path) -> None
         assert processes.state(service.processes()) == ("running", second.pid)
     finally:
         asyncio.run(service.kill())
-        processes.reap()
