@@ -116,7 +116,7 @@ class Redactor:
     def learn(self, variables: Mapping[str, str]) -> None:
         """Collects the secrets in environment variables."""
         for name, value in variables.items():
-            if not _hints(f"{name} {value}") or name in ("PWD", "OLDPWD"):
+            if not _variable_has_hint(name, value) or name in ("PWD", "OLDPWD"):
                 continue
             if not re.search(NAME, name, re.IGNORECASE):
                 self.text(value)  # It may be a URL, or the options of a program.
@@ -239,6 +239,11 @@ def _hints(text: str, hints: Iterable[str] = _HINTS) -> list[str]:
     lower = text.lower()
     present = filter(lower.__contains__, hints)
     return [hint for hint in present if re.search(_COMMON_HINTS.get(hint, ""), lower)]
+
+
+@lru_cache(maxsize=1024)  # Each redactor reads the whole environment.
+def _variable_has_hint(name: str, value: str) -> bool:
+    return bool(_hints(f"{name} {value}"))
 
 
 def _before(text: str, start: int) -> str:

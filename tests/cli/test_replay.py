@@ -28,7 +28,9 @@ QUICK = ("--nodes", "3", "--time-limit", "6", "--seed", "2")
 @pytest.fixture(scope="module")
 def simulated(tmp_path_factory: pytest.TempPathFactory) -> Path:
     where = tmp_path_factory.mktemp("simulated")
-    done = harness("run", "--runtime", "sim", "--nemesis", "partition,kill", *QUICK, cwd=where)
+    done = harness(
+        "run", "--runtime=sim", "--nemesis=partition,kill", "--rate=30", *QUICK, cwd=where
+    )
     assert done.returncode == 0, done.stdout + done.stderr
     return (where / "runs" / "latest").resolve()
 

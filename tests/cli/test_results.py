@@ -10,12 +10,12 @@ import harness
 from tests.cli.commands import harness as command
 from tests.cli.commands import last_json, run_pytest
 
-SIMULATED = ("run", "--runtime", "sim", "--nodes", "3", "--time-limit", "4", "--seed", "1")
+SIMULATED = ("run", "--runtime=sim", "--nodes=3", "--time-limit=4", "--rate=40", "--seed=1")
 
 
 def test_several_runs_have_the_json_fields_of_a_single_run(tmp_path: Path) -> None:
     one = last_json(command(*SIMULATED, "--json", cwd=tmp_path))
-    two = last_json(command(*SIMULATED, "--seeds", "2", "--json", cwd=tmp_path))
+    two = last_json(command(*SIMULATED, "--seeds=2", "--jobs=1", "--json", cwd=tmp_path))
     assert one.keys() <= two.keys()
     assert two["runs"] == 2
 

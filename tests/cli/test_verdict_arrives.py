@@ -129,7 +129,7 @@ def test_a_series_names_the_part_in_every_view(
     folder: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(SCRIPT, raising(KeyError("planted")))
-    done = harness(*RUN, "--test-count", "2", "--json", cwd=folder)
+    done = harness(*RUN, "--test-count=2", "--jobs=1", "--json", cwd=folder)
     *console, line = done.stdout.splitlines()
     files = [(folder / "runs/latest" / it).read_text() for it in ("report.html", "junit.xml")]
     assert done.returncode == 1

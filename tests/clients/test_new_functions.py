@@ -148,7 +148,7 @@ def test_only_the_faulty_system_is_reported(folder: Path, workload: str) -> None
 
 
 def test_a_stored_run_needs_no_plug_in(folder: Path) -> None:
-    harness(*SIMULATED, "--workload", "names", cwd=folder)
+    harness(*SIMULATED, "--workload", "names", "--time-limit=4", "--rate=10", cwd=folder)
     (folder / "names.py").unlink()
     del operations._table["owner"]
     record = load_run(folder / "runs" / "latest")

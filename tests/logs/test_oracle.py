@@ -15,6 +15,7 @@ from harness.checker.logs.check import LogCheck
 from harness.core.operations import FIRST_FINAL, Call, History, Operation, Outcome
 from harness.core.protocols import Evidence, Limits
 from harness.core.verdict import Verdict
+from tests.support.properties import FEW_EXAMPLES
 
 KEYS = "aab"
 Stored = list[tuple[str, int, int, Operation]]
@@ -104,6 +105,7 @@ def compare(rng: Random) -> Verdict:
     return result.verdict
 
 
+@FEW_EXAMPLES
 @given(st.integers(0, 10**9))
 def test_there_is_a_violation_exactly_if_no_log_explains_the_history(seed: int) -> None:
     rng = Random(seed)

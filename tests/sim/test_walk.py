@@ -1,6 +1,7 @@
 """Tests walks on the simulated reference Raft."""
 
 from dataclasses import replace
+from functools import partial
 from itertools import pairwise
 
 import pytest
@@ -31,7 +32,11 @@ from harness.runs.execute import run_quietly
 from harness.runs.plan.prepare import plan_of, prepare_again
 from harness.target.adapters.raft import RaftTarget
 from harness.target.raft.core import Raft
-from tests.support.walks import hop, planned, walked, with_steps
+from tests.support import walks
+from tests.support.walks import hop, with_steps
+
+# Most of a run's time goes into its calls.
+planned, walked = partial(walks.planned, rate=30), partial(walks.walked, rate=30)
 
 
 def parts(record):
@@ -95,8 +100,8 @@ def present(scene):
     return {node for node, role in scene.roles.items() if role != "away"}
 
 
-def seen_by_clients(out, bug, steps, seed=1):
-    plan = with_steps(planned(seed=seed, **({"bug": bug} if bug else {})), steps)
+def seen_by_clients(out, bug, steps, **options):
+    plan = with_steps(planned(bug=[bug] if bug else [], recovery_timeout=3, **options), steps)
     record = run_quietly(prepare_again(replace(plan, checkers=("linearizable",))), out)
     return record.ending.exit_code
 
@@ -104,7 +109,7 @@ def seen_by_clients(out, bug, steps, seed=1):
 @pytest.mark.parametrize(("nodes", "led"), [(3, False), (4, True), (5, True)])
 def test_a_walk_hops_between_bare_majorities(tmp_path, monkeypatch, nodes, led):
     monkeypatch.setattr("harness.core.protocols.FaultContext.led", led)
-    record = walked(tmp_path, nemesis="walk:network", nodes=nodes, time_limit=10, rate=30)
+    record = walked(tmp_path, nemesis="walk:network", nodes=nodes, time_limit=10)
     assert record.ending.exit_code is ExitCode.VALID, record.ending.sentence
     steps = steps_in(plan_of(record), "WK1")
     scenes = zip(steps, story_of(record.faults), strict=True)
@@ -115,7 +120,7 @@ def test_a_walk_hops_between_bare_majorities(tmp_path, monkeypatch, nodes, led):
 
 
 def test_a_short_walk_has_power_losses_and_restarts_all_nodes(tmp_path):
-    record = walked(tmp_path, time_limit=14, rate=30)
+    record = walked(tmp_path, time_limit=14)
     assert record.ending.exit_code is ExitCode.VALID, record.ending.sentence
     assert "power" in {part.resolved[LIKE] for part in parts(record)}
     kills = (part for part in parts(record) if part.resolved[LIKE] == "kill")
@@ -246,14 +251,14 @@ WITHOUT_EACH = [Without(nodes=(place,), way="hold") for place in (2, 1, 0)]
 
 def test_a_majority_that_no_longer_serves_is_a_violation(tmp_path, monkeypatch):
     allow_elections_until(monkeypatch, 2)
-    record = walked(tmp_path, WITHOUT_EACH * 2, recovery_timeout=3, rate=30)
+    record = walked(tmp_path, WITHOUT_EACH * 2, recovery_timeout=3)
     assert record.ending.exit_code is ExitCode.VIOLATION
     assert "had served without it" in record.ending.sentence
 
 
 def test_a_cluster_that_never_fails_over_passes_with_a_remark(tmp_path, monkeypatch):
     allow_elections_until(monkeypatch, 1)
-    record = walked(tmp_path, WITHOUT_EACH * 2, recovery_timeout=2, rate=30)
+    record = walked(tmp_path, WITHOUT_EACH * 2, recovery_timeout=2)
     assert record.ending.exit_code is ExitCode.VALID, record.ending.sentence
     assert "did not fail over" in record.ending.sentence
 
@@ -261,7 +266,7 @@ def test_a_cluster_that_never_fails_over_passes_with_a_remark(tmp_path, monkeypa
 @pytest.mark.parametrize(("timeouts", "advises"), [("100,300", False), ("1000,1400", True)])
 def test_slow_elections_get_advice(tmp_path, timeouts, advises):
     steps = [hop(0, 1), hop(1, 2), hop(0, 2), hop(0, 1)]
-    record = walked(tmp_path, steps, election_timeout=timeouts, rate=30)
+    record = walked(tmp_path, steps, election_timeout=timeouts)
     assert tallies_of(record.faults)[0].elections == 3
     assert any("election time-out" in remark for remark in record.ending.remarks) == advises
 
@@ -294,7 +299,7 @@ def test_each_kind_of_old_step_is_replayed(tmp_path):
         {"kind": "fail disk", "way": "full"},
         {"kind": "restart", "way": "stop"},
     ]
-    record = walked(tmp_path, steps, rate=30)
+    record = walked(tmp_path, steps)
     assert record.ending.exit_code is ExitCode.VALID, record.ending.sentence
     assert {scene.step for scene in story_of(record.faults)} >= {*range(1, len(steps) + 1)}
 
@@ -309,8 +314,8 @@ def test_each_kind_of_old_step_is_replayed(tmp_path):
     ],
 )
 def test_old_steps_still_show_their_bugs(tmp_path, bug, steps):
-    # With this seed, the node that is behind wins its election.
-    assert seen_by_clients(tmp_path, bug, steps, seed=3) is ExitCode.VIOLATION
+    # With this seed and rate, the node that is behind wins its election.
+    assert seen_by_clients(tmp_path, bug, steps, seed=3, rate=100) is ExitCode.VIOLATION
 
 
 def test_a_refused_action_is_left_out(tmp_path, monkeypatch):
@@ -321,7 +326,7 @@ def test_a_refused_action_is_left_out(tmp_path, monkeypatch):
     monkeypatch.setattr(episodes, "TIME_SHARE", 1)
     monkeypatch.setattr(episodes, "SOMETIMES", 1)
     monkeypatch.setitem(LEFT_OUT, "network", WAYS.keys() - {"hold", "compact"})
-    record = walked(tmp_path, nemesis="walk:network", time_limit=20, rate=30)
+    record = walked(tmp_path, nemesis="walk:network", time_limit=20)
     assert [part.resolved[LIKE] for part in parts(record)].count("snapshot") == 2
 
 

@@ -314,10 +314,11 @@ def test_a_run_is_replayed(samples: Path) -> None:
         assert list(differences(kept, now)) == []
 
 
-def test_a_suite_is_resumed(samples: Path) -> None:
+def test_a_suite_is_resumed(samples: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Runs that are already stored are kept. Only the missing ones are made."""
     then = json.loads((samples / "expected.json").read_text())["suite"]
-    done = harness("suite", "--resume", "--json", "--out", "suite", cwd=samples)
+    monkeypatch.setattr("harness.series.job.TRIALS", 1)  # Shrinking would take most of the time.
+    done = harness("suite", "--resume", "--jobs=1", "--json", "--out", "suite", cwd=samples)
     assert done.returncode == 1, done.stderr
     answer = last_json(done)
     for combination in answer["combinations"]:

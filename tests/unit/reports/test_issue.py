@@ -177,8 +177,8 @@ def test_only_conclusive_replays_of_the_same_system_count(tmp_path: Path) -> Non
 
 
 def test_other_seeds_and_the_shrunk_run_reach_the_report() -> None:
-    options = "--runtime sim --bug local-read-follower --nodes 3 --time-limit 1 --nemesis none"
-    more = "--seed 1 --rate 300 --test-count 2 --keep-going"
+    options = "--runtime sim --bug local-read-follower --nodes 3 --time-limit 0.5 --nemesis none"
+    more = "--seed 1 --rate 300 --test-count 2 --jobs 1 --keep-going"
     CliRunner().invoke(run_command, f"{options} {more}", catch_exceptions=False)
     original = Path("runs/latest").resolve()
     CliRunner().invoke(shrink_command, "runs/latest --runs 3", catch_exceptions=False)

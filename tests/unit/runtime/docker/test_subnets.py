@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import ipaddress
+from functools import cache
 from pathlib import Path
 
 from hypothesis import given
@@ -27,9 +28,15 @@ networks = st.builds(
 )
 
 
+@cache
+def bounds(text: str) -> tuple[int, int]:
+    network = ipaddress.ip_network(text)
+    return int(network[0]), int(network[-1])
+
+
 def overlap(one: str, other: str) -> bool:
-    a, b = ipaddress.ip_network(one), ipaddress.ip_network(other)
-    return int(a[0]) <= int(b[-1]) and int(b[0]) <= int(a[-1])
+    (first, last), (other_first, other_last) = bounds(one), bounds(other)
+    return first <= other_last and other_first <= last
 
 
 @given(st.text(min_size=1), st.lists(networks, max_size=8))
