@@ -39,8 +39,14 @@ test-newcomer:
 	PYTHON=$(PYTHON) .ci/newcomer
 
 # The quick tests of what the newcomer lacks: the compiled core, root and FUSE.
+# These tests use none of the three, so the newcomer's run is enough.
+SAME_FOR_ALL := tests/unit/checker/raft \
+    $(patsubst %,tests/property/test_%.py,diagnosis nemesis_faults nemesis_plans nemesis_shapes \
+        ties timers trace_readings watches) \
+    $(patsubst %,tests/unit/agent/test_%.py,answers calls controls crash_states delayer dns \
+        hold_turns marks netlink nfqueue packet_corruption power_loss rules tcp_proxy tunnels)
 test-core: $(VENV)/.installed-dev
-	$(COMPUTING) -m 'not $(SLOW) and not $(NIGHTLY)' \
+	$(COMPUTING) -m 'not $(SLOW) and not $(NIGHTLY)' $(SAME_FOR_ALL:%=--ignore=%) \
 	    tests/property tests/unit/agent tests/unit/checker tests/unit/histories $(ARGS)
 
 # Each kind of test keeps two cores busy. Side by side, they would only starve the real nodes.
@@ -154,8 +160,7 @@ wheel: $(BIN)/pip
 
 # The long tests, those that depend on chance, and all properties with many new examples. Each part
 # is a target, such as soak-sim. `rest` has all files that no other part names.
-SOAK_diagnosis   := tests/property/test_diagnosis.py
-SOAK_properties  := $(filter-out $(SOAK_diagnosis),$(wildcard tests/property/test_*.py))
+SOAK_properties  := tests/property
 SOAK_seeded-bugs := tests/sim/test_seeded_bugs.py tests/sim/test_triage.py
 SOAK_sim         := $(filter-out $(SOAK_seeded-bugs),$(wildcard tests/sim/test_*.py))
 SOAK_unit        := tests/unit
@@ -167,7 +172,7 @@ SOAK_faults      := tests/faults
 SOAK_servers     := tests/servers tests/compose
 SOAK_databases   := $(patsubst %,tests/systems/test_%.py,mongodb orders played_scripts postgresql transactions)
 SOAK_systems     := $(filter-out $(SOAK_databases),$(wildcard tests/systems/test_*.py))
-NAMED_PARTS := diagnosis properties seeded-bugs sim unit manual cli conformance storage faults servers databases systems
+NAMED_PARTS := properties seeded-bugs sim unit manual cli conformance storage faults servers databases systems
 SOAK_rest := tests $(addprefix --ignore=,$(foreach part,$(NAMED_PARTS),$(SOAK_$(part))))
 SOAK_TESTS := $(addprefix soak-,$(NAMED_PARTS) rest)
 SOAK_RUNS  := soak-raft-docker soak-raft-netns
