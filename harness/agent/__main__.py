@@ -6,7 +6,7 @@
   It passes sockets to the harness over the unix socket FD. The folder HOMES gets a second path.
 - ``harness.agent exported FD`` does the same, and runs each server in an exported image.
 - ``harness.agent guest`` controls servers on a machine of the user.
-- ``harness.agent hello`` prints which faults are possible on this host, and exits.
+- ``harness.agent hello [SHAPER]`` prints which faults are possible on this host, and exits.
 
 The agent ends when its standard input closes, or after SIGTERM, SIGINT or SIGHUP. It then kills the
 servers, ends the containers and removes the resource limits. Containers that the harness did not
@@ -56,15 +56,16 @@ def main(arguments: list[str]) -> int:
             from harness.agent.guest import Guest
 
             guardian.guard(lambda journal: asyncio.run(Guest(journal, *arguments[1:]).serve()))
-        elif arguments == ["hello"]:
+        elif arguments[0] == "hello":
             namespaces.enter()
             Bridge().add_node(1)
-            sys.stdout.write(json.dumps(abilities.why_unavailable()) + "\n")
+            shaper = arguments[1] if arguments[1:] else "auto"
+            sys.stdout.write(json.dumps(abilities.why_unavailable(shaper)) + "\n")
             sys.stdout.flush()
         else:
             log(
                 "usage: harness.agent [cluster [FD [HOMES]] | exported FD | "
-                "guest [SSH_CONNECTION [PATH [SUDO]]] | hello]"
+                "guest [SSH_CONNECTION [PATH [SUDO]]] | hello [SHAPER]]"
             )
             return 2
     except namespaces.CannotIsolate as error:

@@ -87,10 +87,15 @@ class Exported(Agent):
         return self._addresses
 
     def _do_firewall(
-        self, how: str, clients: str = "", observers: Sequence[str] = (), lease: bool = False
+        self,
+        how: str,
+        clients: str = "",
+        observers: Sequence[str] = (),
+        lease: bool = False,
+        shaper: str = "auto",
     ) -> Answer:
         observers = [*observers, *(self._addresses[it] for it in self._project["observers"])]
-        return super()._do_firewall(how, clients, observers, lease)
+        return super()._do_firewall(how, clients, observers, lease, shaper)
 
     def _new_folder(self) -> Path:
         return self._scratch / str(next(self._numbers))

@@ -26,6 +26,7 @@ from harness.agent.machines import Machine
 from harness.agent.network import host_names, rules
 from harness.agent.network.links import addresses_of
 from harness.agent.network.probes import Probes
+from harness.agent.network.tc import devices
 from harness.agent.network.tunnels import Tunnels
 from harness.agent.server import NO_HOME, Agent, Answer
 from harness.agent.servers import limits, services, watchdogs
@@ -93,13 +94,13 @@ class Guest(Agent):
 
     # -- the machine -----------------------------------------------------------------------------
 
-    def _do_hello(self, probe: bool = False) -> Answer:
+    def _do_hello(self, probe: bool = False, shaper: str = "auto") -> Answer:
         """Also returns ``ssh``, ``executable``, ``root``, and the refusal of ``sudo``."""
         answer = super()._do_hello() | {"ssh": self._ssh, "executable": sys.executable}
         answer |= {"root": os.geteuid() == 0, "sudo": self._sudo}
         if probe:
             with _more_time():
-                answer["lacks"] = abilities.why_unavailable(self._guard(lease=True))
+                answer["lacks"] = abilities.why_unavailable(shaper, self._guard(lease=True))
         return answer
 
     def _do_time(self) -> Answer:
@@ -182,6 +183,8 @@ class Guest(Agent):
         found = []
         if rules.remove_all([self._machine(node).netns], dry_run=dry_run):
             found.append(f"{RULES} of {node}")
+        if devices.remove_all(self._machine(node).netns, dry_run=dry_run):
+            found.append(f"tc filters of {node}")
         if any(it.stopped for it in self._service(node).processes()):
             found.append(f"{PAUSE} of {node}")
             if not dry_run:
@@ -211,17 +214,22 @@ class Guest(Agent):
         return rules.Guard(lease, tuple(sorted(self._spared)), forwards)
 
     def _do_firewall(
-        self, how: str, clients: str = "", observers: Sequence[str] = (), lease: bool = True
+        self,
+        how: str,
+        clients: str = "",
+        observers: Sequence[str] = (),
+        lease: bool = True,
+        shaper: str = "auto",
     ) -> Answer:
         for node in self._machines:
             self._record(RULES, node)
         with _more_time():
-            return super()._do_firewall(how, clients, observers, lease)
+            return super()._do_firewall(how, clients, observers, lease, shaper)
 
-    def _do_prepare_shaping(self) -> None:
+    def _do_prepare_shaping(self) -> Answer:
         """During a cut, this work could keep the agent from renewing the lease."""
         with _more_time():
-            self._link_controls().shaper.prepare()
+            return super()._do_prepare_shaping()
 
     # -- servers ---------------------------------------------------------------------------------
 

@@ -18,6 +18,7 @@ from pathlib import Path
 from typing import Any
 
 from harness.agent.network import rules
+from harness.agent.network.tc import devices
 from harness.agent.servers import limits, services
 from harness.agent.servers.processes import SignalFailed
 from harness.agent.tools import Refused, ToolFailed
@@ -119,6 +120,7 @@ async def _undo(kind: str, data: Any) -> None:
             return  # the rules have vanished with their namespace
         try:
             rules.remove_all([netns])
+            devices.remove_all(netns)
         finally:
             os.close(netns)
     elif kind == PAUSE:

@@ -32,6 +32,7 @@ _PR_CAPBSET_DROP = 24
 _PTRACE_SEIZE = 0x4206
 _MFD_CLOEXEC = 1
 _SYS_PIDFD_OPEN = 434
+_SYS_BPF = {"x86_64": 321, "aarch64": 280}
 
 _libc = ctypes.CDLL(None, use_errno=True)
 
@@ -82,6 +83,14 @@ def pidfd_open(pid: int) -> int:
     descriptor: int = _libc.syscall(_SYS_PIDFD_OPEN, pid, 0)
     _check("pidfd_open", min(descriptor, 0))
     return descriptor
+
+
+def bpf(command: int, request: bytes) -> int:
+    """bpf(2). On an unknown processor it fails with ENOSYS."""
+    number = _SYS_BPF.get(os.uname().machine, -1)
+    result: int = _libc.syscall(number, command, request, len(request))
+    _check("bpf", min(result, 0))
+    return result
 
 
 def in_mount_namespace(pid: int | None, act: Callable[[], None]) -> None:

@@ -189,7 +189,7 @@ class Agent:
 
     # -- the cluster -----------------------------------------------------------------------------
 
-    def _do_hello(self, probe: bool = False) -> Answer:
+    def _do_hello(self, probe: bool = False, shaper: str = "auto") -> Answer:
         """Returns ``protocol``, ``python`` and ``network`` (``own`` or ``host``).
 
         With ``probe``, ``lacks`` says for each tool why it does not work here, or null if it works.
@@ -199,7 +199,7 @@ class Agent:
             "python": platform.python_version(),
             "network": "own" if self._bridge is not None else "host",
         }
-        return answer | {"lacks": abilities.why_unavailable()} if probe else answer
+        return answer | {"lacks": abilities.why_unavailable(shaper)} if probe else answer
 
     def _do_build(
         self,
@@ -261,20 +261,26 @@ class Agent:
     # -- links -----------------------------------------------------------------------------------
 
     def _do_firewall(
-        self, how: str, clients: str = "", observers: Sequence[str] = (), lease: bool = False
+        self,
+        how: str,
+        clients: str = "",
+        observers: Sequence[str] = (),
+        lease: bool = False,
+        shaper: str = "auto",
     ) -> Answer:
         """Prepares the firewall once.
 
         Returns ``why`` the agent chose its tool. ``how`` is ``auto``, ``nft`` or ``iptables``.
         ``clients`` are addresses, separated by commas. Nodes without a majority cannot receive from
         the ``observers``. With ``lease``, all rules expire unless the agent renews them.
+        ``shaper`` is ``auto``, ``nfqueue`` or ``tc``.
         """
         if self._links is not None:
             raise Refused("the firewall exists already")
         others = {CLIENTS: clients.split(",") if clients else [], OBSERVERS: observers}
         nodes = list(self._machines.values())
         guard = replace(self._guard(lease=lease), translates=bool(self._localhost))
-        self._links = Links(nodes, how, {**self._peers, **others}, guard)
+        self._links = Links(nodes, how, {**self._peers, **others}, guard, shaper)
         if self._localhost:
             localhost.share(self._links.tool, clients, self._localhost)
             for machine in nodes:  # A probe may have got a port that is reserved now.
@@ -343,6 +349,10 @@ class Agent:
         """
         return {"nodes": await self._link_controls().connections(listen_s)}
 
+    def _do_prepare_shaping(self) -> Answer:
+        """Does the slow part of the first ``shape``. If tc shapes the links, returns ``why``."""
+        return {"why": self._link_controls().prepare_shaper()}
+
     def _do_shape(self, links: list[tuple[str, str, dict[str, Any]]]) -> None:
         """Gives the ``links``, [[from, to, behaviour], …], a behaviour.
 
@@ -353,21 +363,21 @@ class Agent:
 
     def _do_let_go(self, link: Link, packets: int | None) -> None:
         """Forwards the oldest packets that wait because of ``holds``."""
-        self._link_controls().shaper.release(self._link(*link), packets)
+        self._link_controls().queueing.release(self._link(*link), packets)
 
     def _do_gates(self, links: list[tuple[str, str, list[object]]]) -> Answer:
         """Gives ``gated`` links an order. Returns ``links`` [[from, to, waiting messages], …]."""
         orders = {self._link(source, to): order for source, to, order in links}
-        waiting = self._link_controls().shaper.set_gates(orders)
+        waiting = self._link_controls().queueing.set_gates(orders)
         return {"links": [[*link, count] for link, count in waiting.items()]}
 
     def _do_trap(self, services: dict[str, str], traps: dict[str, object]) -> Answer:
         """Sets the traps for calls. Returns the calls that were ``seen`` and ``caught``."""
-        return self._link_controls().shaper.calls("obey", services, traps)
+        return self._link_controls().queueing.calls("obey", services, traps)
 
     def _do_last_calls(self, node: str) -> Answer:
         """Returns a node's latest ``calls``: [[name, data in hexadecimal], …]."""
-        return self._link_controls().shaper.calls("last_calls", node)
+        return self._link_controls().queueing.calls("last_calls", node)
 
     def _do_shaped(self) -> Answer:
         """Returns the counts since ``firewall``: ``links`` [[from, to, counts], …]."""

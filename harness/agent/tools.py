@@ -1,4 +1,4 @@
-"""Runs the command-line tools for the kernel's firewall: nft and iptables."""
+"""Runs the command-line tools for the kernel's network: nft, iptables and tc."""
 
 from __future__ import annotations
 

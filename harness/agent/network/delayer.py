@@ -45,14 +45,12 @@ from harness.agent.network.calls import Calls
 from harness.agent.network.gates import Gate
 from harness.agent.network.nfqueue import Packet, addresses, packets, verdict
 from harness.agent.network.packet_corruption import ip_header, with_checksum, with_flipped_bit
-from harness.agent.network.probes import probed_port
+from harness.agent.network.probes import UNUSED_PORT, probed_port
 from harness.agent.network.segments import segment_of
 
 _RECEIVE = 1 << 17
 """The size of the receive buffer, in bytes. Every message of the kernel about a packet fits."""
 _BATCH = 128
-_PROBED_PORT = 1
-"""The harness connects to this unused port to measure the delay of clients."""
 BUFFER_NS = 500_000_000
 """How long a packet may wait at most until a link with a rate limit sends it.
 
@@ -317,7 +315,7 @@ class _NodeQueue(IncomingLinks):
                 self._send_verdict(verdict(packet, accept=True))
 
         if delay_ns and not is_answer and (segment := segment_of(packet)):
-            counts["requests"] += segment.port != _PROBED_PORT
+            counts["requests"] += segment.port != UNUSED_PORT
         self._forward_later(CLIENTS, forward, now_ns, delay_ns)
 
     def _fate(self, senders: Sequence[str], size: int, now_ns: int) -> Fate:

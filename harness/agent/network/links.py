@@ -15,9 +15,11 @@ from itertools import product
 
 from harness.agent import machines
 from harness.agent.machines import CLIENTS, Behaviour, Link, Machine
-from harness.agent.network import contacts, rules
-from harness.agent.network.queueing import Shaper
+from harness.agent.network import contacts, queueing, rules
 from harness.agent.network.ruleset import Rules, Senders, uses_ipv6
+from harness.agent.network.tc import devices
+from harness.agent.network.tc import shaper as tc
+from harness.agent.tools import ToolFailed
 
 OBSERVERS = "the observers"
 """The name that stands for all services that watch the nodes, such as Redis Sentinels."""
@@ -37,9 +39,9 @@ class Links:
     """The firewall, and what shapes the links."""
 
     def __init__(
-        self, nodes: Sequence[Machine], how: str, others: Senders, guard: rules.Guard
+        self, nodes: Sequence[Machine], how: str, others: Senders, guard: rules.Guard, shaper: str
     ) -> None:
-        """Prepares the firewall ``how``.
+        """Prepares the firewall ``how``. The ``shaper`` is prepared when it is needed.
 
         ``others`` has the addresses of clients, of observers, and of the nodes of other agents.
         Observers stay with the majority in a partition.
@@ -62,9 +64,13 @@ class Links:
         tool, reasons = rules.pick(rules.CUT, how, ipv6=ipv6, guard=guard)
         if guard.lease:  # a killed agent may have left its rules
             rules.remove_all([it.netns for it in nodes], [tool, tool.for_ipv6()][: 1 + ipv6])
+            for machine in nodes:
+                devices.remove_all(machine.netns)
         self.tool = tool
         self.firewall = Rules(tool, rules.CUT, nodes, self._senders)
-        self.shaper = Shaper(nodes, self._senders, guard)
+        self.queueing = queueing.Shaper(nodes, self._senders, guard)
+        self.shaper: queueing.Shaper | tc.TcShaper = self.queueing
+        self._wanted_shaper = shaper
         self.why = f"{tool.name} in each node" + (", for IPv4 and IPv6" if ipv6 else "")
         self.why += f" ({reasons})" if reasons else ""
 
@@ -103,10 +109,39 @@ class Links:
         asked = (contacts.describe(it, nodes, self._guard, listen_s) for it in own.values())
         return dict(zip(own, await asyncio.gather(*asked)))
 
+    def prepare_shaper(self) -> str:
+        """Chooses what shapes the links. If it has just chosen tc, returns a line that says why.
+
+        Raises:
+            ToolFailed, OSError: the wanted shaper does not work here.
+        """
+        if self.shaper is not self.queueing:
+            return ""
+        reason = "as asked" if self._wanted_shaper == "tc" else self._try_queueing()
+        if reason is None:
+            return ""
+        if failure := tc.why_unavailable(self._guard):
+            raise ToolFailed(failure if self._wanted_shaper == "tc" else f"{reason}; {failure}")
+        self.shaper = tc.TcShaper([*self._machines.values()], self._senders, self._guard)
+        return f"tc in each node ({reason})"
+
+    def _try_queueing(self) -> str | None:
+        """Prepares NFQUEUE, or returns why tc has to replace it."""
+        try:
+            self.queueing.prepare()
+        except (ToolFailed, OSError):
+            if self._wanted_shaper != "auto" or not queueing.why_unavailable(self._guard):
+                raise
+            self.queueing.remove()
+            return "NFQUEUE does not work here"
+        return None
+
     def shape(self, links: Mapping[Link, Behaviour]) -> None:
         """Sets the behaviour of these links, and removes it from all others."""
         if self._current_senders(self._stopped()) != self._senders:
             self.update()
+        if links:
+            self.prepare_shaper()
         self.shaper.shape(links)
 
     def move(self, others: Senders) -> None:

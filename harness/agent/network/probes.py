@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import itertools
-import re
 import socket
 import time
 from collections.abc import Sequence
@@ -17,13 +16,19 @@ from harness.agent.machines import Link, Machine, ipv6_addresses, node_of, ports
 _IP_FREEBIND = 15
 _REMEMBERED = 4096
 """How many arrivals are kept. A datagram may arrive before the request that waits for it."""
-_OF_PORT = re.compile(rb"(?:there|echo) -?[0-9]+ ([0-9]{1,5})")
+MAX_BYTES = 64
+PORT_MARK = b"quorum-port:"
+"""A probe of a port begins with this and the port in two bytes, where a filter of tc finds them."""
+_PORT_END = len(PORT_MARK) + 2
+UNUSED_PORT = 1
+"""The harness connects to this port to measure the delay of clients."""
 
 
 def probed_port(datagram: bytes) -> int | None:
     """The port whose packets a probe stands for. None if the datagram is no such probe."""
-    match = _OF_PORT.fullmatch(datagram)
-    return int(match[1]) if match else None
+    if not datagram.startswith(PORT_MARK):
+        return None
+    return int.from_bytes(datagram[len(PORT_MARK) : _PORT_END], "big")
 
 
 class Probes:
@@ -80,7 +85,7 @@ class Probes:
         source, to = node_of(link[0]), link[1]
         datagram = b"%s %d" % (kind, number)
         if ports := ports_of(link[0]):
-            datagram += b" %d" % ports[0].start
+            datagram = PORT_MARK + ports[0].start.to_bytes(2, "big") + datagram
         addresses: dict[IPv6Network | None, tuple[str, int]] = (
             {network: it.getsockname() for network, it in self._sockets[to].items()}
             if to in self._sockets
@@ -119,11 +124,12 @@ class Probes:
     def _receive(self, node: str, receiver: socket.socket) -> None:
         # On the user's machines, other programs may send anything to the port.
         with suppress(OSError, ValueError):
-            data, sender = receiver.recvfrom(64)
+            data, sender = receiver.recvfrom(MAX_BYTES)
             now = time.monotonic_ns()
-            kind, digits, *port = data.split(b" ")
+            port = data[:_PORT_END] if probed_port(data) else b""
+            kind, digits = data.removeprefix(port).split(b" ")
             number = int(digits)
             if kind == b"echo":
-                receiver.sendto(b" ".join((b"there", digits, *port)), sender)
+                receiver.sendto(port + b"there " + digits, sender)
             elif not (arrival := self._arrival(node, number)).done():
                 arrival.set_result(now)

@@ -41,7 +41,7 @@ LEASE_S = 5
 SURE_LEASE_S = LEASE_S - 1
 """How long they apply at least. iptables knows only whole seconds, and includes the last one."""
 
-_NEIGHBOUR_DISCOVERY = (135, 136)
+NEIGHBOUR_DISCOVERY = (135, 136)
 """The ICMPv6 types that do for IPv6 what ARP does for IPv4. They always pass, as ARP does.
 
 Otherwise a cut in one direction would also stop the other direction.
@@ -113,7 +113,7 @@ class Nft:
         """Returns the text that replaces the rules. ``nft`` applies it as one transaction."""
         family, table = self._family, f"{self._family} quorum_{purpose}"
         tcp = "ip protocol tcp" if self.version == 4 else "meta l4proto tcp"
-        rules = [f"icmpv6 type {it} accept" for it in _NEIGHBOUR_DISCOVERY if self.version == 6]
+        rules = [f"icmpv6 type {it} accept" for it in NEIGHBOUR_DISCOVERY if self.version == 6]
         rules += [f"tcp {end}port {it} accept" for it in self.guard.spared for end in "sd"]
         lease = f"{family} daddr @leased " if self.guard.lease else ""
         rules += [
@@ -220,7 +220,7 @@ class Iptables:
 
         The chains that count packets are not replaced, so they keep their counters.
         """
-        passing = _NEIGHBOUR_DISCOVERY if self.version == 6 else ()
+        passing = NEIGHBOUR_DISCOVERY if self.version == 6 else ()
         rules = [f"-A QUORUM -p ipv6-icmp --icmpv6-type {it} -j RETURN\n" for it in passing]
         spared = [f"--{end}port {it}" for it in self.guard.spared for end in "sd"]
         rules += [f"-A QUORUM -p tcp {it} -j RETURN\n" for it in spared]
