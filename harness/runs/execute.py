@@ -93,7 +93,7 @@ def run_once(
     with closing(Console()) as console:
         record = run_quietly(run, out, console, stop=stop)
         if reason := doubt(record):
-            record = replace(record, ending=with_doubt(record.ending, reason))
+            record = replace(record, ending=with_doubt(record, reason))
             save_judgement(record.folder, record.ending, record.results, record.digest)
         console(RunEnded())
         is_due = record.ending.outcome is RunOutcome.BROKEN and accepted.concerns(run.plan.spec)

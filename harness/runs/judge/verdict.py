@@ -62,6 +62,10 @@ def ending(
     few faults or operations; an undecided check. If none applies, the run passed.
     """
     ended = replace(_outcome(record, results, trouble), remarks=remarks(record, results))
+    return _naming_simulation(ended, record)
+
+
+def _naming_simulation(ended: Ending, record: RunRecord) -> Ending:
     is_verdict = ended.outcome not in (RunOutcome.INTERRUPTED, *_FAILED_TO_RUN)
     if is_verdict and record.plan and record.plan.simulated:
         sentence = re.sub(r"^(The|An?|No) ", lambda word: word[0].lower(), ended.sentence)
@@ -189,12 +193,13 @@ def ending_again(record: RunRecord, results: Sequence[CheckResult]) -> Ending:
     return new
 
 
-def with_doubt(ended: Ending, reason: str) -> Ending:
+def with_doubt(record: RunRecord, reason: str) -> Ending:
     """Adds a reason why a run tested too little. Only a pass changes its outcome."""
+    ended = record.ending
     found = replace(ended.adequacy, reasons=(*ended.adequacy.reasons, reason))
     if ended.outcome is RunOutcome.PASSED:
         new = Ending.of(RunOutcome.INCONCLUSIVE, f"The run tested too little: {reason}", found)
-        return replace(new, remarks=ended.remarks)
+        return _naming_simulation(replace(new, remarks=ended.remarks), record)
     if ended.otherwise is ExitCode.VALID:
         words = f"The run tested too little: {reason}"
         return _with_otherwise(ended, Ending.of(RunOutcome.INCONCLUSIVE, words))

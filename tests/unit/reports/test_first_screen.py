@@ -106,13 +106,18 @@ def test_the_first_screen_has_the_one_command_that_helps_most():
 
 def test_the_next_step_fits_the_reason_of_an_inconclusive_run():
     def after(**changes) -> str:
-        return next_step(replace(run, ending=with_doubt(run.ending, "too little"), **changes))
+        return next_step(replace(run, ending=with_doubt(run, "too little"), **changes))
 
     run = records.valid()
     assert "--time-limit 120" in after()
     assert "--nemesis none" in after(history=History(()))
     in_vain = replace(run.faults[0], bit=Proof(False, "no packets"))
     assert "--time-limit" not in after(faults=(in_vain,))
+
+
+def test_a_doubt_about_a_simulated_run_names_the_simulation():
+    doubted = with_doubt(with_plan(records.valid(), simulated=True), "no step fitted.")
+    assert doubted.sentence == "In the simulation, the run tested too little: no step fitted."
 
 
 def test_the_next_step_after_a_weak_isolation_level_is_a_stronger_one():
