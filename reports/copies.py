@@ -5,10 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from harness.analysis.operation_context import culprit_of, end_of, named_by
-from harness.core.findings import Severity, finding
-from harness.core.history.steps import only_reads
-from harness.core.operations import Operation, Outcome, written
+from harness.analysis.operation_context import culprit_of, end_of, write_of
+from harness.core.operations import Operation
 from harness.core.results.copies import TRACES, Copies, Copy, WriteCopies
 from harness.core.run import RunRecord
 from harness.core.verdict import Anomaly
@@ -72,28 +70,6 @@ def dots(copies: Copies, step_ns: int) -> list[Dot]:
     return [*found.values()]
 
 
-def write_of(record: RunRecord, anomaly: Anomaly) -> Operation | None:
-    """The last write of a proof that was acknowledged before the wrong answer was asked for.
-
-    A write that this answer lacks is preferred.
-    """
-    culprit = culprit_of(record, anomaly)
-    is_about_order = anomaly.transactions and finding(anomaly.kind).severity > Severity.DIFFERENT
-    if culprit is None or is_about_order:
-        return None
-    done = (call for call in named_by(record, anomaly) if call.outcome is Outcome.OK)
-    writes = (call for call in done if not only_reads(call.call) and end_of(call) < culprit.start)
-    writes = (call for call in writes if not _is_summed(call, culprit))
-    shown = culprit.result if isinstance(culprit.result, tuple) else (culprit.result,)
-    return max(writes, key=lambda call: (written(call) not in shown, end_of(call)), default=None)
-
-
-def _is_summed(write: Operation, read: Operation) -> bool:
-    """A wrong sum does not show which of its parts is missing."""
-    is_amount = write.call.f == "add" and isinstance(read.result, int)
-    return is_amount or write.call.f in ("increment", "inc", "transfer")
-
-
 def name_in(anomaly: Anomaly, operation: Operation) -> str:
     """What the proof calls one of its operations: ``①`` or ``T1``."""
     names = {shown.index: shown.name for shown in anomaly.transactions}
@@ -116,13 +92,13 @@ class FollowedWrite:
     def of(cls, record: RunRecord, anomaly: Anomaly) -> FollowedWrite | None:
         """None if the proof has no write whose copies were counted."""
         write, culprit = write_of(record, anomaly), culprit_of(record, anomaly)
-        if not (write and culprit and (copies := copies_of(record))):
+        if not (write and culprit and (copies := copies_of(record)) and copies.writes):
             return None
-        if write.index not in copies.writes:
+        if not (seen := copies.writes.get(write.index) or copies.doubtful.get(write.index)):
             return None
         return cls(
             name_in(anomaly, write),
-            copies.writes[write.index],
+            seen,
             name_in(anomaly, culprit),
             culprit,
             copies.nodes,

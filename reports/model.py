@@ -6,7 +6,13 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from harness.analysis.operation_context import circumstances, culprit_of, end_of, restarted_by
+from harness.analysis.operation_context import (
+    circumstances,
+    culprit_of,
+    end_of,
+    restarted_by,
+    write_of,
+)
 from harness.core.aims import takes_turns
 from harness.core.faults import FaultRecord, called_during
 from harness.core.findings import Severity, finding
@@ -26,7 +32,7 @@ from harness.core.walks import story_of, tried_situations, walks_of
 from harness.privacy.public import public_record
 from harness.reports import findings
 from harness.reports.commands import Command, commands_for
-from harness.reports.copies import FollowedWrite, write_of
+from harness.reports.copies import FollowedWrite
 from harness.reports.counterexample import MOST_DRAWN, Counterexample, counterexample_of
 from harness.reports.figures import is_mismatch
 from harness.reports.isolation import Isolation, Proof, isolation_of

@@ -7,8 +7,10 @@ from collections.abc import Sequence
 from harness.analysis.reachability import isolations
 from harness.core import findings
 from harness.core.faults import Effect, FaultRecord
+from harness.core.findings import Severity, finding
 from harness.core.history.columns import having, of_form
-from harness.core.operations import Operation, Outcome
+from harness.core.history.steps import only_reads
+from harness.core.operations import Operation, Outcome, written
 from harness.core.run import RoleSpan, RunRecord
 from harness.core.units import show_ms
 from harness.core.verdict import Anomaly
@@ -112,6 +114,34 @@ def cut_off_since(record: RunRecord, node: str, at_ns: int) -> int | None:
 def named_by(record: RunRecord, anomaly: Anomaly) -> Sequence[Operation]:
     """The operations that the anomaly names."""
     return having(record.history.operations, "index", anomaly.operations)
+
+
+def write_of(record: RunRecord, anomaly: Anomaly) -> Operation | None:
+    """The last write of a proof that was acknowledged before the wrong answer was asked for.
+
+    A write that this answer lacks is preferred.
+    """
+    culprit = culprit_of(record, anomaly)
+    is_about_order = anomaly.transactions and finding(anomaly.kind).severity > Severity.DIFFERENT
+    if culprit is None or is_about_order:
+        return None
+    done = (call for call in named_by(record, anomaly) if call.outcome is Outcome.OK)
+    writes = (call for call in done if not only_reads(call.call) and end_of(call) < culprit.start)
+    writes = (call for call in writes if not _is_summed(call, culprit))
+    return max(
+        writes, key=lambda call: (not has_returned(culprit, call), end_of(call)), default=None
+    )
+
+
+def has_returned(read: Operation, write: Operation) -> bool:
+    """Whether an answer is the value of a write, or contains it."""
+    return written(write) in (read.result if isinstance(read.result, tuple) else (read.result,))
+
+
+def _is_summed(write: Operation, read: Operation) -> bool:
+    """A wrong sum does not show which of its parts is missing."""
+    is_amount = write.call.f == "add" and isinstance(read.result, int)
+    return is_amount or write.call.f in ("increment", "inc", "transfer")
 
 
 def shows_data(operation: Operation) -> bool:

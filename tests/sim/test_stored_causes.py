@@ -51,6 +51,14 @@ def test_the_cause_is_stored_and_an_old_run_gets_the_same(broken: Path, tmp_path
     assert triage(load_run(as_stored_earlier(broken, tmp_path))).ending.cause == cause
 
 
+def test_the_cause_cites_the_write_of_the_proof(tmp_path: Path) -> None:
+    options = {"nemesis": "none", "workload": "set", "nodes": 3, "time_limit": 2, "seed": 1}
+    record = load_run(harness.run(runtime="sim", bug="early-ack", out=tmp_path, **options).folder)
+    write, read = record.copies.short[-1].operation, record.history.operations[-1]
+    loss = Anomaly(findings.LOST_ELEMENT, "", (write.index, read.index), read.index)
+    assert f"entry {write.position} " in likely_cause(record, loss).evidence[0]
+
+
 def test_old_anomalies_get_their_nodes(broken: Path, tmp_path: Path) -> None:
     crash = {"kind": findings.SERVER_CRASHED, "sentence": "n3 crashed: no answer from n1"}
     stall = {"kind": findings.NO_SERVICE_AT_A_NODE, "sentence": "n2 served none of 9 reads in 4 s"}

@@ -10,6 +10,7 @@ from typing import TypeAlias
 
 from harness.checker.raft.rules.files import Files
 from harness.checker.raft.saved import Saved
+from harness.core.operations import Operation
 from harness.traces.node import DurableLog, NodeView
 from harness.traces.reader import TraceLine
 from harness.traces.replay import Replay
@@ -95,8 +96,10 @@ class Cluster(Replay[Node]):
         top: the highest index that a leader has committed.
         configs: (index, term) of a configuration's entry → its voters, and when it was appended.
         committed_configs: the committed configurations, in order.
+        followed: the write of the proof that is to be explained, if it has one.
     """
 
+    followed: Operation | None = None
     has_messages: bool = False
     leaders: dict[int, Leader] = field(default_factory=dict)
     commits: dict[int, Commit] = field(default_factory=dict)
@@ -115,6 +118,13 @@ class Cluster(Replay[Node]):
             if line.e not in DETAILS:
                 node.recent.append(step)
         super().line(line)
+
+    def is_followed(self, entries: range) -> bool:
+        """Whether the write of the proof is in progress, and has one of these indices."""
+        write, now_ns = self.followed, self.current[0]
+        if write is None or write.position is None or write.position not in entries:
+            return False
+        return write.start - self.uncertainty_ns <= now_ns <= (write.end or 0) + self.uncertainty_ns
 
     def committed_term(self, index: int) -> int | None:
         """The term of the committed entry at ``index``, if it is known."""

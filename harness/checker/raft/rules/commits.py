@@ -107,6 +107,7 @@ class Commits(Rules):
             f"committed entry {index} of term {term} when {share(valid, voters)} {did}.",
             miscounted(others, valid, len(voters)),
             unless=lambda: not cluster.has_messages and is_majority(had | having(), *tried),
+            entries=range(node.commit + 1, index + 1),
         )
 
     def on_ack(self, _t: int, node: Node, line: Fields) -> None:
@@ -122,4 +123,4 @@ class Commits(Rules):
         if not is_safe():
             did = f"acknowledged entry {index} while its commit index was {node.commit}, and "
             did += f"{share(self._on_disk(index, term) & {*voters}, voters)} had it on disk."
-            self.report(Rule.COMMIT_FIRST, did, unless=is_safe)
+            self.report(Rule.COMMIT_FIRST, did, unless=is_safe, entries=range(index, index + 1))

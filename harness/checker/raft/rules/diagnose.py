@@ -10,7 +10,14 @@ from collections.abc import Sequence
 from dataclasses import replace
 from math import inf
 
-from harness.analysis.operation_context import STALLS, culprit_of, in_traces, named_by
+from harness.analysis.operation_context import (
+    STALLS,
+    culprit_of,
+    end_of,
+    in_traces,
+    named_by,
+    write_of,
+)
 from harness.checker.explain.doubts import first_crash
 from harness.checker.raft.rules.ballots import Ballots
 from harness.checker.raft.rules.cluster import Cluster, Node
@@ -63,6 +70,7 @@ def first_breach(record: RunRecord, anomaly: Anomaly) -> Breach | None:
     until = record.duration_ns if anomaly.at_ns is None else anomaly.at_ns
     nodes = {name: Node(name) for name in record.plan.nodes}
     cluster = Cluster(nodes, record.origin_ns, record.uncertainty_ns)
+    cluster.followed = write_of(record, anomaly)
     events = Coincidences(cluster, record)
     requests, states = Requests(cluster, record), States(cluster, record, events)
     ballots = Ballots(cluster, record)
@@ -163,11 +171,13 @@ def replay(
     cluster.watch(cluster.saved, *rules, cluster)
     error, count, most = record.uncertainty_ns, 0, inf if reads_all else MOST_LINES
     end_ns, is_found = until_ns + 2 * error + STEP_NS, False
+    followed_ns = end_of(cluster.followed) + 2 * error + STEP_NS if cluster.followed else -inf
     try:
         with gc_disabled():
             for count, line in enumerate(merged(record.traces, record.machine_clocks)):
                 t = line.t - record.origin_ns
-                if not (is_found or reads_all) and (t > end_ns or count % 1024 == 0):
+                is_due = t > end_ns or (t > followed_ns and count % 1024 == 0)
+                if is_due and not (is_found or reads_all):
                     is_found = any(it.found for it in rules)
                     most = count + FURTHER_LINES if is_found else most
                 if count >= most or (t > end_ns and not is_found):

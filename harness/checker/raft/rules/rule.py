@@ -63,6 +63,7 @@ class Breach:
         node: the node that made the step, if it is known.
         evidence: what the node did, as sentences.
         lines: the last lines in the node's trace.
+        is_of_proof: whether the step concerns the write of the proof.
     """
 
     rule: Rule
@@ -71,6 +72,7 @@ class Breach:
     evidence: str
     hints: Sequence[Hint] = ()
     lines: Sequence[Step] = ()
+    is_of_proof: bool = False
 
     def cause(self) -> Cause:
         """Describes the breach."""
@@ -98,7 +100,10 @@ def _line(line: Fields) -> str:
 
 
 def typical(breaches: Sequence[Breach]) -> Breach:
-    """The first breach with the hints that most breaches have, without its other hints."""
+    """The first breach with the hints that most breaches have, without its other hints.
+
+    A breach with the write of the proof is preferred to earlier ones.
+    """
     counts = Counter((it.id, it.strength) for breach in breaches for it in breach.hints)
     usual = {
         name: strength
@@ -106,7 +111,10 @@ def typical(breaches: Sequence[Breach]) -> Breach:
         if count >= AGREEMENT * len(breaches) or strength is Strength.SURE
     }
     shown = {name for name, it in usual.items() if it is not Strength.WEAK} or {*usual}
-    first = max(breaches, key=lambda breach: sum(it.id in shown for it in breach.hints))
+    first = max(
+        breaches,
+        key=lambda breach: (sum(it.id in shown for it in breach.hints), breach.is_of_proof),
+    )
     return replace(first, hints=[it for it in first.hints if it.id in shown])
 
 
@@ -143,19 +151,21 @@ class Rules:
         evidence: str,
         hints: Sequence[Hint] = (),
         unless: Callable[[], bool] | None = None,
+        entries: range = range(0),
     ) -> None:
         """Records that the current line breaks a rule. ``evidence`` follows the node's name.
 
         Pass ``unless`` if an event of another node could refute it. Because of the clock error,
-        this event may still come. ``unless`` returns whether it has come.
+        this event may still come. ``unless`` returns whether it has come. ``entries`` are the
+        indices that the step commits or acknowledges.
         """
         t, name = self.cluster.current
-        breach = Breach(
-            rule, t, name, f"{name} {evidence}", hints, self.cluster.nodes[name].lines()
-        )
+        lines, is_of_proof = self.cluster.nodes[name].lines(), self.cluster.is_followed(entries)
+        breach = Breach(rule, t, name, f"{name} {evidence}", hints, lines, is_of_proof)
         self.cluster.suspect(t, unless, lambda: self.keep(breach))
 
     def keep(self, breach: Breach) -> None:
         """Adds a breach to :attr:`found`."""
-        if len(alike := self.found.setdefault(breach.rule.id, [])) < MOST:
+        alike = self.found.setdefault(breach.rule.id, [])
+        if len(alike) < MOST or breach.is_of_proof:
             alike.append(breach)
