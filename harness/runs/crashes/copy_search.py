@@ -3,8 +3,9 @@
 All nodes return to the moment of its acknowledgement, and lose their power. A majority without the
 write starts first. Only the usual checks decide, so a wrong count causes no false alarm.
 
-Two repairs test the cause. If the same crash does no harm when all written data is kept, a sync is
-missing. If it does none a moment later, the answer has come before the copies.
+The recording suggests the cause, if no node of that majority had synced the write. A repair tests
+it: the same crash must do no harm when all written data is kept, or else a moment later. The repair
+alone proves too little, because it also hides a wrong election, and a try can pass by chance.
 """
 
 from __future__ import annotations
@@ -19,7 +20,7 @@ from harness.core.capabilities.crash_states import KILL, UNSYNCED, CrashState
 from harness.core.capabilities.marks import DiskMarks, SeenMarks, Sighting
 from harness.core.findings import Severity, finding
 from harness.core.results import causes
-from harness.core.results.copies import POWER_LOSS, Copies, WriteCopies
+from harness.core.results.copies import DISKS, POWER_LOSS, Copies, WriteCopies
 from harness.core.results.crash_findings import Diagnosis
 from harness.core.run import RunRecord
 from harness.core.units import SECOND
@@ -32,7 +33,7 @@ from harness.runs.crashes.diagnoses import KILLS, POWER
 from harness.runs.crashes.lives import save_logs
 from harness.runs.crashes.search import DATA_OUTSIDE, Search
 from harness.runs.crashes.servers import Servers
-from harness.runs.crashes.slow_majority import Round, SlowMajority
+from harness.runs.crashes.slow_majority import SLOW_SYNC_NS, Round, SlowMajority
 from harness.runs.crashes.timeline import JOIN, READ, START, WRITE, Life, Moment, Timeline
 from harness.runs.marks.counting import MarksRefused
 from harness.runs.marks.values import MarkTable
@@ -46,15 +47,16 @@ LEAST_START_S = 3.0
 UNSYNCED_ANSWER = Diagnosis(
     "writes are acknowledged before a majority has synced them",
     "sync at a majority before the answer",
-    "A write was acknowledged before a majority had synced it. The same crash does no harm if "
-    f"the disks keep all that was written. {causes.ADVICE[causes.NOT_ON_DISK]}",
+    "A write was acknowledged before a majority had synced it. A power loss at that moment "
+    "loses it, but a crash that keeps unsynced data does not. "
+    f"{causes.ADVICE[causes.NOT_ON_DISK]}",
     POWER,
 )
 UNREPLICATED_ANSWER = Diagnosis(
     causes.TITLES[causes.UNREPLICATED],
     "write at a majority before the answer",
-    "A write was acknowledged before it had reached the files of a majority. The same crash does "
-    f"no harm a moment later. {causes.ADVICE[causes.UNREPLICATED]}",
+    "A write was acknowledged before it had reached the files of a majority. A crash at that "
+    f"moment loses it, but a slightly later one does not. {causes.ADVICE[causes.UNREPLICATED]}",
     KILLS,
 )
 
@@ -66,6 +68,7 @@ class CopySearch(Search):
         super().__init__(servers, first, (0, 1))
         self._folder, self._run = folder, cast(SystemRun, servers.run)
         self._seen = SeenMarks()
+        self._copies = Copies(DISKS, (), {})
         self._suspects: list[Round] = []
         servers.times_s[START].append(max(LEAST_START_S, -first.steps[0][0] / SECOND))
 
@@ -89,8 +92,8 @@ class CopySearch(Search):
         elif not any(view.files[view.ready_position() :] for view in map(first.of, servers.nodes)):
             self.tally.obstacle = DATA_OUTSIDE
         else:
-            copies = copies_on_disks(self._seen, first.history().operations, first.origin_ns)
-            self._suspects = suspects(steps.rounds, copies, servers.nodes)
+            self._copies = copies_on_disks(self._seen, first.history().operations, first.origin_ns)
+            self._suspects = suspects(steps.rounds, self._copies, servers.nodes)
             self.tally.states = len(self._suspects)
 
     async def explore(self, is_over: Callable[[], bool]) -> None:
@@ -121,8 +124,6 @@ class CopySearch(Search):
         """Keeps the finding, if a repair passes. Otherwise the return itself may do the harm."""
         assert last.failure
         kept = await self._try(self._crash(suspect, KILL, last.cut_ns), last, patient=True)
-        diagnosis = UNREPLICATED_ANSWER if kept.failure else UNSYNCED_ANSWER
-        is_tested = _lacks_data(last) and (not kept.failure or _lacks_data(kept))
         if kept.failure:
             later = await self._try(
                 self._crash(suspect, KILL, suspect.quiet_ns), last, patient=True
@@ -130,7 +131,10 @@ class CopySearch(Search):
             if later.failure:
                 self.tally.obstacle = NO_RETURN.replace("--nemesis crash", "--nemesis unsynced")
                 return
-        await self._keep(last, diagnosis if is_tested else guess("a power loss of all nodes"))
+        repaired = UNREPLICATED_ANSWER if kept.failure else UNSYNCED_ANSWER
+        is_loss = _lacks_data(last) and (not kept.failure or _lacks_data(kept))
+        is_tested = is_loss and repaired in shown_causes(suspect, self._copies)
+        await self._keep(last, repaired if is_tested else guess("a power loss of all nodes"))
         self._save(after_power_loss(self._seen, last.origin_ns + last.cut_ns))
 
     def use_marks_of(self, then: RunRecord) -> None:
@@ -163,15 +167,31 @@ def suspects(rounds: Sequence[Round], copies: Copies, nodes: Sequence[str]) -> l
     def with_majority(one: Round) -> Round:
         if not (write := counted(one)):
             return one
-        order = sorted(nodes, key=lambda node: (node in write.durable, node not in one.slow))
+        order = sorted(
+            nodes,
+            key=lambda node: (node in write.durable, node in write.written, node not in one.slow),
+        )
         return one._replace(slow=tuple(order[: len(one.slow)]))
 
-    def rank(one: Round) -> tuple[bool, bool, int]:
-        return is_safe(one), not one.is_paused, (one.write.end or 0) - one.write.start
+    def rank(one: Round) -> tuple[bool, bool, bool, int]:
+        """A write that a majority lacks comes first, because more syncs would not save it."""
+        is_unreplicated = UNREPLICATED_ANSWER in shown_causes(with_majority(one), copies)
+        return is_safe(one), not one.is_paused, not is_unreplicated, one.took_ns
 
     ordered = sorted(rounds, key=rank)
     chosen = [one for one in ordered[:MOST_SUSPECTS] if not is_safe(one)] or ordered[:1]
     return [*map(with_majority, chosen)]
+
+
+def shown_causes(suspect: Round, copies: Copies) -> tuple[Diagnosis, ...]:
+    """The causes that fit what the majority ``slow`` had of a write at its acknowledgement."""
+    if write := copies.writes.get(suspect.write.index):
+        if write.written.isdisjoint(suspect.slow):
+            return (UNREPLICATED_ANSWER,)
+        return (UNSYNCED_ANSWER,) if write.durable.isdisjoint(suspect.slow) else ()
+    if suspect.is_paused:
+        return (UNREPLICATED_ANSWER,)
+    return (UNSYNCED_ANSWER, UNREPLICATED_ANSWER) if suspect.took_ns < SLOW_SYNC_NS else ()
 
 
 def after_power_loss(seen: SeenMarks, at_ns: int) -> SeenMarks:

@@ -40,6 +40,10 @@ class Round(NamedTuple):
     is_paused: bool
     quiet_ns: int
 
+    @property
+    def took_ns(self) -> int:
+        return (self.write.end or 0) - self.write.start
+
 
 class SlowMajority(ClusterSteps):
     """Each node is among the fast ones in turn, so the leader need not be known."""

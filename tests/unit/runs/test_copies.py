@@ -21,6 +21,8 @@ from harness.core.results.copies import POWER_LOSS
 from harness.core.results.outcome import RunOutcome
 from harness.core.run import Ending, RoleSpan, RunRecord
 from harness.core.verdict import Anomaly
+from harness.runs.crashes.copy_search import UNREPLICATED_ANSWER, UNSYNCED_ANSWER, shown_causes
+from harness.runs.crashes.slow_majority import SLOW_SYNC_NS, Round
 from harness.runs.judge.copies import copies_remark
 from harness.runs.marks.values import MarkTable
 from harness.runs.plan.prepare import prepare
@@ -101,6 +103,28 @@ def test_the_copies_tell_causes_apart(first, leader, expected, tmp_path) -> None
     assert cause.id == expected
     assert "“add 0” on k was acknowledged" in cause.words
     assert cause.evidence[-1].startswith("Check ")
+
+
+@pytest.mark.parametrize(
+    ("seen", "expected"),
+    [
+        ((SYNCED, LATE, LATE), (UNREPLICATED_ANSWER,)),
+        ((SYNCED, UNSYNCED, LATE), (UNSYNCED_ANSWER,)),
+        ((SYNCED, SYNCED, LATE), ()),  # If this write is lost, the election was wrong.
+    ],
+)
+def test_a_repair_tests_only_a_cause_that_the_copies_show(seen, expected) -> None:
+    copies = copies_on_disks(marks_of(seen, seen), ADDS, 0)
+    assert shown_causes(Round(ADDS[0], ("n2", "n3"), False, 50), copies) == expected
+
+
+def test_without_copies_only_a_fast_answer_shows_a_cause() -> None:
+    unseen = copies_on_disks(SeenMarks(), ADDS, 0)
+    fast = Round(ADDS[0], ("n2", "n3"), False, 50)
+    slow = fast._replace(write=replace(ADDS[0], end=SLOW_SYNC_NS))
+    assert UNSYNCED_ANSWER in shown_causes(fast, unseen)
+    assert shown_causes(slow, unseen) == ()
+    assert shown_causes(slow._replace(is_paused=True), unseen) == (UNREPLICATED_ANSWER,)
 
 
 @pytest.mark.parametrize("are_texts", [False, True])
