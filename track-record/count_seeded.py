@@ -5,6 +5,7 @@
 
 The reference server is started through ``--server``, with an ordinary client. Each bug gets the
 same ``harness suite --budget 5m``, which is stopped at the first violation or after three minutes.
+The cause of that violation is compared with ``seeded/right_causes.py``.
 """
 
 from __future__ import annotations
@@ -15,15 +16,29 @@ import shlex
 import subprocess
 import sys
 import time
+from collections import Counter
+from collections.abc import Mapping
 from concurrent.futures import ThreadPoolExecutor
+from dataclasses import asdict, dataclass
 from functools import partial
 from pathlib import Path
 from tempfile import mkdtemp
 
+from harness.core.results import causes
+from harness.runs.crashes.copy_search import UNREPLICATED_ANSWER, UNSYNCED_ANSWER
 from harness.target.bugs import BUGS
+from seeded.right_causes import RIGHT_CAUSES
 
 SEEDED = Path(__file__).absolute().with_name("seeded")
 LIMIT_S = 180
+TRIAGE_S = 30
+"""How long a suite may continue after its verdict, to name the cause."""
+OF_SEARCHES = {
+    UNREPLICATED_ANSWER.title: causes.UNREPLICATED,
+    UNSYNCED_ANSWER.title: causes.NOT_ON_DISK,
+    causes.NEVER_SYNCS: causes.NOT_ON_DISK,
+}
+"""The searches of crash states have their own names for these causes."""
 LEFT_OUT = {
     "vote-forgotten": "changes no answer",
     "no-prevote": "changes no answer",
@@ -37,15 +52,25 @@ SERVER = (
 )
 
 
-def search(out: Path, seed: int, bug: str) -> bool:
-    """Runs the suite, and prints its result. Returns whether it reported a violation."""
+@dataclass(frozen=True)
+class Found:
+    """The first violation of a suite. ``cause`` is the id of its cause, or empty."""
+
+    sentence: str
+    symptom: str = ""
+    cause: str = ""
+    is_tested: bool = False
+
+
+def search(out: Path, seed: int, bug: str) -> Found | None:
+    """Runs the suite, and prints its result."""
     server = SERVER + ("" if bug == "none" else f" --bug {bug}")
-    return finds_violation(out, bug, server, SEEDED / "client.py", seed, LIMIT_S)
+    return first_violation(out, bug, server, SEEDED / "client.py", seed, LIMIT_S)
 
 
-def finds_violation(
+def first_violation(
     out: Path, name: str, server: str, client: Path, seed: int, limit_s: float
-) -> bool:
+) -> Found | None:
     """Gives a server one suite, which is stopped at its first violation or at the limit."""
     out.mkdir(parents=True, exist_ok=True)
     folder = Path(mkdtemp(prefix=f"{name}.", dir=out))
@@ -59,17 +84,50 @@ def finds_violation(
     while suite.poll() is None and time.monotonic() < began + limit_s and not violation(folder):
         time.sleep(1)
     found, took = violation(folder), time.monotonic() - began
+    while found and not found.symptom and time.monotonic() < began + took + TRIAGE_S:
+        time.sleep(1)
+        found = violation(folder)
     suite.terminate()
     code = suite.wait()
-    result = f"found: {found}" if found else f"not found (exit code {code})"
+    result = f"found: {found.sentence}" if found else f"not found (exit code {code})"
     print(f"{folder.name:40} {took:4.0f} s  {result}", flush=True)
-    return bool(found)
+    return found
 
 
-def violation(folder: Path) -> str:
-    """The sentence of a violation that the suite has found so far, or an empty text."""
-    endings = (json.loads(it.read_text())["ending"] for it in folder.glob("runs/*/*/verdict.json"))
-    return next((it["sentence"] for it in endings if it["exit_code"] == 1), "")
+def violation(folder: Path) -> Found | None:
+    """The first violation that the suite has found so far. It has a symptom after its triage."""
+    for path in sorted(folder.glob("runs/*/*/verdict.json"), key=lambda path: path.parent.name):
+        ending = json.loads(path.read_text())["ending"]
+        if ending["exit_code"] != 1:
+            continue
+        if not ending.get("defects"):
+            return Found(ending["sentence"])
+        defect, cause = ending["defects"][0], (ending["cause"] or {}).get("id", "")
+        cause = OF_SEARCHES.get(cause, cause)
+        return Found(ending["sentence"], defect["symptom"], cause, defect["is_tested"])
+    return None
+
+
+def score(bug: str, found: Found) -> str:
+    if bug not in RIGHT_CAUSES:
+        return "not scored"
+    if found.cause in RIGHT_CAUSES[bug]:
+        return "right"
+    if found.is_tested:
+        return "wrong and called tested"
+    return "wrong" if found.cause else "unknown"
+
+
+def report_causes(out: Path, finds: Mapping[str, Found]) -> None:
+    """Prints the cause of each find with its score, and stores both in ``causes.json``."""
+    rows = {bug: asdict(found) | {"score": score(bug, found)} for bug, found in finds.items()}
+    (out / "causes.json").write_text(json.dumps(rows, indent=2))
+    for bug, found in finds.items():
+        cause = (found.cause or "no cause") + (" (tested)" if found.is_tested else "")
+        print(f"{bug:30} {score(bug, found):10} {found.symptom}: {cause}")
+    scores = Counter(score(bug, found) for bug, found in finds.items() if bug in RIGHT_CAUSES)
+    counts = ", ".join(f"{count} {word}" for word, count in sorted(scores.items()))
+    print(f"Causes of {scores.total()} found bugs that lose or repeat a write: {counts or 'none'}")
 
 
 def main() -> None:
@@ -81,8 +139,10 @@ def main() -> None:
     given = parser.parse_args()
     bugs = given.bugs or [it.name for it in BUGS if it.name not in LEFT_OUT]
     with ThreadPoolExecutor(given.jobs) as pool:
-        found = sum(pool.map(partial(search, given.out, given.seed), bugs))
-    print(f"{found} of {len(bugs)} found")
+        results = pool.map(partial(search, given.out, given.seed), bugs)
+        finds = {bug: found for bug, found in zip(bugs, results, strict=True) if found}
+    report_causes(given.out, finds)
+    print(f"{len(finds)} of {len(bugs)} found")
 
 
 if __name__ == "__main__":

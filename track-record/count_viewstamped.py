@@ -16,7 +16,7 @@ from concurrent.futures import ThreadPoolExecutor
 from math import inf
 from pathlib import Path
 
-from count_seeded import finds_violation
+from count_seeded import first_violation
 
 STORE = Path(__file__).absolute().with_name("viewstamped")
 OPTIONS = " --index {index0} --hosts {nodes:{address}} --data {data}"
@@ -38,7 +38,9 @@ def main() -> None:
     def search(defect: str) -> bool:
         setting = f"DEFECT={'' if defect == 'none' else defect}"
         server = shlex.join(["env", setting, sys.executable, str(STORE / "server.py")]) + OPTIONS
-        return finds_violation(given.out, defect, server, STORE / "client.py", given.seed, inf)
+        return bool(
+            first_violation(given.out, defect, server, STORE / "client.py", given.seed, inf)
+        )
 
     defects = given.defects or all_defects()
     with ThreadPoolExecutor(given.jobs) as pool:
