@@ -1,7 +1,8 @@
 """Counts the copies of acknowledged writes from the marks that the disks have seen.
 
 A disk can miss a copy that is compressed, split, or stored as a difference. So a write is counted
-only if a disk had shown it by its acknowledgement, and a few missing copies count as unseen.
+only if a disk had shown it by its acknowledgement. Missing copies count as unseen, unless the disks
+have also seen copies that arrived too late.
 """
 
 from __future__ import annotations
@@ -12,7 +13,7 @@ from math import inf
 
 from harness.core.capabilities.marks import STORING, SeenMarks, Sighting, label_of
 from harness.core.cluster.services import Service
-from harness.core.faults import Effect, FaultRecord
+from harness.core.faults import Effect, EffectSpan, FaultRecord
 from harness.core.operations import Operation, Outcome
 from harness.core.results.copies import DISKS, Copies, Copy, WriteCopies
 
@@ -35,13 +36,15 @@ def copies_on_disks(
         return Copies(DISKS, (), {}, unseen=seen.refusal or "the disks did not answer")
     stores = [operation for operation in operations if operation.call.f in STORING]
     nodes = _store_nodes(seen, services)
-    found = sorted(
-        _writes(seen, stores, nodes, origin_ns, faults), key=lambda write: write.acknowledged_ns
-    )
-    visible = [write for write in found if write.written]
-    complete = [write for write in visible if len(write.written) >= write.majority]
-    if len(visible) - len(complete) <= max(1, SPLIT * len(visible)):
-        visible = complete
+    marked = [*_marked(seen, stores, nodes, origin_ns)]
+    changes = [span for fault in faults for span in fault.spans(Effect.MEMBERS_CHANGED)]
+    found = [
+        WriteCopies(store, store.end or 0, _majority(store, nodes, changes), copies)
+        for store, copies in marked
+        if store.outcome is Outcome.OK
+    ]
+    found.sort(key=lambda write: write.acknowledged_ns)
+    visible = _without_hidden([write for write in found if write.written], nodes)
     if len(visible) < NOISE * len(found):
         visible = []
     counted = {write.operation.index: write for write in visible}
@@ -52,7 +55,44 @@ def copies_on_disks(
         uncounted=sum(store.outcome is Outcome.OK for store in stores) - len(counted),
         unseen=NOT_FOUND if found and not counted else "",
         doubtful={one.operation.index: one for one in found if one.operation.index not in counted},
+        unanswered={
+            store.index: copies for store, copies in marked if store.outcome is Outcome.INFO
+        },
     )
+
+
+def _without_hidden(writes: list[WriteCopies], nodes: Sequence[str]) -> list[WriteCopies]:
+    """Leaves out the writes whose count may be too low only because a file hides a copy."""
+    complete = [write for write in writes if len(write.written) >= write.majority]
+    few = max(1, SPLIT * len(writes))
+    if len(writes) - len(complete) <= few:
+        return complete
+    late = _late_nodes(writes)
+
+    def is_surely_short(write: WriteCopies) -> bool:
+        lacked = (write.written | late[write.operation.index]) - write.durable
+        return len(nodes) - len(lacked) < write.majority
+
+    if not complete or sum(map(is_surely_short, writes)) > few:
+        return writes
+    return [one for one in complete if not one.is_short or is_surely_short(one)]
+
+
+def _late_nodes(writes: Sequence[WriteCopies]) -> Mapping[int, set[str]]:
+    """For each write, the nodes that got it after its acknowledgement, but before later writes.
+
+    A copy that is out of order may be a second one, such as that of a checkpoint.
+    """
+    by_start = sorted(writes, key=lambda write: write.operation.start)
+    next_ns = defaultdict[str, float](lambda: inf)
+    late = {}
+    for write in reversed(writes):
+        while by_start and by_start[-1].operation.start > write.acknowledged_ns:
+            for copy in by_start.pop().copies:
+                next_ns[copy.node] = min(next_ns[copy.node], copy.written_ns)
+        in_order = {copy.node for copy in write.copies if copy.written_ns <= next_ns[copy.node]}
+        late[write.operation.index] = in_order - write.written
+    return late
 
 
 def _store_nodes(seen: SeenMarks, services: Sequence[Service]) -> tuple[str, ...]:
@@ -65,32 +105,30 @@ def _store_nodes(seen: SeenMarks, services: Sequence[Service]) -> tuple[str, ...
     )
 
 
-def _writes(
-    seen: SeenMarks,
-    stores: Sequence[Operation],
-    nodes: Sequence[str],
-    origin_ns: int,
-    faults: Sequence[FaultRecord],
-) -> Iterator[WriteCopies]:
-    """A value that is stored again counts only for its first call."""
+def _marked(
+    seen: SeenMarks, stores: Sequence[Operation], nodes: Sequence[str], origin_ns: int
+) -> Iterator[tuple[Operation, tuple[Copy, ...]]]:
+    """Each call with its copies. A value that is stored again counts only for its first call."""
     by_mark, unused = _by_mark(seen, nodes, origin_ns), dict(seen.marks)
     until_ns = min(seen.disks[node].until_ns for node in nodes) - origin_ns
-    changes = [span for fault in faults for span in fault.spans(Effect.MEMBERS_CHANGED)]
     for store in stores:
-        mark, end = unused.pop(label_of(store), None), store.end or 0
-        if mark is None or store.outcome is not Outcome.OK or end > until_ns:
+        mark = unused.pop(label_of(store), None)
+        if mark is None or (store.end or store.start) > until_ns:
             continue
         copies = sorted(by_mark.get(mark, ()), key=lambda copy: copy.written_ns)
         if copies and copies[0].written_ns < store.start:
             continue  # Other data looks like this mark.
-        voters = set(nodes).difference(
-            *(
-                one.nodes
-                for one in changes
-                if one.start_ns <= end and store.start <= (one.end_ns or inf)
-            )
-        )
-        yield WriteCopies(store, end, len(voters) // 2 + 1, tuple(copies))
+        yield store, tuple(copies)
+
+
+def _majority(store: Operation, nodes: Sequence[str], changes: Sequence[EffectSpan]) -> int:
+    """The smallest majority of the members during a call."""
+    away = (
+        one.nodes
+        for one in changes
+        if one.start_ns <= (store.end or 0) and store.start <= (one.end_ns or inf)
+    )
+    return len(set(nodes).difference(*away)) // 2 + 1
 
 
 def _by_mark(seen: SeenMarks, nodes: Sequence[str], origin_ns: int) -> Mapping[int, list[Copy]]:

@@ -4,15 +4,19 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace
+from itertools import islice
 
-from harness.analysis.operation_context import culprit_of, end_of, named_by
+from harness.analysis.operation_context import culprit_of, end_of, has_returned, named_by, write_of
 from harness.checker.anomalies.results import listed
 from harness.checker.causes.losses import lost_changes
 from harness.checker.causes.requests import TWICE
+from harness.checker.causes.skipped_writes import Aftermath
+from harness.checker.checks.endings import losses_of_run
 from harness.core import findings
+from harness.core.capabilities.marks import STORING, label_of
 from harness.core.effects import DATA_LOSS
 from harness.core.findings import Severity, finding
-from harness.core.operations import Operation, written
+from harness.core.operations import Operation, Outcome
 from harness.core.results import causes
 from harness.core.results.causes import Cause
 from harness.core.results.copies import DISKS, POWER_LOSS, Copies, Copy, WriteCopies
@@ -27,8 +31,11 @@ The second is lower, because workloads repeat some values.
 """
 FEWEST_ORDINARY = 10
 _UNDO_UNSYNCED = POWER_LOSS, "a failed sync"
-_FROM_TIMES = "", causes.UNREPLICATED, causes.NOT_ON_DISK
+_FROM_TIMES = causes.UNREPLICATED, causes.NOT_ON_DISK
 """Other rules guess these causes of a loss from the times of faults. The copies show more."""
+_OF_READS = causes.OLD_LEADER, causes.LAGGING_FOLLOWER
+"""These causes explain old answers, but neither lost data nor different logs."""
+MOST_SUSPECTS = 5
 
 
 def with_copies(record: RunRecord, anomaly: Anomaly, cause: Cause) -> Cause:
@@ -36,49 +43,120 @@ def with_copies(record: RunRecord, anomaly: Anomaly, cause: Cause) -> Cause:
     copies = None if record.traces else record.copies
     if not (copies and copies.source == DISKS and copies.writes):
         return cause
-    if not (write := write_of(record, anomaly, copies)):
+    if not (suspects := _suspects(record, anomaly, copies)):
+        return cause
+    if _hides_many(record, copies):
         return cause
     read = culprit_of(record, anomaly)
     at_ns = end_of(read) if read else anomaly.at_ns or record.duration_ns
-    story = " ".join(_story(write, copies, at_ns))
-    is_twice = anomaly.kind in TWICE
-    own = _doubled(write, copies) if is_twice else _missed(record, write, copies, at_ns)
-    is_loss = finding(anomaly.kind).severity is Severity.LOST
-    is_better = is_loss and cause.id in _FROM_TIMES and own and own.id != causes.NOT_RETURNED
-    if record.crash or not own or not (is_better or cause.id in ("", own.id)):
-        return replace(cause, evidence=(*cause.evidence, story))
+    found = () if record.crash else _explanations(record, anomaly, suspects, copies, at_ns)
+    best = next((pair for pair in found if _is_better(pair[1], cause, anomaly)), None)
+    if best is None:
+        story = _story(suspects[0], copies, at_ns, anomaly)
+        return replace(cause, evidence=(*cause.evidence, " ".join(story)))
+    write, own = best
     earlier = cause.evidence if cause.id in ("", own.id) else ()
-    evidence = *earlier, *own.evidence, story, causes.ADVICE[own.id]
-    # Every cause of stale reads fits a stored write, so suites must not group them by this one.
-    return replace(own if is_loss or own.id != causes.NOT_RETURNED else cause, evidence=evidence)
+    details = " ".join(_story(write, copies, at_ns, anomaly)), causes.ADVICE[own.id]
+    if own.id == causes.NOT_RETURNED and finding(anomaly.kind).severity is not Severity.LOST:
+        # Every cause of stale reads fits a stored write, so suites must not group them by this one.
+        return replace(cause, evidence=(*earlier, *own.evidence, *details))
+    return replace(own, evidence=(*(earlier if cause.id else ()), *own.evidence, *details))
 
 
-def write_of(record: RunRecord, anomaly: Anomaly, copies: Copies) -> WriteCopies | None:
-    """The write that is lost, doubled or missed. Of several in a proof, it is the last."""
-    known = {**copies.doubtful, **copies.writes}
-    named = [call for call in named_by(record, anomaly) if call.index in known]
-    suspects: Sequence[Operation] = ()
+def _hides_many(record: RunRecord, copies: Copies) -> bool:
+    """Whether so many writes lack copies without being lost that this lack shows nothing."""
+    partly_seen = {index for index, write in copies.doubtful.items() if write.written}
+    hidden = partly_seen and partly_seen - _lost(record)
+    return len(hidden) > max(1, (1 - NEARLY_ALL) * len(copies.writes))
+
+
+def _lost(record: RunRecord) -> set[int]:
+    return {call.index for loss in losses_of_run(record) for call in loss.changes}
+
+
+def _explanations(
+    record: RunRecord, anomaly: Anomaly, suspects: Sequence[WriteCopies], copies: Copies, at_ns: int
+) -> Iterator[tuple[WriteCopies, Cause]]:
+    read = culprit_of(record, anomaly)
+    for write in suspects:
+        if anomaly.kind in TWICE:
+            cause = _doubled(record, write, copies)
+        elif read and has_returned(read, write.operation):
+            cause = _lost_repetition(record, write, copies, read)
+        else:
+            cause = _missed(record, write, copies, at_ns)
+        if cause and cause.id == causes.UNREPLICATED:
+            yield from _earlier_election(record, copies, at_ns)
+        if cause:
+            yield write, cause
+
+
+def _earlier_election(
+    record: RunRecord, copies: Copies, at_ns: int
+) -> Iterator[tuple[WriteCopies, Cause]]:
+    """A leader without a write, at a time when every answer had still waited for a majority.
+
+    The logs differ from then on, so even correct followers confirm entries that they lack.
+    """
+    early = (*copies.short, *copies.doubtful.values())
+    sound_ns = min(write.acknowledged_ns for write in early)
+    lost = _lost(record)
+    write = next((write for index, write in copies.writes.items() if index in lost), None)
+    if write and write.acknowledged_ns < sound_ns:
+        cause = _missed(record, write, copies, at_ns)
+        if cause and cause.id == causes.LEADER_WITHOUT_WRITE:
+            yield write, cause
+
+
+def _is_better(own: Cause, other: Cause, anomaly: Anomaly) -> bool:
+    """Whether the cause that the copies show may replace that of another rule."""
+    if other.id in ("", own.id):
+        return True
+    is_lasting = finding(anomaly.kind).severity <= Severity.DIFFERENT
+    if own.id == causes.LOGS_DIVERGE or (is_lasting and own.id != causes.NOT_RETURNED):
+        return other.id in (*_FROM_TIMES, *_OF_READS)
+    return False
+
+
+def _suspects(record: RunRecord, anomaly: Anomaly, copies: Copies) -> list[WriteCopies]:
+    """The writes that are lost, doubled or missed. Those of the proof come first."""
+    named = [call for call in named_by(record, anomaly) if call.call.f in STORING]
+    calls: list[Operation] = []
+    is_one_value = len({*map(label_of, named)}) == 1
     if anomaly.kind in TWICE:
-        suspects = named if len(named) == 1 else ()
+        calls = named if is_one_value else []
+    elif anomaly.kind == findings.LOST_ELEMENT and is_one_value and named[1:]:
+        calls = named
     elif finding(anomaly.kind).severity in (Severity.LOST, Severity.OLD) or (
         anomaly.kind in (findings.MISSING, findings.VANISHED_ELEMENT)
     ):
-        if read := culprit_of(record, anomaly):
-            shown = read.result if isinstance(read.result, tuple) else (read.result,)
-            suspects = [
+        read = culprit_of(record, anomaly)
+        if read and read.call.function.reads:
+            unanswered = (call for call in named if call.outcome is Outcome.INFO)
+            calls = [
                 call
-                for call in named
-                if read.call.function.reads and end_of(call) < read.start
-                if written(call) not in shown
+                for call in (write_of(record, anomaly), *unanswered)
+                if call and not has_returned(read, call)
             ]
         lost = (call for call in lost_changes(record, anomaly) if call.call.key == anomaly.key)
-        # A register may rightly have lost the earlier ones to the last one.
-        suspects = sorted(suspects, key=end_of)[-1:]
-        suspects = suspects or [call for call in lost if call.index in known]
-    return known[min(suspects, key=end_of).index] if suspects else None
+        calls += sorted((call for call in lost if call not in calls), key=end_of)
+    found = (_copies_of(record, anomaly, call, copies) for call in calls)
+    return [*islice(filter(None, found), MOST_SUSPECTS)]
 
 
-def _story(write: WriteCopies, copies: Copies, until_ns: int) -> Iterator[str]:
+def _copies_of(
+    record: RunRecord, anomaly: Anomaly, call: Operation, copies: Copies
+) -> WriteCopies | None:
+    """For a write without an answer, a read that has returned it stands for the answer."""
+    if call.index not in copies.unanswered:
+        return copies.writes.get(call.index) or copies.doubtful.get(call.index)
+    reads = (read for read in named_by(record, anomaly) if read.call.function.reads)
+    times = [end_of(read) for read in reads if has_returned(read, call)]
+    majority = len(copies.nodes) // 2 + 1
+    return WriteCopies(call, min(times), majority, copies.unanswered[call.index]) if times else None
+
+
+def _story(write: WriteCopies, copies: Copies, until_ns: int, anomaly: Anomaly) -> Iterator[str]:
     operation, synced = write.operation, write.durable
     files = [copy.file for copy in write.copies if copy.written_ns <= write.acknowledged_ns]
     places = (
@@ -87,9 +165,12 @@ def _story(write: WriteCopies, copies: Copies, until_ns: int) -> Iterator[str]:
         ({*copies.nodes} - write.written, "not seen on"),
     )
     state = ", and ".join(f"{words} {_names(nodes)}" for nodes, words in places if nodes)
+    if operation.index not in anomaly.operations:
+        yield "This concerns a lost write that the proof does not show."
+    event = "was acknowledged" if operation.outcome is Outcome.OK else "got no answer, but was read"
     yield (
-        f"“{operation.words()}” on {operation.call.key} was acknowledged "
-        f"{show_ms(write.acknowledged_ns)} into the run. It was then {state}."
+        f"“{operation.words()}” on {operation.call.key} {event} "
+        f"{show_ms(write.acknowledged_ns)} into the run. At that moment, it was {state}."
     )
     if files:
         yield f"Its first copy was in {files[0]}."
@@ -106,20 +187,22 @@ def _missed(record: RunRecord, write: WriteCopies, copies: Copies, at_ns: int) -
     """The first thing that went wrong with a write that a read at this time lacks."""
     acknowledged_ns, removed = write.acknowledged_ns, _removed(write, at_ns)
     spans = (span for fault in record.faults for span in fault.spans(*DATA_LOSS))
-    if write.is_short:
+    if write.is_short and write.operation.outcome is Outcome.OK:
         return _too_early(write, copies, removed)
     if any(acknowledged_ns < span.start_ns < at_ns for span in spans):
         return None  # A fault has destroyed synced data.
     # A file that is removed as a whole may have moved into a compressed snapshot.
     cuts = [copy for copy in removed if copy.removed_by == "a truncation"]
-    for span in sorted(record.roles, key=lambda span: span.start):
-        if span.role == "leader" and acknowledged_ns < span.start < at_ns:
-            has_had = any(
-                one.node == span.node and one.written_ns < span.end for one in write.copies
-            )
-            if not has_had and len(_holders(write, span.start)) + bool(cuts) >= write.majority:
-                words = f"{span.node} became the leader, but was never seen to have the write."
-                return Cause(causes.LEADER_WITHOUT_WRITE, span.node, span.start, (words,))
+    aftermath = Aftermath(record, write, copies)
+    if write.is_short:  # No client was promised this write, so any node may lead.
+        return aftermath.different_logs()
+    leader = aftermath.leader_without_write(at_ns)
+    if leader is None and 0 < record.load_ns[1] <= at_ns:
+        leader = aftermath.last_leader(at_ns)
+    if leader and len(_holders(write, leader.at_ns or 0)) + bool(cuts) >= write.majority:
+        return leader
+    if different := aftermath.different_logs():
+        return different
     holders = _holders(write, at_ns)
     if len(holders) >= write.majority:
         words = (
@@ -153,15 +236,38 @@ def _too_early(write: WriteCopies, copies: Copies, removed: Sequence[Copy]) -> C
     return None
 
 
-def _doubled(write: WriteCopies, copies: Copies) -> Cause | None:
-    """A server that writes whole pages or lists has each value many times, which shows nothing."""
-    times = (copy.times for one in copies.writes.values() for copy in one.copies)
-    twice = {copy.node for copy in write.copies if copy.times > 1}
-    are_single = [count == 1 for count in times if count]
-    if len(twice) < write.majority or not _is_usual(are_single, MOST):
+def _doubled(record: RunRecord, write: WriteCopies, copies: Copies) -> Cause | None:
+    nodes = _stored_at_least(len(_calls_of_value(record, write)) + 1, write, copies)
+    if len(nodes) < write.majority:
         return None
-    words = f"{_names(twice)} stored the write more than once, unlike most others."
+    words = f"{_names(nodes)} stored the write more often than clients had called it."
     return Cause(causes.APPLIED_TWICE, write.operation.node, write.operation.start, (words,))
+
+
+def _lost_repetition(
+    record: RunRecord, write: WriteCopies, copies: Copies, read: Operation
+) -> Cause | None:
+    """Rule: a read has a value too seldom, although every node has stored each of its calls."""
+    calls = len(_calls_of_value(record, write))
+    if calls < 2 or _stored_at_least(calls, write, copies) != {*copies.nodes}:
+        return None
+    words = f"Every node stored all {calls} calls with this value, but a read had it less often."
+    return Cause(causes.NOT_RETURNED, None, read.end, (words,))
+
+
+def _calls_of_value(record: RunRecord, write: WriteCopies) -> list[Operation]:
+    """The calls that may have stored the same value under the same key."""
+    stores = (call for call in record.history.operations if call.call.f in STORING)
+    alike = (call for call in stores if label_of(call) == label_of(write.operation))
+    return [call for call in alike if call.outcome is not Outcome.FAIL]
+
+
+def _stored_at_least(times: int, write: WriteCopies, copies: Copies) -> set[str]:
+    """A server that writes whole pages or lists has each value many times, which shows nothing."""
+    counts = (copy.times for one in copies.writes.values() for copy in one.copies)
+    if not _is_usual([count == 1 for count in counts if count], MOST):
+        return set()
+    return {copy.node for copy in write.copies if copy.times >= times}
 
 
 def _is_usual(cases: Sequence[bool], share: float) -> bool:

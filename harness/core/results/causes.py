@@ -112,6 +112,7 @@ ADVICE = {
     UNREPLICATED: "Check that the answer waits until a majority has stored this very entry.",
     NOT_ON_DISK: "Check that nodes confirm only synced entries, and that answers wait for this.",
     LEADER_WITHOUT_WRITE: "Check that a node votes once, and only for a log as new as its own.",
+    LOGS_DIVERGE: "Check that a follower replaces each entry that differs from the leader's.",
     REMOVED: "Check that truncation, compaction and recovery keep every committed entry.",
     APPLIED_TWICE: "Check that a repeated request is recognised, also by a new leader.",
     NOT_RETURNED: "Check that nodes apply all committed entries before a read, and replace none.",

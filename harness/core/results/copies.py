@@ -93,6 +93,7 @@ class Copies:
         uncounted: the number of further acknowledged writes, whose copies could not be seen.
         unseen: why no copies could be seen, as a clause. ``writes`` is then empty.
         doubtful: what little was seen of uncounted writes. It can still explain a loss.
+        unanswered: the copies of the writes with an unknown outcome, which a read may still show.
     """
 
     source: str
@@ -101,6 +102,7 @@ class Copies:
     uncounted: int = 0
     unseen: str = ""
     doubtful: Mapping[int, WriteCopies] = field(default_factory=dict)
+    unanswered: Mapping[int, tuple[Copy, ...]] = field(default_factory=dict)
 
     @property
     def short(self) -> list[WriteCopies]:

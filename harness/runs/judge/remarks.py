@@ -38,7 +38,6 @@ def remarks(record: RunRecord, results: Sequence[CheckResult]) -> tuple[str, ...
         found += _commonest_failure(record)
     elif record.plan and record.plan.spec.client + record.plan.spec.embedded:
         found += _early_exception(record)
-    found.append(copies_remark(record, broken=bool(anomalies)))
     found += _documented_weakness(record, results)
     for tally in tallies_of(record.faults) if not anomalies else ():
         found += [f"In the walk, {words}."] if (words := slow_elections(tally)) else []
@@ -46,7 +45,8 @@ def remarks(record: RunRecord, results: Sequence[CheckResult]) -> tuple[str, ...
     if len(logged) > MOST_PANICS:
         logged[MOST_PANICS:] = [f"The logs have {len(logged) - MOST_PANICS:,} more such lines."]
     watched = watch_words(record.faults, broken=bool(anomalies))
-    return tuple(dict.fromkeys(filter(None, (*watched, *found, *logged))))
+    count = copies_remark(record, broken=bool(anomalies))
+    return tuple(dict.fromkeys(filter(None, (count, *watched, *found, *logged))))
 
 
 def _documented_weakness(record: RunRecord, results: Sequence[CheckResult]) -> Iterator[str]:
