@@ -97,7 +97,8 @@ class Cluster:
         """Begins a fault such as ``slow:delay=300ms@n1/n2``, and returns when it is in force.
 
         The fault has the syntax of ``--nemesis``. It lasts until you call its ``end()`` or
-        :meth:`heal`, or until the time given in ``for=`` has passed.
+        :meth:`heal`, or until the time given in ``for=`` has passed. A delay with ``for=run``
+        stays in force after :meth:`heal`.
 
         Raises:
             UsageError: the name, a value or the aim is wrong.
@@ -267,7 +268,7 @@ class Cluster:
         raise TimeoutError(f"No call succeeded within {self._recovery_timeout_s:g} s.") from last
 
     async def _leader_among(self, nodes: Collection[str]) -> str | None:
-        target = self._target
+        target = self._faults.target if self._faults else self._target
         if not isinstance(target, HasLeader):
             raise UsageError(
                 f"{target.name} cannot name its leader. Add leader() to the client class."

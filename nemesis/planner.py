@@ -129,7 +129,7 @@ class Family(NemesisTraits):
             known = ", ".join(self.variants)
             raise UsageError(f"unknown {self.name}: {variant!r} (known: {known})")
         least = max(self.least_nodes, self.variants[variant].least_nodes if variant else 1)
-        if len(nodes) < least:
+        if len(nodes) < least and variant != self.client_variant:
             named = f"{self.name}:{variant}" if variant else self.name
             raise UsageError(
                 f"{named} needs at least {least} nodes, not {len(nodes)}. Choose another --nemesis."

@@ -145,7 +145,9 @@ def _with_other_setting(record: RunRecord, plan: Plan) -> Command | None:
     done = (call for call in record.history.operations if call.outcome is Outcome.OK)
     is_unclear = spec.nemeses and record.ending.outcome is RunOutcome.INCONCLUSIVE
     if is_unclear and all(only_reads(call.call) for call in done):
-        command = run_command(replace(plan, spec=replace(spec, nemeses=(), from_all=())))
+        command = run_command(
+            replace(plan, spec=replace(spec, nemeses=(), lasting=(), from_all=()))
+        )
         return Command("Try it without faults", command, "Shows if the client works at all.")
     return None
 

@@ -276,6 +276,8 @@ def spec_options(spec: RunSpec) -> Iterator[tuple[Option, object]]:
         derived = derived or (declared.name == "client" and value in (spec.workload, spec.embedded))
         # Only a time limit that the user has set applies to a consumer group.
         is_promise = declared.name == "recovery_timeout_s" and declared.name in spec.given
+        if declared.name == "max_outage_s" and spec.lasting:  # The same holds for long delays.
+            is_promise = declared.name in spec.given
         # The file may have another value, so a default that the user has set must be named.
         is_set = bool(spec.config) and declared.name in spec.given and value is not False
         if not derived and (option.always or is_promise or is_set or value != declared.default):

@@ -6,6 +6,7 @@ from itertools import chain
 
 from harness.core.cluster.services import Service, data_services
 from harness.core.errors import UsageError, unknown
+from harness.core.faults import FaultSpec
 from harness.core.nemeses.names import parse_fault
 from harness.core.plan import RunSpec
 from harness.core.protocols import Nemesis
@@ -61,8 +62,21 @@ def names_in(aim: str) -> list[str]:
     return aim.replace("+", "/").split("/") if aim else []
 
 
-def sides_of(aim: str, nemesis: Nemesis, spec: RunSpec) -> Sides:
+def hits_clients(fault: FaultSpec, nemesis: Nemesis) -> bool:
+    """Whether a planned fault hits the links between the clients and its nodes."""
+    variant = NemesisTraits.of(nemesis).client_variant
+    return bool(variant) and variant in fault.params.values()
+
+
+def sides_hit(fault: FaultSpec, nemesis: Nemesis, spec: RunSpec) -> Sides:
+    """Like :func:`sides_of`, for a planned fault."""
+    return sides_of(fault.aim, nemesis, spec, of_clients=hits_clients(fault, nemesis))
+
+
+def sides_of(aim: str, nemesis: Nemesis, spec: RunSpec, *, of_clients: bool = False) -> Sides:
     """One group of nodes, or the two groups whose links a fault hits. Empty for the whole system.
+
+    A fault ``of_clients`` has the clients as its other side, so it gets only one group.
 
     Raises:
         UsageError: a name is unknown, or the aim is not well formed.
@@ -74,6 +88,9 @@ def sides_of(aim: str, nemesis: Nemesis, spec: RunSpec) -> Sides:
         if name not in known:
             if (port := name.partition(":")[2]).isdigit():
                 raise UsageError(f"@{aim}: A port is a value, as in partition:port={port}.")
+            if name and name == traits.client_variant:
+                example = f"{nemesis.name}:{name}@{spec.node_names[0]}"
+                raise UsageError(f"@{aim}: The clients are a variant, as in {example}.")
             raise unknown("service or node", name, known)
     sides = tuple(
         tuple(node for name in side.split("+") for node in known[name])
@@ -81,6 +98,8 @@ def sides_of(aim: str, nemesis: Nemesis, spec: RunSpec) -> Sides:
     )
     if len(sides) > 2 or len({*chain(*sides)}) < sum(map(len, sides)):
         raise UsageError(f"@{aim} is no link. Name two different services or nodes.")
+    if of_clients and sides[1:]:
+        raise UsageError(f"@{aim}: The clients are one side of the link. Name only the other side.")
     if traits.sees_all_services or not (sides or spec.services):
         return sides
     if not sides:
@@ -88,6 +107,8 @@ def sides_of(aim: str, nemesis: Nemesis, spec: RunSpec) -> Sides:
         if nemesis.capability in NEEDS_DISKS:
             default = [service for service in default if not service.trusted] or default
         sides = (tuple(node for service in default for node in service.nodes),)
+    if of_clients:
+        return sides
     is_part = "+" in aim and len(sides[0]) < len(spec.node_names)
     is_one_side = len(sides) == 1 and (len(sides[0]) == 1 or is_part)
     return cutting_off(sides[0], spec) if is_one_side and traits.link_variants else sides

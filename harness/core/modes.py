@@ -62,6 +62,7 @@ def mode_of(spec: RunSpec) -> Mode:
     """The mode of a run with these options. Where no search is possible, servers crash under load.
 
     Two nodes have no majority without each other, and services have no common roles.
+    A search has no load, during which delays could last.
     """
     asked = mode_asked_by(*spec.nemeses)
     if not asked.restores_disks:
@@ -69,7 +70,7 @@ def mode_of(spec: RunSpec) -> Mode:
     nodes = len(spec.node_names)
     is_cluster = nodes >= 3 and not (spec.services or spec.is_remote or spec.containers)
     fits = is_cluster or (nodes == 1 and asked is CRASH_STATES)
-    return asked if fits and spec.runtime not in ("sim", VM) else SCHEDULE
+    return asked if fits and spec.runtime not in ("sim", VM) and not spec.lasting else SCHEDULE
 
 
 def mode_of_run(record: RunRecord) -> Mode:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from harness.core.errors import UsageError
-from harness.core.nemeses.names import FaultName, fault_name
+from harness.core.nemeses.names import FOR_RUN, FaultName, fault_name
 from harness.core.nemeses.values import FOR, FaultValue
 from harness.core.traits import NemesisTraits
 from harness.core.values import Value
@@ -42,7 +42,8 @@ def parse_values(name: FaultName, nemesis: object) -> tuple[str | None, dict[str
             raise UsageError(f"{shown}: {family} has no value {key!r}. It takes: {examples}")
         if value.parameter in parameters:
             raise UsageError(f"{shown}: {key} is given twice. Remove one of them.")
-        parameters[value.parameter] = value.unit.parse(text)
+        is_endless = f"{key}={text}" == FOR_RUN
+        parameters[value.parameter] = 0 if is_endless else value.unit.parse(text)
         if parameters[value.parameter] is None:
             raise UsageError(
                 f"{shown}: {key} must be {value.unit.describe()}, as in "

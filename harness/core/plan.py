@@ -13,6 +13,7 @@ from harness.core.cluster.services import Service, entry_nodes
 from harness.core.faults import FaultStep
 from harness.core.history.payloads import FILLING_SHARE, LARGE, SMALL
 from harness.core.isolation import ASKABLE, ISOLATION_LEVELS, level_words
+from harness.core.nemeses.names import is_lasting
 from harness.core.operations import Call
 from harness.core.verdict import LINEARIZABLE, OBJECT_PROMISES
 
@@ -423,6 +424,14 @@ class RunSpec:
     """Replaces :attr:`target` in the ids of findings, if that names the checkout's folder."""
     from_all: tuple[str, ...] = field(default=(), kw_only=True, repr=False)
     """The nemeses that ``all`` has added on real nodes. Read them through :attr:`optional`."""
+    lasting: tuple[str, ...] = field(default=(), kw_only=True, repr=False)
+    """The delays with ``for=run``. They move here, so that they stay if other faults are chosen."""
+
+    def __post_init__(self) -> None:
+        if lasting := tuple(filter(is_lasting, self.nemeses)):
+            others = tuple(name for name in self.nemeses if name not in lasting)
+            object.__setattr__(self, "lasting", lasting)
+            object.__setattr__(self, "nemeses", others)
 
     @property
     def optional(self) -> tuple[str, ...]:
@@ -431,8 +440,8 @@ class RunSpec:
 
     @property
     def asked_nemeses(self) -> tuple[str, ...]:
-        """The nemeses, with ``all`` in place of the :attr:`optional` ones."""
-        named = tuple(it for it in self.nemeses if it not in self.optional)
+        """The nemeses and lasting delays, with ``all`` in place of the :attr:`optional` ones."""
+        named = tuple(it for it in self.nemeses if it not in self.optional) + self.lasting
         return ("all", *named) if self.optional else named
 
     @property
@@ -528,6 +537,20 @@ class Script:
 
 
 @dataclass(frozen=True, slots=True)
+class Lasting:
+    """The planned delays with ``for=run``.
+
+    Attributes:
+        node_trip_ms, client_trip_ms: the most that they add to a round trip between two nodes, and
+            between a client and a node.
+    """
+
+    steps: tuple[FaultStep, ...] = ()
+    node_trip_ms: int = 0
+    client_trip_ms: int = 0
+
+
+@dataclass(frozen=True, slots=True)
 class Plan:
     """Everything that is decided before a run starts.
 
@@ -546,6 +569,7 @@ class Plan:
         simulated: whether the runtime simulates the nodes and the time.
         searches_crashes: whether the run tries the crash states of a recording, without a schedule.
         counts_copies: whether the nodes get the harness's disks, which look for marked values.
+        lasting: the delays that are in force beneath the faults of ``schedule``.
     """
 
     spec: RunSpec
@@ -562,6 +586,7 @@ class Plan:
     simulated: bool = False
     searches_crashes: bool = False
     counts_copies: bool = field(default=False, kw_only=True)
+    lasting: Lasting = field(default=Lasting(), kw_only=True, repr=False)
 
     def __post_init__(self) -> None:
         if self.runtime == "sim":  # Plans of older versions have only the runtime's name.

@@ -113,6 +113,8 @@ class NemesisTraits(_Traits):
     """Whether the faults use :attr:`FaultContext.traffic` even if the target reports its leader."""
     link_variants: tuple[str, ...] = ()
     """The variants that obey a :attr:`FaultContext.aim` with two sides, the usual one first."""
+    client_variant = ""
+    """The variant that hits the links of clients. One parameter of its faults must name it."""
     only_default_services = False
     """Whether its faults would not fit the programs of other services, unless they are aimed."""
     loses_unsynced = False
@@ -133,6 +135,13 @@ class NemesisTraits(_Traits):
     def names_of(self, spec: FaultSpec, record: FaultRecord) -> Iterable[FaultName]:  # noqa: ARG002
         """The faults, with values and aims, by which a script repeats one. Empty if it cannot."""
         return ()
+
+    def added_trip_ms(self, spec: FaultSpec) -> int:  # noqa: ARG002
+        """The most that a chosen delay adds to a round trip. With 0, ``for=run`` is refused."""
+        return 0
+
+    def variant_for_one_node(self, given: Mapping[str, Value]) -> str | None:
+        """The variant that the user's values imply if the system has a single node."""
 
     def unfit_variant(self, target: Target, variant: str | None) -> str | None:
         """Why a variant does not work with a target. None if it works."""
@@ -225,6 +234,10 @@ class ClusterTraits(_Traits):
 
     def end_set_up(self) -> None:
         """Is called when the services are ready. From then on, the nodes stay the same."""
+
+    def status_delay_s(self) -> float:
+        """How much longer a status may take now, because faults delay the clients."""
+        return 0.0
 
     def wall_offset_ns(self, node: str) -> int:  # noqa: ARG002
         """How far the wall clock of the node's machine is ahead of the harness's now."""

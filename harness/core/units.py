@@ -19,15 +19,15 @@ def whole_ms(nanoseconds: int) -> int:
 
 
 def parse_time(text: str) -> float:
-    """Converts a time such as ``60``, ``60s``, ``2m`` or ``500ms`` to seconds.
+    """Converts a time such as ``60``, ``60s``, ``1m30s`` or ``500ms`` to seconds.
 
     Raises:
         UsageError: this is not a time.
     """
-    match = re.fullmatch(r"(\d+(?:\.\d+)?)(ms|us|s|m|h|)", text.strip())
-    if match is None:
+    number, unit = r"(\d+(?:\.\d+)?)", "(ms|us|s|m|h)"
+    if not re.fullmatch(f"{number}|({number}{unit})+", text.strip()):
         raise UsageError(f"not a time: {text!r} (write 60, 60s, 2m or 500ms)")
-    return float(match[1]) * _TIME[match[2]]
+    return sum(float(size) * _TIME[suffix] for size, suffix in re.findall(f"{number}{unit}?", text))
 
 
 def parse_size(text: str) -> int:

@@ -34,6 +34,8 @@ class Load:
     injector: Injector
     pace: Pacing
     stop: asyncio.Event
+    cluster: Cluster | None = None
+    """The cluster itself. The injector may have only a view of it."""
 
     def end(self) -> None:
         """Stops the clients and the faults early."""

@@ -13,6 +13,7 @@ from functools import partial
 from pathlib import Path
 from typing import Protocol
 
+from harness.analysis.lasting_delays import delay_doubt, unless_delayed
 from harness.analysis.replicas import SETTLED_NS
 from harness.analysis.service import owed_reads, services
 from harness.core import findings
@@ -47,6 +48,7 @@ from harness.engine.faults.injection import Injector
 from harness.engine.faults.requested_faults import RequestedFaults
 from harness.engine.final_reads.reader import FinalReads
 from harness.engine.journal import Journal
+from harness.engine.lasting_delays import LastingDelays
 from harness.engine.liveness.exits import Exits
 from harness.engine.liveness.majorities import with_majorities
 from harness.engine.liveness.operations import OperationLiveness
@@ -102,7 +104,7 @@ class Recording:
         interrupted: whether the user ended the run.
         crashes: the result of the check for servers that exit. None if none has exited.
         outages: the result of the check for outages. None in a simulation.
-        data_folders: the result of the check of this name, if it has something to say.
+        data_folders, delays: the results of these checks, if they have something to say.
         rehearsal: the calls of the :class:`SingleClient`.
         unused_disks: whether no tested service has written to its data folder.
     """
@@ -117,6 +119,7 @@ class Recording:
     outages: CheckResult | None = None
     rehearsal: Sequence[Sequence[Operation]] = ()
     data_folders: CheckResult | None = field(default=None, kw_only=True)
+    delays: CheckResult | None = field(default=None, kw_only=True)
     unused_disks: bool = field(default=False, kw_only=True)
 
     @property
@@ -125,7 +128,7 @@ class Recording:
         found = [it for it in (self.crashes, self.liveness) if it is not None]
         kinds = [anomaly.kind for it in found for anomaly in it.anomalies]
         found = found[::-1] if findings.DOES_NOT_START_AGAIN in kinds else found
-        return [*found, *filter(None, (self.outages, self.data_folders))]
+        return [*found, *filter(None, (self.outages, self.data_folders, self.delays))]
 
 
 async def run_phases(
@@ -167,11 +170,18 @@ async def run_phases(
         recording.rehearsal = ready.rehearsal
         await held.enter_async_context(run.connected(cluster))
         fresh = await held.enter_async_context(aclosing(fresh_clients(run, cluster, journal)))
-        injector = Injector(cluster, target, run.nemeses, journal, style.paced, visits=run.visits)
+        delays = LastingDelays(run, cluster)
+        during_load = await held.enter_async_context(AsyncExitStack())
+        await during_load.enter_async_context(delays.in_force(journal))
+        doubt = delay_doubt(plan, is_promised="max_outage_s" in plan.spec.given)
+        injector = Injector(
+            delays.cluster, delays.target, run.nemeses, journal, style.paced, visits=run.visits
+        )
+        injector.is_delayed = bool(delay_doubt(plan) or plan.lasting.client_trip_ms)
         journal.begin_load(run.workload.model, run.checkers, ready.settings, ready.new_plan)
         recording.origin_ns = journal.origin_ns
         journal.phase("warm-up" if plan.schedule else "load")
-        observers = [asyncio.create_task(_sample(cluster, target, injector), name="sampler")]
+        observers = [asyncio.create_task(_sample(cluster, delays.target, injector), name="sampler")]
         exits = Exits(injector, exact=style.exact)
         processes, starvation, unfinished_ns = None, Starvation(), None
         if style.real_time:
@@ -179,7 +189,7 @@ async def run_phases(
         if isinstance(cluster.processes, ReportsExits):
             cluster.processes.on_exit(exits.add_next)
         else:
-            processes = ProcessWatch(cluster, exits)
+            processes = ProcessWatch(delays.cluster, exits)
             injector.cluster = processes.cluster
             observers.append(asyncio.create_task(processes.run(), name="processes"))
         try:
@@ -187,6 +197,8 @@ async def run_phases(
                 await _load(run, cluster, injector, fresh, watch)
             finally:
                 journal.abandon("the run ended before the answer")
+            await during_load.aclose()
+            recording.delays = delays.result()
             journal.phase("recovery")
             tested = tested_disks(plan.spec.services)
             recording.unused_disks = await has_unused_disks(cluster, tested)
@@ -227,10 +239,11 @@ async def run_phases(
             recording.crashes = exits.result()
             recording.liveness = unless_refused(recording.liveness, injector)
             if liveness := recording.liveness:
-                liveness = with_majorities(liveness, injector.records.values(), starvation)
+                liveness = with_majorities(liveness, injector.records.values(), starvation, doubt)
                 liveness = starvation.with_figures(liveness, unfinished_ns)
                 recording.liveness = fresh.evidence.with_remark(liveness)
             recording.outages = unless_refused(recording.outages, injector, plan.spec.max_outage_s)
+            recording.outages = recording.outages and unless_delayed(recording.outages, doubt)
             await _cancel_all(observers)
             recording.duration_ns = journal.now()
             journal.phase("tear-down")
@@ -317,7 +330,7 @@ async def _load(
     reads_back = any(function(f).read_by in workload.functions for f in workload.functions)
     if probes and (spec.txn_reads if transacts else reads_back):
         pairs = ReadAfterWrite(own=spec.promise != LINEARIZABLE)
-    load = Load(injector, pace, asyncio.Event())
+    load = Load(injector, pace, asyncio.Event(), cluster)
     injector.end_load = load.end
     restart = restart_or_give_up if spec.optional else restart_if_all_exited
     repair = partial(restart, injector, load.end)

@@ -164,7 +164,7 @@ def uses_disks(plan: Plan, nemeses: Mapping[str, Nemesis]) -> bool:
 def _capabilities(plan: Plan, nemeses: Mapping[str, Nemesis]) -> Iterator[str]:
     if plan.counts_copies:
         yield "disk"
-    for name in plan.spec.nemeses:
+    for name in (*plan.spec.nemeses, *plan.spec.lasting):
         family, variant, *_ = parts = parse_fault(name)
         yield from needed_by_values(parts, nemeses[family])
         yield capability_of(nemeses[family], variant)

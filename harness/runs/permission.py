@@ -40,7 +40,7 @@ def confirm(spec: RunSpec, runtime: object, faults: Iterable[str]) -> None:
     """
     if spec.yes or not isinstance(runtime, OnOtherMachines) or scope(spec, runtime) in _answered:
         return
-    named = ", ".join(dict.fromkeys(faults))
+    named = ", ".join(dict.fromkeys((*faults, *spec.lasting)))
     acts = ["starts servers"] * runtime.starts_servers() + ["injects faults"] * bool(named)
     if not acts:
         return

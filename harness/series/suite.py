@@ -71,7 +71,9 @@ def confirm_all(specs: Iterable[RunSpec], config: Path | None) -> None:
     for spec in (it for it in specs if it.is_remote):
         runtime = Hosting(spec).remote
         assert isinstance(runtime, OnOtherMachines)
-        groups.setdefault(scope(spec, runtime), (spec, runtime, []))[2].extend(spec.nemeses)
+        groups.setdefault(scope(spec, runtime), (spec, runtime, []))[2].extend(
+            spec.nemeses + spec.lasting
+        )
     machines = attrgetter(*MACHINE_OPTIONS)
     allowed = (
         {machines(it) for it, _ in combinations(config) if it.yes} if groups and config else ()

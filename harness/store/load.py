@@ -9,6 +9,7 @@ from functools import partial
 from pathlib import Path
 from typing import TypeVar
 
+from harness.analysis.lasting_delays import delay_doubt
 from harness.core.cluster.machine_clocks import READINGS, REMOTE_TRACE, ClockReading, MachineClock
 from harness.core.errors import HarnessError, UsageError
 from harness.core.faults import Effect, FaultRecord
@@ -187,6 +188,7 @@ def load_evidence(folder: Path, record: RunRecord | None = None) -> Evidence:
         origin_ns=header.origin_monotonic_ns if origin_ns is None else origin_ns,
         faults=record.faults,
         election_ms=max(plan.spec.election_timeout_ms if plan else (), default=300),
+        delay_doubt=delay_doubt(plan) if plan else "",
         isolation=plan.spec.isolation if plan else "",
         clocks=record.machine_clocks,
         promised_recovery_s=plan.spec.promised_recovery_s if plan else None,

@@ -351,7 +351,8 @@ class Links(Family):
 
     def names_of(self, spec: FaultSpec, record: FaultRecord) -> Iterable[FaultName]:
         if self.amount in spec.params:
-            variant = "one-way" if spec.params["where"] == "one-way" else None
+            where = str(spec.params["where"])
+            variant = where if where in ("one-way", self.client_variant) else None
             aim = "+".join(record.hit) if record.hit and "/" not in spec.aim else spec.aim
             yield FaultName(self.name, variant, aim, shown_values(spec.params, self))
 

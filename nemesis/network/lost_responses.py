@@ -20,6 +20,7 @@ import msgspec
 
 from harness.core.cluster import CLIENTS, LinkBehaviour
 from harness.core.faults import Effect, Proof
+from harness.core.nemeses.values import FaultValue, milliseconds
 from harness.core.protocols import Fault, FaultContext, Resolved, Target, Variant
 from harness.core.units import MILLISECOND
 from harness.core.util.reference_counts import NO_SAMPLES
@@ -115,6 +116,16 @@ class Answers(Family):
         "reset": Variant("the client gets a reset instead of the answer", early=True),
         "lost": Variant("the connection stays silent, and is reset when the fault ends"),
         "late": Variant("the answer arrives 0.5 to 4 s late"),
+    }
+    takes: Mapping[str, FaultValue] = {
+        "delay": FaultValue(
+            "how late the answers that are hit arrive",
+            milliseconds(1, 60_000),
+            "1s",
+            "late_ms",
+            variants=("late",),
+            implies="late",
+        ),
     }
 
     def unfit(self, target: Target, *, simulated: bool) -> str | None:  # noqa: ARG002

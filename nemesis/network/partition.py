@@ -11,9 +11,12 @@ from dataclasses import dataclass, replace
 from random import Random
 from typing import Literal
 
+from harness.core.aims import hits_clients
 from harness.core.cluster import CLIENTS, Link, NetworkControl, SeesConnections
+from harness.core.cluster.network import UNUSED_PORT
 from harness.core.errors import UsageError
-from harness.core.faults import Effect, EffectSpan, FaultSpec, Proof
+from harness.core.faults import Effect, EffectSpan, FaultRecord, FaultSpec, Proof
+from harness.core.nemeses.names import FaultName
 from harness.core.nemeses.values import FaultValue, Text
 from harness.core.protocols import Fault, FaultContext, HasLeader, Resolved, Variant
 from harness.core.values import Value, freeze
@@ -51,7 +54,6 @@ COUNTER_ROUNDS = 5
 AT_ONCE_EVERY = 3
 """One of this number of partitions never heals in stages."""
 _CLIENTS_CUT = "clients cut"
-_UNUSED_PORT = 1
 
 
 @dataclass(kw_only=True)
@@ -405,7 +407,7 @@ class ClientsFault(ServerFault):
         context.take(_CLIENTS_CUT, nodes)
         await context.cluster.network.cut(context.id, dict.fromkeys(nodes, frozenset({CLIENTS})))
         words = f"clients | {' '.join(nodes)}" + bracket(leader=self.leader)
-        return Resolved(words, self.resolved("", shape=CLIENTS).data)
+        return replace(self.resolved("", Effect.ANSWERS_LOST, shape=CLIENTS), words=words)
 
     async def _count(self, context: FaultContext, nodes: tuple[str, ...]) -> int:
         counts = await context.cluster.network.dropped()
@@ -418,7 +420,7 @@ class ClientsFault(ServerFault):
         reached = set()
         for node in self.nodes:
             try:
-                _, writer = await context.cluster.dial(node, _UNUSED_PORT, ASK_S)
+                _, writer = await context.cluster.dial(node, UNUSED_PORT, ASK_S)
                 writer.close()
             except ConnectionRefusedError:
                 pass
@@ -497,6 +499,7 @@ class Partition(Family):
     letter = "P"
     needs_traffic = True
     link_variants = ("one", "one-way-one", "reject", "flapping")
+    client_variant = CLIENTS
     stories: Mapping[str, Story] = {
         "leader-minority": Story.LEADER_IN_MINORITY,
         "leader": Story.LEADER_CUT_OFF,
@@ -533,7 +536,7 @@ class Partition(Family):
         shape. If the user asked for a variant that is not a shape, such as ``flapping``, the
         two-way shapes take turns.
         """
-        if asked and asked in SHAPES:
+        if asked and (asked in SHAPES or nodes == 1):
             return (asked,) * count
         names = self.possible(nodes)
         return self.rotate(rng, count, [name for name in names if name in TWO_WAY or not asked])
@@ -561,6 +564,10 @@ class Partition(Family):
             for name in ("cut_ms", "whole_ms"):
                 wanted[name] = tuple(round(10 ** rng.uniform(1.7, 3.17)) for _ in range(8))
         return wanted
+
+    def names_of(self, spec: FaultSpec, record: FaultRecord) -> Iterable[FaultName]:
+        if hits_clients(spec, self):
+            yield FaultName(self.name, CLIENTS, "+".join(record.hit))
 
     def fault(self, spec: FaultSpec) -> Fault:
         match spec.params.get("shape"):

@@ -1,4 +1,4 @@
-"""Limits a fault of links to one port, as in ``partition:port=2380``.
+"""Limits a fault of links to some ports, as in ``partition:port=2380`` or ``port=7000-7005``.
 
 The fault gets a view of the network that has only the packets from and to this port. Its probes
 count as packets of the port, so it proves its effect in the usual way.
@@ -9,6 +9,7 @@ do use. Ports need real nodes on which ``slow`` works. They do not work with ``-
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
@@ -19,16 +20,37 @@ from harness.core.cluster import Link, LinkBehaviour, LinkCounts, NetworkControl
 from harness.core.cluster.network import PORTS, SeesPorts, at_port
 from harness.core.cluster.views import view_of
 from harness.core.faults import Effect, FaultSpec, Proof
-from harness.core.nemeses.values import Amount, FaultValue
+from harness.core.nemeses.values import FaultValue
 from harness.core.protocols import Fault, FaultContext, Resolved
 from harness.core.traits import FaultTraits
+from harness.core.values import Value
 from harness.nemesis.faults import REFUSED, having, until
 
 T = TypeVar("T")
 
+
+class Ports:
+    """Ports and ranges, joined by ``+``. The parameter for a single port is a number."""
+
+    def parse(self, text: str) -> Value:
+        if not re.fullmatch(r"\+?[0-9]{1,5}(-[0-9]{1,5})?(\+[0-9]{1,5}(-[0-9]{1,5})?)*", text):
+            return None
+        text = text.removeprefix("+")
+        spans = ([*map(int, part.split("-"))] for part in text.split("+"))
+        if not all(1 <= span[0] <= span[-1] <= 65535 for span in spans):
+            return None
+        return int(text) if text.isdigit() else text
+
+    def show(self, parameter: Value) -> str:
+        return str(parameter)
+
+    def describe(self) -> str:
+        return "a number from 1 to 65535, a list (2379+2380) or a range (7000-7005)"
+
+
 PORT = FaultValue(
-    "hits only the packets from and to this TCP or UDP port",
-    Amount("a number", {"": 1}, 1, 65535),
+    "hits only the packets from and to these TCP or UDP ports",
+    Ports(),
     "2380",
     "port",
     needs=PORTS,
@@ -38,13 +60,13 @@ PACKET_LIMIT_S = 3.0
 
 
 class PortNetwork:
-    """Implements :class:`~harness.core.cluster.NetworkControl` for the packets of one port.
+    """Implements :class:`~harness.core.cluster.NetworkControl` for the packets of some ports.
 
     Attributes:
         changed: the links that were cut or shaped so far.
     """
 
-    def __init__(self, network: NetworkControl, port: int) -> None:
+    def __init__(self, network: NetworkControl, port: int | str) -> None:
         self._network, self._port = network, port
         self.changed: set[Link] = set()
 
@@ -81,9 +103,9 @@ class PortNetwork:
 
 
 class AtPort:
-    """A fault of links that hits only one port."""
+    """A fault of links that hits only some ports. It takes effect if the servers use any."""
 
-    def __init__(self, fault: Fault, port: int, limit_s: float = PACKET_LIMIT_S) -> None:
+    def __init__(self, fault: Fault, port: int | str, limit_s: float = PACKET_LIMIT_S) -> None:
         self._fault, self._port, self._limit_s = fault, port, limit_s
         self.proof_s = FaultTraits.of(fault).proof_s
         self._network: PortNetwork | None = None
@@ -141,4 +163,4 @@ def at_its_port(fault: Fault, spec: FaultSpec) -> Fault:
     """The fault, limited to the port in its parameters if they have one."""
     port = spec.params.get(PORT.parameter)
     limit_s = 0 if spec.for_ms else PACKET_LIMIT_S
-    return AtPort(fault, port, limit_s) if isinstance(port, int) else fault
+    return AtPort(fault, port, limit_s) if isinstance(port, int | str) else fault

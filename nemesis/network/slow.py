@@ -3,21 +3,25 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
+from dataclasses import replace
 from functools import partial
 from typing import cast
 
-from harness.core.cluster import Link, NetworkControl
+from harness.core.aims import hits_clients
+from harness.core.cluster import CLIENTS, Link, NetworkControl
+from harness.core.cluster.network import CLIENT_DELAY
 from harness.core.errors import UsageError
-from harness.core.faults import Proof
+from harness.core.faults import FaultSpec, Proof
 from harness.core.nemeses.values import FaultValue
-from harness.core.protocols import Fault, FaultContext
+from harness.core.protocols import Fault, FaultContext, Variant
 from harness.core.units import MILLISECOND
 from harness.core.values import Value
-from harness.nemesis.faults import stop, until
-from harness.nemesis.network.link_values import DELAY, JITTER, measured_delay
+from harness.nemesis.faults import read, stop, until
+from harness.nemesis.network.link_values import DELAY, GIVEN, JITTER, measured_delay
 from harness.nemesis.network.links import COUNTERS, LONGEST_DRAWN_MS, LinkFault, Links, if_used
 from harness.nemesis.network.ports import PORT
+from harness.nemesis.network.slow_clients import SlowClients
 from harness.nemesis.planner import Draft
 
 MEASURED = 3
@@ -195,8 +199,34 @@ class Slow(Links):
     amount = "delay_ms"
     # With these delays, most round trips stay below common election timeouts.
     on_all, on_one = (30, 70), (40, LONGEST_DRAWN_MS)
-    takes: Mapping[str, FaultValue] = {"delay": DELAY, "jitter": JITTER, "port": PORT}
+    variants: Mapping[str, Variant] = {
+        **Links.variants,
+        CLIENTS: Variant(
+            "the links between the clients and the nodes", CLIENT_DELAY, by_name=True, mild=True
+        ),
+    }
+    client_variant = CLIENTS
+    takes: Mapping[str, FaultValue] = {
+        "delay": DELAY,
+        "jitter": JITTER,
+        "port": replace(PORT, variants=(*Links.variants,)),
+    }
     others: Mapping[str, type[Fault]] = {"measured": GivenDelay}
+
+    def fault(self, spec: FaultSpec) -> Fault:
+        return read(spec, SlowClients) if hits_clients(spec, self) else super().fault(spec)
+
+    def needs_of(self, spec: FaultSpec) -> Iterable[str]:
+        return (CLIENT_DELAY,) if hits_clients(spec, self) else ()
+
+    def variant_for_one_node(self, given: Mapping[str, Value]) -> str | None:
+        return CLIENTS if DELAY.parameter in given and PORT.parameter not in given else None
+
+    def added_trip_ms(self, spec: FaultSpec) -> int:
+        if GIVEN not in spec.params:
+            return 0
+        ways = 1 if spec.params["where"] == "one-way" else 2
+        return ways * sum(cast(int, spec.params[key]) for key in ("delay_ms", "jitter_ms"))
 
     def draw(self, draft: Draft) -> dict[str, Value]:
         wanted = super().draw(draft)

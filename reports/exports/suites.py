@@ -273,7 +273,12 @@ def to_markdown(suite: Suite, out: Path) -> str:
     rows += ["| system | workload | faults | | runs |", "|---|---|---|---|---|"]
     for made in suite.combinations:
         spec = named(made.spec)
-        cells = spec.target, spec.workload, ",".join(spec.nemeses) or "none", made.options
+        cells = (
+            spec.target,
+            spec.workload,
+            ",".join(spec.nemeses + spec.lasting) or "none",
+            made.options,
+        )
         rows.append(f"| {' | '.join(map(inline, cells))} | {words_of(made)} |")
     for one in (failure for failure in suite.failures if entries(failure)):
         rows += ["", f"To accept “{inline(title(one))}”, add this to `{FILE}`, with your reason:"]

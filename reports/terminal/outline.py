@@ -7,6 +7,7 @@ import sys
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 
+from harness.core.nemeses.names import FOR_RUN
 from harness.core.results.outline import FaultOutline, NodeOutline, Outline, RunOutline
 from harness.reports.screen import folded
 from harness.reports.words import columns, counted
@@ -79,7 +80,8 @@ def _faults(run: RunOutline) -> list[str]:
     alike = defaultdict[object, list[FaultOutline]](list)
     in_time = [fault for fault in run.faults if fault.at_s <= run.time_limit_s]
     for fault in in_time:
-        alike[fault.fault, fault.hits, fault.only_if].append(fault)
+        lasting = fault.id if FOR_RUN in fault.values else None
+        alike[fault.fault, fault.hits, fault.only_if, lasting].append(fault)
     if not alike:
         return []
     rows = [_row(faults, len(run.nodes)) for faults in alike.values()]

@@ -13,6 +13,7 @@ import msgspec
 from harness.core.cluster import Cluster
 from harness.core.errors import NodeFailure
 from harness.core.protocols import LogStatus, Members
+from harness.core.traits import ClusterTraits
 from harness.target.adapters.http import Broken, NotSent, connect, query
 from harness.target.options import CLIENT_PORT
 
@@ -41,8 +42,10 @@ class Status(msgspec.Struct):
     last_term: int = 0
 
 
-async def status_of(cluster: Cluster, node: str, timeout_s: float = STATUS_S) -> Status | None:
+async def status_of(cluster: Cluster, node: str, timeout_s: float | None = None) -> Status | None:
     """A node's status. None if it does not answer in time."""
+    if timeout_s is None:
+        timeout_s = STATUS_S + ClusterTraits.of(cluster).status_delay_s()
     http = connect(cluster, node, CLIENT_PORT)
     answer = await query(http, "GET", "/v1/status", None, timeout_s)
     try:
@@ -57,6 +60,7 @@ class OperatorRequests:
 
     async def logs(self, cluster: Cluster, timeout_s: float) -> Mapping[str, LogStatus]:
         """The end of the log of each node that answers in time."""
+        timeout_s += ClusterTraits.of(cluster).status_delay_s()
         found = await asyncio.gather(*(status_of(cluster, it, timeout_s) for it in cluster.nodes))
         return {it.node: LogStatus(it.term, it.last_term, it.last) for it in found if it}
 
@@ -71,6 +75,7 @@ class OperatorRequests:
         except NodeFailure:
             return None
         http = connect(cluster, leader, CLIENT_PORT)
+        timeout_s += ClusterTraits.of(cluster).status_delay_s()
         read = await query(http, "GET", "/v1/kv/ready", None, timeout_s)
         if read is None or read.status != 200:
             return None

@@ -14,7 +14,7 @@ import pytest
 import harness
 from harness.core.faults import Effect
 from tests.cli.commands import need
-from tests.faults.gauged_nodes import MAIN, OTHER, Nodes, proof_of
+from tests.faults.gauged_nodes import LIMIT_S, MAIN, OTHER, Nodes, proof_of
 from tests.programs import gauge_server
 from tests.support.marks import in_soak
 
@@ -77,6 +77,73 @@ def test_a_cut_of_one_port_leaves_the_other(nodes):
         "checks must not assume that the nodes were separated"
     )
     assert nodes.trip("n1", "n2", OTHER)
+
+
+@pytest.mark.parametrize(
+    ("ports", "cut"),
+    [("80,7001-7005", {OTHER}), in_soak("7000+7001", {MAIN, OTHER}), in_soak("6990-7000", {MAIN})],
+)
+def test_a_cut_of_several_ports(nodes, ports, cut):
+    nodes.trip("n1", "n2", MAIN)
+    with nodes.inject(f"partition:port={ports}@n1/n2") as fault:
+        for port in (MAIN, OTHER):
+            trip = nodes.trip("n1", "n2", port, 0, 0.1 if port in cut else LIMIT_S)
+            assert (trip is None) == (port in cut)
+    assert proof_of(fault)["at_port"] >= len(cut)
+
+
+def test_requests_and_answers_of_clients_are_delayed(nodes):
+    with nodes.inject("slow:clients:delay=150ms@n1") as fault:
+        sent, arrived, answered = time.time(), nodes.do("n1", "time"), time.time()
+        assert arrived - sent >= 0.150 and answered - arrived >= 0.150
+    assert "round trips show a delay" in fault.record.took_effect.words
+    assert proof_of(fault)["delayed"] >= 1
+
+
+@pytest.mark.soak
+def test_a_delay_of_clients_hits_neither_peers_nor_other_nodes(nodes):
+    with nodes.inject("slow:clients:delay=10s@n3") as fault:
+        assert nodes.trip("n2", "n3", MAIN, 0, 9)
+    assert "no client sent a TCP packet" in fault.record.took_effect.words
+
+
+@pytest.mark.soak
+def test_some_answers_are_late_by_the_chosen_time(nodes):
+    end_s = time.monotonic() + LIMIT_S
+    with nodes.inject("lost-responses:delay=5s@n1") as fault:
+        while nodes.do("n1", "time") > time.time() - 5:
+            assert time.monotonic() < end_s
+    proof_of(fault)
+
+
+def test_clients_are_cut_off_from_one_node(nodes):
+    with nodes.inject("partition:clients@n1") as fault:
+        assert nodes.system.client("n1").trip(0.2) is None
+        assert nodes.trip("n2", "n1", MAIN)
+    assert proof_of(fault)["dropped"] >= 1 and fault.record.hit == ("n1",)
+    assert nodes.do("n1", "time")
+
+
+@pytest.mark.parametrize(
+    ("delay_ms", "above"),
+    [
+        (60, "slow:delay=20ms"),
+        in_soak(600, "partition"),
+        in_soak(600, "slow"),
+        in_soak(600, "kill"),
+    ],
+)
+def test_lasting_delays_stay_beneath_other_faults(nodes, delay_ms, above):
+    with (
+        nodes.inject(f"slow:delay={delay_ms}ms:for=run@n1/n2") as far,
+        nodes.inject("slow:delay=30ms:for=run@n1/n3") as near,
+    ):
+        fault = nodes.inject(f"{above}@n3")
+        nodes.trip("n1", "n3", MAIN, 0, 1)
+        nodes.system.heal()
+        assert nodes.trip("n1", "n2", MAIN) >= 2 * delay_ms / 1000
+        assert nodes.trip("n1", "n3", MAIN) >= 2 * 0.030
+    assert proof_of(fault) and proof_of(far)["delayed"] and proof_of(near)["delayed"]
 
 
 @pytest.mark.soak
@@ -173,6 +240,7 @@ def test_a_power_loss_hits_the_named_nodes(nodes):
     [
         ("slow:delay=3", "delay must be a time from 1ms to 10s, as in slow:delay=300ms"),
         ("kill@n7", "unknown service or node 'n7'"),
+        ("kill:for=run", "Only a chosen delay can last for the whole run"),
         ("kill,pause", "takes one fault"),
         ("walk", "needs the calls of a workload"),
         ("crash:every", "is a whole run"),

@@ -90,6 +90,9 @@ class Gauge:
     def do(self, *request):
         return ask(*self.address, *request)[0]
 
+    def trip(self, timeout_s):
+        return trip(*self.address, 0, timeout_s)
+
 
 if __name__ == "__main__":
     for port in reversed(PORTS):

@@ -9,6 +9,7 @@ import itertools
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, replace
 
+from harness.analysis.lasting_delays import unless_delayed
 from harness.checker.anomalies.healthy_majority import Window, windows
 from harness.checker.anomalies.results import counted, listed, result_of
 from harness.checker.checks.catching_up import CatchingUp
@@ -77,7 +78,9 @@ class AvailabilityCheck:
                 found += period.no_service(since, until)
         scope = f"{counted(checked, 'period')} of at least {show_ms(bound)} with a healthy majority"
         figures = {"windows": checked, "longest_ms": longest // MILLISECOND, IDLE: not checked}
-        return result_of(self.name, found, scope, None, figures)
+        return unless_delayed(
+            result_of(self.name, found, scope, None, figures), evidence.delay_doubt
+        )
 
 
 @dataclass(frozen=True, slots=True)

@@ -50,6 +50,9 @@ BUILT_IN = " ".join((GROUPS | SPECIALISED).values()).split()
 
 
 _VALUE = re.compile(r":([^:@=]*=[^:@]*)")
+_PORT_LIST = re.compile(r"(?<=:port=)[0-9+-]+(?:,[0-9][0-9+-]*)+(?=[:@,]|$)")
+FOR_RUN = "for=run"
+"""The value of a delay that lasts for the whole load."""
 
 
 class FaultName(NamedTuple):
@@ -76,6 +79,16 @@ def parse_fault(fault: str) -> FaultName:
     return FaultName(family, variant if colon else None, aim, tuple(_VALUE.findall(fault)))
 
 
+def is_lasting(fault: str) -> bool:
+    """Whether a fault lasts for the whole load."""
+    return FOR_RUN in _VALUE.findall(fault)
+
+
+def with_joined_ports(faults: str) -> str:
+    """``port=2379+2380`` for ``port=2379,2380``, so that commas only separate faults."""
+    return _PORT_LIST.sub(lambda ports: ports[0].replace(",", "+"), faults)
+
+
 def fault_name(fault: str) -> str:
     """``stale-leader:leader`` for ``unaware:leader``."""
     family = parse_fault(fault).family
@@ -89,7 +102,7 @@ def fault_id(fault: str) -> str:
 
     Values come before the aim in the result.
     """
-    parts = parse_fault(fault)
+    parts = parse_fault(with_joined_ports(fault))
     family = parts.family
     ids = (old for old, name in NAMES.items() if name == family == fault_name(old))
     return str(parts._replace(family=next(ids, family)))

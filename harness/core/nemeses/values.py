@@ -35,6 +35,7 @@ class Amount:
     Attributes:
         decimals: how many decimal places the parameter can have.
         is_signed: whether the amount can be negative. The limits then apply to its size.
+        has_parts: whether it can be a sum, as in ``1m30s``. A sign applies to the whole sum.
     """
 
     noun: str
@@ -43,12 +44,15 @@ class Amount:
     most: float
     decimals: int = 0
     is_signed: bool = False
+    has_parts: bool = False
 
     def parse(self, text: str) -> Value:
-        match = re.fullmatch(r"([+-]?[0-9]{1,15}(?:\.[0-9]{1,15})?)(.*)", text)
-        if match is None or match[2] not in self.factors:
+        suffixes = "|".join(map(re.escape, sorted(self.factors, key=len, reverse=True)))
+        part = rf"([0-9]{{1,15}}(?:\.[0-9]{{1,15}})?)({suffixes})"
+        if not re.fullmatch(f"[+-]?({part})+" if self.has_parts else f"[+-]?{part}", text):
             return None
-        exact = float(match[1]) * self.factors[match[2]]
+        exact = sum(float(size) * self.factors[suffix] for size, suffix in re.findall(part, text))
+        exact *= -1 if text.startswith("-") else 1
         number = round(exact, self.decimals or None)
         size = abs(number) if self.is_signed else number
         return number if self.least <= size <= self.most and abs(exact - number) < 1e-4 else None
@@ -88,7 +92,7 @@ _TIMES = {"ms": 1, "s": 1000, "m": 60_000, "h": 3_600_000, "d": DAY_MS}
 
 def milliseconds(least: int, most: int, *, is_signed: bool = False) -> Amount:
     """A time. It needs a suffix, because ``300`` may mean seconds or milliseconds."""
-    return Amount("a time", _TIMES, least, most, is_signed=is_signed)
+    return Amount("a time", _TIMES, least, most, is_signed=is_signed, has_parts=True)
 
 
 @dataclass(frozen=True, slots=True)

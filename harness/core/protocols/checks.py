@@ -56,6 +56,8 @@ class Evidence:
     faults: tuple[FaultRecord, ...] = ()
     election_ms: int = 300
     """The longest election time-out of a node."""
+    delay_doubt: str = field(default="", kw_only=True)
+    """How the delays with ``for=run`` can explain a lack of service. Empty if they cannot."""
     isolation: str = ""
     """The isolation level that the database was asked for."""
     clocks: Mapping[str, MachineClock] = field(default_factory=dict)

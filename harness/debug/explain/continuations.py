@@ -102,7 +102,7 @@ class Continuations:
         worker = os.getpid()
 
         def on_load(load: Load) -> None:
-            cluster, task = load.injector.cluster, asyncio.current_task()
+            cluster, task = load.cluster, asyncio.current_task()
             assert isinstance(cluster, SimCluster)
             # A fault that is planned for 0 would start before the queue reaches the moment.
             load.injector.closed = at_ns == 0

@@ -178,8 +178,8 @@ def _watch(run: PreparedRun, record: RunRecord, anomaly: Anomaly) -> Timeline:
     watched: list[tuple[Load, Tap]] = []
 
     def on_load(load: Load) -> None:
-        assert isinstance(load.injector.cluster, SimCluster)
-        watched.append((load, Tap(load.injector.cluster)))
+        assert isinstance(load.cluster, SimCluster)
+        watched.append((load, Tap(load.cluster)))
 
     with TemporaryDirectory(prefix="harness-") as scratch:
         again = run_quietly(replace(run, on_load=on_load), Path(scratch), checkers=())

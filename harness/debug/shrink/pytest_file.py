@@ -66,7 +66,8 @@ def write_test(file: Path, record: RunRecord, run: SystemRun, signature: Signatu
         faults = [fault for _, named in _named(record, run) for fault in named]
         if any(needs_disks(str(fault.name)) for fault in faults):
             options["disks"] = True
-        statements = [*Statements(record, plan, faults)]
+        statements = [f"system.inject({literal(delay)})" for delay in plan.spec.lasting]
+        statements += Statements(record, plan, faults)
         imports = ["import time", ""] * any(line.startswith("time.") for line in statements)
         imports += ["import pytest"]
         head = [f'@pytest.mark.parametrize("attempt", range({ATTEMPTS}))']
@@ -155,7 +156,7 @@ def prepare_replay(file: Path, spec: RunSpec, attempt: int) -> SystemRun:
         stored = parse_json(file.read_bytes(), Plan, str(file), format=PLAN)
     except OSError as error:
         raise UsageError(f"{file}: {error.strerror}") from None
-    plan = prepare(replace(spec, nemeses=(), branches=())).plan
+    plan = prepare(replace(spec, nemeses=(), lasting=(), branches=())).plan
     if plan.nodes != stored.nodes:
         raise UsageError(
             f"{file}: The plan has the nodes {' '.join(stored.nodes)}, but the system has "
@@ -163,6 +164,8 @@ def prepare_replay(file: Path, spec: RunSpec, attempt: int) -> SystemRun:
         )
     names = [FIELDS[flag].name for flag in _OF_THE_PLAN]
     spec = replace(plan.spec, **{name: getattr(stored.spec, name) for name in names})
-    spec = replace(spec, seed=spec.seed + attempt)
-    repeated = replace(plan, spec=spec, schedule=stored.schedule, script=stored.script)
+    spec = replace(spec, seed=spec.seed + attempt, lasting=stored.spec.lasting)
+    repeated = replace(
+        plan, spec=spec, schedule=stored.schedule, script=stored.script, lasting=stored.lasting
+    )
     return prepare_again(replace(repeated, adapts=False, shrunk_from=str(file)))

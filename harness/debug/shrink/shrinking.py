@@ -356,6 +356,7 @@ def _as_script(search: _Search) -> None:
 def has_equal_nodes(plan: Plan) -> bool:
     """Whether the nodes can take each other's names. Machines, services and ports are fixed."""
     is_aimed = any(step.fault.aim for step in plan.schedule)
+    is_aimed |= bool(plan.lasting.steps)  # Each of these delays has its fixed links.
     return not (plan.spec.is_remote or plan.spec.services or plan.spec.localhost or is_aimed)
 
 

@@ -93,7 +93,7 @@ class Aiming:
         """Whether the conditions of a fault hold."""
         if not fault.only_if:
             return True
-        sides = aims.sides_of(fault.aim, self.nemeses[fault.kind], self.spec)
+        sides = aims.sides_hit(fault, self.nemeses[fault.kind], self.spec)
         holds = {aims.TRAFFIC: self._talk(sides[0], sides[-1])}
         holds[aims.LINKED] = self._talk(sides[0], self.cluster.nodes)
         holds[aims.CALLED] = self._is_called(sides[0])
@@ -112,8 +112,9 @@ class Aiming:
         if not (fault.aim or self.spec.services):
             return context, {}
         nemesis = self.nemeses[fault.kind]
-        traits, sides = NemesisTraits.of(nemesis), aims.sides_of(fault.aim, nemesis, self.spec)
-        if traits.link_variants and len(sides) == 1 and not self._talk(sides[0], sides[0]):
+        traits, sides = NemesisTraits.of(nemesis), aims.sides_hit(fault, nemesis, self.spec)
+        hits_peers = traits.link_variants and not aims.hits_clients(fault, nemesis)
+        if hits_peers and len(sides) == 1 and not self._talk(sides[0], sides[0]):
             sides = aims.cutting_off((sides[0][context.number % len(sides[0])],), self.spec)
         nodes = self.reach[context.id] = aims.nodes_of(sides, nemesis, self.spec)
         context = replace(context, aim=sides)
@@ -132,7 +133,9 @@ class Aiming:
 
         A fault that disturbs the clients' own calls tests the whole system.
         """
-        if not (fault.aim and self.spec.services):
+        if not (fault.aim and self.spec.services) or aims.hits_clients(
+            fault, self.nemeses[fault.kind]
+        ):
             return False
         holders = service_names(data_services(self.spec.services))
         hits_data = not {*holders, *holders.values()}.isdisjoint(aims.names_in(fault.aim))

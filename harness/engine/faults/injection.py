@@ -91,6 +91,7 @@ class Injector:
         closed: if this is set, no further fault starts. Active faults end as planned.
         end_load: stops the clients and the faults early.
         has_load: False in a script. Idle links then do not show which nodes talk to each other.
+        is_delayed: whether lasting delays may exceed the time-outs of the system or its client.
     """
 
     cluster: Cluster
@@ -106,6 +107,7 @@ class Injector:
     closed: bool = False
     end_load: Callable[[], None] = field(default=lambda: None, kw_only=True)
     has_load: bool = field(default=True, kw_only=True)
+    is_delayed: bool = field(default=False, kw_only=True)
     _begun: bool = False
     claims: ReferenceCounts = field(default_factory=ReferenceCounts)
     _turns: dict[str, asyncio.Lock] = field(default_factory=lambda: defaultdict(asyncio.Lock))
@@ -201,6 +203,15 @@ class Injector:
             if self._begun:
                 self.journal.phase("heal")
 
+    @asynccontextmanager
+    async def holding(self, step: FaultStep, spec: RunSpec) -> AsyncIterator[FaultRecord]:
+        """Keeps one fault in force during the block, in the place of :meth:`run`."""
+        self._extra, self._seen = NO_CALLS, Observations()
+        self.aiming = Aiming(self.cluster, self.target, self.nemeses, spec)
+        fault = self.nemeses[step.fault.kind].fault(step.fault)
+        async with self._injected(step, fault, {}, self._time.left_s) as active:
+            yield active.record
+
     def _entry(self, node: str) -> str:
         return self._seen.called_for([node])[0]
 
@@ -208,9 +219,11 @@ class Injector:
         self._extra.burst(self._entry(node), clients, calls)
 
     async def undo_rest(self) -> None:
-        """Repeats requests that the system refused while servers were down, which now run again."""
+        """Repeats requests that the system refused while servers were down or delayed."""
         self._time.disturb()
-        await self._undo_again(lambda record: record.refused and bool(record.not_back))
+        await self._undo_again(
+            lambda record: record.refused and bool(record.not_back or self.is_delayed)
+        )
 
     async def _undo_again(self, wanted: Callable[[FaultRecord], bool]) -> None:
         """Tries again to undo faults where this has failed. They share one time limit."""

@@ -110,7 +110,8 @@ class Exits:
             lost_service=bool(follows),
             stays_up=isinstance(target, StaysUp) and target.stays_up,
             may_be_job=exit_code == 0 and node in possible_jobs(cluster),
-            was_disturbed=any(self._is_recent(one, AFTERMATH_NS) for one in self.injector.started),
+            was_disturbed=self.injector.is_delayed
+            or any(self._is_recent(one, AFTERMATH_NS) for one in self.injector.started),
             # A supervisor also ends servers for its own reasons, such as a failed probe.
             is_doubtful=restarted or isinstance(processes, Supervised) or self._repeats(node),
         )

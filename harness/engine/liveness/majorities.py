@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import replace
 
+from harness.analysis.lasting_delays import unless_delayed
 from harness.core import findings
 from harness.core.faults import FaultRecord
 from harness.core.units import show_ms
@@ -14,7 +15,10 @@ from harness.engine.liveness.overload import Starvation
 
 
 def with_majorities(
-    liveness: CheckResult, faults: Iterable[FaultRecord], starvation: Starvation
+    liveness: CheckResult,
+    faults: Iterable[FaultRecord],
+    starvation: Starvation,
+    delay_doubt: str = "",
 ) -> CheckResult:
     """Turns a pass into a violation if a walk has found a majority that no longer serves."""
     tally = next((tally for tally in tallies_of(faults) if tally.lost), None)
@@ -28,4 +32,6 @@ def with_majorities(
     )
     anomaly = Anomaly(findings.NO_PROGRESS_AFTER_THE_HEAL, sentence, at_ns=tally.gave_up_ns)
     broken = replace(liveness, verdict=Verdict.INVALID, reason=words, anomalies=(anomaly,))
-    return starvation.unless_starved(broken, tally.lost_ns, tally.gave_up_ns)
+    return unless_delayed(
+        starvation.unless_starved(broken, tally.lost_ns, tally.gave_up_ns), delay_doubt
+    )

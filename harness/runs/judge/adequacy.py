@@ -17,6 +17,7 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from itertools import permutations, zip_longest
 
+from harness.analysis.lasting_delays import delay_doubt
 from harness.analysis.needed_followers import lag_doubt
 from harness.analysis.reachability import cut_links
 from harness.checker.anomalies.losses import successful
@@ -109,10 +110,12 @@ def adequacy(record: RunRecord) -> Adequacy:
 
 def _about_history(record: RunRecord, figures: dict[str, int]) -> Iterator[str]:
     spec = record.plan.spec if record.plan else RunSpec()
+    doubt = delay_doubt(record.plan) if record.plan else ""
+    cause = doubt and f", and {doubt}"
     if not figures["ok"]:
-        yield nothing_succeeded(figures["operations"])
+        yield nothing_succeeded(figures["operations"]) + cause
     elif unwritten := _too_few_writes(record):
-        yield unwritten
+        yield unwritten + cause
     elif unseen := transaction_adequacy.doubt(record):
         yield unseen
     elif figures["ok"] < spec.min_operations:

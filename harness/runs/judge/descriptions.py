@@ -8,11 +8,13 @@ from dataclasses import replace
 from harness.checker.checks.registry import CHECKERS
 from harness.core.traits import CheckerTraits
 from harness.core.verdict import CRASHES, CheckResult
+from harness.engine.lasting_delays import DELAYS
 from harness.engine.liveness.outages import OUTAGES
 from harness.engine.liveness.recovery import LIVENESS
 
 _OF_ENGINE = {
     CRASHES: "A server ends only if a fault ends it or gives it a reason to exit.",
+    DELAYS: "Each delay with for=run was measured, and has hit packets of the system.",
     LIVENESS: "Reads and writes that worked before the faults work again after them.",
     OUTAGES: "Without a fault, reads and writes never stop for longer than the limit.",
 }

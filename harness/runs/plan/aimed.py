@@ -49,8 +49,9 @@ def plan_aimed(
     A fault that ``is_scripted`` has the first variant by default, and may damage any node.
     """
     traits = NemesisTraits.of(nemesis)
-    variant, given = parse_values(name, nemesis)
-    sides, shown = sides_of(name.aim, nemesis, spec), fault_name(str(name))
+    variant, given = parse_values(for_nodes(name, nemesis, spec), nemesis)
+    of_clients = variant == traits.client_variant
+    sides, shown = sides_of(name.aim, nemesis, spec, of_clients=of_clients), fault_name(str(name))
     nodes, who = nodes_of(sides, nemesis, spec), ""
     if len(sides) == 2 and not traits.sees_all_services:
         if not traits.link_variants:
@@ -90,11 +91,24 @@ def plan_aimed(
     if who and variant not in WHO:
         steps = [_at_named_nodes(step, who) for step in steps]
     only_if = conditions(nemesis, variant) if name.aim and str(name) not in spec.nemeses else ()
-    if only_if and "/" not in name.aim and _is_named_without_aim(name.family, spec):
+    if (
+        only_if
+        and not of_clients
+        and "/" not in name.aim
+        and _is_named_without_aim(name.family, spec)
+    ):
         only_if = _in_turn_conditions(only_if, traits)
     return tuple(
         replace(step, fault=replace(step.fault, aim=name.aim, only_if=only_if)) for step in steps
     )
+
+
+def for_nodes(name: FaultName, nemesis: Nemesis, spec: RunSpec) -> FaultName:
+    """A fault with the variant that the number of nodes implies. One node has only its clients."""
+    if name.variant or len(spec.node_names) > 1:
+        return name
+    _, given = parse_values(name, nemesis)
+    return name._replace(variant=NemesisTraits.of(nemesis).variant_for_one_node(given))
 
 
 def _at_named_nodes(step: FaultStep, who: str) -> FaultStep:
@@ -116,6 +130,8 @@ def with_values(step: FaultStep, nemesis: Nemesis, given: Mapping[str, Value]) -
 def conditions(nemesis: Nemesis, variant: str | None = None) -> tuple[str, ...]:
     """What must hold at an aim that the harness has chosen, so that the fault tests something."""
     capability, traits = capability_of(nemesis, variant), NemesisTraits.of(nemesis)
+    if variant == traits.client_variant:
+        return (CALLED,)
     needed = {
         TRAFFIC: traits.least_nodes > 1 and not traits.sees_all_services,
         FILES: capability in NEEDS_DISKS,
@@ -141,7 +157,7 @@ def spread(nemesis: Nemesis, name: FaultName, spec: RunSpec) -> list[FaultName]:
 
     If none fits, planning the result says why.
     """
-    aims = _each(nemesis, spec) if name.aim == EACH else [name.aim]
+    aims = _each(nemesis, name.variant, spec) if name.aim == EACH else [name.aim]
     if not name.aim and spec.services:
         aims = _without_aim(nemesis, spec)
     names = [name._replace(aim=aim) for aim in aims] or [name]
@@ -155,9 +171,10 @@ def spread(nemesis: Nemesis, name: FaultName, spec: RunSpec) -> list[FaultName]:
     return fitting or names[:1]
 
 
-def _each(nemesis: Nemesis, spec: RunSpec) -> list[str]:
+def _each(nemesis: Nemesis, variant: str | None, spec: RunSpec) -> list[str]:
     names = [service.name for service in spec.services]
-    if not NemesisTraits.of(nemesis).link_variants:
+    traits = NemesisTraits.of(nemesis)
+    if not traits.link_variants or variant == traits.client_variant:
         return names
     groups = [service.name for service in spec.services if len(service.nodes) > 1]
     return [*map("/".join, combinations(names, 2)), *groups]

@@ -134,8 +134,8 @@ class Hosting:
                 f"The URL has a placeholder, but there are no nodes. {NEEDS_NODES}, or name the "
                 "hosts in --nodes."
             )
-        if spec.nemeses or spec.runtime not in ("auto", Unmanaged.name):
-            what = "--nemesis" if spec.nemeses else "--runtime"
+        if spec.asked_nemeses or spec.runtime not in ("auto", Unmanaged.name):
+            what = "--nemesis" if spec.asked_nemeses else "--runtime"
             advice = (
                 "Remove it, or put the file in {data}/"
                 if in_file

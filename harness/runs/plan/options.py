@@ -19,6 +19,7 @@ from harness.core.cluster.compose_paths import join_paths
 from harness.core.cluster.service_commands import service_commands
 from harness.core.errors import UsageError, unknown
 from harness.core.isolation import OTHER_NAMES
+from harness.core.nemeses.names import with_joined_ports
 from harness.core.plan import COMMANDS, Option, RunSpec
 from harness.core.transactions import LIST_APPEND
 from harness.core.units import parse_time
@@ -224,7 +225,7 @@ def texts(value: Any, *, joined: bool) -> tuple[str, ...]:
     if isinstance(value, Mapping):
         return tuple(f"{name}={it}" for name, it in value.items())
     if isinstance(value, str | Path):
-        parts = str(value).split(",") if joined else [str(value)]
+        parts = with_joined_ports(str(value)).split(",") if joined else [str(value)]
     elif isinstance(value, Sequence):
         parts = [str(it) for it in value]
     else:

@@ -18,7 +18,7 @@ from harness.core import aims
 from harness.core.cluster import Place
 from harness.core.cluster.services import service_names
 from harness.core.faults import FaultStep
-from harness.core.nemeses.names import FaultName, fault_name, parse_fault
+from harness.core.nemeses.names import FOR_RUN, FaultName, fault_name, parse_fault
 from harness.core.nemeses.values import FOR
 from harness.core.nemesis_values import parse_values, shown_values
 from harness.core.protocols import ExternalContainers, Nemesis
@@ -73,7 +73,7 @@ def outline_of(run: SystemRun, out: Path) -> RunOutline:
             {"name": one.name, "nodes": one.nodes, "after": one.after, "trusted": one.trusted}
             for one in spec.services
         ),
-        faults=tuple(_fault(step, run) for step in plan.schedule),
+        faults=tuple(_fault(step, run) for step in (*plan.lasting.steps, *plan.schedule)),
         checks=plan.checkers,
     )
 
@@ -132,10 +132,13 @@ def _fault(step: FaultStep, run: SystemRun) -> FaultOutline:
     names = (name for name in map(parse_fault, spec.nemeses) if name.family == fault.kind)
     named = {parse_values(name, nemesis)[0] for name in names}
     duration = (f"for={FOR.unit.show(fault.for_ms)}",) if fault.for_ms else ()
+    if step in run.plan.lasting.steps:
+        named, duration = set(), (FOR_RUN,)
+        spec = spec if fault.aim else replace(spec, services=())
     # A plan has only parameters. One of them names the variant, unless the variant changes others.
     drawn = [*filter(nemesis.variants.__contains__, map(str, fault.params.values()))]
     variant = (named.pop() if len(named) == 1 else None) or next(iter(drawn), None)
-    sides = aims.sides_of(fault.aim, nemesis, spec)
+    sides = aims.sides_hit(fault, nemesis, spec)
     is_link = len(sides) == 2 and not NemesisTraits.of(nemesis).sees_all_services
     hits = _hits(nemesis, [variant, *drawn[:1]], str(fault.params.get("who")))
     return FaultOutline(

@@ -120,7 +120,9 @@ def with_plugins(spec: RunSpec) -> RunSpec:
         if found is None:
             raise UsageError(f"{spec.target}: The file has no target class.")
         spec = replace(spec, target=found.name, plugins=(*spec.plugins, spec.target))
-    return replace(spec, nemeses=tuple(map(fault_id, spec.nemeses)))
+    return replace(
+        spec, nemeses=tuple(map(fault_id, spec.nemeses)), lasting=tuple(map(fault_id, spec.lasting))
+    )
 
 
 def is_known_system(name: str) -> bool:

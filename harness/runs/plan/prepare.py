@@ -32,9 +32,11 @@ from harness.engine.faults.failovers import as_it_happened
 from harness.nemesis.admin.upgrade import Upgrade
 from harness.runs.marks.counting import Counting
 from harness.runs.plan import plugins
+from harness.runs.plan.aimed import for_nodes
 from harness.runs.plan.all_faults import left_out_notes, why_left_out
 from harness.runs.plan.copies import counting_of, counts_copies
 from harness.runs.plan.fresh_numbers import with_fresh_numbers
+from harness.runs.plan.lasting import plan_lasting
 from harness.runs.plan.misspellings import warn_of_misspellings
 from harness.runs.plan.plugins import variant_of
 from harness.runs.plan.process_count import process_count
@@ -248,7 +250,9 @@ def prepare_on(system: System, spec: RunSpec, stored: Plan | None = None) -> Sys
         plan = replace(plan, notes=(*plan.notes, note))
     for name in plan.checkers:
         plugins.checker(name)
-    system.require(plan.spec.nemeses)
+    nemeses = {**make_nemeses(spec.lasting), **nemeses}
+    names = map(parse_fault, (*spec.nemeses, *spec.lasting))
+    system.require([str(for_nodes(name, nemeses[name.family], spec)) for name in names])
     counting = counting_of(system, spec, workload)
     if plan.script is not None:
         workload = Scripted(plan.script, workload)
@@ -283,6 +287,7 @@ def _plan(
         runtime=system.runtime.name,
         nodes=spec.node_names,
         schedule=schedule,
+        lasting=plan_lasting(spec, make_nemeses(spec.lasting)),
         versions=versions() | program_versions(system.runtime, system.target),
         notes=(
             *system.notes(spec.names),
@@ -296,7 +301,8 @@ def _plan(
         simulated=system.simulated,
         searches_crashes=searches,
     )
-    return replace(plan, counts_copies=counts_copies(system, plan, workload, nemeses))
+    every = {**make_nemeses(spec.lasting), **nemeses}
+    return replace(plan, counts_copies=counts_copies(system, plan, workload, every))
 
 
 def _check_spelling(system: System, workload: Workload, nemeses: Mapping[str, Nemesis]) -> None:

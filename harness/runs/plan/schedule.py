@@ -24,6 +24,7 @@ from harness.nemesis.ranked import DRAWN_FOR_NS, ranked
 from harness.runs.plan import plugins
 from harness.runs.plan.branches import before, branched
 from harness.runs.plan.durations import with_durations
+from harness.runs.plan.lasting import plan_lasting
 from harness.runs.plan.plugins import variant_of
 from harness.runs.plan.service_turns import ServiceTurns
 from harness.runs.plan.variants import aimed_names, turns_of
@@ -147,6 +148,7 @@ def _timetable(
 def can_plan(spec: RunSpec, names: tuple[str, ...]) -> bool:
     """Whether a run has enough nodes and time for these nemeses."""
     try:
+        plan_lasting(spec, make_nemeses(spec.lasting))
         make_schedule(replace(spec, nemeses=names, branches=()), make_nemeses(names))
     except UsageError:
         return False

@@ -61,7 +61,7 @@ def as_found(spec: RunSpec, services: Sequence[Service]) -> RunSpec:
     """The options with the services as their start has shown them."""
     if len(spec.services) < 2:
         return spec
-    aims = {name for fault in spec.nemeses for name in names_in(parse_fault(fault).aim)}
+    aims = {name for fault in spec.asked_nemeses for name in names_in(parse_fault(fault).aim)}
     joined = _joined(services, {*aims, *spec.trusted})
     are_alike = len(joined) == 1 or all(
         service.serves_clients and service.is_default and service.nodes == (service.name,)
@@ -128,7 +128,9 @@ def service_notes(spec: RunSpec, nodes: Sequence[str]) -> Iterator[str]:
         f"{service.name} ({' '.join(service.nodes)})" if service.nodes[1:] else service.name
         for service in services
     )
-    named = (parse_fault(fault) for fault in spec.asked_nemeses if fault != "all")
+    named = (
+        parse_fault(fault) for fault in spec.asked_nemeses if fault not in ("all", *spec.lasting)
+    )
     if len(in_turn(spec)) > 1 and not all(name.aim for name in named):
         yield "a named fault hits each service in turn (narrow it with FAULT@SERVICE or --trusted)"
     aims = {name for fault in spec.asked_nemeses for name in names_in(parse_fault(fault).aim)}

@@ -19,6 +19,7 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 
 from harness.core.cluster import Cluster, Provision
+from harness.core.cluster.network import CLIENT_DELAY
 from harness.core.errors import EnvironmentFailure
 from harness.core.protocols import StdioTarget
 from harness.core.util.tasks import shielded
@@ -27,7 +28,9 @@ from harness.runtime.maelstrom.cluster import Dispatcher, MaelstromCluster, Memb
 from harness.runtime.maelstrom.router import Router
 from harness.runtime.maelstrom.services import services
 
-CAPABILITIES = frozenset({"partition", "slow", "loss", "duplicate", "reorder", "kill", "pause"})
+CAPABILITIES = frozenset(
+    {"partition", "slow", "loss", "duplicate", "reorder", "kill", "pause", CLIENT_DELAY}
+)
 
 
 class MaelstromRuntime(SelfContained):

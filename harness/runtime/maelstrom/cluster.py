@@ -155,14 +155,19 @@ class Dispatcher:
             ConnectionRefusedError: the node is down; nothing was sent.
             ConnectionResetError: the node ended before it answered.
         """
-        member = self.members[node]
+        member, delays = self.members[node], self.router.client_delays
+        if delay_ns := delays.request_ns(node):
+            await asyncio.sleep(delay_ns / 1e9)
         if member.program is None:
             raise ConnectionRefusedError(f"{node} is down")
 
         def send(line: bytes) -> None:
             self.router.send_message((CLIENTS, node), partial(self._deliver, member, line))
 
-        return await self._ask(client, member, body, send)
+        reply = await self._ask(client, member, body, send)
+        if delay_ns := delays.delay_ns(node):
+            await asyncio.sleep(delay_ns / 1e9)
+        return reply
 
     async def _ask(self, client: str, member: Member, body: Body, send: Any) -> Body:
         number = next(self._numbers)
@@ -308,6 +313,7 @@ class MaelstromCluster(BaseCluster):
         """
         if not (await self.network.probe([(CLIENTS, node)], timeout_s))[CLIENTS, node]:
             raise TimeoutError
+        await self.dispatcher.router.client_delays.round_trip(node)
         raise ConnectionRefusedError(f"{node} has no port {port}")
 
     async def exchange(

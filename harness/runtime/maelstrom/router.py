@@ -16,6 +16,7 @@ from typing import TypeAlias
 from harness.core.cluster import CLIENTS, Link, LinkBehaviour, LinkCounts
 from harness.core.errors import EnvironmentFailure
 from harness.core.util.rng import derive
+from harness.runtime.client_delays import ClientDelays
 from harness.runtime.controls import LinkFaults, union_of_cuts
 
 Arrive: TypeAlias = Callable[[], object]
@@ -33,6 +34,7 @@ class Router:
 
     def __init__(self, nodes: Sequence[str], seed: int) -> None:
         self._faults = LinkFaults(nodes)
+        self.client_delays = ClientDelays(seed)
         self._cut: set[Link] = set()
         self._dropped: Counter[Link] = Counter()
         self._behaviours: dict[Link, LinkBehaviour] = {}
@@ -49,7 +51,7 @@ class Router:
         Depending on the link's faults, it arrives at once, later, twice or never.
         """
         behaviour = self._behaviours.get(link)
-        if behaviour is None:
+        if behaviour is None or link[0] == CLIENTS:
             self._arrive(link, arrive)
         else:
             for late_s in self._delays(link, behaviour, self._rngs[link]):
@@ -116,9 +118,11 @@ class Router:
             ValueError: one of the names is not a node of this cluster.
         """
         self._behaviours = self._faults.shape(owner, links)
+        self.client_delays.obey(self._behaviours)
 
     async def shaped(self) -> Mapping[Link, LinkCounts]:
-        return {link: LinkCounts(**counts) for link, counts in self._counts.items()}
+        of_nodes = {link: LinkCounts(**counts) for link, counts in self._counts.items()}
+        return of_nodes | self.client_delays.counts()
 
     async def probe(self, links: Sequence[Link], timeout_s: float = 0.3) -> Mapping[Link, bool]:
         passed: set[Link] = set()

@@ -12,7 +12,7 @@ from contextlib import asynccontextmanager
 
 from harness.core.capabilities.threads import THREADS
 from harness.core.cluster import Cluster, Provision
-from harness.core.cluster.network import PORTS
+from harness.core.cluster.network import CLIENT_DELAY, PORTS
 from harness.core.errors import EnvironmentFailure
 from harness.core.simulation import Simulable
 from harness.runtime.controls import SelfContained
@@ -26,7 +26,7 @@ __all__ = ["SimCluster", "SimLoop", "SimRuntime"]
 CAPABILITIES = frozenset(
     {"partition", "kill", "power", "pause", "clock", "slow", "loss"}
     | {"duplicate", "reorder", "corrupt", "rate", "late", "disk", "reject", "io", "message"}
-    | {"membership", "transfer", "snapshot", "steady"}
+    | {"membership", "transfer", "snapshot", "steady", CLIENT_DELAY}
 )
 
 

@@ -163,8 +163,9 @@ class SimCluster:
         raise EnvironmentFailure(f"port {port} of {node} is simulated: no program can reach it")
 
     async def dial(self, node: str, port: int, timeout_s: float) -> NoReturn:  # noqa: ARG002
-        """Always raises OSError. Use :meth:`exchange`."""
-        raise OSError("a simulated cluster has no sockets")
+        """Always refuses the connection, after the clients' delay. Use :meth:`exchange`."""
+        await self.network.client_delays.round_trip(node)
+        raise ConnectionRefusedError("a simulated cluster has no sockets")
 
     async def exchange(
         self, node: str, method: str, path: str, body: bytes, timeout_s: float
@@ -180,7 +181,7 @@ class SimCluster:
         if not host.listening():
             await asyncio.sleep(2 * LATENCY_NS / 1e9)
             raise ConnectionRefusedError("connection refused")
-        queue = self.loop.queue
+        queue, delays = self.loop.queue, self.network.client_delays
         ended: asyncio.Future[tuple[int, Mapping[str, object]] | None] = self.loop.create_future()
 
         def deliver() -> None:
@@ -188,13 +189,13 @@ class SimCluster:
                 host.request(method, path, body, respond)
 
         def respond(status: int, data: Mapping[str, object]) -> None:
-            queue.at(queue.now_ns + LATENCY_NS, end, (status, data))
+            queue.at(queue.now_ns + LATENCY_NS + delays.delay_ns(node), end, (status, data))
 
         def end(answer: tuple[int, Mapping[str, object]] | None) -> None:
             if not ended.done():
                 ended.set_result(answer)
 
-        queue.at(queue.now_ns + LATENCY_NS, deliver)
+        queue.at(queue.now_ns + LATENCY_NS + delays.request_ns(node), deliver)
         queue.at(queue.now_ns + round(timeout_s * 1e9), end, None)
         answer = await ended
         if answer is None:

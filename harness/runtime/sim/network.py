@@ -30,6 +30,7 @@ from typing import Any
 from harness.core.cluster import CLIENTS, Link, LinkBehaviour, LinkCounts
 from harness.core.cluster.network import GateOrder
 from harness.core.units import MILLISECOND
+from harness.runtime.client_delays import ClientDelays
 from harness.runtime.controls import LinkFaults, check_nodes
 from harness.runtime.sim.channel import UNORDERED, Channel, Endpoint, Held, LateMessage, PendingCut
 from harness.runtime.sim.loop import SimLoop
@@ -87,6 +88,7 @@ class SimNetwork:
         """Nodes that clients cannot reach, and whether the clients get a reset."""
         self.dropped_requests: Counter[str] = Counter()
         """The number of requests that did not reach each node."""
+        self.client_delays = ClientDelays(seed)
 
     def attach(self, node: str, endpoint: Endpoint) -> None:
         """Registers a node."""
@@ -463,6 +465,7 @@ class SimNetwork:
             ValueError: one of the names is not a node of this cluster. Then nothing is changed.
         """
         behaviours = self._faults.shape(owner, links)
+        self.client_delays.obey(behaviours)
         for link, channel in self.channels.items():
             channel.behaviour = behaviours.get(link)
             channel.is_closed &= channel.behaviour is not None and channel.behaviour.gated
@@ -518,7 +521,8 @@ class SimNetwork:
         self._latency_ns, self._spread_ns = usual if constant_ns is None else (constant_ns, 0)
 
     async def shaped(self) -> Mapping[Link, LinkCounts]:
-        return {link: LinkCounts(**it.counts) for link, it in self.channels.items()}
+        counts = {link: LinkCounts(**it.counts) for link, it in self.channels.items()}
+        return counts | self.client_delays.counts()
 
     async def probe(self, links: Sequence[Link], timeout_s: float = 0.3) -> Mapping[Link, bool]:
         passed: dict[Link, bool] = {}

@@ -30,6 +30,7 @@ from harness.core.operators import (
     leader_of,
 )
 from harness.core.protocols import HasLeader, Members, TargetOptions
+from harness.core.traits import ClusterTraits
 from harness.target.adapters.custom.command_line import ANY_PLACE, expand_rejoin
 from harness.target.adapters.readiness import STATUS_S, running_nodes
 
@@ -169,7 +170,10 @@ class Actions:
     async def _in_charge(self, cluster: Cluster) -> str:
         """The leader. If the target cannot name it, the members take turns."""
         if isinstance(self._target, HasLeader):
-            for timeout_s in (QUICK_STATUS_S, STATUS_S):
+            for timeout_s in (
+                QUICK_STATUS_S,
+                STATUS_S + ClusterTraits.of(cluster).status_delay_s(),
+            ):
                 if leader := leader_of(await self._target.statuses(cluster, timeout_s)):
                     return leader.node
             raise NodeFailure("there is no leader")

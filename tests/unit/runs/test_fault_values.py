@@ -35,6 +35,13 @@ def schedule_of(faults, **more):
         ("slow:delay=0.3s", {"delay_ms": 300, "jitter_ms": 0}),
         ("slow:all:jitter=50ms:delay=1s", {"delay_ms": 1000, "jitter_ms": 50, "where": "all"}),
         ("slow@n1/n2:delay=300ms:port=2380", {"delay_ms": 300, "port": 2380}),
+        ("partition:port=2379+2380", {"port": "2379+2380"}),
+        ("loss:port=80+7000-7005", {"port": "80+7000-7005"}),
+        ("slow:clients:delay=1s500ms@n2", {"delay_ms": 1500, "where": "clients", "order": ("n2",)}),
+        ("lost-responses:delay=1s", {"how": "late", "late_ms": 1000}),
+        ("partition:clients@n2", {"shape": "clients", "order": ("n2",), "who": "one"}),
+        ("partition:clients@n1+n2", {"shape": "clients", "who": "all"}),
+        ("clock:offset=-1h30m0s", {"offset_ms": -5_400_000}),
         ("loss:share=0.5%", {"percent": 0.5}),
         ("bandwidth:rate=1.5mbit", {"kbit_per_s": 1500}),
         ("clock:offset=-1d", {"offset_ms": -86_400_000}),
@@ -105,6 +112,15 @@ def test_faults_with_a_duration_keep_it_and_do_not_overlap(others, intensity):
         ("clock:drift:offset=1s", "as in clock:offset:offset=-5s."),
         ("partition:leader:direction=in", "as in partition:one-way-leader:direction=out."),
         ("partition:port=65536", "port must be a number from 1 to 65535"),
+        ("partition:port=7005-7000", "a list (2379+2380) or a range (7000-7005)"),
+        ("partition:port=80+", "port must be"),
+        ("partition:for=1m30", "for must be a time"),
+        ("partition:for=1m30s", "for=90s is longer than the load"),
+        ("clock:offset=1h-30m", "offset must be a time"),
+        ("loss:share=1%2%", "share must be"),
+        ("slow:clients:port=80", "slow:clients does not take port"),
+        ("slow:clients@n1/n2", "The clients are one side of the link"),
+        ("partition@clients/n1", "The clients are a variant, as in partition:clients@n1."),
         ("partition:clients:port=80", "partition:clients does not take port"),
         ("partition@n1:2380", "A port is a value, as in partition:port=2380."),
         ("partition@n1+n1/n2", "is no link"),
@@ -126,6 +142,18 @@ def test_each_example_is_right_and_is_shown_as_it_is_written():
     for name in plugins.found("nemeses"):
         for value in values_of(plugins.nemesis(name)).values():
             assert value.unit.show(value.unit.parse(value.example)) == value.example
+
+
+def test_a_comma_between_ports_separates_no_faults():
+    spec = spec_from({"nemesis": "partition:port=1,2-3@n1,loss:port=4,kill", "time_limit": "1m30s"})
+    assert spec.nemeses == ("partition:port=1+2-3@n1", "loss:port=4", "kill")
+    assert spec.time_limit_s == 90
+    assert fault_id("partition@n1:port=1,2") == "partition:port=1+2@n1"
+
+
+@pytest.mark.parametrize("fault", ["slow:delay=300ms", "slow:clients", "partition:clients"])
+def test_a_single_node_has_the_link_to_its_clients(fault):
+    assert "clients" in schedule_of(fault, nodes=1)[0].fault.params.values()
 
 
 def test_the_simulation_refuses_ports():
@@ -157,6 +185,8 @@ def test_a_proof_fails_if_it_measures_another_value():
     ("fault", "figure", "least", "most"),
     [
         ("slow:all:delay=2s", "delay_ms", 1999, 2001),
+        ("slow:clients:delay=3s", "delay_ms", 2999, 3001),
+        ("partition:clients@n1+n2+n3", "dropped", 1, 100),
         ("loss:all:share=100%", "percent", 100, 100),
         ("reorder:share=20%", "percent", 12, 28),
         ("bandwidth:all:rate=8kbit", "kbit_per_s", 4, 10),
