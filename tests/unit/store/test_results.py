@@ -15,7 +15,7 @@ from tempfile import TemporaryDirectory
 from unittest.mock import Mock
 
 import pytest
-from hypothesis import given
+from hypothesis import example, given
 from hypothesis import strategies as st
 
 from harness.core.errors import EnvironmentFailure, UsageError
@@ -55,6 +55,7 @@ outcomes = st.tuples(
 
 
 @given(st.lists(outcomes), st.lists(outcomes))
+@example([(1, 0, "", 1)], [(0, 0, "availability: no service", 1), (1, 0, "set: lost element", 1)])
 def test_counts_are_right(
     before: list[tuple[int, int, str, int]], now: list[tuple[int, int, str, int]]
 ) -> None:
@@ -99,7 +100,9 @@ def test_counts_are_right(
             assert not seen_before
             assert it.without == sum(SPECS[place] in specs for place, _ in old)
         assert it.quickest.spec.seed in {s for (_, s), t in same.items() if t == min(same.values())}
-    assert [it.new for it in found.failures] == sorted(it.new for it in found.failures)[::-1]
+    # The worst harm comes first. Among equal harms, new failures do.
+    order = [(failure.kind == "set: lost element", failure.new) for failure in found.failures]
+    assert order == sorted(order, reverse=True)
 
 
 def test_the_needed_faults_do_not_divide_a_failure(results: Results) -> None:
