@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import shutil
 from collections.abc import Sequence
 from dataclasses import replace
 from pathlib import Path
@@ -55,8 +56,19 @@ def planned(*bugs: str, seed: int = 1, nodes: int = 5) -> Plan:
     return prepare(replace(spec, rate=30, concurrency=3, time_limit_s=5)).plan
 
 
-def walk(steps: Sequence[Step], *bugs: str) -> RunRecord:
-    return run_quietly(prepare_again(with_steps(planned(*bugs), "WK1", steps)), Path("first"))
+def walk(out: Path, *bugs: str) -> RunRecord:
+    return run_quietly(prepare_again(with_steps(planned(*bugs), "WK1", STEPS)), out)
+
+
+@pytest.fixture(scope="module")
+def failed_walk(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    return walk(tmp_path_factory.mktemp("failed"), BUG).folder
+
+
+@pytest.fixture
+def record(failed_walk: Path, tmp_path: Path) -> RunRecord:
+    """A copy of the failed walk, which the test may change."""
+    return load_run(shutil.copytree(failed_walk, tmp_path / "first"))
 
 
 @pytest.mark.slow
@@ -89,7 +101,7 @@ def test_a_walk_that_proves_too_little_repeats_exactly(monkeypatch: pytest.Monke
 
 
 def test_a_passing_walk_has_a_line_for_each_step(capsys: pytest.CaptureFixture[str]) -> None:
-    assert main(["replay", str(walk(STEPS).folder)]) == 0
+    assert main(["replay", str(walk(Path("first")).folder)]) == 0
     printed = capsys.readouterr().out
     assert printed.count("  step ") == len(STEPS)
     assert "WK1.1" not in printed
@@ -97,8 +109,9 @@ def test_a_passing_walk_has_a_line_for_each_step(capsys: pytest.CaptureFixture[s
     assert "The run repeated exactly" in printed
 
 
-def test_a_failing_walk_shrinks_to_its_needed_step(capsys: pytest.CaptureFixture[str]) -> None:
-    record = walk(STEPS, BUG)
+def test_a_failing_walk_shrinks_to_its_needed_step(
+    record: RunRecord, capsys: pytest.CaptureFixture[str]
+) -> None:
     assert with_needed_faults(record) is record
     assert main(["explain", str(record.folder)]) == 2
     assert "harness shrink" in capsys.readouterr().err
@@ -139,10 +152,10 @@ def test_a_replay_on_real_nodes_says_whether_the_violation_showed(
     changes: dict[str, tuple[()]],
     code: int,
     words: str,
+    record: RunRecord,
     monkeypatch: pytest.MonkeyPatch,
     capsys: pytest.CaptureFixture[str],
 ) -> None:
-    record = walk(STEPS, BUG)
     as_on_real_nodes(monkeypatch, STEPS, changes)
     assert main(["replay", str(record.folder)]) == code
     assert words in capsys.readouterr().out
@@ -152,9 +165,8 @@ def test_a_replay_on_real_nodes_says_whether_the_violation_showed(
 
 
 def test_a_replay_without_some_steps_is_inconclusive(
-    monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+    record: RunRecord, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    record = walk(STEPS, BUG)
     as_on_real_nodes(monkeypatch, STEPS[:-2], {})
     main(["replay", str(record.folder)])
     printed = " ".join(capsys.readouterr().out.split())
