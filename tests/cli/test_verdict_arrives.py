@@ -108,6 +108,7 @@ def test_a_part_that_fails_is_named(
     assert page.index("BROKEN") < page.index("&lt;planted&gt;")
 
 
+@pytest.mark.linux
 def test_a_script_that_grows_is_stopped(folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(SCRIPT, lambda *_: (b"x" * (2 * extras.LEAST_BYTES), for_ever()))
     data = json.loads(harness("check", "twice", "--json", "--memory", "64M", cwd=folder).stdout)

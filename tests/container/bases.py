@@ -19,6 +19,8 @@ from tests.support.packages import need_file
 
 PROGRAMS = ("getent", "git", "id", "make", "mkdir", "sed", "setpriv", "stat", "tc")
 """What the Dockerfile and its entry point expect, beside the programs of the nodes' base."""
+FOR_WHEELS = ("libdl.so.2", "libgcc_s.so.1", "libpthread.so.0", "librt.so.1")
+"""Libraries that compiled wheels expect on every Linux."""
 CERTIFICATES = "/etc/ssl/certs/ca-certificates.crt"
 LABEL = "quorum-harness.test-base"
 
@@ -43,7 +45,7 @@ def from_host(tag: str, folder: Path) -> None:
         hostbase.write(file)
     with tarfile.open(archive, "a", dereference=True) as tar:
         present = {Path("/", name) for name in tar.getnames()}
-        for path in {*programs, *libraries(programs)} - present:
+        for path in {*programs, *_libraries(programs)} - present:
             tar.add(path)
         tar.add(folder / "wheels", "opt/wheels")
         tar.add(folder / "pip", "usr/local/bin/pip")
@@ -52,6 +54,12 @@ def from_host(tag: str, folder: Path) -> None:
     path = f"{hostbase.PATH}:{sys.base_prefix}/bin"
     variables = f"PATH={path} PIP_FIND_LINKS=/opt/wheels PIP_NO_INDEX=1 PIP_COMPILE=0"
     _import(archive, tag, variables)
+
+
+def _libraries(programs: list[Path]) -> list[Path]:
+    needed = libraries(programs)
+    libc = next(path for path in needed if path.name == "libc.so.6")
+    return [*needed, *map(libc.with_name, FOR_WHEELS)]
 
 
 def _collect_wheels(folder: Path) -> None:

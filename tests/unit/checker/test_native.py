@@ -253,6 +253,7 @@ def test_the_time_limit(monkeypatch) -> None:
         assert not [*readings]
 
 
+@pytest.mark.linux
 def test_the_memory_limit() -> None:
     problem = to_problem(hard_history(), parse_model("cas-register"))
     for method in METHODS:

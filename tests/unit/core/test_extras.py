@@ -29,6 +29,7 @@ def test_an_endless_extra_is_stopped_in_any_thread(late: Extras) -> None:
     assert late.attempt("first", lambda: "again", "none") == "none"
 
 
+@pytest.mark.linux
 def test_a_page_outlives_its_picture_and_keeps_its_memory_limit(late: Extras) -> None:
     small = Extras(Limits(memory_bytes=1))
 

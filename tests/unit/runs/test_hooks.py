@@ -22,6 +22,7 @@ ROOT = Path(__file__).parents[3]
 NO_HOOKS = {
     "the services of a cluster": "target node_services",
     "Python and pytest": "F_SETSIG TCP_KEEPIDLE cache co_filename encoding errno fixturenames "
+    "fdatasync "
     "getuid ipv4_mapped memfd_create reason register_at_fork sched_getaffinity sched_setaffinity "
     "strerror",
     "SQL drivers": "autocommit cursor dbapi_connection lastrowid paramstyle prepare_threshold "

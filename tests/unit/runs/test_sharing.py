@@ -63,6 +63,7 @@ def test_what_a_compose_file_shares(monkeypatch, proxy, network, is_shared):
 
 
 @pytest.mark.parametrize(("how", "is_shared"), [(">>db", True), ("<db", False), (">own/db", False)])
+@pytest.mark.linux
 def test_a_file_that_a_descendant_writes_is_found(tmp_path, monkeypatch, how, is_shared):
     monkeypatch.setattr(sharing, "WATCH_S", 0)
     (tmp_path / "own").mkdir()

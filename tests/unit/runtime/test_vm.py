@@ -2,6 +2,7 @@
 
 import marshal
 import os
+import platform
 import shutil
 import struct
 import sys
@@ -159,13 +160,18 @@ def test_a_lost_input_is_named_and_a_pack_brings_it_back(run, tmp_path):
         packs.unpack(file, tmp_path / "out")
 
 
+on_x86_linux = pytest.mark.skipif(
+    (platform.system(), platform.machine()) != ("Linux", "x86_64"), reason="needs x86-64 Linux"
+)
+
+
 @pytest.mark.parametrize(
     ("arguments", "named"),
     [
         ("replay x --until 1s", "--exec"),
         ("replay x --exec ls", "--until"),
         ("run --runtime sim --vm-memory 512", "--runtime vm"),
-        ("run --runtime vm", "harness get debian:linux@6.1"),
+        pytest.param("run --runtime vm", "harness get debian:linux@6.1", marks=on_x86_linux),
     ],
 )
 def test_what_is_missing_is_named(tmp_path, arguments, named):

@@ -59,6 +59,7 @@ def test_other_programs_memory_and_overloads_take_room():
     assert machine.runs_over_time(0.11)[-1] == 6
 
 
+@pytest.mark.linux
 def test_a_machine_without_counters_gets_one_run(tmp_path):
     assert Headroom(lambda: usage(tmp_path)).runs_that_fit(5) == 1
     assert usage() is not None
