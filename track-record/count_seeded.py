@@ -5,7 +5,8 @@
 
 The reference server is started through ``--server``, with an ordinary client. Each bug gets the
 same ``harness suite --budget 5m``, which is stopped at the first violation or after three minutes.
-The cause of that violation is compared with ``seeded/right_causes.py``.
+The cause of that violation is compared with ``seeded/right_causes.py``. Only a count of all bugs
+is stored in ``results/``.
 """
 
 from __future__ import annotations
@@ -19,14 +20,16 @@ import time
 from collections import Counter
 from collections.abc import Mapping
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, replace
 from functools import partial
 from pathlib import Path
 from tempfile import mkdtemp
 
+import measurement
 from harness.core.results import causes
 from harness.runs.crashes.copy_search import UNREPLICATED_ANSWER, UNSYNCED_ANSWER
 from harness.target.bugs import BUGS
+from measurement import FOUND, MISSED, Case, without_a_find
 from seeded.right_causes import RIGHT_CAUSES
 
 SEEDED = Path(__file__).absolute().with_name("seeded")
@@ -62,15 +65,18 @@ class Found:
     is_tested: bool = False
 
 
-def search(out: Path, seed: int, bug: str) -> Found | None:
+def search(out: Path, seed: int, bug: str) -> tuple[Case, Found | None]:
     """Runs the suite, and prints its result."""
     server = SERVER + ("" if bug == "none" else f" --bug {bug}")
-    return first_violation(out, bug, server, SEEDED / "client.py", seed, LIMIT_S)
+    case, found = first_violation(out, bug, server, SEEDED / "client.py", seed, LIMIT_S)
+    if found and bug in RIGHT_CAUSES:
+        case = replace(case, cause=score(bug, found))
+    return case, found
 
 
 def first_violation(
     out: Path, name: str, server: str, client: Path, seed: int, limit_s: float
-) -> Found | None:
+) -> tuple[Case, Found | None]:
     """Gives a server one suite, which is stopped at its first violation or at the limit."""
     out.mkdir(parents=True, exist_ok=True)
     folder = Path(mkdtemp(prefix=f"{name}.", dir=out))
@@ -87,11 +93,14 @@ def first_violation(
     while found and not found.symptom and time.monotonic() < began + took + TRIAGE_S:
         time.sleep(1)
         found = violation(folder)
+    was_running = suite.poll() is None
     suite.terminate()
     code = suite.wait()
     result = f"found: {found.sentence}" if found else f"not found (exit code {code})"
     print(f"{folder.name:40} {took:4.0f} s  {result}", flush=True)
-    return found
+    if found:
+        return Case(name, FOUND, seconds=round(took)), found
+    return Case(name, MISSED if was_running else without_a_find(code)), None
 
 
 def violation(folder: Path) -> Found | None:
@@ -138,11 +147,18 @@ def main() -> None:
     parser.add_argument("--out", type=Path, default=Path("runs/blind"))
     given = parser.parse_args()
     bugs = given.bugs or [it.name for it in BUGS if it.name not in LEFT_OUT]
+    begun = measurement.begin(__file__, f"--jobs {given.jobs} --seed {given.seed}")
     with ThreadPoolExecutor(given.jobs) as pool:
-        results = pool.map(partial(search, given.out, given.seed), bugs)
-        finds = {bug: found for bug, found in zip(bugs, results, strict=True) if found}
+        results = list(pool.map(partial(search, given.out, given.seed), bugs))
+    finds = {case.name: found for case, found in results if found}
     report_causes(given.out, finds)
     print(f"{len(finds)} of {len(bugs)} found")
+    if not given.bugs:
+        note = (
+            "The cause is scored only for bugs that lose or repeat a write. "
+            "Their right causes are model-labelled."
+        )
+        measurement.store("seeded", begun, (case for case, _ in results), [note])
 
 
 if __name__ == "__main__":

@@ -1,13 +1,18 @@
 """Tests that the README and the track record show the stored results."""
 
+import json
 import re
 import shutil
+from types import SimpleNamespace
 
 import pytest
 
+import count_seeded
+import count_viewstamped
 import measurement
 from benchmarks.checker.measure import DIED, Measured
 from compare_speeds import compare
+from harness.core.results import causes
 from measurement import FOUND, MISSED, NOT_RUN, RESULTS, ROOT, Case, begin, load, store
 from published.catalogue import counted_bugs
 from write_pages import BLOCK, PAGES, PARTS, cases_of, filled, score
@@ -63,6 +68,44 @@ def test_a_measurement_that_could_not_run_replaces_nothing(begun):
     with pytest.raises(SystemExit, match="could run"):
         store("seeded", begun, [Case("early-ack", NOT_RUN)])
     assert load("seeded") == before
+
+
+@pytest.fixture
+def count(begun, tmp_path, monkeypatch):
+    """Runs a counting script, whose suites end at once with the exit codes given for their bugs."""
+
+    def run(script, codes, *arguments):
+        def suite(command, cwd, **_):
+            code = codes.get(cwd.stem, 0)
+            ending = {
+                "exit_code": code,
+                "sentence": "It lost data.",
+                "cause": {"id": causes.UNREPLICATED},
+                "defects": [{"symptom": "lost write", "is_tested": False}],
+            }
+            (folder := cwd / "runs/a/b").mkdir(parents=True)
+            (folder / "verdict.json").write_text(json.dumps({"ending": ending}))
+            return SimpleNamespace(poll=lambda: code, wait=lambda: code, terminate=lambda: None)
+
+        monkeypatch.setattr(count_seeded, "subprocess", SimpleNamespace(Popen=suite))
+        monkeypatch.setattr("sys.argv", ["count", f"--out={tmp_path}", *arguments])
+        script.main()
+        return filled(TRACK_RECORD.read_text())
+
+    return run
+
+
+def test_only_a_full_count_stores_its_outcomes_and_causes(count):
+    codes = {"early-ack": 1, "log-not-fsynced": 1, "match-kept": 5}
+    assert count(count_seeded, codes, "early-ack") == TRACK_RECORD.read_text()
+    page = count(count_seeded, codes)
+    assert "| could not run | 1 | `match-kept` |\n| found | 2 |" in page
+    assert "| right | 1 | `early-ack` |\n| wrong | 1 | `log-not-fsynced` |" in page
+
+
+def test_a_failure_of_the_correct_store_is_a_warning_and_no_find(count):
+    page = count(count_viewstamped, {"none": 1, "view-forgotten": 1})
+    assert re.search(r"No longer blind: 1 of 15\..*also failed without a defect", page)
 
 
 def timed(verdicts, milliseconds=1):
