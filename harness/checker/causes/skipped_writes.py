@@ -19,10 +19,12 @@ from harness.core.results import causes
 from harness.core.results.causes import Cause
 from harness.core.results.copies import Copies, WriteCopies
 from harness.core.run import RunRecord
-from harness.core.units import show_ms
+from harness.core.units import SECOND, show_ms
 
 NEXT_WRITES = 3
 """This many writes show the next leader. One is too few, because a follower may write first."""
+POLL_LAG_NS = SECOND
+"""Nodes are asked for their roles only now and then, so a leader can be seen this much too late."""
 
 
 class Aftermath:
@@ -43,10 +45,12 @@ class Aftermath:
         self._had = write.written | {
             copy.node for copy in write.copies if copy.written_ns < repeated_ns
         }
+        is_unanswered = own.outcome is not Outcome.OK and write.copies
+        since_ns = write.copies[0].written_ns if is_unanswered else write.acknowledged_ns
         self._later = [
             one
             for one in copies.writes.values()
-            if write.acknowledged_ns < one.operation.start <= until_ns
+            if since_ns < one.operation.start <= until_ns
             if one.acknowledged_ns < repeated_ns
         ]
         self._reads = [
@@ -100,7 +104,7 @@ class Aftermath:
         since_ns = self._write.acknowledged_ns
         old = {span.node for span in leaders_at(self._record, since_ns)}
         for span in sorted(self._record.roles, key=lambda span: span.start):
-            if not since_ns < span.start < read_ns:
+            if not since_ns < span.start < read_ns + POLL_LAG_NS:
                 continue
             if span.role != "leader":
                 old.discard(span.node)
@@ -115,7 +119,12 @@ class Aftermath:
 
     def _answers(self, node: str) -> set[bool]:
         """Whether the reads at a node returned the write, once the node had a later one."""
-        times = (one.acknowledged_ns for one in self._later if node in one.written)
+        times = (
+            max(one.acknowledged_ns, copy.written_ns)
+            for one in self._later
+            for copy in one.copies
+            if copy.node == node
+        )
         since_ns = min(times, default=inf)
         return {
             has_returned(read, self._write.operation)

@@ -87,6 +87,22 @@ def test_a_node_that_returns_the_write_had_a_hidden_copy() -> None:
     assert story.cause(findings.STALE_READ, missed, stale).id == ""
 
 
+def test_a_new_leader_can_be_seen_after_its_first_answer() -> None:
+    story = Story()
+    missed, stale = story.append(1, "n1 n2"), story.read("n3")
+    roles = (RoleSpan("n3", "leader", 0, stale.end + 100, END),)
+    cause = story.cause(findings.STALE_READ, missed, stale, roles=roles)
+    assert cause.id == causes.LEADER_WITHOUT_WRITE
+
+
+def test_an_unanswered_write_can_be_read_only_after_later_ones() -> None:
+    story = Story()
+    write = story.append(1, "n1", Outcome.INFO)
+    story.append(2, "n3 n2 n1")
+    proof = write, story.read("n1", 1, 2), story.read("n3", 2)
+    assert story.cause(findings.VANISHED_ELEMENT, *proof).id == causes.LOGS_DIVERGE
+
+
 def test_an_old_leader_has_won_no_election() -> None:
     story = Story()
     missed, stale = story.append(1, "n1 n2"), story.read("n3")
