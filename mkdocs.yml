@@ -46,6 +46,7 @@ nav:
           - maelstrom.md
       - Faults:
           - nemeses.md
+          - tc.md
           - walk.md
           - copies.md
           - crashes.md

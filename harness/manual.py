@@ -328,7 +328,7 @@ async def started(spec: RunSpec, *, disks: bool = False) -> AsyncIterator[Cluste
             await asyncio.to_thread(system.runtime.lacks, "pause")
         homes = Path(folder, "nodes")
         request = Provision(secrets.token_hex(4), spec.node_names, homes, spec.firewall, target)
-        request = replace(request, disks=disks, localhost=spec.localhost_ports)
+        request = replace(request, disks=disks, shaper=spec.shaper, localhost=spec.localhost_ports)
         async with system.runtime.provision(request) as nodes, releasing(nodes, target):
             await start(nodes, target, spec.ready_timeout_s, settled=spec.settled)
             made = Cluster(nodes, target, system.callable, spec.recovery_timeout_s)

@@ -12,6 +12,7 @@ from harness.runs.plan.requirements import Picked
 from harness.runs.plan.schedule import can_plan
 from harness.runs.plan.system import System
 from harness.runs.plan.workload import make_workload
+from harness.runtime import controls
 from harness.runtime.docker.runtime import DockerRuntime
 from harness.runtime.kubernetes.manifest import ManifestRuntime
 from harness.runtime.kubernetes.statefulset import StatefulSetRuntime
@@ -22,7 +23,7 @@ from harness.runtime.ssh import SshRuntime
 from harness.runtime.unmanaged import Unmanaged
 from harness.runtime.vm.runtime import VmRuntime
 
-TOOLS = dict.fromkeys(("nft", "iptables", "nfqueue", "disks", "limits", "prlimit", "clocks"))
+TOOLS = dict.fromkeys(controls.TOOLS)
 """The answer of an agent whose tools all work."""
 
 INTRODUCTION = """\

@@ -61,6 +61,7 @@ GROUPS = {
         "data",
         "branches",
         "firewall",
+        "shaper",
     ),
     "Clients and load": (
         *("entry", "concurrency", "client_processes", "rate", "burst", "dataset"),

@@ -392,6 +392,13 @@ class RunSpec:
         "as 8001,8002,8003. Join several ports of one node with +, as in 8001+9001.",
         joined=True,
     )
+    shaper: str = _named(
+        "auto",
+        "--shaper",
+        "What delays, loses and limits packets. tc works inside the kernel, but has fewer faults. "
+        "'auto' uses tc where the kernel has no NFQUEUE.",
+        choices=("auto", "nfqueue", "tc"),
+    )
     host_network: bool = _named(
         False,
         "--host-network",

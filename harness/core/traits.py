@@ -202,6 +202,9 @@ class RuntimeTraits(_Traits):
     find_services: Callable[[Containers, tuple[str, ...], bool], tuple[Service, ...]] | None = None
     """Groups the wanted containers, or all. Unless the flag is set, one cluster gives no group."""
 
+    def use_shaper(self, shaper: str) -> None:
+        """Gets the value of ``--shaper``, on which the answers of ``lacks`` may depend."""
+
     def lacks_data(self, containers: Containers, wanted: tuple[str, ...]) -> str | None:  # noqa: ARG002
         """Why disk faults are not possible in the user's containers. None if they are.
 

@@ -110,6 +110,7 @@ def provision_for(run: PreparedRun, folder: Path, run_id: str) -> Provision:
         plan.spec.seed,
         disks=uses_disks(run.plan, run.nemeses),
         capabilities=frozenset(_capabilities(plan, run.nemeses)),
+        shaper=plan.spec.shaper,
         fixed_homes=plan.searches_crashes,
         localhost=plan.spec.localhost_ports,
     )

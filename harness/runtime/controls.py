@@ -49,7 +49,12 @@ from harness.runtime.transport import ANSWER_S, Agent, Requests
 SHAPING = frozenset(
     ("slow", "loss", "rate", "duplicate", "reorder", "corrupt", "late", "answers", PORTS)
 ) | {CLIENT_DELAY}
-TOOLS = ("nft", "iptables", "nfqueue", "disks", "limits", "prlimit", "clocks")
+TOOLS = ("nft", "iptables", "nfqueue", "tc", "netem", "disks", "limits", "prlimit", "clocks")
+_WITH_TC = {
+    **dict.fromkeys(("loss", "rate", PORTS), "tc"),
+    **dict.fromkeys(("slow", "duplicate", "reorder", CLIENT_DELAY), "netem"),
+}
+"""The capabilities that do not depend on NFQUEUE → the tool that they need instead."""
 _PROBE_TRIES = 3
 """How many datagrams a probe sends over a link at most. One could be lost in a full buffer."""
 
@@ -306,9 +311,19 @@ async def prepare_network(
         clients=clients,
         observers=observers,
         lease=lease,
+        shaper=request.shaper,
     )
     say(f"firewall: {answer['why']}")
+    await prepare_shaping(agent, request)
     return Network(agent, request.nodes)
+
+
+async def prepare_shaping(agent: Requests, request: Provision, limit_s: float = ANSWER_S) -> None:
+    """Prepares the shaper if the run's faults need it, and says so if it is tc."""
+    if not SHAPING.isdisjoint(request.capabilities or ()):
+        answer = await agent.request("prepare_shaping", limit_s)
+        if answer["why"]:
+            request.say(f"shaper: {answer['why']}")
 
 
 Spawn: TypeAlias = Callable[[str, ServerSpec], Awaitable[None]]
@@ -521,7 +536,19 @@ class AgentCluster(BaseCluster):
         self.threads = Threads(self.agent)
 
 
-def why_unavailable(capability: str, abilities: Mapping[str, str | None]) -> str | None:
+class ChoosesShaper:
+    """Base class of runtimes whose capabilities depend on ``--shaper``."""
+
+    shaper = "auto"
+
+    def use_shaper(self, shaper: str) -> None:
+        """See :class:`~harness.core.traits.RuntimeTraits`."""
+        self.shaper = shaper
+
+
+def why_unavailable(
+    capability: str, abilities: Mapping[str, str | None], shaper: str = "auto"
+) -> str | None:
     """The reason why the agent's tools cannot provide a capability. None if they can.
 
     ``abilities`` maps each tool to None if it works, otherwise to the reason why it does not. The
@@ -533,7 +560,11 @@ def why_unavailable(capability: str, abilities: Mapping[str, str | None]) -> str
         case "partition" | "reject":
             tools: tuple[str, ...] = ("nft", "iptables")
         case _ if capability in SHAPING or capability == CALLS:
-            tools = ("nfqueue",)
+            tools = () if shaper == "tc" else ("nfqueue",)
+            if shaper != "nfqueue" and capability in _WITH_TC:
+                tools += (_WITH_TC[capability],)
+            if not tools:
+                return "it needs --shaper nfqueue, because tc cannot hold, read or change packets"
         case "cpu" | "memory":
             tools = ("limits",)
         case _ if capability in (PROCESS_CLOCKS, THREADS):  # They share the tracer.

@@ -70,8 +70,8 @@ class Walk(Family):
         self._may_empty = bool(operator and operator.rejoins_empty and operator.lacks(ADD))
 
     def fit_parts(self, refusal: Callable[[str], str | None]) -> None:
-        # A runtime holds messages by the same means as it delays them.
-        is_possible = {EMPTY: self._may_empty, HOLD: not refusal("slow")}
+        # A runtime holds messages by the same means as for the fault delayed-packets.
+        is_possible = {EMPTY: self._may_empty, HOLD: not refusal("late")}
         ways = (way for way in WAYS if is_possible.get(way, True))
         self._ways = tuple(way for way in ways if not refusal(WAYS[way].like))
 

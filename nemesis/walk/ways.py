@@ -33,7 +33,7 @@ class Way(NamedTuple):
 
 
 WAYS: Mapping[str, Way] = {
-    HOLD: Way("partition", "slow", "was cut off"),
+    HOLD: Way("partition", "late", "was cut off"),
     CUT: Way("partition", "partition", "was cut off"),
     RESET: Way("partition:reject", "reject", "was cut off with resets"),
     PORT: Way("partition:port=1", PORTS, "was cut off at one port"),

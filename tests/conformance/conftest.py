@@ -32,6 +32,7 @@ from harness.core.cluster import Cluster, Link, Provision, Runtime, ServerSpec
 from harness.core.plan import RunSpec
 from harness.core.protocols import Target
 from harness.core.simulation import Exchanges, OwnsEventLoop
+from harness.core.traits import RuntimeTraits
 from harness.runtime.remote.cluster import RemoteCluster
 from tests.conformance.echo_server import PORT
 from tests.conformance.sim_echo import SimEcho
@@ -56,6 +57,7 @@ class Variant:
     firewall: str
     spec: RunSpec | None = None
     """The options that name other machines. The runtime then needs the lab of its name."""
+    shaper: str = "auto"
 
     def make(self) -> Runtime:
         runtime = getattr(importlib.import_module(self.module), self.runtime)()
@@ -63,6 +65,7 @@ class Variant:
             need_lab(self.name)
             assert isinstance(runtime, OnOtherMachines)
             runtime.use(self.spec)
+        RuntimeTraits.of(runtime).use_shaper(self.shaper)
         return cast(Runtime, runtime)
 
 
@@ -86,6 +89,11 @@ REAL = [
     *_variants("ssh", "harness.runtime.ssh", "SshRuntime", RunSpec(hosts=NODES, server="python3")),
     *_variants("kubernetes", "harness.runtime.kubernetes", "KubernetesRuntime", PODS),
 ]
+WITH_TC = pytest.param(
+    Variant("netns", "harness.runtime.netns", "NetnsRuntime", "nft", shaper="tc"),
+    id="netns-tc",
+    marks=[pytest.mark.netns, pytest.mark.soak],
+)
 NEVER = {
     ("ssh", "disk"),
     ("kubernetes", "disk"),
@@ -112,6 +120,8 @@ def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
             if variant.spec is None and case.id not in in_ci:
                 marks.append(pytest.mark.soak)
             variants.append(pytest.param(variant, id=case.id, marks=marks))
+        if metafunc.definition.get_closest_marker("both_shapers"):
+            variants.append(WITH_TC)
         metafunc.parametrize("running", variants, indirect=True, scope="package")
 
 
@@ -239,12 +249,20 @@ def running(
     missing = runtime.missing() or runtime.lacks("partition")
     if missing:
         unavailable(f"{variant.name}: {missing}")
+    if variant.shaper == "tc" and (reason := runtime.lacks("slow")):
+        pytest.skip(reason)  # tests/systems/test_netem.py brings another kernel.
     folder = tmp_path_factory.mktemp(f"{variant.name}-{variant.firewall}")
     loop_factory = runtime.new_loop if isinstance(runtime, OwnsEventLoop) else None
     target = None if loop_factory is None else cast(Target, SimEcho())
     lacks = {it: runtime.lacks(it) for it in ("disk", "answers", "resources", PROCESS_CLOCKS)}
     provision = Provision(
-        secrets.token_hex(4), NODES, folder, variant.firewall, target, disks=lacks["disk"] is None
+        secrets.token_hex(4),
+        NODES,
+        folder,
+        variant.firewall,
+        target,
+        disks=lacks["disk"] is None,
+        shaper=variant.shaper,
     )
     with asyncio.Runner(loop_factory=loop_factory) as runner:
         context = runtime.provision(provision)

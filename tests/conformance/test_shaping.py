@@ -34,6 +34,7 @@ async def assert_round_trip(world: World, link: Link, least_ms: int, most_ms: in
 
 
 @pytest.mark.differs
+@pytest.mark.both_shapers
 def test_a_delay_affects_only_its_direction(world: World) -> None:
     async def body() -> None:
         network = world.cluster.network
@@ -57,6 +58,7 @@ def test_a_delay_affects_only_its_direction(world: World) -> None:
 
 @pytest.mark.kernel
 @pytest.mark.differs
+@pytest.mark.both_shapers
 def test_a_fault_of_a_port_hits_only_this_port(world: World) -> None:
     async def body() -> None:
         network, used, unused = world.cluster.network, at_port(THERE, PORT), at_port(THERE, 9)
@@ -74,6 +76,7 @@ def test_a_fault_of_a_port_hits_only_this_port(world: World) -> None:
     world.run(body())
 
 
+@pytest.mark.both_shapers
 def test_clients_are_never_delayed(world: World) -> None:
     async def all_are_quick() -> bool:
         times = []
@@ -97,6 +100,7 @@ def test_clients_are_never_delayed(world: World) -> None:
     world.run(body())
 
 
+@pytest.mark.both_shapers
 def test_jitter_spreads_within_its_range(world: World) -> None:
     async def fill_the_range() -> bool:
         trips = [world.cluster.network.round_trip(THERE, 10.0) for _ in range(40)]
@@ -114,6 +118,7 @@ def test_jitter_spreads_within_its_range(world: World) -> None:
     world.run(body())
 
 
+@pytest.mark.both_shapers
 def test_loss_is_a_proportion_and_counted(world: World) -> None:
     network = world.cluster.network
 
@@ -137,6 +142,7 @@ def test_loss_is_a_proportion_and_counted(world: World) -> None:
     world.run(body())
 
 
+@pytest.mark.both_shapers
 def test_owners_add_up(world: World) -> None:
     async def body() -> None:
         network = world.cluster.network
@@ -151,6 +157,7 @@ def test_owners_add_up(world: World) -> None:
     world.run(body())
 
 
+@pytest.mark.both_shapers
 def test_a_delay_does_not_throttle_a_connection(world: World) -> None:
     """Every message arrives later, but no message waits until an earlier one is acknowledged.
 
@@ -171,6 +178,7 @@ def test_a_delay_does_not_throttle_a_connection(world: World) -> None:
 
 
 @pytest.mark.differs
+@pytest.mark.both_shapers
 def test_shapes_and_cuts_are_independent(world: World) -> None:
     async def body() -> None:
         network = world.cluster.network
@@ -237,6 +245,7 @@ async def counts(world: World, link: Link) -> LinkCounts:
     return (await world.cluster.network.shaped()).get(link, LinkCounts())
 
 
+@pytest.mark.both_shapers
 def test_duplicates_are_counted(world: World) -> None:
     async def body() -> None:
         network = world.cluster.network
@@ -255,6 +264,7 @@ def test_duplicates_are_counted(world: World) -> None:
 
 
 @pytest.mark.kernel
+@pytest.mark.both_shapers
 def test_duplicates_arrive(world: World) -> None:
     async def body() -> None:
         addresses = world.cluster.addresses
@@ -273,6 +283,7 @@ def test_duplicates_arrive(world: World) -> None:
     world.run(body())
 
 
+@pytest.mark.both_shapers
 def test_some_packets_come_late(world: World) -> None:
     async def body() -> None:
         network = world.cluster.network
@@ -336,6 +347,7 @@ def test_the_receivers_kernel_finds_flipped_bits(world: World) -> None:
 
 
 @pytest.mark.kernel
+@pytest.mark.both_shapers
 def test_a_rate_limits_packets_and_a_full_queue_drops_them(world: World) -> None:
     async def body() -> None:
         network, address = world.cluster.network, world.cluster.addresses["n2"]

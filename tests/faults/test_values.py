@@ -13,6 +13,8 @@ import pytest
 
 import harness
 from harness.core.faults import Effect
+from harness.core.plan import RunSpec
+from harness.runs.plan.system import System
 from tests.cli.commands import need
 from tests.faults.gauged_nodes import LIMIT_S, MAIN, OTHER, Nodes, proof_of
 from tests.programs import gauge_server
@@ -23,14 +25,18 @@ from tests.support.marks import in_soak
     scope="module",
     params=[
         pytest.param("netns", marks=pytest.mark.netns),
+        pytest.param("netns-tc", marks=[pytest.mark.netns, pytest.mark.soak]),
         pytest.param("docker", marks=[pytest.mark.docker, pytest.mark.soak]),
     ],
 )
 def started(request):
-    need(request.param)
+    runtime, _, shaper = request.param.partition("-")
+    need(runtime)
+    if shaper and (reason := System(RunSpec(runtime=runtime, shaper=shaper)).refusal("slow")):
+        pytest.skip(reason)  # tests/systems/test_netem.py brings another kernel.
     server = f"python3 {Path(gauge_server.__file__)} {{data}}"
-    options = {"server": server, "client": gauge_server.Gauge, "runtime": request.param}
-    with harness.cluster(**options, nodes=3, disks=True) as system:
+    options = {"server": server, "client": gauge_server.Gauge, "runtime": runtime}
+    with harness.cluster(**options, nodes=3, disks=True, shaper=shaper or "auto") as system:
         nodes = Nodes(system)
         for node in system.nodes:
             nodes.do(node, "time")
@@ -52,6 +58,7 @@ def test_a_delay_is_measured_by_the_servers_and_by_the_proof(nodes):
 
 
 def test_a_share_of_the_packets_is_lost(nodes):
+    nodes.trip("n1", "n2", MAIN)  # The proof needs evidence that the servers use the link.
     with nodes.inject("loss:share=30%@n1/n2") as fault:
         assert 90 <= nodes.arrived("n1", "n2", MAIN, 200) <= 185
         assert nodes.arrived("n1", "n3", MAIN, 100) == 100
@@ -108,7 +115,11 @@ def test_a_delay_of_clients_hits_neither_peers_nor_other_nodes(nodes):
 
 
 @pytest.mark.soak
-def test_some_answers_are_late_by_the_chosen_time(nodes):
+def test_some_answers_are_late_by_the_chosen_time(nodes, request):
+    if request.node.callspec.params["started"] == "netns-tc":
+        with pytest.raises(harness.EnvironmentFailure, match="needs --shaper nfqueue"):
+            nodes.inject("lost-responses:delay=5s@n1")
+        return
     end_s = time.monotonic() + LIMIT_S
     with nodes.inject("lost-responses:delay=5s@n1") as fault:
         while nodes.do("n1", "time") > time.time() - 5:

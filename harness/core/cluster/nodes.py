@@ -66,6 +66,7 @@ class Provision:
     capabilities: frozenset[str] | None = None
     fixed_homes: bool = False
     localhost: Localhost = field(default_factory=Localhost)
+    shaper: str = "auto"
 
 
 class Cluster(Protocol):

@@ -256,6 +256,7 @@ class System(Hosting):
     def runtime(self) -> Runtime:
         """The runtime. Raises EnvironmentFailure if it does not work here."""
         self.picked.require()
+        RuntimeTraits.of(self.picked.runtime).use_shaper(self.spec.shaper)
         return self.picked.runtime
 
     @cached_property

@@ -26,7 +26,7 @@ PYTHON = "/usr/local/bin/python3"
 """The path of Python in the image, as in the official Python images."""
 
 TOOLS = (
-    *("sh", "cat", "ls", "sleep", "env", "ip", "nft", "nsenter"),
+    *("sh", "cat", "ls", "sleep", "env", "ip", "tc", "nft", "nsenter"),
     *(
         f"{family}{variant}{action}"
         for family in ("iptables", "ip6tables")

@@ -24,7 +24,7 @@ from harness.core.protocols import Containers, ExternalContainers
 from harness.core.results.outline import Launch
 from harness.core.traits import RuntimeTraits
 from harness.core.util.dry_run import skips
-from harness.runtime.controls import TOOLS, why_unavailable
+from harness.runtime.controls import TOOLS, ChoosesShaper, why_unavailable
 from harness.runtime.docker import compose, compose_config, external, images, leftovers, programs
 from harness.runtime.docker.attached import AttachedTransport, agent_container
 from harness.runtime.docker.cluster import HOME, NodeProvisioner, node_user
@@ -53,7 +53,7 @@ Without a limit, the search would never end if an object cannot be removed.
 """
 
 
-class DockerRuntime:
+class DockerRuntime(ChoosesShaper):
     """Implements :class:`~harness.core.cluster.Runtime`. Connects to an engine only when necessary.
 
     ``publish``: should clients use ports that are published on this host's loopback? By default
@@ -84,13 +84,13 @@ class DockerRuntime:
         reported when the cluster is created.
         """
         unasked = dict.fromkeys(TOOLS)
-        reason = why_unavailable(capability, unasked)
+        reason = why_unavailable(capability, unasked, self.shaper)
         if reason is not None or why_unavailable(capability, dict.fromkeys(TOOLS, "x")) is None:
             return reason
         if self._abilities is None and not skips("whether containers here lack a tool for a fault"):
             with closing(Engine.connect()) as engine:
-                self._abilities = _probe(engine)
-        return why_unavailable(capability, self._abilities or unasked)
+                self._abilities = _probe(engine, self.shaper)
+        return why_unavailable(capability, self._abilities or unasked, self.shaper)
 
     def lacks_program(self, program: Program) -> str | None:
         with closing(Engine.connect()) as engine:
@@ -313,7 +313,7 @@ def _clean_up(engine: Engine, say: Callable[[str], None]) -> None:
         say(f"removed what dead runs left: {', '.join(removed)}")
 
 
-def _probe(engine: Engine) -> Mapping[str, str | None] | None:
+def _probe(engine: Engine, shaper: str) -> Mapping[str, str | None] | None:
     """Tests which of the agent's tools work in a container.
 
     Returns tool → None, or the reason why it does not work. Returns None if there is no image for
@@ -324,10 +324,10 @@ def _probe(engine: Engine) -> Mapping[str, str | None] | None:
         return None
     # The caller may have an event loop, so run this one in another thread.
     with ThreadPoolExecutor(1) as pool:
-        return pool.submit(asyncio.run, _abilities(engine, image)).result()
+        return pool.submit(asyncio.run, _abilities(engine, image, shaper)).result()
 
 
-async def _abilities(engine: Engine, image: str) -> Mapping[str, str | None]:
+async def _abilities(engine: Engine, image: str, shaper: str) -> Mapping[str, str | None]:
     probe = f"probe-{secrets.token_hex(4)}"
     spec = agent_container(
         f"harness-{probe}", image, labels(probe, Owner.here(), "probe"), disks=True
@@ -337,7 +337,7 @@ async def _abilities(engine: Engine, image: str) -> Mapping[str, str | None]:
     try:
         engine.start(container)
         await agent.start()
-        hello = await agent.request("hello", _PROBE_S, probe=True)
+        hello = await agent.request("hello", _PROBE_S, probe=True, shaper=shaper)
         return dict(hello["lacks"])
     except EnvironmentFailure as error:
         raise EngineFailure(f"the agent does not run in a container here: {error}") from None

@@ -34,6 +34,7 @@ START_S = 120.0
 _CONNECT_S = 90.0
 _TOOLS: dict[str, str | None] = {
     **dict.fromkeys(("nft", "iptables", "nfqueue", "prlimit")),
+    **dict.fromkeys(("tc", "netem"), "tc needs CAP_BPF, which the agent in a Pod lacks"),
     "limits": "a container cannot change its own limits. Set them in the manifest",
     "clocks": "the agent in a Pod of a manifest lacks CAP_SYS_PTRACE. Apply the manifest yourself, "
     "and test its StatefulSet",
@@ -88,9 +89,10 @@ class ManifestRuntime(RemoteRuntime):
         """Asks the API server by a dry run, and so creates nothing."""
         if capability in ("disk", "power", "io"):
             return super().lacks(capability)
+        reason = why_unavailable(capability, _TOOLS, self.shaper)
         if capability in LINK_FAULTS and self.spec:
-            return self._system.why_no_links
-        return why_unavailable(capability, _TOOLS)
+            return self._system.why_no_links or reason
+        return reason
 
     @asynccontextmanager
     async def provision(self, request: Provision) -> AsyncIterator[Cluster]:

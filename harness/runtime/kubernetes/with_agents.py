@@ -86,7 +86,9 @@ class AgentServers(Servers):
             peers = {n: (it, agents.adopted[n]["port"]) for n, it in agents.addresses().items()}
             await new.request("peers", nodes=peers, spared=[])
             clients = ",".join(client_addresses(agents))
-            await new.request("firewall", how=request.firewall, clients=clients)
+            await new.request(
+                "firewall", how=request.firewall, clients=clients, shaper=request.shaper
+            )
         return new
 
     def _reassign(self, node: str, new: Connection) -> None:

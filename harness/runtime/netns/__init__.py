@@ -31,6 +31,7 @@ from harness.core.util.children import last_lines
 from harness.runtime import client_network, disks
 from harness.runtime.controls import (
     AgentCluster,
+    ChoosesShaper,
     Processes,
     Resources,
     prepare_network,
@@ -94,7 +95,7 @@ class NetnsCluster(AgentCluster):
                 raise
 
 
-class NetnsRuntime:
+class NetnsRuntime(ChoosesShaper):
     """Implements :class:`~harness.core.cluster.Runtime`."""
 
     name = "netns"
@@ -105,15 +106,15 @@ class NetnsRuntime:
 
         Creates namespaces, a bridge and a node to find out, and removes them at once.
         """
-        return _abilities()[0]
+        return _abilities(self.shaper)[0]
 
     def lacks(self, capability: str) -> str | None:
         """The reason why a capability does not work here. None if it works.
 
         The agent's tools are tested only once per process.
         """
-        missing, abilities = _abilities()
-        return missing or why_unavailable(capability, abilities)
+        missing, abilities = _abilities(self.shaper)
+        return missing or why_unavailable(capability, abilities, self.shaper)
 
     @asynccontextmanager
     async def provision(self, request: Provision) -> AsyncIterator[Cluster]:
@@ -243,7 +244,7 @@ def _make_homes(request: Provision) -> None:
 
 
 @functools.cache
-def _abilities() -> tuple[str | None, Mapping[str, str | None]]:
+def _abilities(shaper: str) -> tuple[str | None, Mapping[str, str | None]]:
     """Returns why no cluster is possible here, and which of the agent's tools work.
 
     The first value is None if a cluster is possible. The second value maps each tool to None if it
@@ -251,7 +252,7 @@ def _abilities() -> tuple[str | None, Mapping[str, str | None]]:
     """
     if reason := needs_linux("a network namespace"):
         return reason, {}
-    ended = run(agent_command(sys.executable, HARNESS, "hello"), _PROBE_S)
+    ended = run(agent_command(sys.executable, HARNESS, "hello", shaper), _PROBE_S)
     if ended.returncode != 0:
         return last_lines(ended.stderr, 1) or f"the agent ended with status {ended.returncode}", {}
     with suppress(ValueError):

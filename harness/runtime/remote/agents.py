@@ -148,7 +148,7 @@ def _combined(answers: Sequence[Mapping[str, Any]]) -> dict[str, Any]:
     for name, first in answers[0].items():
         values = [it[name] for it in answers]
         if isinstance(first, str):
-            total[name] = "; ".join(dict.fromkeys(values))
+            total[name] = "; ".join(dict.fromkeys(filter(None, values)))
         elif isinstance(first, dict):
             total[name] = {key: item for it in values for key, item in it.items()}
         else:

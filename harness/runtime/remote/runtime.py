@@ -22,7 +22,16 @@ from harness.core.cluster.network import CLIENT_DELAY
 from harness.core.errors import EnvironmentFailure
 from harness.core.plan import RunSpec
 from harness.core.util.tasks import running_loop
-from harness.runtime.controls import SHAPING, TOOLS, Clocks, Network, Resources, why_unavailable
+from harness.runtime.controls import (
+    SHAPING,
+    TOOLS,
+    ChoosesShaper,
+    Clocks,
+    Network,
+    Resources,
+    prepare_shaping,
+    why_unavailable,
+)
 from harness.runtime.remote.agents import Agents, on_all, started
 from harness.runtime.remote.clocks import ClockReader
 from harness.runtime.remote.cluster import RemoteCluster, RemoteProcesses
@@ -50,7 +59,7 @@ def run_now(work: Coroutine[Any, Any, T]) -> T:
         return pool.submit(asyncio.run, work).result()
 
 
-class RemoteRuntime(ABC):
+class RemoteRuntime(ChoosesShaper, ABC):
     """Implements :class:`~harness.core.cluster.Runtime` and
     :class:`~harness.core.capabilities.remote.OnOtherMachines`."""
 
@@ -63,6 +72,7 @@ class RemoteRuntime(ABC):
 
     def use(self, spec: RunSpec) -> None:
         self.spec, self._survey = spec, None
+        self.use_shaper(spec.shaper)
 
     @abstractmethod
     def missing(self) -> str | None: ...
@@ -87,7 +97,7 @@ class RemoteRuntime(ABC):
             return _NO_DISKS
         if capability == "calls":
             return "faults at calls need all nodes on this machine"
-        reason = why_unavailable(capability, dict.fromkeys(TOOLS))
+        reason = why_unavailable(capability, dict.fromkeys(TOOLS), self.shaper)
         if reason or self.spec is None:
             return reason
         agents = self._surveyed()
@@ -101,7 +111,9 @@ class RemoteRuntime(ABC):
         needed = ("cpu", "memory", "files") if capability == "resources" else (capability,)
         for node, connection in concerned.items():
             # The agent has tried prlimit with the server itself.
-            reason = why_unavailable(capability, connection.hello["lacks"] | {"prlimit": None})
+            reason = why_unavailable(
+                capability, connection.hello["lacks"] | {"prlimit": None}, self.shaper
+            )
             if reason and not connection.hello["root"] and capability != PROCESS_CLOCKS:
                 reason = "this needs root, or sudo without a password"
             lacks = agents.adopted[node]["lacks"]
@@ -112,7 +124,9 @@ class RemoteRuntime(ABC):
 
     def _surveyed(self) -> Agents:
         async def probe(connection: Connection) -> None:
-            connection.hello = await connection.request("hello", _PROBE_S, probe=True)
+            connection.hello = await connection.request(
+                "hello", _PROBE_S, probe=True, shaper=self.shaper
+            )
 
         async def survey() -> Agents:
             async with self.sites(lambda _: None) as sites, started(sites) as agents:
@@ -201,11 +215,12 @@ async def _prepare_links(agents: Agents, network: Network, request: Provision) -
     """Sets up the firewalls, and makes sure that probes can show their effect."""
     await agents.introduce()
     clients = ",".join(client_addresses(agents))
-    answer = await agents.request("firewall", _PROBE_S, how=request.firewall, clients=clients)
+    answer = await agents.request(
+        "firewall", _PROBE_S, how=request.firewall, clients=clients, shaper=request.shaper
+    )
     agents.have_firewalls = True
     request.say(f"firewall: {answer['why']}")
-    if not SHAPING.isdisjoint(request.capabilities or ()):
-        await agents.request("prepare_shaping", _PROBE_S)
+    await prepare_shaping(agents, request, _PROBE_S)
     passed = await network.probe([*permutations(request.nodes, 2)], _FIRST_PROBES_S)
     for source, to in (link for link, is_open in passed.items() if not is_open):
         raise EnvironmentFailure(

@@ -15,7 +15,7 @@ from harness.core.cluster import Provision
 from harness.core.errors import UsageError
 from harness.core.plan import VM
 from harness.core.protocols import Containers
-from harness.runtime.controls import why_unavailable
+from harness.runtime.controls import ChoosesShaper, why_unavailable
 from harness.runtime.exported.project import Project
 from harness.runtime.vm import cache, init, kernel
 from harness.runtime.vm.inputs import OF_THE_GUEST
@@ -29,7 +29,7 @@ def lacks_emulator() -> str | None:
     return None
 
 
-class VmRuntime:
+class VmRuntime(ChoosesShaper):
     """Implements :class:`~harness.core.cluster.Runtime`, but the engine runs in the guest too."""
 
     name = VM
@@ -57,11 +57,12 @@ class VmRuntime:
     def lacks(self, capability: str) -> str | None:
         """The guest's kernel allows all faults, so only programs can be missing."""
         abilities: dict[str, str | None] = defaultdict(lambda: None)
-        for tool in ("nft", "iptables"):
+        for tool in ("nft", "iptables", "tc"):
             if not shutil.which(tool, path=kernel.SYSTEM_PATH):
                 abilities[tool] = f"{tool} is not installed"
         abilities["nfqueue"] = abilities["nft"] and abilities["iptables"]
-        return why_unavailable(capability, abilities)
+        abilities["netem"] = abilities["tc"]
+        return why_unavailable(capability, abilities, self.shaper)
 
     def project(self, containers: Containers, wanted: tuple[str, ...]) -> Project:
         """Exports a Compose file, once."""

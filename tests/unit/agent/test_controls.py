@@ -231,9 +231,9 @@ def test_a_clock_request_has_all_fields() -> None:
         ("pause", None),
         ("clock", None),
         ("partition", None),
-        ("slow", "no queue"),
-        ("loss", "no queue"),
-        ("rate", "no queue"),
+        ("slow", "no queue; no netem"),
+        ("loss", None),
+        ("rate", None),
         ("corrupt", "no queue"),
         ("reject", None),
         ("resources", "no CAP_SYS_RESOURCE"),
@@ -245,5 +245,6 @@ def test_a_clock_request_has_all_fields() -> None:
 )
 def test_why_a_capability_is_missing(capability: str, reason: str | None) -> None:
     abilities = {"nft": "no nft", "iptables": None, "nfqueue": "no queue"}
+    abilities |= {"tc": None, "netem": "no netem"}
     abilities |= {"limits": None, "prlimit": "no CAP_SYS_RESOURCE"}
     assert why_unavailable(capability, abilities) == reason
