@@ -1,10 +1,13 @@
 """Tests that no flaw of a store hides another one, or passes because it is silent."""
 
+from contextlib import nullcontext
+
 import pytest
 
 from harness.store import load_run
 from tests.cli.commands import harness, need
 from tests.programs import PROGRAMS
+from tests.support.load import overload_ignored
 
 pytestmark = pytest.mark.soak
 STORE = PROGRAMS / "flawed_store.py"
@@ -25,12 +28,14 @@ STORE = PROGRAMS / "flawed_store.py"
 )
 def test_the_verdict_names_the_flaw(flaws, nemesis, code, words, tmp_path):
     need("netns")
-    done = harness(
-        *("run", f"--server=python3 -S {STORE} {flaws} {{data}} {{address}} {{nodes:{{address}}}}"),
-        *(f"--client={STORE}", f"--nemesis={nemesis}", "--runtime=netns", "--nodes=3", "--seed=1"),
-        *("--time-limit=12", "--recovery-timeout=5", "--rate=60", "--jobs=1"),
-        cwd=tmp_path,
-    )
+    server = f"python3 -S {STORE} {flaws} {{data}} {{address}} {{nodes:{{address}}}}"
+    with overload_ignored() if flaws == "refuses" else nullcontext():  # It never serves again.
+        done = harness(
+            *("run", f"--server={server}", f"--client={STORE}", f"--nemesis={nemesis}"),
+            *("--runtime=netns", "--nodes=3", "--seed=1"),
+            *("--time-limit=12", "--recovery-timeout=5", "--rate=60", "--jobs=1"),
+            cwd=tmp_path,
+        )
     record = load_run(tmp_path / "runs/latest")
     assert done.returncode == code and words in record.ending.sentence, done.stdout
     assert record.faults
