@@ -28,7 +28,7 @@ from harness.core.results.settings import Settings
 from harness.core.run import RunRecord
 from harness.core.units import show_ms
 from harness.core.verdict import Anomaly, CheckResult, Verdict
-from harness.core.walks import story_of, tried_situations, walks_of
+from harness.core.walks import story_of, walks_of
 from harness.privacy.public import public_record
 from harness.reports import findings
 from harness.reports.commands import Command, commands_for
@@ -68,8 +68,12 @@ class Counts:
 
     @property
     def failed_words(self) -> str:
-        """For example: ``24 failed (9 by a mismatch)``."""
-        harmless = f" ({count(self.mismatches)} by a mismatch)" if self.mismatches else ""
+        """For example: ``24 failed (9 by a normal compare-and-set mismatch)``."""
+        harmless = (
+            f" ({count(self.mismatches)} by a normal compare-and-set mismatch)"
+            if self.mismatches
+            else ""
+        )
         return f"{count(self.fail)} failed{harmless}"
 
     @property
@@ -370,9 +374,8 @@ def fault_summary(record: RunRecord) -> tuple[str, str]:
     number, results = _counted_faults(record.ordinary_faults)
     if not (story := story_of(record.faults)):
         return number, results
-    situations = counted(tried_situations(record.faults), "situation")
     faults = ", ".join(filter(None, (number.lower(), results)))
-    return f"{counted(len(story), 'step')} in {situations}", faults
+    return counted(len(story), "step"), faults
 
 
 def _counted_faults(faults: Sequence[FaultRecord]) -> tuple[str, str]:

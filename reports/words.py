@@ -136,7 +136,7 @@ def noticed_words(noticed: Noticed) -> str:
     at = f"{show_ms(noticed.returned_ns)} into the run"
     if noticed.stopped:
         return f"The load was stopped early because of a violation {at}."
-    return f"A violation was noticed {at}. The load continued."
+    return f"The run's first violation was noticed {at}. The load continued."
 
 
 def instant(at_ns: int, *, timed: bool = True) -> str:

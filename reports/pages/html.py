@@ -27,6 +27,7 @@ from harness.reports.counterexample import LEFT_OUT, decisive, segment_words
 from harness.reports.exports import issue
 from harness.reports.figures import Figures, figures
 from harness.reports.isolation import LEVEL_WORDS
+from harness.reports.lead_up import lead_up
 from harness.reports.model import Report, clock_words, fault_summary, run_name
 from harness.reports.opening import opening
 from harness.reports.pages import cycle, embedded, lanes, overview, timeline, write_picture
@@ -71,6 +72,7 @@ def _whole(report: Report, bug_report: str) -> str:
         story=report.story,
         step_table=report.story and StepTable.of(report, report.story),
         opening=opening(record),
+        lead_up=lead_up(report),
         copies=copies_of(record),
         red_line=_red_line(report),
         has_nodes=any(call.node for call in found.rows),

@@ -63,7 +63,7 @@ class StepTable:
         before = [row for row in rows if wrong_ns is None or row.scene.began_ns <= wrong_ns]
         near = [row for row in before if story.near and (row.marks or row.place >= story.earlier)]
         last = [Cell("", "") if wrong_ns is None else _cell(states, one, wrong_ns) for one in nodes]
-        return cls(rows, near, last)
+        return cls(rows, near, [cell if cell.words else Cell("", "unknown") for cell in last])
 
 
 def _moments(report: Report) -> Iterator[tuple[int, str]]:

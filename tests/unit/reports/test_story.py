@@ -14,6 +14,7 @@ from harness.core.verdict import Anomaly
 from harness.reports import final, steps
 from harness.reports.exports import issue
 from harness.reports.exports.json_output import json_line
+from harness.reports.lead_up import lead_up
 from harness.reports.model import build, fault_summary
 from harness.reports.pages import html
 from harness.reports.story import MOST_NEAR
@@ -38,13 +39,22 @@ def test_only_the_last_steps_before_the_violation_are_printed() -> None:
     assert story.words in issue.text(report)
 
 
+def test_the_top_of_the_page_leads_from_the_write_to_the_violation() -> None:
+    report = build(triage(walked(stale_read())))
+    first, *_, last_step, _ = lines = lead_up(report)
+    assert "was acknowledged" in first and len(lines) <= 5
+    assert last_step == report.story.near[-1].words
+    assert first in html.render(report).partition("</section>")[0]
+    assert lead_up(build(walked(valid()))) == lead_up(build(stale_read())) == []
+
+
 def test_the_whole_walk_is_no_fault_in_any_view() -> None:
     record = triage(walked(stale_read()))
     report = build(record)
     views = (*final.lines(report), *steps.lines(record), issue.text(report), html.render(report))
     assert not any(map(WHOLE.search, views))
     assert fault_summary(record) == (
-        "300 steps in 2 situations",
+        "300 steps",
         "150 faults, all took effect, all undone",
     )
 

@@ -187,7 +187,7 @@ def test_a_mismatch_does_not_look_like_an_outage() -> None:
     refused = records.op(1, 1, Call("cas", "k", (1, 2)), 1, 2, outcome=Outcome.FAIL)
     calls = refused, replace(refused, index=2, error=MISMATCH)
     shown = page(replace(records.valid(), history=History(calls)))
-    assert "2 failed (1 by a mismatch)" in shown.text
+    assert "2 failed (1 by a normal compare-and-set mismatch)" in shown.text
     assert unpacked(shown)[0]["outcome"] == [1, 3]
     assert [rates[0] for rates in data_of(shown)["buckets"]["rates"]] == [1, 1, 0]
 

@@ -148,4 +148,6 @@ def test_a_violation_during_the_run_in_words() -> None:
         "The load was stopped early because of a violation 2.3 s into the run."
     )
     continued = noticed_words(replace(noticed, stopped=False))
-    assert continued == "A violation was noticed 2.3 s into the run. The load continued."
+    assert (
+        continued == "The run's first violation was noticed 2.3 s into the run. The load continued."
+    )
