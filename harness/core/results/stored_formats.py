@@ -24,13 +24,14 @@ class StoredFormat:
         version: the version that this harness writes. Data without a version has version 1.
         converters: a function for each older version that needs one. It takes data of that version
             and returns data of the next version.
-        needs_version: whether data must have the version. If not, older harnesses can read it.
+        oldest_version: the oldest version that can express some data. It is stored instead, so
+            that older harnesses can read the data.
         complete: adds the fields that older data of the same version implies.
     """
 
     version: int = 1
     converters: Mapping[int, Callable[[Any], Any]] = field(default_factory=dict)
-    needs_version: Callable[[Any], bool] = lambda _: True
+    oldest_version: Callable[[Any], int] | None = None
     complete: Callable[[Any], Any] = lambda data: data
 
     def check(self, version: Any, where: str) -> None:
@@ -60,6 +61,13 @@ class StoredFormat:
         except (AttributeError, LookupError, TypeError, ValueError) as error:
             raise FormatError(f"{where}: expected data of version {version}: {error!r}") from error
         return self.complete(data)
+
+
+def _version_of_plan(plan: Any) -> int:
+    """A harness that ignored lasting delays, or services, could report a false outage."""
+    if plan["spec"]["lasting"]:
+        return 3
+    return 2 if len(plan["spec"]["services"]) > 1 else 1
 
 
 def _add_durations(plan: Any) -> Any:
@@ -93,9 +101,7 @@ def _add_coverage(db: Any) -> Any:
 
 
 STORED = {
-    "plan.json": StoredFormat(
-        2, needs_version=lambda plan: len(plan["spec"]["services"]) > 1, complete=_add_durations
-    ),
+    "plan.json": StoredFormat(3, oldest_version=_version_of_plan, complete=_add_durations),
     "meta.json": StoredFormat(),
     "history.jsonl": StoredFormat(),
     "faults.jsonl": StoredFormat(),

@@ -15,6 +15,7 @@ from harness.core.errors import EnvironmentFailure, FormatError
 from harness.core.plan import RunSpec
 from harness.core.results.stored_formats import STORED, StoredFormat
 from harness.store import load_run
+from harness.store.codec import to_json
 from harness.store.results import FILE, Results
 from harness.suites.campaign import Combination
 from harness.traces.reader import TraceDamage, read_trace
@@ -61,6 +62,13 @@ def test_a_wrong_version_is_refused(version: object, tmp_path: Path) -> None:
     edit(run / "plan.json", lambda data: data.update(version=version))
     with pytest.raises(FormatError, match=r"plan\.json: expected a version from 1 on, found"):
         load_run(run)
+
+
+def test_only_a_plan_with_lasting_delays_has_version_3(tmp_path):
+    run = run_folder(tmp_path)
+    assert "version" not in json.loads(to_json(load_run(run).plan, format="plan.json"))
+    edit(run / "plan.json", lambda data: data["spec"].update(lasting=["slow:delay=5ms:for=run"]))
+    assert json.loads(to_json(load_run(run).plan, format="plan.json"))["version"] == 3
 
 
 def test_a_plan_from_before_sql_variety_has_plain_statements(tmp_path):
