@@ -2,31 +2,24 @@
 
 from __future__ import annotations
 
-import json
 from pathlib import Path
 
 import pytest
 
-from tests.cli.commands import harness
+import harness
+from harness.core.verdict import ExitCode, Verdict
+
+SEEDS = {
+    "partition,kill,pause": range(3, 13),  # Seed 4 pauses a node while it starts.
+    "partition,kill,pause,clock,slow,loss": range(40, 50),
+}
 
 
 @pytest.mark.soak
 @pytest.mark.parametrize(
-    ("nemesis", "first", "count"),
-    [
-        # Seed 4 pauses a node while it starts.
-        ("partition,kill,pause", 3, 10),
-        ("partition,kill,pause,clock,slow,loss", 40, 10),
-    ],
+    ("nemesis", "seed"), [(nemesis, seed) for nemesis, seeds in SEEDS.items() for seed in seeds]
 )
-def test_no_violation_is_found_where_there_is_none(
-    nemesis: str, first: int, count: int, tmp_path: Path
-) -> None:
-    options = f"--runtime sim --nemesis {nemesis} --time-limit 20 --rate 100 --seed {first}"
-    options += f" --test-count {count} --keep-going"
-    done = harness("run", *options.split(), "--out", str(tmp_path), cwd=tmp_path)
-    assert done.returncode in (0, 4), done.stdout + done.stderr
-    verdicts = [json.loads(path.read_text()) for path in tmp_path.rglob("verdict.json")]
-    assert len(verdicts) == count
-    for verdict in verdicts:
-        assert all(result["verdict"] == "valid" for result in verdict["results"]), verdict
+def test_no_violation_is_found_where_there_is_none(nemesis: str, seed: int, tmp_path: Path) -> None:
+    run = harness.run(runtime="sim", nemesis=nemesis, time_limit=20, seed=seed, out=tmp_path)
+    assert run.ending.exit_code in (ExitCode.VALID, ExitCode.INADEQUATE), run.ending.sentence
+    assert {result.verdict for result in run.results} == {Verdict.VALID}
