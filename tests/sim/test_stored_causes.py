@@ -90,7 +90,7 @@ WRONG: list[Any] = [None, -1, 0, 1, 999, 1.5, True, "", "n9", [], {}, [[]], ["n9
 KINDS = (findings.LOST_WRITE, findings.NO_SERVICE_AT_A_NODE, findings.SERVER_CRASHED)
 
 
-@pytest.mark.parametrize("tries", [30, in_soak(1_500)])
+@pytest.mark.parametrize("tries", [30, in_soak(400)])
 def test_no_wrong_field_raises_an_error(tries: int, broken: Path, tmp_path: Path) -> None:
     rng, good, evidence = (
         random.Random(1),

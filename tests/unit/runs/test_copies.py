@@ -150,7 +150,7 @@ def test_values_with_a_meaning_get_no_marks(workload) -> None:
 
 @pytest.mark.parametrize("bugs", [[], ["early-ack"]])
 def test_traces_give_the_copies(bugs, tmp_path) -> None:
-    result = harness.run(runtime="sim", bug=bugs, time_limit=5, seed=1, out=tmp_path)
+    result = harness.run(runtime="sim", bug=bugs, time_limit=5, rate=30, seed=1, out=tmp_path)
     copies = load_run(result.folder).copies
     assert copies.writes
     assert bool(copies.short) == bool(bugs)
