@@ -45,7 +45,7 @@ class Replayed:
 
 
 class Replay(ABC):
-    """Repeats the run ``then`` with a ``plan``, as often as the caller wants."""
+    """Repeats the run ``then`` with a ``plan``, any number of times."""
 
     is_exact = False
 
