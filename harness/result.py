@@ -21,7 +21,7 @@ from harness.privacy.redaction import Redactor
 from harness.reports import final, steps
 from harness.reports.isolation import cycle_graph, examples
 from harness.runs.triage.steps import SINGLE, STORED, triage
-from harness.suites.accepted import NOTHING, Accepted
+from harness.suite_results.accepted import NOTHING, Accepted
 
 if TYPE_CHECKING:
     import networkx as nx

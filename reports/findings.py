@@ -9,7 +9,7 @@ from pathlib import Path
 from harness.core.results.defects import Absent, Defect
 from harness.core.run import Ending
 from harness.reports.words import clean, path_words, shorten
-from harness.suites.accepted import FILE
+from harness.suite_results.accepted import FILE
 
 ACCEPT = "Accept it"
 """The label of the command that accepts a finding."""

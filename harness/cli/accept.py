@@ -14,7 +14,7 @@ from harness.reports.screen import wrapped
 from harness.reports.words import path_words, shorten
 from harness.store.accepted import accepted_for, add_entries
 from harness.store.shown_findings import Shown, shown_findings
-from harness.suites.accepted import ANY, FILE, Entry, entries_for, is_specific
+from harness.suite_results.accepted import ANY, FILE, Entry, entries_for, is_specific
 
 
 @click.command("accept")

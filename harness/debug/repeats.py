@@ -21,8 +21,8 @@ from harness.runs.judge.descriptions import described
 from harness.runs.triage.steps import triage
 from harness.store import load_run
 from harness.store.setup import save
-from harness.suites.campaign import RunSummary, Share, Suite
-from harness.suites.grouping import Signs
+from harness.suite_results.campaign import RunSummary, Share, Suite
+from harness.suite_results.grouping import Signs
 
 _CONCLUSIVE = (ExitCode.VALID, ExitCode.VIOLATION)
 

@@ -47,6 +47,7 @@ from harness.engine.liveness.overload import unless_unfinished
 from harness.histories.source import LATEST
 from harness.reports.terminal.console import Console
 from harness.reports.words import folder_command
+from harness.runs.copies.counting import MarksRefused
 from harness.runs.deadline import Deadline
 from harness.runs.homes import tidy_homes
 from harness.runs.judge.descriptions import described
@@ -54,7 +55,6 @@ from harness.runs.judge.full_disk import keep_sound, with_full_disk
 from harness.runs.judge.live_check import InlineLiveChecker, live_checker
 from harness.runs.judge.run_checks import run_checks
 from harness.runs.judge.verdict import ending, with_doubt
-from harness.runs.marks.counting import MarksRefused
 from harness.runs.permission import confirm_run
 from harness.runs.plan import plugins
 from harness.runs.plan.prepare import without_marks
@@ -66,7 +66,7 @@ from harness.store.layout import HISTORY
 from harness.store.load import load_evidence, load_run
 from harness.store.rehearsal import save_rehearsal
 from harness.store.run import RunFolder, save_judgement
-from harness.suites.accepted import NOTHING, Accepted
+from harness.suite_results.accepted import NOTHING, Accepted
 from harness.workloads.definitions import define_functions
 
 Prepared = TypeVar("Prepared", bound=PreparedRun)

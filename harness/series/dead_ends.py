@@ -8,7 +8,7 @@ from operator import attrgetter
 
 from harness.core.plan import RunSpec
 from harness.core.verdict import ExitCode
-from harness.suites.campaign import RunSummary
+from harness.suite_results.campaign import RunSummary
 
 TRIES = 2
 """How many runs a client gets for its first success, because one run may fail for its faults."""

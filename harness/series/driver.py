@@ -11,7 +11,7 @@ from typing import Protocol
 
 from harness.core.plan import RunSpec
 from harness.core.util.signals import noting_ctrl_c
-from harness.suites.campaign import RunSummary
+from harness.suite_results.campaign import RunSummary
 
 POLL_S = 0.25
 """How long an executor waits for a result, before it is asked for room again."""

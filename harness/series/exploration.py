@@ -13,8 +13,8 @@ from harness.reports.exports.suites import label
 from harness.series.choice.explorer import Choice, Explorer
 from harness.series.driver import Budget
 from harness.series.suite_log import SuiteLog
-from harness.suites.campaign import RunSummary
-from harness.suites.turns import Turn
+from harness.suite_results.campaign import RunSummary
+from harness.suite_results.turns import Turn
 
 REPEATS = 2
 """How many more seeds the combination of a new failure gets, to show how often it fails."""

@@ -51,8 +51,8 @@ from harness.runs.triage.steps import SERIES, triage
 from harness.store import load_run
 from harness.store.full_disk import reporting_full_disk
 from harness.store.results import pack
-from harness.suites.accepted import NOTHING, Accepted
-from harness.suites.campaign import RunSummary
+from harness.suite_results.accepted import NOTHING, Accepted
+from harness.suite_results.campaign import RunSummary
 
 STOP_S = 0.3
 """How long servers without traces may take to stop at the end. No check depends on it."""

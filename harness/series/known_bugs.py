@@ -15,7 +15,7 @@ from harness.runs.plan.prepare import prepare
 from harness.runs.plan.system import System
 from harness.runtime import programs
 from harness.series.job import summary_of
-from harness.suites.campaign import RunSummary
+from harness.suite_results.campaign import RunSummary
 
 BUG, DOCUMENTED = "bug", "documented"
 READY_S = 120.0

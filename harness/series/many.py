@@ -35,8 +35,8 @@ from harness.series.job import Job, KeptJob
 from harness.store import load_run
 from harness.store.full_disk import full_disk_line, reporting_full_disk
 from harness.store.run import point_to_latest
-from harness.suites.accepted import NOTHING, Accepted
-from harness.suites.campaign import RunSummary
+from harness.suite_results.accepted import NOTHING, Accepted
+from harness.suite_results.campaign import RunSummary
 
 FAILED = (ExitCode.VIOLATION, ExitCode.INTERNAL)
 """The exit codes of runs that failed."""

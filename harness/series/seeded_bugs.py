@@ -22,7 +22,7 @@ from harness.series.executors.side_by_side import on_real_nodes
 from harness.series.executors.worker_pool import on_all_cores
 from harness.series.job import Job
 from harness.series.suite_log import Progress
-from harness.suites.campaign import RunSummary, Score
+from harness.suite_results.campaign import RunSummary, Score
 from harness.target.bugs import BUGS, UnknownBug, resolve
 
 WORKLOADS = ("register", "set", "append", "counter")

@@ -31,7 +31,7 @@ from harness.series.job import SuiteJob
 from harness.series.suite_log import SuiteLog
 from harness.store.full_disk import reporting_full_disk
 from harness.store.results import UNDER_WAY
-from harness.suites.campaign import Combination, RunSummary
+from harness.suite_results.campaign import Combination, RunSummary
 
 
 def checked(listed: Iterable[tuple[RunSpec, str]], *, elsewhere: bool) -> Iterator[Combination]:

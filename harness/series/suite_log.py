@@ -24,9 +24,9 @@ from harness.series.job import scope_of
 from harness.store import load_run
 from harness.store.full_disk import reporting_full_disk
 from harness.store.results import Results, unpack
-from harness.suites.accepted import NOTHING, Accepted
-from harness.suites.campaign import Combination, RunSummary
-from harness.suites.grouping import Signs, each_id_once, group
+from harness.suite_results.accepted import NOTHING, Accepted
+from harness.suite_results.campaign import Combination, RunSummary
+from harness.suite_results.grouping import Signs, each_id_once, group
 
 
 class Progress(Protocol):

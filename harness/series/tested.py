@@ -15,7 +15,7 @@ from harness.core.errors import UsageError
 from harness.core.plan import RunSpec
 from harness.runs.plan.plugins import names_an_application
 from harness.runs.versions import code
-from harness.suites.novelty import Tested
+from harness.suite_results.novelty import Tested
 from harness.target.adapters.custom.command_line import words_of
 
 

@@ -15,7 +15,7 @@ from harness.core.nemeses.names import fault_name
 from harness.core.results.defects import ID_LENGTH, Harm
 from harness.core.results.stored_formats import STORED
 from harness.core.util.files import replace_file
-from harness.suites.accepted import FILE, SCOPE, Accepted, Entry
+from harness.suite_results.accepted import FILE, SCOPE, Accepted, Entry
 
 ID = re.compile(f"[0-9a-f]{{{ID_LENGTH}}}")
 MAX_BYTES = 1_000_000

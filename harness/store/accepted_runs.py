@@ -10,7 +10,7 @@ from dataclasses import replace
 from harness.core.results.defects import Defect
 from harness.privacy.public import public, redactor_for
 from harness.store.codec import parse, to_json
-from harness.suites.campaign import AcceptedFinding, Combination, Example, RunSummary
+from harness.suite_results.campaign import AcceptedFinding, Combination, Example, RunSummary
 
 ACCEPTED_RUNS = """
 create table if not exists accepted (

@@ -7,7 +7,7 @@ import sqlite3
 from harness.core.results.defects import Defect
 from harness.privacy.public import public, redactor_for
 from harness.store.codec import parse, to_json
-from harness.suites.campaign import RunSummary
+from harness.suite_results.campaign import RunSummary
 
 DEFECTS = """
 create table if not exists defects (

@@ -14,9 +14,9 @@ from harness.core.results.defects import Harm
 from harness.privacy.public import public_spec
 from harness.store.codec import parse
 from harness.store.defects import defects, key_beside
-from harness.suites.campaign import Combination, Example, Failure, Share
-from harness.suites.grouping import Group, Signs, each_id_once, group
-from harness.suites.novelty import Tally, Tested, origin
+from harness.suite_results.campaign import Combination, Example, Failure, Share
+from harness.suite_results.grouping import Group, Signs, each_id_once, group
+from harness.suite_results.novelty import Tally, Tested, origin
 
 RUNS = "from runs r join combinations c on c.number = r.combination"
 FINDINGS = "from findings r join combinations c on c.number = r.combination"

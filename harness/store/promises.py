@@ -8,7 +8,7 @@ from collections import defaultdict
 from harness.core.results.outcome import ACCEPTED
 from harness.core.verdict import ExitCode, Verdict
 from harness.privacy.public import public, redactor_for
-from harness.suites.campaign import Promise, RunSummary
+from harness.suite_results.campaign import Promise, RunSummary
 
 PROMISES = """
 create table if not exists promises (

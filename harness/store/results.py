@@ -43,9 +43,9 @@ from harness.store.defects import DEFECTS, add_defects
 from harness.store.failures import FINDINGS, RUNS, failures, has_old_secrets, spec_of, tested_of
 from harness.store.full_disk import reporting_full_disk, reserve
 from harness.store.promises import PROMISES, add_promises, promises
-from harness.suites.campaign import Combination, Covered, Example, RunSummary, Share, Suite
-from harness.suites.novelty import Tested
-from harness.suites.turns import Turn
+from harness.suite_results.campaign import Combination, Covered, Example, RunSummary, Share, Suite
+from harness.suite_results.novelty import Tested
+from harness.suite_results.turns import Turn
 
 FILE = "results.sqlite"
 SECRET_OPTIONS = "secret-options"

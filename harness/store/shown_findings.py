@@ -15,7 +15,7 @@ from harness.store.codec import parse
 from harness.store.layout import PLAN
 from harness.store.load import is_run_folder, list_runs, load_judgement
 from harness.store.results import Results
-from harness.suites.accepted import system_of
+from harness.suite_results.accepted import system_of
 
 NEWEST = 500
 """The number of stored runs that are read."""

@@ -33,9 +33,9 @@ from harness.reports.words import (
     spec_command,
     started,
 )
-from harness.suites.accepted import FILE, entries_for, system_of
-from harness.suites.campaign import Combination, Example, Failure, Suite
-from harness.suites.novelty import Novelty, Tested
+from harness.suite_results.accepted import FILE, entries_for, system_of
+from harness.suite_results.campaign import Combination, Example, Failure, Suite
+from harness.suite_results.novelty import Novelty, Tested
 
 ENOUGH = 10
 """The minimum number of runs for which a confidence interval is shown."""

@@ -14,7 +14,7 @@ from harness.core.run import Listed
 from harness.reports.exports import suites
 from harness.reports.pages.html import page
 from harness.reports.words import count, counted
-from harness.suites.campaign import Failure, Suite
+from harness.suite_results.campaign import Failure, Suite
 
 NEWEST = 200
 """The maximum number of runs in the list."""

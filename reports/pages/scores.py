@@ -8,7 +8,7 @@ from math import inf
 
 from harness.reports.pages.html import page
 from harness.reports.words import spec_command
-from harness.suites.campaign import RunSummary, Score, cost_of_finding, time_to_violation
+from harness.suite_results.campaign import RunSummary, Score, cost_of_finding, time_to_violation
 
 HEADS = (
     *("#", "bug", "nemesis", "workload", "found (95 %)", "found by", "by clients alone"),

@@ -29,7 +29,7 @@ from harness.reports.words import (
 )
 from harness.sql.published_bugs import published_bug
 from harness.sql.variety import WITHOUT
-from harness.suites.campaign import Combination, Failure, Suite
+from harness.suite_results.campaign import Combination, Failure, Suite
 
 LISTED = 5
 """The maximum number of combinations that each list of gaps has."""

@@ -21,7 +21,7 @@ from harness.core.verdict import ExitCode
 from harness.store import RunFolder
 from harness.store.results import Results
 from harness.store.run import save_judgement
-from harness.suites.campaign import Combination, RunSummary
+from harness.suite_results.campaign import Combination, RunSummary
 from tests.cli.commands import start
 
 pytestmark = pytest.mark.browser

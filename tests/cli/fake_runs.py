@@ -8,7 +8,7 @@ from dataclasses import replace
 
 from harness.core.plan import RunSpec
 from harness.core.verdict import ExitCode
-from harness.suites.campaign import RunSummary
+from harness.suite_results.campaign import RunSummary
 
 
 def fail_on_seven(spec: RunSpec) -> RunSummary:

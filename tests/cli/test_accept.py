@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from harness.suites.accepted import FILE
+from harness.suite_results.accepted import FILE
 from tests.cli.commands import harness, last_json, run_pytest
 
 pytestmark = pytest.mark.slow

@@ -17,7 +17,7 @@ from harness.debug.bisect.search import chance_to_miss, passes_needed
 from harness.debug.bisect.trial import Trial, trial
 from harness.runs.plan.moved_files import Move, start_folder
 from harness.store import load_run
-from harness.suites.campaign import Share
+from harness.suite_results.campaign import Share
 from tests import services
 from tests.cli.commands import (
     command,

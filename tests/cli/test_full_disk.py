@@ -30,7 +30,7 @@ from harness.runs.judge.full_disk import keep_sound
 from harness.series import job, suite_log
 from harness.store import RunFolder, load_run
 from harness.store.results import Results
-from harness.suites.campaign import Combination, RunSummary
+from harness.suite_results.campaign import Combination, RunSummary
 from tests.cli.commands import command, environment, harness, last_json, need
 from tests.cli.files import answered, rows
 from tests.support.marks import in_soak

@@ -15,7 +15,7 @@ from harness.series.driver import Listed, run_series
 from harness.series.executors.side_by_side import on_real_nodes
 from harness.series.job import Job, SuiteJob
 from harness.store import load_run
-from harness.suites.campaign import RunSummary
+from harness.suite_results.campaign import RunSummary
 from tests.cli.commands import ROOT, harness, last_json, need, start, until
 from tests.support.audit import TOKEN, processes
 

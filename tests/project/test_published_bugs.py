@@ -16,7 +16,7 @@ from harness.core.plan import RunSpec
 from harness.core.verdict import ExitCode
 from harness.runs.plan.config import has_lists, read_run
 from harness.store.results import Results
-from harness.suites.campaign import Combination, RunSummary
+from harness.suite_results.campaign import Combination, RunSummary
 from measurement import FOUND, INCONCLUSIVE, MISSED, NOT_RUN, PASSED, REAL_BUG, UNEXPLAINED
 from published.catalogue import BLIND, CONFIG, SYSTEMS, Bug, Version, bugs, known_bugs
 from published.evidence import FILES, endings

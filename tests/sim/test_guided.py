@@ -14,7 +14,7 @@ from harness.runs.judge.verdict import that_count_in_a_search
 from harness.runs.plan.schedule import make_nemeses, make_schedule
 from harness.runs.plan.system import System
 from harness.series.choice.guided import GuidedSearch
-from harness.suites.campaign import RunSummary
+from harness.suite_results.campaign import RunSummary
 from tests.cli.commands import harness, last_json
 
 pytestmark = pytest.mark.slow

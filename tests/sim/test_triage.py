@@ -25,7 +25,7 @@ from harness.runs.plan.prepare import prepare
 from harness.runs.triage.steps import SERIES, STORED, triage
 from harness.store import load_run
 from harness.store.accepted import accepted_for
-from harness.suites.accepted import FILE, NOTHING, Accepted, entries_for
+from harness.suite_results.accepted import FILE, NOTHING, Accepted, entries_for
 
 pytestmark = pytest.mark.slow
 

@@ -11,8 +11,8 @@ import pytest
 import harness
 from harness.core.results.outcome import RunOutcome
 from harness.core.run import RunRecord
+from harness.runs.copies.trial import CHANGED, REFUSED, UNTRIED
 from harness.runs.crashes.copy_search import UNREPLICATED_ANSWER, UNSYNCED_ANSWER
-from harness.runs.marks.trial import CHANGED, REFUSED, UNTRIED
 from harness.store.load import load_run
 from harness.traces.copies import copies_in_traces
 from tests.cli.commands import need

@@ -30,8 +30,8 @@ from harness.runs.triage.steps import triage
 from harness.store import digest, load_run
 from harness.store.accepted import accepted_for
 from harness.store.results import Results
-from harness.suites.campaign import Combination, RunSummary
-from harness.suites.novelty import Novelty, Tested
+from harness.suite_results.campaign import Combination, RunSummary
+from harness.suite_results.novelty import Novelty, Tested
 from tests.cli.commands import harness, last_json, need
 from tests.stored.make import (
     describe,

@@ -9,7 +9,7 @@ from typing import Any
 from harness.core.plan import RunSpec
 from harness.core.verdict import ExitCode
 from harness.series.choice.explorer import Explorer
-from harness.suites.turns import Turn
+from harness.suite_results.turns import Turn
 
 Result = Callable[[RunSpec], dict[str, Any]]
 """Gives the fields of a :class:`Turn` in which a run differs from one that passed."""

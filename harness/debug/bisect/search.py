@@ -27,7 +27,7 @@ from harness.runs.permission import confirm
 from harness.runs.plan.hosting import Hosting
 from harness.runs.plan.moved_files import Move, start_folder
 from harness.store import load_run
-from harness.suites.campaign import Share
+from harness.suite_results.campaign import Share
 
 RISK = 0.01
 """The accepted chance that a bad commit passes all its runs."""

@@ -17,7 +17,7 @@ from typing import TypeAlias
 
 from harness.core.results.explanation import Estimate, Jump
 from harness.core.units import MILLISECOND
-from harness.suites.campaign import Share
+from harness.suite_results.campaign import Share
 
 CONFIDENCE = 0.95
 """A rise counts as a jump from this confidence on."""

@@ -18,7 +18,7 @@ from harness.reports import steps
 from harness.runs.triage.steps import SERIES, triage
 from harness.store import load_run
 from harness.store.run import RunFolder
-from harness.suites.accepted import NOTHING, Accepted
+from harness.suite_results.accepted import NOTHING, Accepted
 
 
 @dataclass(slots=True)

@@ -10,7 +10,7 @@ from harness.core.run import RunRecord
 from harness.core.walks import story_of
 from harness.debug.shrink.shrink import violations, worst_violation
 from harness.reports.words import counted, joined, kind_words, outcome
-from harness.suites.grouping import Signs
+from harness.suite_results.grouping import Signs
 
 
 def compared_violations(then: RunRecord, now: RunRecord) -> tuple[bool, tuple[str, ...]]:

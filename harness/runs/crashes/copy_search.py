@@ -26,6 +26,8 @@ from harness.core.run import RunRecord
 from harness.core.units import SECOND
 from harness.core.verdict import Verdict
 from harness.engine.liveness.recovery import LIVENESS, exited_nodes
+from harness.runs.copies.counting import MarksRefused
+from harness.runs.copies.values import MarkTable
 from harness.runs.crashes.cases import Case
 from harness.runs.crashes.causes import guess
 from harness.runs.crashes.cluster_search import NO_RETURN
@@ -35,8 +37,6 @@ from harness.runs.crashes.search import DATA_OUTSIDE, Search
 from harness.runs.crashes.servers import Servers
 from harness.runs.crashes.slow_majority import SLOW_SYNC_NS, Round, SlowMajority
 from harness.runs.crashes.timeline import JOIN, READ, START, WRITE, Life, Moment, Timeline
-from harness.runs.marks.counting import MarksRefused
-from harness.runs.marks.values import MarkTable
 from harness.runs.plan.prepare import SystemRun
 from harness.store.copies import load_marks, save_marks
 

@@ -45,7 +45,7 @@ from harness.runs.judge.adequacy import (
 from harness.runs.judge.remarks import remarks
 
 if TYPE_CHECKING:
-    from harness.suites.campaign import RunSummary, Suite
+    from harness.suite_results.campaign import RunSummary, Suite
 
 # -- one run ------------------------------------------------------------------------------------
 

@@ -10,7 +10,7 @@ from harness.core.plan import VM, Plan, RunSpec
 from harness.core.protocols import HasTrace, Nemesis, Workload
 from harness.core.traits import TargetTraits
 from harness.engine.set_up import uses_disks
-from harness.runs.marks.counting import Counting, why_unmarked
+from harness.runs.copies.counting import Counting, why_unmarked
 from harness.runs.plan.system import ClientKind, System
 
 

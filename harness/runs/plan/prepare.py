@@ -30,7 +30,7 @@ from harness.engine.clients.scripts import Scripted
 from harness.engine.clients.worker import MakeClient
 from harness.engine.faults.failovers import as_it_happened
 from harness.nemesis.admin.upgrade import Upgrade
-from harness.runs.marks.counting import Counting
+from harness.runs.copies.counting import Counting
 from harness.runs.plan import plugins
 from harness.runs.plan.aimed import for_nodes
 from harness.runs.plan.all_faults import left_out_notes, why_left_out

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from harness.core.run import RunRecord
-from harness.suites.accepted import Accepted
+from harness.suite_results.accepted import Accepted
 
 if TYPE_CHECKING:
     from threading import Event

@@ -15,8 +15,8 @@ from harness.runs.triage.context import Context
 from harness.runs.triage.headline import sentence_of
 from harness.runs.triage.separation import Part, separate
 from harness.runs.triage.sightings import symptom_of
-from harness.suites.accepted import system_of
-from harness.suites.grouping import DIFFERENT, INCONSISTENT, Signs
+from harness.suite_results.accepted import system_of
+from harness.suite_results.grouping import DIFFERENT, INCONSISTENT, Signs
 
 
 def list_findings(record: RunRecord, context: Context) -> RunRecord:

@@ -9,7 +9,7 @@ from harness.core.nemeses.names import fault_name
 from harness.core.results.defects import Harm, Sighting
 from harness.core.run import RunRecord
 from harness.core.verdict import Anomaly
-from harness.suites.accepted import nemesis_of
+from harness.suite_results.accepted import nemesis_of
 
 MOST_WORDS = 16
 """A symptom has at most this many words of a server's message."""

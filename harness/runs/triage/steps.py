@@ -18,7 +18,7 @@ from harness.runs.triage.cause import name_cause
 from harness.runs.triage.context import Context
 from harness.runs.triage.defects import list_findings
 from harness.runs.triage.headline import lead_with_new
-from harness.suites.accepted import NOTHING, Accepted
+from harness.suite_results.accepted import NOTHING, Accepted
 
 if TYPE_CHECKING:
     from threading import Event

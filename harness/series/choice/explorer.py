@@ -44,9 +44,9 @@ from harness.series.choice.scenarios import (
 )
 from harness.series.choice.search_space import SearchSpace, unless_given
 from harness.series.choice.time_shares import TimeShares
-from harness.suites.accepted import NOTHING, Accepted
-from harness.suites.campaign import Combination, Suite
-from harness.suites.turns import Turn
+from harness.suite_results.accepted import NOTHING, Accepted
+from harness.suite_results.campaign import Combination, Suite
+from harness.suite_results.turns import Turn
 
 LONGER_SEARCH = 3
 """The factor after a search that was too thin. An inconclusive search is charged this factor too,

@@ -22,8 +22,8 @@ from harness.runs.plan.all_faults import loses_unsynced, needs_files, spares_ser
 from harness.runs.plan.system import ClientKind
 from harness.series.choice.retirement import Retirement, faults_of
 from harness.series.choice.search_space import SearchSpace
-from harness.suites.accepted import Entry
-from harness.suites.turns import Turn
+from harness.suite_results.accepted import Entry
+from harness.suite_results.turns import Turn
 
 
 class Feedback:

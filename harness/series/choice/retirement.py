@@ -9,8 +9,8 @@ from harness.core.nemeses.names import fault_name
 from harness.core.plan import RunSpec
 from harness.core.verdict import ExitCode
 from harness.reports.words import counted
-from harness.suites.grouping import Signs, group
-from harness.suites.turns import Turn
+from harness.suite_results.grouping import Signs, group
+from harness.suite_results.turns import Turn
 
 ENOUGH = 3
 ENOUGH_ACCEPTED = 2

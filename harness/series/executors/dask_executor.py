@@ -30,7 +30,7 @@ from harness.core.verdict import ExitCode
 from harness.series.driver import POLL_S
 from harness.series.executors.worker_pool import AHEAD
 from harness.series.job import SuiteJob
-from harness.suites.campaign import RunSummary
+from harness.suite_results.campaign import RunSummary
 
 if TYPE_CHECKING:
     from distributed import Client

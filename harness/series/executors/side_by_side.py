@@ -23,7 +23,7 @@ from harness.series.driver import POLL_S, Executor
 from harness.series.executors.headroom import Headroom
 from harness.series.executors.worker_pool import InProcess, Started
 from harness.series.job import Job
-from harness.suites.campaign import RunSummary
+from harness.suite_results.campaign import RunSummary
 
 MOST_PER_CORE = 4
 """Runs that are idle now may all need a processor at once, for example to restart their servers."""

@@ -11,7 +11,7 @@ from harness.core.plan import RunSpec
 from harness.core.util.processors import cores
 from harness.runs.workers import Workers, result_of
 from harness.series.driver import POLL_S, Executor
-from harness.suites.campaign import RunSummary
+from harness.suite_results.campaign import RunSummary
 
 AnyJob: TypeAlias = Callable[[RunSpec], RunSummary]
 """A function that makes one run. It must be picklable, because another process calls it."""

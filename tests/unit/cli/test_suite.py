@@ -10,7 +10,7 @@ from harness.core.errors import UsageError
 from harness.core.plan import RunSpec
 from harness.runs.judge.verdict import of_suite
 from harness.runs.plan.config import combinations
-from harness.suites.campaign import Combination, Covered, Suite
+from harness.suite_results.campaign import Combination, Covered, Suite
 
 
 def suite_of(*words: dict[str, int], planned: int = 4) -> Suite:

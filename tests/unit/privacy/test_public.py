@@ -20,7 +20,7 @@ from harness.privacy.redaction import Redactor
 from harness.runs.plan.user_files import learn_secrets
 from harness.store.results import Results
 from harness.store.sharing import is_shared
-from harness.suites.campaign import Combination
+from harness.suite_results.campaign import Combination
 from tests.unit.reports import records
 
 

@@ -10,7 +10,7 @@ from harness.cli import cli
 from harness.core.plan import RunSpec
 from harness.core.verdict import ExitCode
 from harness.reports.pages.scores import HEADS, to_html, to_json, to_markdown
-from harness.suites.campaign import RunSummary, Score
+from harness.suite_results.campaign import RunSummary, Score
 
 BUG = "early-ack"
 SPEC = RunSpec(runtime="sim", workload="set", nemeses=("kill", "pause"), bugs=(BUG,), nodes=3)

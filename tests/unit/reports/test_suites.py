@@ -22,9 +22,9 @@ from harness.reports.terminal.suite_screen import Summary
 from harness.runs.judge.verdict import of_suite
 from harness.series.suite_log import SuiteLog
 from harness.store.results import Results
-from harness.suites.campaign import Combination, Example, RunSummary, Suite
-from harness.suites.grouping import Signs
-from harness.suites.novelty import Tested
+from harness.suite_results.campaign import Combination, Example, RunSummary, Suite
+from harness.suite_results.grouping import Signs
+from harness.suite_results.novelty import Tested
 
 SET, REGISTER = (RunSpec(target="shop", workload=it) for it in ("set", "register"))
 OUT = Path("runs")

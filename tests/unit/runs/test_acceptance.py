@@ -34,9 +34,9 @@ from harness.series.choice.retirement import Retirement
 from harness.series.job import SuiteJob, summary_of
 from harness.store.accepted import accepted_for, add_entries
 from harness.store.results import Results
-from harness.suites.accepted import FILE, NOTHING, Accepted, Entry, entries_for
-from harness.suites.campaign import Combination, RunSummary
-from harness.suites.turns import Turn
+from harness.suite_results.accepted import FILE, NOTHING, Accepted, Entry, entries_for
+from harness.suite_results.campaign import Combination, RunSummary
+from harness.suite_results.turns import Turn
 from tests.unit.reports import records
 
 LOSS = findings.LOST_WRITE

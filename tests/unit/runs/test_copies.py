@@ -21,10 +21,10 @@ from harness.core.results.copies import POWER_LOSS
 from harness.core.results.outcome import RunOutcome
 from harness.core.run import Ending, RoleSpan, RunRecord
 from harness.core.verdict import Anomaly
+from harness.runs.copies.values import MarkTable
 from harness.runs.crashes.copy_search import UNREPLICATED_ANSWER, UNSYNCED_ANSWER, shown_causes
 from harness.runs.crashes.slow_majority import SLOW_SYNC_NS, Round
 from harness.runs.judge.copies import copies_remark
-from harness.runs.marks.values import MarkTable
 from harness.runs.plan.prepare import prepare
 from harness.store.copies import StoredCopies, save_marks
 from harness.store.load import load_run

@@ -14,7 +14,7 @@ from harness.core.results.outcome import RunOutcome
 from harness.core.run import Ending
 from harness.core.verdict import Anomaly, CheckResult, ExitCode, Verdict
 from harness.runs.judge.verdict import ending_again, ending_of_history, of_seeded_bugs, of_seeds
-from harness.suites.campaign import RunSummary
+from harness.suite_results.campaign import RunSummary
 from tests.unit.checker.make import FAIL, fault, operation, record
 
 TABLE = {

@@ -16,7 +16,7 @@ from harness.series.choice.explorer import Explorer
 from harness.series.choice.scenarios import CLUSTER, SCENARIOS, SERVICE_SCENARIOS
 from harness.series.job import SuiteJob
 from harness.store.results import Results
-from harness.suites.campaign import Combination, RunSummary
+from harness.suite_results.campaign import Combination, RunSummary
 from tests.support.choices import specs_of, teach, turns
 
 pytestmark = pytest.mark.netns  # Runs are only planned, but that asks the machine.

@@ -18,7 +18,7 @@ from harness.series.choice.explorer import Explorer
 from harness.series.choice.search_space import SearchSpace
 from harness.series.job import SuiteJob
 from harness.sql.variety import GROUPS, OF_FORMS
-from harness.suites.campaign import RunSummary
+from harness.suite_results.campaign import RunSummary
 from tests.support.choices import specs_of, teach
 
 pytestmark = pytest.mark.netns  # Runs are only planned, but that asks the machine.

@@ -13,7 +13,7 @@ from harness.core.verdict import ExitCode
 from harness.runs.plan.all_faults import loses_unsynced, needs_files
 from harness.series.choice.retirement import Retirement
 from harness.series.choice.time_shares import TimeShares
-from harness.suites.turns import Turn
+from harness.suite_results.turns import Turn
 
 LONGEST_S = 100
 SHARES = st.dictionaries(st.sampled_from("abcdef"), st.integers(1, 50), min_size=1)

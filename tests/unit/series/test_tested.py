@@ -9,7 +9,7 @@ import pytest
 
 from harness.core.plan import RunSpec
 from harness.series.tested import tested_code as code_of
-from harness.suites.novelty import Tested
+from harness.suite_results.novelty import Tested
 
 SPEC = RunSpec(server="python3 server.py {address}", client="client.py:Shop")
 

@@ -25,8 +25,8 @@ from harness.reports.exports.suites import coverage
 from harness.series.job import scope_of
 from harness.series.suite_log import SuiteLog
 from harness.store.results import Results, pack, unpack
-from harness.suites.campaign import Combination, RunSummary
-from harness.suites.novelty import Novelty
+from harness.suite_results.campaign import Combination, RunSummary
+from harness.suite_results.novelty import Novelty
 
 SPECS = tuple(RunSpec(target=name, nodes=3) for name in ("raft", "etcd", "etcd"))
 COMBINATIONS = [Combination(spec, str(place)) for place, spec in enumerate(SPECS)]

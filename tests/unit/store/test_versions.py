@@ -17,7 +17,7 @@ from harness.core.results.stored_formats import STORED, StoredFormat
 from harness.store import load_run
 from harness.store.codec import to_json
 from harness.store.results import FILE, Results
-from harness.suites.campaign import Combination
+from harness.suite_results.campaign import Combination
 from harness.traces.reader import TraceDamage, read_trace
 from tests.unit.store.folders import run_folder
 

@@ -25,7 +25,7 @@ from harness.core.nemeses.names import fault_name
 from harness.core.plan import RunSpec
 from harness.core.results.causes import LOSE_DATA, RACE
 from harness.core.results.defects import Absent, Defect, Harm, Sighting
-from harness.suites.grouping import DIFFERENT, Group, Signs
+from harness.suite_results.grouping import DIFFERENT, Group, Signs
 
 FILE = "harness-accepted.toml"
 ANY = "any"

@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 
 from harness.core.plan import RunSpec
 from harness.core.verdict import ExitCode
-from harness.suites.campaign import (
+from harness.suite_results.campaign import (
     RunSummary,
     Share,
     cost_of_finding,

@@ -1,4 +1,4 @@
-"""What a suite stores about each run that it chose, so that ``--resume`` keeps its lessons."""
+"""What a suite stores about each run that it chose, so that ``--resume`` learns from it."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from harness.core.plan import RunSpec
 from harness.core.points import CRASH_POINT
 from harness.core.verdict import ExitCode
 from harness.core.walks import Tally
-from harness.suites.campaign import RunSummary
+from harness.suite_results.campaign import RunSummary
 
 
 @dataclass(frozen=True, slots=True)

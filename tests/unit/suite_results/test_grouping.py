@@ -11,7 +11,7 @@ from harness.core import findings
 from harness.core.findings import COMMITTED_ENTRY_FORGOTTEN as FORGOTTEN
 from harness.core.results import causes
 from harness.core.results.defects import Defect, Harm
-from harness.suites.grouping import Signs, group
+from harness.suite_results.grouping import Signs, group
 
 
 def run(symptom: str, cause: str = "", system: str = "shop", faults: str = "") -> Signs:

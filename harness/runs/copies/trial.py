@@ -15,7 +15,7 @@ from harness.core.protocols import Client
 from harness.core.util.tasks import task_group
 from harness.engine.clients.worker import perform
 from harness.engine.journal import Journal
-from harness.runs.marks.values import MarkTable
+from harness.runs.copies.values import MarkTable
 
 KEY, SMALL = "marks", 1
 LENGTHS = {"add": 128, "append": 64, "write": 1, "cas": 1}

@@ -14,8 +14,8 @@ from harness.core.plan import Plan, RunSpec
 from harness.core.protocols import Client, Workload
 from harness.core.traits import WorkloadTraits
 from harness.engine.liveness.recovery import exited_nodes
-from harness.runs.marks.trial import LENGTHS, REFUSED, Trial
-from harness.runs.marks.values import MarkedValues, MarkTable
+from harness.runs.copies.trial import LENGTHS, REFUSED, Trial
+from harness.runs.copies.values import MarkedValues, MarkTable
 
 
 class MarksRefused(EnvironmentFailure):

@@ -44,7 +44,7 @@ _OF_ANY_FILE = (causes.NOT_ON_DISK, causes.EXITS)
 
 @dataclass(frozen=True, slots=True)
 class Signs:
-    """What a failed run showed. See :class:`~harness.suites.campaign.RunSummary` for the fields."""
+    """What a failed run showed. See :class:`~.campaign.RunSummary` for the fields."""
 
     system: str
     word: str

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from harness.suites.novelty import Novelty, Origin, Tally, Tested, origin
+from harness.suite_results.novelty import Novelty, Origin, Tally, Tested, origin
 
 
 def origin_of(story: str) -> Origin:

@@ -15,7 +15,7 @@ from harness.core.results.outcome import ACCEPTED
 from harness.core.run import Ending
 from harness.core.verdict import ExitCode
 from harness.core.walks import Tally
-from harness.suites.novelty import Novelty, Origin, Tested
+from harness.suite_results.novelty import Novelty, Origin, Tested
 
 Z95 = 1.959963984540054
 """The 97.5th percentile of the standard normal distribution, for two-sided 95 % intervals."""
