@@ -64,7 +64,7 @@ def with_copies(record: RunRecord, anomaly: Anomaly, cause: Cause) -> Cause:
 
 
 def _hides_many(record: RunRecord, copies: Copies) -> bool:
-    """Whether so many writes lack copies without being lost that this lack shows nothing."""
+    """Whether a lack of copies shows nothing, because many writes have it and are not lost."""
     partly_seen = {index for index, write in copies.doubtful.items() if write.written}
     hidden = partly_seen and partly_seen - _lost(record)
     return len(hidden) > max(1, (1 - NEARLY_ALL) * len(copies.writes))

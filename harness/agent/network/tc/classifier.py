@@ -40,7 +40,7 @@ _ETHERTYPES = {4: 0x0800, 6: 0x86DD}
 _SOURCE_AT = {4: 12, 6: 8}
 _UDP_HEADER = 8
 _MAX_INSTRUCTIONS, _MAX_PARTS = 4096, 31
-_TOO_MANY = "tc cannot tell so many links and ports apart at once"
+_TOO_MANY = "tc cannot tell this number of links and ports apart at once"
 
 
 def program(results: Results, senders: Senders, spared: Sequence[int] = ()) -> bytes:
