@@ -52,7 +52,8 @@ class Localhost:
 
 def localhost_of(cluster: object) -> Localhost:
     """The ports that the nodes of a cluster have at 127.0.0.1."""
-    return getattr(getattr(cluster, "request", None), "localhost", Localhost())
+    request = getattr(cluster, "request", None)
+    return request.localhost if request else Localhost()
 
 
 def as_option(groups: Iterable[Iterable[int]]) -> str:
