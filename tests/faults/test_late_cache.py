@@ -15,6 +15,7 @@ from harness.core.results.outcome import RunOutcome
 from harness.store import load_run
 from harness.workloads.application import workload_of
 from tests.cli.commands import ROOT, need
+from tests.support.load import overload_ignored
 from tests.support.rates import at_rate
 
 
@@ -76,10 +77,12 @@ def test_holds_show_a_late_fill(tmp_path, mode):
         result = harness.run(**system, nemesis="calls:hold", time_limit=17, rate=25, seed=seed)
         return load_run(result.folder).ending
 
+    def is_stale(ending):
+        return ending.outcome is RunOutcome.BROKEN and "cache_is" in ending.sentence
+
     if mode == "bug":
-        at_rate(
-            2, 3, run, lambda end: end.outcome is RunOutcome.BROKEN and "cache_is" in end.sentence
-        )
+        with overload_ignored():  # The old value stays, however long the rule waits.
+            at_rate(2, 3, run, is_stale)
     else:
         ending = at_rate(1, 3, run, lambda end: end.exit_code <= 1)
         assert ending.outcome is RunOutcome.PASSED
