@@ -115,9 +115,11 @@ def acknowledged_while_cut_off(record: RunRecord, anomaly: Anomaly) -> Cause | N
             and _writer(record, item) == period.node
             and period.node in {leader.node for leader in leaders_at(record, item.start)}
         ]:
+            # Only the writes before the anomaly are counted.
+            number = f"{'at least ' if at_ns < period.until else ''}{len(writes):,}"
             words = (
                 f"{period.node} was cut off from the majority {show_ms(period.since)} into the "
-                f"run, but acknowledged {len(writes):,} more write{'s' if writes[1:] else ''} as "
+                f"run, but acknowledged {number} more write{'s' if writes[1:] else ''} as "
                 "leader. The system does not wait until a majority has stored a write."
             )
             return Cause(causes.UNREPLICATED, period.node, writes[0].end, (words,))

@@ -43,7 +43,8 @@ def cause_of(record: RunRecord, anomaly: Anomaly, context: Context) -> Cause:
     for defect in (one for one in earlier if one.symptom == anomaly.kind and not one.folder):
         if defect.cause_id:
             words = f"In the original run: {defect.cause or defect.title}"
-            return Cause(defect.cause_id, evidence=(words, *cause.evidence))
+            own = [f"In this run: {first}" for first in cause.evidence[:1]]
+            return Cause(defect.cause_id, evidence=(words, *own, *cause.evidence[1:]))
     return cause
 
 
