@@ -6,6 +6,7 @@ import os
 import shutil
 import subprocess
 import sys
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -105,7 +106,8 @@ def _images(tmp_path, monkeypatch, image, postgresql):
 @pytest.mark.usefixtures("_images")
 def test_each_order_is_charged_once_although_workers_are_killed(tmp_path) -> None:
     system = ("--compose", "docker-compose.yml", "--workload", "orders.py", SLOW_START)
-    done = conclusive(harness_process, "run", *system, *SHORT, f"--out={tmp_path}/runs", cwd=ORDERS)
+    harness = partial(harness_process, timeout_s=900)
+    done = conclusive(harness, "run", *system, *SHORT, f"--out={tmp_path}/runs", cwd=ORDERS)
     assert done.returncode == 0, done.stdout + done.stderr
 
 
