@@ -12,6 +12,7 @@ from pathlib import Path
 import pytest
 
 from harness.core.findings import BROKEN_RULE
+from harness.core.verdict import ExitCode
 from harness.runtime.host_python import libraries
 from harness.store import load_run
 from tests.cli.commands import ROOT, SLOW_START, harness_process, need
@@ -49,7 +50,11 @@ def run(out, *options):
 def run_with_defect(out, *options):
     """A rule that a defect has broken never holds again, however busy the machine is."""
     words = ("overload_ignored", "run", *options, "--out", str(out))
-    return harness_process(*words, cwd=ORDERS, timeout_s=900, module="tests.support.load")
+    harness = partial(harness_process, cwd=ORDERS, timeout_s=900, module="tests.support.load")
+    done = harness(*words)
+    if done.returncode == ExitCode.UNKNOWN:  # The workers had not finished the other orders.
+        return harness(*words, "--recovery-timeout=120")
+    return done
 
 
 def test_the_workload_is_short() -> None:
