@@ -73,10 +73,10 @@ def test_the_printed_command_repeats_a_swarm_run(tmp_path: Path) -> None:
     assert plan is not None
     drawn = plan.spec
     assert (drawn.concurrency, drawn.workload) != (10, "register")
-    command = next(line for line in one.stdout.splitlines() if "Reproduce this run" in line)
-    again = harness(
-        *command.split("harness run")[1].join(["run ", ""]).split(), "--json", cwd=tmp_path
-    )
+    # After a pass, the command is printed with a number of further seeds.
+    line = next(line for line in one.stdout.splitlines() if "Try more seeds" in line)
+    command = line.partition(" harness ")[2].partition(" --test-count")[0]
+    again = harness(*command.split(), "--json", cwd=tmp_path)
     assert last_json(again)["digest"] == last_json(one)["digest"]
 
 
