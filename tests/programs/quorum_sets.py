@@ -26,7 +26,11 @@ class Sets:
         self._merge(key, [element])
 
     def read(self, key):
-        return self._merge(key, self._merge(key, []))
+        """Writes back until no node knows more. Otherwise two reads could contradict each other."""
+        seen = self._merge(key, [])
+        while more := self._merge(key, sorted(seen)) - seen:
+            seen |= more
+        return sorted(seen)
 
     def _merge(self, key, elements):
         answers = []
@@ -40,7 +44,7 @@ class Sets:
                 answers.append(json.loads(connection.makefile().readline()))
         if len(answers) < len(self.addresses) - self.spare_nodes:
             raise ConnectionError("too few nodes")
-        return elements or sorted(set().union(*answers))
+        return set().union(*answers)
 
 
 class SetsOnAll(Sets):
