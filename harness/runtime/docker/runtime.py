@@ -174,8 +174,8 @@ class DockerRuntime(ChoosesShaper):
                 if folders and publish:
                     raise EnvironmentFailure(
                         f"{info.system} keeps nodes in a virtual machine, which cannot run "
-                        "programs of this host: use --runtime netns, or the harness's container "
-                        "(see docs/container.md)"
+                        "programs of this host: use --runtime netns, --compose, or the harness's "
+                        "container (see docs/container.md)"
                     )
                 provisioner = NodeProvisioner(
                     engine, request, image, say, publish, user=node_user(), folders=folders
