@@ -85,7 +85,8 @@ def _of_field(field: Field[Any]) -> dict[str, Any]:
     elif option.choices:
         found = {"enum": list(option.choices)}
     elif field.name == "localhost":
-        found = {**TEXTS, "items": {"type": ["integer", "string"]}}
+        ports = {"pattern": r"^$|^[1-9][\d+, ]*$"}
+        found = {**TEXTS, **ports, "items": {"type": ["integer", "string"], "minimum": 1, **ports}}
     elif field.name == "options":
         found = {"type": "object", "additionalProperties": {"type": "string"}}
     elif kind == tuple[str, ...] or field.name == "compose":
