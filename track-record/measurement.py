@@ -11,6 +11,8 @@ from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 
 from harness import __version__
+from harness.core.platforms import is_linux
+from harness.core.util.processors import cores
 from harness.core.verdict import ExitCode
 
 ROOT = Path(__file__).absolute().parents[1]
@@ -60,8 +62,9 @@ def begin(script: str, options: str) -> Measurement:
     commit = _git("rev-parse", "--short=8", "HEAD")
     if _git("status", "--porcelain", "--", ":!*.md", ":!track-record/results"):
         commit += "-modified"
-    model = re.search(r"model name\s*: (.*)", Path("/proc/cpuinfo").read_text())
-    machine = f"{len(os.sched_getaffinity(0))} cores ({model[1] if model else os.uname().machine})"
+    processors = Path("/proc/cpuinfo").read_text() if is_linux() else ""
+    model = re.search(r"model name\s*: (.*)", processors)
+    machine = f"{cores()} cores ({model[1] if model else os.uname().machine})"
     command = f"python track-record/{Path(script).name} {options}"
     return Measurement(f"version {__version__}", commit, command, machine)
 

@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pytest
 
+from harness.core.platforms import is_linux
 from tests.cli.commands import harness
 
 WRONG = [
@@ -91,7 +92,8 @@ def test_a_missing_container_engine_is_an_environment_failure(
     monkeypatch.setenv("DOCKER_HOST", "unix:///nowhere/docker.sock")
     done = harness("run", "--runtime", "docker", cwd=tmp_path)
     assert done.returncode == 5
-    assert "docker" in done.stderr.lower() and "--runtime netns" in done.stderr
+    assert "docker" in done.stderr.lower()
+    assert ("--runtime netns" in done.stderr) == is_linux()
     assert len(done.stderr.strip().splitlines()) <= 2
     assert list(tmp_path.iterdir()) == []
 

@@ -8,6 +8,8 @@ import pytest
 
 from tests.support.leftover_processes import none_left
 
+pytestmark = pytest.mark.linux
+
 
 def test_a_child_that_is_not_reaped_is_found():
     failure = pytest.raises(pytest.fail.Exception, match=r"\(true\) ended, but not reaped")

@@ -118,6 +118,7 @@ def test_the_title_has_the_version_that_the_client_reports() -> None:
     assert issue.text(build(run)).startswith("# Shop 2.1:")
 
 
+@pytest.mark.linux
 def test_the_package_of_a_running_server_is_found(tmp_path: Path) -> None:
     (tmp_path / "conda-meta").mkdir()
     (tmp_path / "conda-meta/shop-server-1.2-h0.json").write_text('{"files": ["cat"]}')
