@@ -173,7 +173,8 @@ def verdict(namespace: Namespace, *options: str, **more: Any) -> tuple[int, str]
 
 def test_a_correct_service_passes_and_nothing_is_left(namespace: Namespace) -> None:
     namespace.write(STATEFULSET)
-    faults = "--nemesis", "kill,pause,partition", "--time-limit", "8"
+    # A partition proves nothing while all Pods restart, so there must be time for another one.
+    faults = "--nemesis", "kill,pause,partition", "--time-limit", "24"
     code, output = verdict(namespace, *faults, *IMAGE)
     assert code == 0, output
     assert not namespace.objects()
