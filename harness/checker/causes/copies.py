@@ -233,6 +233,23 @@ def _too_early(write: WriteCopies, copies: Copies, removed: Sequence[Copy]) -> C
             who = "the server" if is_alone else "a majority"
             words = f"The write was acknowledged before {who} had synced it."
             return Cause(causes.NOT_ON_DISK, copy.node, at_ns, (words,))
+    return None if is_alone else _earlier_unsynced_loss(copies, at_ns)
+
+
+def _earlier_unsynced_loss(copies: Copies, until_ns: int) -> Cause | None:
+    """Once a majority has forgotten a commit, the logs differ, and later writes can be lost too."""
+    for write in copies.short:
+        for copy in write.copies:
+            lost_ns = copy.removed_ns or 0
+            is_undone = copy.removed_by in _UNDO_UNSYNCED and copy.node in write.written
+            is_earlier = write.acknowledged_ns < lost_ns < until_ns
+            if is_undone and is_earlier and len(_holders(write, lost_ns + 1)) < write.majority:
+                words = (
+                    "Writes are acknowledged before a majority has synced them. After "
+                    f"{copy.removed_by} at {show_ms(lost_ns)}, a majority lacked the earlier "
+                    f"“{write.operation.words()}”, so the logs could differ from then on."
+                )
+                return Cause(causes.NOT_ON_DISK, copy.node, lost_ns, (words,))
     return None
 
 

@@ -154,3 +154,14 @@ def test_traces_give_the_copies(bugs, tmp_path) -> None:
     copies = load_run(result.folder).copies
     assert copies.writes
     assert bool(copies.short) == bool(bugs)
+
+
+@pytest.mark.parametrize(("lost_ns", "expected"), [(50, causes.NOT_ON_DISK), (150, "")])
+def test_an_earlier_loss_of_unsynced_writes_explains_a_later_one(lost_ns, expected, tmp_path):
+    kept = SYNCED._replace(written_ns=65, durable_ns=None)
+    seen = marks_of((kept, kept), (UNSYNCED._replace(removed_ns=lost_ns),) * 3)
+    last = Operation(0, 0, ADDS[0].call, Outcome.OK, 60, 70)
+    record = replace(record_of(tmp_path, seen), history=History((last, *ADDS[1:], READ)))
+    record = replace(record, read_copies=StoredCopies(record))
+    anomaly = Anomaly(findings.LOST_ELEMENT, "", (0, READ.index), READ.index, key="k")
+    assert with_copies(record, anomaly, Cause()).id == expected
