@@ -6,6 +6,7 @@ import asyncio
 import os
 import re
 import socket
+import tarfile
 import threading
 import time
 from contextlib import closing
@@ -147,6 +148,8 @@ def test_a_silent_registry_hardly_delays_another_base(engine, monkeypatch):
 def test_the_first_run_survives_a_cut_and_a_long_silence(engine, registry, tmp_path, monkeypatch):
     with (tmp_path / "base.tar").open("wb") as archive:
         hostbase.write(archive)
+    with tarfile.open(archive.name, "a") as tar:  # The engine downloads only an unknown layer.
+        tar.addfile(tarfile.TarInfo(os.urandom(8).hex()))
     push(archive.name, f"{registry}/python:1")
     attempts = []
 
