@@ -19,9 +19,11 @@ from harness.core import findings
 from harness.core.protocols import Limits
 from harness.core.results import causes, extras
 from harness.core.verdict import Anomaly, Verdict
+from harness.nemesis.walk.steps import Heal, Stop
 from harness.runs.triage.steps import triage
 from harness.store import load_evidence, load_run
 from tests.support.marks import in_soak
+from tests.support.walks import hop, walked
 from tests.unit.checker.raft.diagnoses import run_of, traces
 from tests.unit.checker.raft.lines import GOOD, judged
 
@@ -57,6 +59,16 @@ def test_the_cause_cites_the_write_of_the_proof(tmp_path: Path) -> None:
     write, read = record.copies.short[-1].operation, record.history.operations[-1]
     loss = Anomaly(findings.LOST_ELEMENT, "", (write.index, read.index), read.index)
     assert f"entry {write.position} " in likely_cause(record, loss).evidence[0]
+
+
+def test_the_cause_says_whether_a_restart_lost_the_write_of_the_proof(tmp_path: Path) -> None:
+    steps = [Stop(nodes=(0,), way="power"), Heal(), hop(0, 1)]
+    record = walked(tmp_path, steps, bug="log-not-fsynced", workload="set", rate=30)
+    first, *_, last = (write.operation for write in record.copies.writes.values())
+    read = record.history.operations[-1]
+    for write, words in ((first, "The write of the proof was"), (last, "did not concern")):
+        loss = Anomaly(findings.LOST_ELEMENT, "", (write.index, read.index), read.index)
+        assert words in likely_cause(record, loss).evidence[0]
 
 
 def test_old_anomalies_get_their_nodes(broken: Path, tmp_path: Path) -> None:

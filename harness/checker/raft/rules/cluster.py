@@ -119,12 +119,16 @@ class Cluster(Replay[Node]):
                 node.recent.append(step)
         super().line(line)
 
-    def is_followed(self, entries: range) -> bool:
-        """Whether the write of the proof is in progress, and has one of these indices."""
+    def is_followed(self, entries: range, *, are_dropped: bool = False) -> bool:
+        """Whether the write of the proof has one of these indices.
+
+        Other writes can get the same index, so it must be in progress, unless they ``are_dropped``.
+        """
         write, now_ns = self.followed, self.current[0]
         if write is None or write.position is None or write.position not in entries:
             return False
-        return write.start - self.uncertainty_ns <= now_ns <= (write.end or 0) + self.uncertainty_ns
+        has_ended = now_ns > (write.end or 0) + self.uncertainty_ns
+        return write.start - self.uncertainty_ns <= now_ns and (are_dropped or not has_ended)
 
     def committed_term(self, index: int) -> int | None:
         """The term of the committed entry at ``index``, if it is known."""

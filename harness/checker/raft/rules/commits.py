@@ -64,7 +64,12 @@ class Commits(Rules):
             return
         if term < node.term:
             did = f"led term {node.term}, and committed entry {index} of term {term}."
-            self.report(Rule.COMMIT_OWN_TERM, did, unless=lambda: self._was_committed(node, index))
+            self.report(
+                Rule.COMMIT_OWN_TERM,
+                did,
+                unless=lambda: self._was_committed(node, index),
+                entries=range(node.commit + 1, index + 1),
+            )
         else:
             self._count(node, index, term)
 

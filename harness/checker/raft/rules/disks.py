@@ -97,7 +97,8 @@ class Disks(Rules):
             else:
                 is_damaged = fault and fault.nodes_with(Effect.DISK_DAMAGED)
                 hints = hint("damage", is_damaged, "The server had to refuse the damaged file.")
-                self.report(rule, did, hints or self._hints(t, node, rule, log.last + 1))
+                hints = hints or self._hints(t, node, rule, log.last + 1)
+                self.report(rule, did, hints, dropped=range(log.last + 1, node.log.last + 1))
         if log.last > node.log.last:
             self._unsynced.setdefault(node.name, node.log.last + 1)
         if (line["term"], line["vote"]) != (node.kept_term, node.kept_vote) and not found:

@@ -144,7 +144,7 @@ class Followers(Rules):
         heard, leader = own.terms[term], self.cluster.leaders.get(term)
         if index <= heard.confirmed or term < node.term or leader is None:
             return
-        heard.confirmed = index
+        entries, heard.confirmed = range(heard.confirmed + 1, index + 1), index
         theirs, ours = leader.term_at(index), node.log.term(index)
         if index <= node.log.snapshot or (ours is not None and theirs in (None, ours)):
             return
@@ -152,12 +152,12 @@ class Followers(Rules):
         if ours is None:
             has = f"the log on its disk ended with entry {node.log.last}"
         did = f"confirmed entry {index} to {leader.node}, but {has}."
+        rule = Rule.REPLACE_CONFLICTS
         if index > max(heard.compared, node.commit):
-            self.report(Rule.CONFIRM_MATCHED, f"{did} Appends had matched up to {heard.compared}.")
+            rule, did = Rule.CONFIRM_MATCHED, f"{did} Appends had matched up to {heard.compared}."
         elif ours is None:
-            self.report(Rule.CONFIRM_SAVED, f"{did} Its commit index was {node.commit}.")
-        else:
-            self.report(Rule.REPLACE_CONFLICTS, did)
+            rule, did = Rule.CONFIRM_SAVED, f"{did} Its commit index was {node.commit}."
+        self.report(rule, did, entries=entries)
 
     def sent_append_no(self, _t: int, node: Node, line: Fields) -> None:
         """Checks that a follower still has what it has confirmed or saved."""
@@ -188,9 +188,8 @@ class Followers(Rules):
             self.report(Rule.REJECT_OLD_TERM, f"{did} {stale['term']}.")
         drops = last < log.last and leader and leader.term_at(last + 1) == log.term(last + 1)
         if drops and all(log.term(end) in (None, term) for _, end, term in runs):
-            self.report(
-                Rule.KEEP_MATCHED, f"removed {span(last + 1, log.last)} without a conflict."
-            )
+            did = f"removed {span(last + 1, log.last)} without a conflict."
+            self.report(Rule.KEEP_MATCHED, did, dropped=range(last + 1, log.last + 1))
 
     def after_durable(self, _t: int, node: Node, line: Fields) -> None:
         """Explains new entries that follow another entry than on the node that wrote them first."""

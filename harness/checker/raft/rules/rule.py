@@ -152,15 +152,22 @@ class Rules:
         hints: Sequence[Hint] = (),
         unless: Callable[[], bool] | None = None,
         entries: range = range(0),
+        dropped: range = range(0),
     ) -> None:
         """Records that the current line breaks a rule. ``evidence`` follows the node's name.
 
         Pass ``unless`` if an event of another node could refute it. Because of the clock error,
         this event may still come. ``unless`` returns whether it has come. ``entries`` are the
-        indices that the step commits or acknowledges.
+        indices that the step commits or acknowledges, and ``dropped`` are those that it loses.
         """
         t, name = self.cluster.current
         lines, is_of_proof = self.cluster.nodes[name].lines(), self.cluster.is_followed(entries)
+        is_of_proof |= self.cluster.is_followed(dropped, are_dropped=True)
+        write, concerned = self.cluster.followed, entries or dropped
+        if is_of_proof and write:
+            evidence += f" The write of the proof was entry {write.position}."
+        elif concerned and write and write.position is not None:
+            evidence += f" This did not concern the write of the proof, entry {write.position}."
         breach = Breach(rule, t, name, f"{name} {evidence}", hints, lines, is_of_proof)
         self.cluster.suspect(t, unless, lambda: self.keep(breach))
 
