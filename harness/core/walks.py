@@ -21,6 +21,8 @@ AS_CHOSEN = "as_chosen"
 """A parameter of a walk: its given steps must prove as much as steps that it has chosen."""
 LIKE = "like"
 """A key in ``FaultRecord.resolved``: the id of the ordinary nemesis that a step resembles."""
+STEP = "step"
+"""A key in ``FaultRecord.resolved``: the number of the step that has begun a fault."""
 
 LEADER, FOLLOWER = "leader", "follower"
 AWAY = "away"

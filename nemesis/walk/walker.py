@@ -13,6 +13,7 @@ from harness.core.cluster import SeesConnections
 from harness.core.nemeses.names import parse_fault
 from harness.core.protocols import Fault, FaultContext, Parts
 from harness.core.units import SECOND
+from harness.core.values import Value
 from harness.nemesis.admin.membership import MembersFault
 from harness.nemesis.network.ports import AtPort
 from harness.nemesis.walk.absence import Absence
@@ -151,7 +152,8 @@ class Walker:
     ) -> Part | None:
         """Begins a fault. None if it could not be injected."""
         like = parse_fault(WAYS[way].like).family
-        record = await self.parts.begin(fault, {walks.LIKE: like, "step": self._number}, limit_s)
+        data: dict[str, Value] = {walks.LIKE: like, walks.STEP: self._number}
+        record = await self.parts.begin(fault, data, limit_s)
         part, self._fault = Part(record.id, means or way), record.id
         if record.began_ns is not None:
             return part

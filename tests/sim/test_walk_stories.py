@@ -129,7 +129,7 @@ def test_a_failing_walk_shrinks_to_its_needed_step(
     printed = " ".join(capsys.readouterr().out.split())
     assert "The run repeated exactly" in printed
     assert "The 2 steps before the violation" in printed
-    assert "followed power WK1.1" in printed
+    assert "followed power WK1.5" in printed
 
 
 def test_the_fault_of_a_step_gives_a_cause_without_traces() -> None:

@@ -161,7 +161,10 @@ class Fault(Protocol):
 
 
 class Parts(Protocol):
-    """Injects faults for another fault. Each gets a record, with an id such as ``WK1.3``."""
+    """Injects faults for another fault. Each gets a record.
+
+    The first two faults of step 3 have ids such as ``WK1.3`` and ``WK1.3.2``.
+    """
 
     recovery_s: float
     """How long the user allows the system to recover."""

@@ -2,15 +2,15 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Mapping
 from contextlib import AbstractAsyncContextManager, AsyncExitStack
 from dataclasses import dataclass, field
-from itertools import count
 
 from harness.core.faults import PART_OF, FaultRecord
 from harness.core.protocols import Fault
 from harness.core.values import Value
-from harness.core.walks import Scene
+from harness.core.walks import STEP, Scene
 
 Inject = Callable[[str, Fault, Mapping[str, Value], float], AbstractAsyncContextManager[object]]
 """Keeps a fault in force during a block. It takes the arguments of ``begin``, after an id."""
@@ -30,10 +30,15 @@ class InjectedParts:
     note: Callable[[str], None]
     show_step: Callable[[Scene], None]
     _in_force: dict[str, AsyncExitStack] = field(default_factory=dict)
-    _numbers: count[int] = field(default_factory=lambda: count(1))
+    _begun: Counter[Value] = field(default_factory=Counter)
+    """The number of parts in each step."""
 
     async def begin(self, fault: Fault, data: Mapping[str, Value], limit_s: float) -> FaultRecord:
-        part = f"{self.whole}.{next(self._numbers)}"
+        step = data.get(STEP, self._begun.total() + 1)
+        self._begun[step] += 1
+        part = f"{self.whole}.{step}"
+        if self._begun[step] > 1:
+            part += f".{self._begun[step]}"
         own = self._in_force[part] = await self.stack.enter_async_context(AsyncExitStack())
         await own.enter_async_context(
             self.inject(part, fault, {**data, PART_OF: self.whole}, limit_s)
