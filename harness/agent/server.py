@@ -615,6 +615,11 @@ class Agent:
         """
         return {"at": self._ask_disk(node, "stall", chance=chance, spared=spared)}
 
+    def _do_pass_points(self, node: str, count: int) -> Answer:
+        """Lets the server pass ``count`` points before it may stall."""
+        self._ask_disk(node, "pass_points", count=count)
+        return {}
+
     def _do_aim(self, node: str, **aim: object) -> Answer:
         """Like ``stall``, for chosen points. Also returns how often each point was ``reached``."""
         at, reached = self._ask_disk(node, "aim", **aim)

@@ -57,6 +57,9 @@ class Disks:
         at: str | None = answer["at"]
         return at
 
+    async def pass_points(self, node: str, count: int) -> None:
+        await self._agent.request("pass_points", node=node, count=count)
+
     async def aim(self, node: str, aim: Aim) -> tuple[str | None, Mapping[str, int]]:
         answer = await self._agent.request("aim", node=node, **aim._asdict())
         return answer["at"], answer["reached"]

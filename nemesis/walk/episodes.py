@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Collection, Iterator, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from itertools import permutations
 from random import Random
 from typing import Any, Literal, TypeVar, get_args
@@ -23,6 +23,7 @@ from harness.nemesis.walk.steps import (
     Add,
     Bridge,
     Compact,
+    Crash,
     EmptyDisk,
     Ending,
     FailDisk,
@@ -62,9 +63,11 @@ ROUNDS = (0, 0, 0, 0, 0, 1, 2), (1, 2, 2, 3, 4, 4, 4, 4, 6)
 """Those of a short and of a longer hop, after their elections. A request and its answer are two."""
 ELECTION_ROUNDS = 2, 2, 3, 4
 """Guesses for the length of an election that the walk cannot see."""
+MOST_POINTS = 4, 8, 16
+"""A crash comes within this number of points. A vote has few, and a received snapshot has many."""
 
 Card = TypeVar("Card")
-EndsAfter = Literal["", "opening", "election", "serving"]
+EndsAfter = Literal["", "opening", "election", "write", "serving"]
 Extra = Literal["restarts", "pauses", "bridges", "floods", "disk errors", "load"]
 EXTRAS: Sequence[Collection[Extra]] = (
     *[()] * 3,
@@ -194,8 +197,8 @@ class Episodes:
         if not walker.gates.exist or (self._is_slow and not self._chance(RARELY)):
             return ""
         election: EndsAfter = "election" if walker.context.led else "opening"
-        kinds: list[EndsAfter] = ["", "", "opening", "serving", "serving", *[election] * 3]
-        return self._deal("endings", kinds)
+        kinds: list[EndsAfter] = ["", "opening", "write", "write", "serving", "serving"]
+        return self._deal("endings", kinds + [election] * 3)
 
     @property
     def _untried_stops(self) -> list[str]:
@@ -221,14 +224,14 @@ class Episodes:
         ends_after = self._ending_kind()
         pauses_leader = bool(self._one_of("pauses" in extras and not is_slow, [ways.PAUSE]))
         has_bridges = "bridges" in extras and bool(walker.usual_way) and not is_slow
-        needs_elections = ends_after == "election" or pauses_leader or has_bridges
+        needs_elections = ends_after in ("election", "write") or pauses_leader or has_bridges
         stop = self._stop_way() if "restarts" in extras else ""
         return Ingredients(
             way=way,
             port=self.rng.choice(ports) if way == ways.PORT else 0,
             deposes=needs_elections or self._chance(OFTEN if is_slow else SOMETIMES),
             lag=self.rng.randint(2, 3) if self._chance(OFTEN if has_spares else HARDLY) else 0,
-            has_stars=len(walker.order) > 3 and not is_slow and uses("stars", 1, 2),
+            has_stars=walker.gates.exist and not is_slow and uses("stars", 1, 2),
             has_tails=uses("tails", 4, 5),
             has_late_messages=walker.gates.exist
             and (ends_after == "serving" or uses("late", 1, 2)),
@@ -290,17 +293,30 @@ class Episodes:
                 )
             nodes = self._next_majority(using, laggard)
             shared = self.rng.choice([node for node in nodes if node in walker.majority] or nodes)
-            yield from self._between_hops(using, shared)
+            crash = self._crash(using, nodes)
+            yield from self._between_hops(replace(using, stop="") if crash else using, shared)
             yield from self._before_hop(using, nodes)
-            yield (hop := self._hop(using, nodes))
-            stalls += not (hop.ending or walker.is_serving)
+            hop = self._hop(using, nodes)
+            yield hop.but(crash=crash, ending=None, centre=None) if crash else hop
+            stalls += not (crash or hop.ending or walker.is_serving)
         yield Heal(floods=self.spent_ns[Flood] > flooded_ns and self._has_time_for(Flood))
         if stalls and self._has_time_for(Without):
             yield from self._without_each()
 
+    def _crash(self, using: Ingredients, nodes: Sequence[str]) -> Crash | None:
+        """Mostly hits a node that has just joined, because a catch-up has the most steps."""
+        walker, rng = self.walker, self.rng
+        is_possible = using.stop in (ways.KILL, ways.POWER) and ways.STALL in self.allowed
+        if walker.stopped or not (is_possible and self._uses("crashes", 2, 5)):
+            return None
+        joining = [node for node in nodes if node not in walker.majority]
+        node = rng.choice(joining if joining and self._chance(OFTEN) else nodes)
+        return Crash(walker.order.index(node), using.stop, rng.randint(1, rng.choice(MOST_POINTS)))
+
     def _next_majority(self, using: Ingredients, laggard: str) -> Sequence[str]:
-        """Mostly one that shares as few nodes as possible with the last one."""
+        """Mostly one that shares few nodes with the last one, and among them any that crashed."""
         walker = self.walker
+        crashed = walker.stopped.keys() & {*walker.majority}
         is_far, keeps_needed = self._chance(OFTEN), not self._chance(RARELY)
 
         def rank(nodes: Sequence[str]) -> tuple[float, ...]:
@@ -308,6 +324,7 @@ class Episodes:
             return (
                 keeps_needed and not {*walker.tally.needed} <= {*nodes},
                 shared == len(walker.majority) and walker.is_serving,
+                not crashed <= {*nodes},
                 laggard in nodes,
                 using.deposes and walker.leader in nodes,
                 shared * is_far,
@@ -362,6 +379,10 @@ class Episodes:
         # After a write, a correct system lets only a shared node win.
         shared = [node for node in nodes if node in walker.majority]
         likely = shared if walker.is_serving else self._former_leaders(nodes) or shared
+        has_centre = using.has_stars
+        if len(nodes) == 2:  # The shared node needs no help, and a leader needs no election.
+            has_centre &= walker.leader not in nodes
+            likely = [node for node in nodes if node not in shared]
         centre = rng.choice(likely if likely and chance(OFTEN) else nodes)
         links = permutations(places, 2) if using.has_late_messages else ()
         waits_s = sorted(walker.waits_s) or [0]
@@ -370,7 +391,7 @@ class Episodes:
             nodes=places,
             way=using.way,
             port=using.port,
-            centre=walker.order.index(centre) if using.has_stars else None,
+            centre=walker.order.index(centre) if has_centre else None,
             tail=self._tail() if using.has_tails and not chance(RARELY) else 0,
             late=tuple(self._late(*link) for link in links if chance(OFTEN)),
             writes=rng.choice((0, 1, 1, 1, 5)),
@@ -394,6 +415,8 @@ class Episodes:
         while True:
             if after == "serving":
                 yield from (Ending(after, rng.choice((1, 1, 2))) for _ in range(2))
+            elif after == "write":
+                yield from [Ending(after)] * 2
             elif after == "election":
                 yield from (Ending(after, rng.choice(rounds)) for rounds in ROUNDS)
             elif after and self._chance(SOMETIMES):

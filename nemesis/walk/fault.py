@@ -10,6 +10,7 @@ from random import Random
 
 import msgspec
 
+from harness.core.cluster.disks import CountsPoints
 from harness.core.errors import UsageError
 from harness.core.faults import Effect, Proof
 from harness.core.points import POINT_KIND, POINTS, STEPS
@@ -18,6 +19,7 @@ from harness.core.units import SECOND
 from harness.core.util.reference_counts import NO_NEW_CALLS
 from harness.core.values import Value, freeze
 from harness.core.walks import SITUATION, STORY, TALLY
+from harness.nemesis.disk import disks_of
 from harness.nemesis.faults import having
 from harness.nemesis.network.ports import used_ports
 from harness.nemesis.walk.episodes import REFUSALS, Episodes
@@ -25,7 +27,7 @@ from harness.nemesis.walk.old_steps import BRIDGE, Translation, read_old_steps
 from harness.nemesis.walk.snapshot_advice import snapshot_advice
 from harness.nemesis.walk.steps import Heal, Step, read_steps, stored_steps
 from harness.nemesis.walk.walker import Walker
-from harness.nemesis.walk.ways import EMPTY, NEED_DISKS, PORT, WAYS
+from harness.nemesis.walk.ways import EMPTY, NEED_DISKS, PORT, STALL, WAYS
 
 FEWEST_STEPS = 3
 """A walk that chooses its steps proves too little unless majorities have served this often."""
@@ -103,6 +105,8 @@ class WalkFault:
         services = walker.context.services
         has_disks = not any(one.trusted and {*one.nodes} & {*self.order} for one in services)
         ways = [way for way in self.ways if has_disks or way not in (*NEED_DISKS, EMPTY)]
+        if STALL in ways and not isinstance(disks_of(walker.context), CountsPoints):
+            ways.remove(STALL)
         return Episodes(Random(self.seed), walker, ways, ports, self._spent_ns).steps(until_ns)
 
     async def _take(self, walker: Walker, step: Step) -> None:

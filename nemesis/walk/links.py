@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
+import asyncio
+from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass
 from typing import cast
 
@@ -10,7 +11,7 @@ from harness.core.cluster import Link, LinkBehaviour, SeesConnections
 from harness.core.cluster.network import GateOrder, HasGates
 from harness.core.faults import Effect, Proof
 from harness.core.protocols import FaultContext, Resolved
-from harness.core.units import SECOND
+from harness.core.units import MILLISECOND, SECOND
 from harness.nemesis.faults import until
 from harness.nemesis.network.links import if_used
 from harness.nemesis.network.shapes import Cut, across, between
@@ -19,6 +20,10 @@ from harness.nemesis.walk.ways import HOLD, RESET
 CLOSED, OPEN = GateOrder(is_open=False), GateOrder(is_open=True)
 FIRST_PACKET_S = 1.0
 """How long the first separation in each way waits for a packet that proves its effect."""
+ANSWER_NS = 60 * MILLISECOND
+"""How long a node may take to react to a message."""
+RECONNECT_S = 0.03
+"""The time in which a node usually replaces a connection that was reset."""
 
 
 class Gates:
@@ -64,6 +69,34 @@ class Gates:
         """Those of the links on which messages wait now, each with their number."""
         await self.order({})
         return {link: count for link in sorted(links) if (count := self.waiting.get(link))}
+
+
+@dataclass(slots=True)
+class OneSidedLink:
+    """Lets only the sender of a link begin an exchange, so that only it can win an election.
+
+    A message of the receiver counts as an answer if it comes soon after one of the sender. Its
+    other messages are lost.
+    """
+
+    link: Link
+    gates: Gates
+    now: Callable[[], int]
+    _answers_until_ns: int = 0
+
+    async def allowed(self, waiting: dict[Link, int]) -> dict[Link, int]:
+        """Those of the waiting messages that may arrive. The caller delivers them at once."""
+        back = self.link[1], self.link[0]
+        if self.now() >= self._answers_until_ns:
+            if self.link not in waiting:
+                return {}
+            if back in waiting:
+                await self.gates.order({back: GateOrder(False, 0, "lost")})
+                await asyncio.sleep(RECONNECT_S)
+            waiting = {self.link: waiting[self.link]}
+        if self.link in waiting:
+            self._answers_until_ns = self.now() + ANSWER_NS
+        return waiting
 
 
 @dataclass(kw_only=True)

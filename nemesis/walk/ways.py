@@ -11,6 +11,7 @@ HOLD, CUT, RESET, PORT = "hold", "cut", "reset", "port"
 PAUSE, STOP, KILL, POWER = "pause", "stop", "kill", "power"
 REMOVE, REPLACE, EMPTY = "remove", "replace", "empty"
 TRANSFER, COMPACT, ACTION = "transfer", "compact", "action"
+STALL = "stall"
 
 ENDS = (STOP, KILL, POWER)
 CHANGES = (REMOVE, REPLACE)
@@ -47,8 +48,9 @@ WAYS: Mapping[str, Way] = {
     REPLACE: Way("membership:replace", "membership", "was removed, to return with an empty disk"),
     EMPTY: Way("kill", "membership", "lost its disk"),
     POWER: Way("power", "power", "lost its power"),
+    STALL: Way("crash:kill", "disk"),
     "io-error": Way("disk:io-error", "disk", "had an input/output error"),
     "full": Way("disk:full", "disk", "had a full disk"),
     "lost-sync": Way("disk:lost-sync", "disk", "had a failed sync"),
 }
-NEED_DISKS = (POWER, *DISK_ERRORS)
+NEED_DISKS = (POWER, STALL, *DISK_ERRORS)

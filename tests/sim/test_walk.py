@@ -17,6 +17,7 @@ from harness.nemesis.walk.steps import (
     Add,
     Bridge,
     Compact,
+    Crash,
     Ending,
     FailDisk,
     Flood,
@@ -155,6 +156,37 @@ def test_only_the_centre_of_a_star_can_win(tmp_path, centre):
     assert f"reached only {leader}." in star.words
 
 
+@pytest.mark.parametrize("seed", [1, 2])
+@pytest.mark.parametrize("centre", [1, 2])
+def test_of_two_nodes_only_the_centre_can_win(tmp_path, centre, seed):
+    steps = [hop(0, 1, 2), hop(0, 1, 2, writes=0), hop(1, 2, centre=centre)]
+    pair = story_of(walked(tmp_path, steps, seed=seed).faults)[2]
+    (leader,) = (node for node, role in pair.roles.items() if role == "leader")
+    assert f"could only answer {leader}." in pair.words
+
+
+def test_no_message_follows_the_first_acknowledgement(tmp_path):
+    record = walked(tmp_path, [hop(0, 1), hop(1, 2, ending=Ending("write"))])
+    short = story_of(record.faults)[1]
+    writes = [call for call in record.history.operations if call.call.function.changes]
+    asked = [call for call in writes if short.began_ns < call.start < short.ended_ns]
+    done = [call for call in asked if call.outcome is Outcome.OK and call.end < short.ended_ns]
+    assert {short.roles[call.node] for call in asked} == {"leader", "follower"}
+    assert {short.roles[call.node] for call in done} == {"leader"}
+
+
+def test_a_node_crashes_at_each_point_of_its_catch_up(tmp_path):
+    steps = []
+    for points in range(1, 5):
+        steps += [hop(0, 1), hop(1, 2, crash=Crash(2, "power", points)), hop(0, 2), Heal()]
+    record = walked(tmp_path, steps)
+    assert record.ending.exit_code is ExitCode.VALID, record.ending.sentence
+    crashes = story_of(record.faults)[1::4]
+    assert len({scene.words.split("“")[1].split("”")[0] for scene in crashes}) > 1
+    losses = [part.id for part in parts(record) if part.resolved[LIKE] == "power" and part.proven]
+    assert losses == [f"WK1.{scene.step}.2" for scene in crashes]
+
+
 def test_a_hop_that_ends_at_the_election_serves_no_call(tmp_path):
     record = walked(tmp_path, [hop(0, 1), hop(1, 2, ending=Ending("election"))])
     _, short, _ = story_of(record.faults)
@@ -218,6 +250,7 @@ LATE_ANSWER = [
             [hop(0, 1), Stop(nodes=(1,), way="pause"), hop(0, limit_ms=2000), hop(1, 2)],
         ),
         ("read-joins-round", LATE_ANSWER),
+        ("longer-log-wins", [hop(1, 2, tail=10, centre=1), hop(0, 2, centre=0, limit_ms=3000)]),
         ("two-changes-at-once", [Remove(nodes=(1, 2), way="remove", hops=(hop(1, 2, tail=1),))]),
     ],
 )

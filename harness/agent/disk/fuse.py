@@ -275,6 +275,9 @@ class Mount:
             self._handle(self._stalled.pop(unique))
         return point
 
+    def pass_points(self, count: int) -> None:
+        self._disk.stalls.passes = count
+
     def aim(self, **aim: Any) -> object:
         """See :meth:`harness.agent.disk.stalls.PointStalls.aim`."""
         return self._disk.stalls.aim(**aim)

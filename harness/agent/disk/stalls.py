@@ -26,10 +26,11 @@ class Stalls:
     Attributes:
         chance: the probability that the server stalls at a point.
         at: the point at which the server has stalled, or None.
+        passes: the number of points that the server still passes before it may stall.
     """
 
     def __init__(self, rng: random.Random) -> None:
-        self.chance = 0.0
+        self.chance, self.passes = 0.0, 0
         self.at: str | None = None
         self._rng = rng
         self._spared: Collection[str] = ()
@@ -39,6 +40,7 @@ class Stalls:
         """See :meth:`harness.core.cluster.StallsDisks.stall`."""
         at, self.chance, self._spared = self.at, chance, spared
         if not chance:
+            self.passes = 0
             self.forget()
         return at
 
@@ -60,7 +62,9 @@ class Stalls:
         return self.at is not None
 
     def _reach(self, point: str) -> None:
-        if self.at is None and point not in self._spared and self._rng.random() < self.chance:
+        if self.passes:
+            self.passes -= 1
+        elif self.at is None and point not in self._spared and self._rng.random() < self.chance:
             self.at = point
 
 

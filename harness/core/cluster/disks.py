@@ -92,6 +92,14 @@ class StallsDisks(Protocol):
         """
 
 
+@runtime_checkable
+class CountsPoints(StallsDisks, Protocol):
+    """A :class:`StallsDisks` that can stall a server after a number of points."""
+
+    async def pass_points(self, node: str, count: int) -> None:
+        """Lets the server pass this number of points after the next ``stall``."""
+
+
 class Aim(NamedTuple):
     """Where a server stalls: at ``points``, or at any point if that is None.
 

@@ -118,6 +118,9 @@ class SimDisks:
     async def stall(self, node: str, chance: float, spared: Collection[str] = ()) -> str | None:
         return self.hosts[node].disk.stalls.arm(chance, spared)
 
+    async def pass_points(self, node: str, count: int) -> None:
+        self.hosts[node].disk.stalls.passes = count
+
     async def repair(self, node: str) -> None:
         self.hosts[node].disk.repair()
 

@@ -9,7 +9,7 @@ import msgspec
 from harness.core.values import Value, freeze, thaw
 from harness.nemesis.walk.steps.base import Step
 from harness.nemesis.walk.steps.bridge import Bridge
-from harness.nemesis.walk.steps.hop import Ending, Hop, Late
+from harness.nemesis.walk.steps.hop import Crash, Ending, Hop, Late
 from harness.nemesis.walk.steps.operator import Act, Add, Compact, Remove, Transfer
 from harness.nemesis.walk.steps.servers import EmptyDisk, FailDisk, Stop
 from harness.nemesis.walk.steps.service import Flood, Heal, Without
@@ -19,6 +19,7 @@ __all__ = [
     "Add",
     "Bridge",
     "Compact",
+    "Crash",
     "EmptyDisk",
     "Ending",
     "FailDisk",

@@ -5,23 +5,24 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Collection, Iterator, Mapping
 from functools import partial
-from typing import Literal, NamedTuple, Self
+from typing import Literal, NamedTuple, Self, cast
 
 from harness.core.cluster import Link
+from harness.core.cluster.disks import CountsPoints
 from harness.core.cluster.network import GateOrder
+from harness.core.observations import is_acknowledged
 from harness.core.units import MILLISECOND, SECOND
+from harness.nemesis.disk import disks_of
 from harness.nemesis.network.shapes import across, between
 from harness.nemesis.selectors import majority
 from harness.nemesis.walk.conditions import ASK_S, MOMENT_S, WAITING_S
-from harness.nemesis.walk.links import OPEN
+from harness.nemesis.walk.links import ANSWER_NS, OPEN, OneSidedLink
 from harness.nemesis.walk.steps.base import Place, Step
 from harness.nemesis.walk.walker import Walker, listed
-from harness.nemesis.walk.ways import HOLD, RESET
+from harness.nemesis.walk.ways import HOLD, KILL, RESET, STALL
 
 STAR_SHARE = 0.4
 """After this share of its time, a hop opens the other links, because its centre cannot win."""
-LAST_ANSWER_NS = 60 * MILLISECOND
-"""How long a hop that is cut short waits for the receiver of its last message to react."""
 
 
 class Late(NamedTuple):
@@ -38,24 +39,38 @@ class Ending(NamedTuple):
 
     Attributes:
         after: when the counting begins. After ``serving``, the leader first gets further calls.
+            ``write`` is the first acknowledgement, which may come before a catch-up is complete.
         rounds: how often all waiting messages are then delivered. A request and its answer are two.
         messages: how many single messages follow.
     """
 
-    after: Literal["opening", "election", "serving"]
+    after: Literal["opening", "election", "write", "serving"]
     rounds: Place = 0
     messages: Place = 0
+
+
+class Crash(NamedTuple):
+    """Ends a hop inside a node's disk work, after it has passed this number of ``points``.
+
+    A point lies before a file operation, or in the middle of a write.
+    """
+
+    node: Place
+    way: str
+    points: Place
 
 
 class Hop(Step, frozen=True, kw_only=True, tag="hop"):
     """Connects ``nodes``, and separates them from the others. Stopped ones among them return.
 
     Attributes:
-        centre: at first, the nodes reach only this one, so no other can win an election.
+        centre: at first, the nodes reach only this one, so no other can win an election. If there
+            are two nodes, the other one may only answer.
         port: the only port that is cut, if that is the way.
         tail: the last leader first gets this number of writes, which it cannot pass on yet.
         late: the other links that open lose their old messages.
         writes: how many writes the nodes must acknowledge. With 0, a read is enough.
+        crash: replaces ``writes`` and ``ending``.
         overwrites: whether the writes replace and delete earlier ones.
         is_busy: whether the usual clients run.
         limit_ms: how long the hop waits for the nodes. 0 if their speed is unknown.
@@ -68,9 +83,14 @@ class Hop(Step, frozen=True, kw_only=True, tag="hop"):
     late: tuple[Late, ...] = ()
     writes: int = 1
     ending: Ending | None = None
+    crash: Crash | None = None
     overwrites: bool = False
     is_busy: bool = False
     limit_ms: int = 0
+
+    @property
+    def ways(self) -> set[str]:
+        return super().ways | ({STALL, self.crash.way} if self.crash else set())
 
     def is_possible(self, walker: Walker) -> bool:
         return bool(self.nodes) and (self.way != HOLD or walker.gates.exist)
@@ -87,16 +107,19 @@ class Hop(Step, frozen=True, kw_only=True, tag="hop"):
             "tail" * bool(self.tail),
             "late messages" * bool(self.late),
             f"ends after {self.ending.after}" if self.ending else "",
+            f"{self.crash.way} inside disk work" if self.crash else "",
         )
         return ", ".join(filter(None, traits))
 
     def simpler(self) -> Iterator[Self]:
         plain = Hop()
-        names = ("late", "ending", "tail", "centre", "is_busy", "overwrites", "writes")
+        names = ("late", "ending", "crash", "tail", "centre", "is_busy", "overwrites", "writes")
         usual = {name: getattr(plain, name) for name in names}
         changes = [usual, *({name: value} for name, value in usual.items())]
         if self.late[1:]:
             changes += ({"late": (late,)} for late in self.late)
+        if self.crash:
+            changes.append({"crash": self.crash._replace(way=KILL)})
         steps = dict.fromkeys(self.but(**change) for change in changes)
         return (step for step in steps if step != self)
 
@@ -109,7 +132,10 @@ class Hop(Step, frozen=True, kw_only=True, tag="hop"):
             for late in self.late
             if late.sender in places and late.receiver in places
         )
-        return step.but(late=late, centre=None if self.centre is None else places.get(self.centre))
+        centre, crash = None if self.centre is None else places.get(self.centre), None
+        if self.crash and self.crash.node in places:
+            crash = self.crash._replace(node=places[self.crash.node])
+        return step.but(late=late, centre=centre, crash=crash)
 
 
 class _Hopping:
@@ -126,6 +152,7 @@ class _Hopping:
         self._links: set[Link] = set()
         """The links that this hop has connected."""
         self._overtaken: list[Link] = []
+        self._one_sided: OneSidedLink | None = None
         self._began_ns = self._opened_ns = walker.now()
         self._limit_ns = hop.limit_ms * MILLISECOND or walker.tally.patience_ns
 
@@ -149,8 +176,12 @@ class _Hopping:
             how = f"only at port {hop.port}" if hop.port else "with resets"
             walker.say(f"The links to {listed(self._others)} were cut {how}.")
         self._opened_ns = walker.now()
+        if hop.crash and hop.crash.node in hop.nodes:
+            await self._run_into(hop.crash)
+            return
         is_stepwise = ending is not None and ending.after != "serving"
-        await self._connect(self._first_links(), is_stepwise=is_stepwise)
+        links = self._outer_links() | self._favour_centre()
+        await self._connect(links, is_stepwise=is_stepwise or bool(self._one_sided))
         if ending and is_stepwise:
             await self._cut_short(ending)
         elif await self._serve() and ending:
@@ -169,15 +200,25 @@ class _Hopping:
             writes = "a write" if tail == 1 else f"{tail} writes"
             walker.say(f"{listed(running)} got {writes} while cut off.")
 
-    def _first_links(self) -> frozenset[Link]:
-        hop, inner = self._hop, self._inner
-        if hop.centre in hop.nodes and self._gates.exist:
-            centre = self._nodes[hop.nodes.index(hop.centre)]
-            inner = frozenset(link for link in inner if centre in link)
-            if inner != self._inner:
-                self._walker.say(f"{listed({*self._nodes} - {centre})} reached only {centre}.")
-        at_firewall = frozenset() if hop.way == HOLD else across(self._nodes, self._others)
-        return inner | between(self._others, self._others) | at_firewall
+    def _outer_links(self) -> frozenset[Link]:
+        """The gates outside the majority that open. The firewall cuts those across."""
+        is_held = self._hop.way == HOLD
+        at_firewall = frozenset() if is_held else across(self._nodes, self._others)
+        return between(self._others, self._others) | at_firewall
+
+    def _favour_centre(self) -> frozenset[Link]:
+        """Returns the links between the nodes that are connected first."""
+        hop, walker = self._hop, self._walker
+        if hop.centre is None or hop.centre not in hop.nodes or not self._gates.exist:
+            return self._inner
+        centre = walker.order[hop.centre]
+        rest = [node for node in self._nodes if node != centre]
+        if len(rest) == 1:
+            self._one_sided = OneSidedLink((centre, rest[0]), self._gates, walker.now)
+            walker.say(f"{rest[0]} could only answer {centre}.")
+        elif rest:
+            walker.say(f"{listed(rest)} reached only {centre}.")
+        return frozenset(link for link in self._inner if centre in link)
 
     async def _connect(self, links: Collection[Link], *, is_stepwise: bool) -> None:
         """Decides about the old messages of links. If ``is_stepwise``, new ones still wait."""
@@ -202,6 +243,8 @@ class _Hopping:
         """Waits for a read, which leaves the logs as they are, and then for the writes."""
         hop, walker, calls, nodes = self._hop, self._walker, self._calls, self._nodes
         led, server = walker.leader, ""
+        if self._one_sided:
+            await self._await_centre()
         if not self._links >= self._inner and not (
             server := await self._first_answer(self._star_until_ns)
         ):
@@ -235,6 +278,38 @@ class _Hopping:
             await asyncio.sleep(MOMENT_S)
         return True
 
+    async def _await_centre(self) -> None:
+        """Delivers messages one by one until a call succeeds, or the centre has had its chance."""
+        while waiting := await self._await_messages(self._star_until_ns):
+            await self._deliver(waiting)
+            if any(self._walker.context.seen.answers(self._opened_ns)):
+                break
+        else:
+            self._walker.say("That was not enough, so all messages passed.")
+            self._opened_ns = self._walker.now()
+        self._one_sided = None
+        await self._gates.order(dict.fromkeys(self._inner, OPEN))
+
+    async def _run_into(self, crash: Crash) -> None:
+        """Connects the nodes, and writes until one of them has reached its point."""
+        walker, node = self._walker, self._walker.order[crash.node]
+        disks, point = cast(CountsPoints, disks_of(walker.context)), None
+        await disks.pass_points(node, crash.points)
+        await disks.stall(node, 1)
+        try:
+            await self._connect(self._outer_links() | self._inner, is_stepwise=False)
+            while not (point or walker.is_over) and walker.now() < self._until_ns:
+                self._calls.keep_calling(self._nodes, self._began_ns, writes=True)
+                await asyncio.sleep(2 * MOMENT_S)
+                point = await disks.stall(node, 1)
+            until = f" until {node} reached the point “{point}”" if point else ""
+            walker.say(f"{listed(self._nodes)} met{until}.")
+            walker.leader = ""
+            await walker.stop([node], crash.way)
+        finally:
+            await disks.stall(node, 0)
+        walker.leader = await self._calls.leader({*self._nodes} - {node}, ASK_S[:1])
+
     async def _first_answer(self, until_ns: int) -> str:
         if self._calls.can_be_quiet:
             return await self._calls.await_read(self._nodes, self._began_ns, until_ns)
@@ -262,6 +337,9 @@ class _Hopping:
         if ending.after == "election" and not await self._await_election():
             walker.say(f"{nodes} elected no leader in time.")
             return
+        if ending.after == "write":
+            await self._await_acknowledgement()
+            return
         passed = await self._pass_messages(ending)
         if ending.after == "opening":
             walker.leader = await self._calls.leader(self._nodes, ASK_S[:1])
@@ -283,11 +361,33 @@ class _Hopping:
             deposed = await ask([deposed]) if deposed in senders else deposed
             walker.leader = await ask(senders - {deposed})
             if walker.leader:
+                self._one_sided = None
                 return True
             await self._deliver(waiting)
             if deposed and any(walker.context.seen.answers(self._opened_ns)):
                 deposed = ""
         return False
+
+    async def _await_acknowledgement(self) -> None:
+        """Delivers messages round by round, so that none follows the first acknowledged write."""
+        walker, nodes, seen = self._walker, self._nodes, self._walker.context.seen
+        led, until_ns = walker.leader, self._star_until_ns + self._limit_ns
+
+        def has_written() -> bool:
+            answers = seen.answers(self._opened_ns)
+            return any(is_acknowledged(call, seen.called_for(nodes), 0) for call in answers)
+
+        while walker.now() < until_ns and not (walker.is_over or has_written()):
+            self._calls.keep_calling(nodes, self._began_ns, writes=True)
+            if waiting := await self._await_messages(walker.now() + ANSWER_NS):
+                await asyncio.sleep(MOMENT_S)  # An answer may be on its way to the client.
+                await self._deliver({} if has_written() else waiting)
+        walker.leader = await self._calls.leader(nodes, ASK_S[:1])
+        if has_written():
+            elected = f"elected {walker.leader}, " * (walker.leader not in ("", led))
+            walker.say(f"{listed(nodes)} {elected}took a write, and were separated at once.")
+        else:
+            walker.say(f"{listed(nodes)} took no write in time.")
 
     async def _pass_messages(self, ending: Ending) -> int:
         """Delivers as much as the ending allows. Returns the number of messages."""
@@ -299,7 +399,7 @@ class _Hopping:
                 waiting = {[*waiting][turn % len(waiting)]: 1}
             passed += sum(waiting.values())
             await self._deliver(waiting)
-        await self._await_messages(self._walker.now() + LAST_ANSWER_NS)
+        await self._await_messages(self._walker.now() + ANSWER_NS)
         return passed
 
     async def _deliver(self, counts: Mapping[Link, int]) -> None:
@@ -314,7 +414,10 @@ class _Hopping:
             pause_s = min(1.5 * pause_s, 4 * MOMENT_S)
             if walker.now() > self._star_until_ns and not self._links >= self._inner:
                 await self._connect(self._inner, is_stepwise=True)
-            if waiting := await self._gates.look(self._links & self._inner):
+            waiting = await self._gates.look(self._links & self._inner)
+            if self._one_sided and walker.now() <= self._star_until_ns:
+                waiting = await self._one_sided.allowed(waiting)
+            if waiting:
                 return waiting
         return {}
 
