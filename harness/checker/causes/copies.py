@@ -6,7 +6,14 @@ from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace
 from itertools import islice
 
-from harness.analysis.operation_context import culprit_of, end_of, has_returned, named_by, write_of
+from harness.analysis.operation_context import (
+    STALLS,
+    culprit_of,
+    end_of,
+    has_returned,
+    named_by,
+    write_of,
+)
 from harness.checker.anomalies.results import listed
 from harness.checker.causes.losses import lost_changes
 from harness.checker.causes.requests import TWICE
@@ -36,6 +43,8 @@ _FROM_TIMES = causes.UNREPLICATED, causes.NOT_ON_DISK
 _OF_READS = causes.OLD_LEADER, causes.LAGGING_FOLLOWER
 """These causes explain old answers, but neither lost data nor different logs."""
 MOST_SUSPECTS = 5
+LAST_WRITES = 10
+"""Only these can explain a stall. A leader may have got earlier ones in a compressed snapshot."""
 
 
 def with_copies(record: RunRecord, anomaly: Anomaly, cause: Cause) -> Cause:
@@ -43,6 +52,8 @@ def with_copies(record: RunRecord, anomaly: Anomaly, cause: Cause) -> Cause:
     copies = None if record.traces else record.copies
     if not (copies and copies.source == DISKS and copies.writes):
         return cause
+    if anomaly.kind in STALLS:
+        return cause if cause.id else _election_before_stall(record, copies, cause)
     if not (suspects := _suspects(record, anomaly, copies)):
         return cause
     if _hides_many(record, copies):
@@ -61,6 +72,21 @@ def with_copies(record: RunRecord, anomaly: Anomaly, cause: Cause) -> Cause:
         # Every cause of stale reads fits a stored write, so suites must not group them by this one.
         return replace(cause, evidence=(*earlier, *own.evidence, *details))
     return replace(own, evidence=(*(earlier if cause.id else ()), *own.evidence, *details))
+
+
+def _election_before_stall(record: RunRecord, copies: Copies, cause: Cause) -> Cause:
+    """Rule: a leader lacked one of the last writes. Followers then refuse to drop this write."""
+    last = [*copies.writes.values()][-LAST_WRITES:]
+    for write in (write for write in last if not write.is_short):
+        if own := Aftermath(record, write, copies).leader_without_write(record.duration_ns):
+            call, when = write.operation, show_ms(write.acknowledged_ns)
+            words = (
+                f"“{call.words()}” on {call.call.key} was synced on {_names(write.durable)}, and "
+                f"acknowledged {when} into the run."
+            )
+            evidence = *cause.evidence, words, *own.evidence, causes.ADVICE[own.id]
+            return replace(own, evidence=evidence)
+    return cause
 
 
 def _hides_many(record: RunRecord, copies: Copies) -> bool:

@@ -169,3 +169,11 @@ def test_only_copies_that_arrive_late_show_early_answers(late, delay_ns, is_shor
     assert (len(copies.short), copies.uncounted) == ((5, 0) if is_short else (0, 5))
     cause = story.cause(findings.STALE_READ, write, story.read("n2"))
     assert cause.id == (causes.UNREPLICATED if is_short else "")
+
+
+@pytest.mark.parametrize(("leader", "expected"), [("n3", causes.LEADER_WITHOUT_WRITE), ("n2", "")])
+def test_a_stall_can_follow_from_a_wrong_election(leader, expected) -> None:
+    story = Story()
+    last = story.append(1, "n1 n2")
+    roles = (RoleSpan(leader, "leader", 0, last.end + 100, END),)
+    assert story.cause(findings.NO_SERVICE, last, roles=roles).id == expected
