@@ -236,11 +236,17 @@ class Explorer:
             and not (space.system.simulated or space.system.refusal("power"))
         ):
             spec = unless_given(spec, settled=True)
+        if space.chooses_faults and self._counts_with(scenario.counts_like, spec):
+            spec = unless_given(spec, copies="on")
         level = spec.isolation or self.usual.spec.isolation
         if level in self._feedback.failed_levels:
             forms = self._rotation.sql_group(replace(spec, isolation=level))
             spec = unless_given(spec, sql_variety=(forms,))
         return spec
+
+    def _counts_with(self, fault: str, spec: RunSpec) -> bool:
+        is_possible = bool(fault) and self._is_possible(fault, spec)
+        return is_possible and prepare(replace(spec, nemeses=(fault,))).plan.counts_copies
 
     def _load(self, scenario: Scenario) -> RunSpec:
         """The next run of a scenario, without its faults."""

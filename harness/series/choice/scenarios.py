@@ -46,6 +46,8 @@ class Scenario:
         milder: the faults that replace ``faults`` in turn, when these are no longer chosen.
         stretches: whether the speed of the servers replaces ``seconds`` after the suite's first
             run. Slow servers get longer runs, and fast ones get more workloads.
+        counts_like: the run counts copies if a run with this fault would, so that its findings get
+            a cause.
     """
 
     faults: str | None
@@ -59,6 +61,7 @@ class Scenario:
     shortest_s: float = 0.0
     milder: tuple[str, ...] = ()
     stretches: bool = False
+    counts_like: str = ""
 
     @property
     def mode(self) -> Mode:
@@ -124,8 +127,17 @@ _WALK = Scenario(
 )
 """Large data is rare, because its filling takes time from the hops."""
 _NETWORK_WALK = replace(
-    _WALK, faults="walk:network", seconds=25, nodes=5, datasets=(SMALL,), milder=()
+    _WALK,
+    faults="walk:network",
+    seconds=45,
+    nodes=5,
+    datasets=(SMALL,),
+    milder=(),
+    stretches=False,
+    counts_like="disk:io-error",
 )
+_SMALL_NETWORK_WALK = replace(_NETWORK_WALK, nodes=3)
+"""Three nodes reach each order of leaders sooner, but some orders need five."""
 _CLUSTER_STATES = Scenario("crash:every", 75, LOSSES, datasets=LARGE_FIRST, shortest_s=45)
 """Large data comes first, because only then are keys deleted, which a compaction can remove."""
 _COPIES = Scenario("crash:copies", 10, (*PLAIN_LOSSES, *READS), datasets=(SMALL,))
@@ -149,11 +161,12 @@ _CLUSTER_SCENARIOS = (
 )
 
 CLUSTER = (
-    Group("walk", 38, (_WALK,)),
+    Group("walk", 28, (_WALK,)),
     Group("copies", 1, (_COPIES,), least_budget_s=120, is_urgent=True),
-    Group("network walk", 27, (_NETWORK_WALK,)),
-    Group("cluster states", 19, (_CLUSTER_STATES,), least_budget_s=120),
-    Group("cluster", 9, _CLUSTER_SCENARIOS),
+    Group("small network walk", 20, (_SMALL_NETWORK_WALK,)),
+    Group("network walk", 19, (_NETWORK_WALK,)),
+    Group("cluster states", 18, (_CLUSTER_STATES,), least_budget_s=120),
+    Group("cluster", 7, _CLUSTER_SCENARIOS),
     Group("states", 4, (STATES,)),
     Group("single node", 3, (_POWER, _RESTARTS, _LOST_SYNC, _SLOW_READERS, _IO_ERROR)),
 )

@@ -21,7 +21,7 @@ from tests.support.choices import specs_of, teach, turns
 
 pytestmark = pytest.mark.netns  # Runs are only planned, but that asks the machine.
 
-MAIN = [(("walk",), 3), (("walk:network",), 5), (("crash:every",), 3)]
+MAIN = [(("walk",), 3), (("walk:network",), 3), (("walk:network",), 5), (("crash:every",), 3)]
 
 
 @pytest.fixture
@@ -56,7 +56,7 @@ def fails(faults, *steps):
 
 def test_slow_servers_get_one_search_of_crash_states_in_three_minutes(explorer):
     groups = [turn.group for turn in turns(explorer(180), budget_s=180, overhead_s=20)]
-    assert groups[:3] == ["walk", "copies", "network walk"]
+    assert groups[:3] == ["walk", "copies", "small network walk"]
 
 
 @pytest.mark.parametrize(
@@ -64,7 +64,7 @@ def test_slow_servers_get_one_search_of_crash_states_in_three_minutes(explorer):
 )
 def test_the_main_scenarios_come_first_and_all_runs_end_in_time(explorer, budget_s, overhead_s):
     made = [*turns(explorer(budget_s), budget_s=budget_s, overhead_s=overhead_s)]
-    assert kinds_of(turn.spec for turn in made)[:3] == MAIN
+    assert kinds_of(turn.spec for turn in made)[:4] == MAIN
     search = next(turn.spec for turn in made if turn.group == "cluster states")
     assert made[0].spec.time_limit_s >= 25 and search.time_limit_s >= 45
     assert 0.75 * budget_s <= sum(turn.wall_s for turn in made if turn.spec.nodes > 1)
@@ -82,7 +82,7 @@ def test_a_long_suite_reaches_the_shares_of_the_table(explorer):
 def test_a_minute_has_a_whole_walk_and_no_search_that_could_not_end(explorer):
     specs = specs_of(explorer(60), 8)
     assert (specs[0].nemeses, specs[0].time_limit_s) == (("walk",), 25)
-    assert MAIN[2] not in [(spec.nemeses, spec.nodes) for spec in specs]
+    assert MAIN[-1] not in [(spec.nemeses, spec.nodes) for spec in specs]
 
 
 def test_a_long_run_is_shortened_to_the_rest_of_the_budget(explorer):
@@ -90,9 +90,18 @@ def test_a_long_run_is_shortened_to_the_rest_of_the_budget(explorer):
     assert [turn.spec.time_limit_s for turn in made] == [40, 10, 42]
 
 
+@pytest.mark.parametrize(
+    ("options", "copies"),
+    [({}, "on"), ({"copies": "off"}, "off")],
+)
+def test_network_walks_count_copies_if_they_can(explorer, options, copies):
+    specs = specs_of(explorer(**options), 4)
+    assert {spec.copies for spec in specs if spec.nemeses == ("walk:network",)} == {copies}
+
+
 def test_a_fixed_size_holds_for_all_scenarios(explorer):
     specs = specs_of(explorer(nodes=3), 12)
-    assert kinds_of(specs)[:3] == [(faults, 3) for faults, _ in MAIN]
+    assert kinds_of(specs)[:3] == [kind for kind in MAIN if kind[1] == 3]
     assert {spec.nodes for spec in specs} == {3}
 
 
@@ -106,7 +115,7 @@ def test_a_simulated_cluster_has_whole_walks_even_in_a_small_budget():
     assert (specs[0].nemeses, specs[0].time_limit_s) == (("walk",), 25)
     specs = specs_of(Explorer(spec_from({"runtime": "sim"}), 300), 7)
     assert (specs[1].workload, specs[1].nemeses) == ("list-append", ())
-    assert kinds_of([specs[0], *specs[2:]])[:3] == MAIN
+    assert kinds_of([specs[0], *specs[2:]])[:4] == MAIN
 
 
 def test_a_cluster_among_services_shares_the_time_with_them(explorer):
