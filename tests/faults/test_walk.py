@@ -15,6 +15,7 @@ from harness.core.walks import story_of
 from harness.nemesis.faults import until
 from harness.nemesis.walk.steps import (
     Add,
+    Crash,
     EmptyDisk,
     Ending,
     FailDisk,
@@ -43,6 +44,8 @@ def test_the_reference_raft_passes_a_step_of_each_way(tmp_path):
         hop(0, 1, ending=Ending("election", 1)),
         Stop(nodes=(0,), way="stop"),
         hop(0, 2, late=(Late(0, 2), Late(2, 0, 1, "overtaken"))),
+        hop(1, 2, crash=Crash(1, "power", 1), limit_ms=60_000),
+        hop(0, 1, centre=0, ending=Ending("write"), limit_ms=3000),
         Heal(),
         Remove(nodes=(1,), way="replace"),
         Add(),
@@ -56,6 +59,7 @@ def test_the_reference_raft_passes_a_step_of_each_way(tmp_path):
     assert record.ending.exit_code is ExitCode.VALID, record.ending.sentence
     assert all(fault.undone for fault in record.faults)
     assert [scene.step for scene in story_of(record.faults)] == [*range(1, len(steps) + 1)]
+    assert "reached the point" in story_of(record.faults)[6].words
     (at_port,) = [fault for fault in record.faults if fault.resolved.get("port") == PEER_PORT]
     assert at_port.proven and at_port.took_effect.figures["at_port"] > 0
 
