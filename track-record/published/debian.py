@@ -30,7 +30,8 @@ def unpack(package: str) -> Path:
         _output(*apt, "update")
         _output(*apt, "download", f"{name}={number}*")
         _output("dpkg-deb", "--extract", str(next(Path(scratch).glob("*.deb"))), scratch)
-        Path(scratch, "usr").rename(folder)
+        if not folder.is_dir():  # Another suite may have been faster.
+            Path(scratch, "usr").rename(folder)
     return folder
 
 

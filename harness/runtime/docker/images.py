@@ -12,8 +12,10 @@ import platform
 import tarfile
 import tempfile
 import threading
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass
+from pathlib import Path
 
 from harness.core.errors import EnvironmentFailure
 from harness.core.util.sources import sources
@@ -157,7 +159,9 @@ def ensure(engine: Engine, say: Callable[[str], None], stop: threading.Event | N
             _ensure_base(engine, base, say, stop or threading.Event())
             if base.reference == SLIM:
                 say("adding the firewall tools and the agent to the nodes' image")
-            engine.build(context(project_files()), tag, {"BASE": base.reference})
+            with _one_at_a_time():
+                if not engine.has_image(tag):
+                    engine.build(context(project_files()), tag, {"BASE": base.reference})
         except EngineFailure as error:
             if not _is_reachable(engine):
                 raise
@@ -183,11 +187,24 @@ def _ensure_base(
     if ARCHITECTURES.get(engines, engines) != ARCHITECTURES.get(hosts, hosts):
         raise EngineFailure(f"the engine runs {engines} programs, this host {hosts}")
     repository, _, tag = base.reference.partition(":")
-    with tempfile.NamedTemporaryFile(suffix=".tar") as archive:
+    with _one_at_a_time(), tempfile.NamedTemporaryFile(suffix=".tar") as archive:
+        if engine.has_image(base.reference):
+            return
         hostbase.write(archive)
         archive.flush()
         settings = [f"ENV PATH={hostbase.PATH}", f"LABEL {IMAGE}=base"]
         engine.import_image(archive.name, repository, tag, settings)
+
+
+@contextmanager
+def _one_at_a_time() -> Iterator[None]:
+    """A second build would take the name from an image that the first run already uses."""
+    import fcntl  # Windows lacks it, and every run imports this module
+
+    with Path(__file__).open() as lock:
+        with suppress(OSError):  # NFS locks only files that are open for writing.
+            fcntl.flock(lock, fcntl.LOCK_EX)
+        yield
 
 
 def _is_reachable(engine: Engine) -> bool:

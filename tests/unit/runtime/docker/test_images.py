@@ -6,7 +6,9 @@ import ast
 import sys
 import tarfile
 from collections.abc import Mapping
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
+from threading import Barrier
 from typing import IO
 
 import pytest
@@ -151,6 +153,19 @@ def test_an_image_that_is_there_is_used() -> None:
     assert images.ensure(engine, lines.append) == tag
     assert len(engine.done) == 2
     assert [line.split()[0] for line in lines] == ["pulling", "adding", "image"]
+
+
+def test_runs_that_start_together_build_one_image(monkeypatch: pytest.MonkeyPatch) -> None:
+    engine, together = FakeEngine(), Barrier(2)
+
+    def machine() -> str:
+        together.wait()  # Both have seen that the base is missing.
+        return "x86_64"
+
+    monkeypatch.setattr("platform.machine", machine)
+    with ThreadPoolExecutor(2) as pool:
+        assert len({*pool.map(images.ensure, [engine] * 2, [print] * 2)}) == 1
+    assert engine.done[2:] == ["import", "build on quorum-harness-base"]
 
 
 def test_a_base_that_is_there_is_not_pulled() -> None:
