@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import sys
 from pathlib import Path
 
@@ -14,9 +15,11 @@ def sources(*prefixes: str) -> dict[str, bytes]:
     roots = sys.modules["harness"].__path__
     folders = {f"harness/{name}": Path(roots[-1], name) for name in LINKED}
     folders["harness"] = Path(roots[0])
-    paths = {
-        f"{package}/{path.relative_to(folder).as_posix()}": path
-        for package, folder in folders.items()
-        for path in folder.rglob("*.py")
-    }
-    return {name: paths[name].read_bytes() for name in sorted(paths) if name.startswith(prefixes)}
+    found = {}
+    for package, folder in folders.items():
+        for parent, _, files in os.walk(folder):
+            below = package + parent.removeprefix(str(folder)).replace(os.sep, "/")
+            for file in files:
+                if file.endswith(".py") and f"{below}/{file}".startswith(prefixes):
+                    found[f"{below}/{file}"] = Path(parent, file).read_bytes()
+    return dict(sorted(found.items()))
