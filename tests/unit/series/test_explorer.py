@@ -288,7 +288,7 @@ def test_a_size_that_does_not_start_is_left_out_and_a_suite_continues(suite):
     code, specs, text = suite(lambda it: 5 * (it.nodes == 1))
     assert code == 0 and [it.nodes for it in specs].count(1) == 1 and "--nodes 1: Why." in text
     _, later, _ = suite(lambda _: 0, "--resume")
-    assert later[0].seed == specs[-1].seed + 1
+    assert later[0].seed == max(it.seed for it in specs if it.nodes > 1) + 1
     assert [it.nemeses for it in later[:3]] != [it.nemeses for it in specs[:3]]
 
 
