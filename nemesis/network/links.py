@@ -71,7 +71,7 @@ async def if_used(proof: Proof, network: NetworkControl, links: frozenset[Link])
     if not proof.holds or not isinstance(network, SeesConnections):
         return proof
     if not await network.is_direct(links, CONTACT_LIMIT_S):
-        words = "the servers do not use these links, perhaps because of NAT or a proxy"
+        words = "the servers do not use these links: they are idle, down, or behind NAT or a proxy"
         return Proof(False, words, proof.figures)
     return proof
 

@@ -145,6 +145,7 @@ def test_clients_are_cut_off_from_one_node(nodes):
     ],
 )
 def test_lasting_delays_stay_beneath_other_faults(nodes, delay_ms, above):
+    nodes.trip("n1", "n3", MAIN)  # A cut proves nothing on a link that was never used.
     with (
         nodes.inject(f"slow:delay={delay_ms}ms:for=run@n1/n2") as far,
         nodes.inject("slow:delay=30ms:for=run@n1/n3") as near,
