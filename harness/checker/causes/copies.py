@@ -78,7 +78,8 @@ def _election_before_stall(record: RunRecord, copies: Copies, cause: Cause) -> C
     """Rule: a leader lacked one of the last writes. Followers then refuse to drop this write."""
     last = [*copies.writes.values()][-LAST_WRITES:]
     for write in (write for write in last if not write.is_short):
-        if own := Aftermath(record, write, copies).leader_without_write(record.duration_ns):
+        aftermath, end_ns = Aftermath(record, write, copies), record.load_ns[1]
+        if own := aftermath.leader_without_write(end_ns) or aftermath.last_leader(end_ns):
             call, when = write.operation, show_ms(write.acknowledged_ns)
             words = (
                 f"“{call.words()}” on {call.call.key} was synced on {_names(write.durable)}, and "
@@ -212,6 +213,9 @@ def _story(write: WriteCopies, copies: Copies, until_ns: int, anomaly: Anomaly) 
 def _missed(record: RunRecord, write: WriteCopies, copies: Copies, at_ns: int) -> Cause | None:
     """The first thing that went wrong with a write that a read at this time lacks."""
     acknowledged_ns, removed = write.acknowledged_ns, _removed(write, at_ns)
+    # A change of the members may lower the majority. This excuses no habit of early answers.
+    early = [one for one in copies.short if one.acknowledged_ns < acknowledged_ns]
+    write = replace(write, majority=max(one.majority for one in (write, *early)))
     spans = (span for fault in record.faults for span in fault.spans(*DATA_LOSS))
     if write.is_short and write.operation.outcome is Outcome.OK:
         return _too_early(write, copies, removed)
@@ -263,16 +267,16 @@ def _too_early(write: WriteCopies, copies: Copies, removed: Sequence[Copy]) -> C
 
 
 def _earlier_unsynced_loss(copies: Copies, until_ns: int) -> Cause | None:
-    """Once a majority has forgotten a commit, the logs differ, and later writes can be lost too."""
+    """Once a node has forgotten a commit, the logs differ, and later writes can be lost too."""
     for write in copies.short:
         for copy in write.copies:
             lost_ns = copy.removed_ns or 0
             is_undone = copy.removed_by in _UNDO_UNSYNCED and copy.node in write.written
             is_earlier = write.acknowledged_ns < lost_ns < until_ns
-            if is_undone and is_earlier and len(_holders(write, lost_ns + 1)) < write.majority:
+            if is_undone and is_earlier:
                 words = (
                     "Writes are acknowledged before a majority has synced them. After "
-                    f"{copy.removed_by} at {show_ms(lost_ns)}, a majority lacked the earlier "
+                    f"{copy.removed_by} at {show_ms(lost_ns)}, {copy.node} lacked the earlier "
                     f"“{write.operation.words()}”, so the logs could differ from then on."
                 )
                 return Cause(causes.NOT_ON_DISK, copy.node, lost_ns, (words,))

@@ -177,3 +177,18 @@ def test_a_stall_can_follow_from_a_wrong_election(leader, expected) -> None:
     last = story.append(1, "n1 n2")
     roles = (RoleSpan(leader, "leader", 0, last.end + 100, END),)
     assert story.cause(findings.NO_SERVICE, last, roles=roles).id == expected
+
+
+@pytest.mark.parametrize(
+    ("earlier", "expected"), [("n1", causes.UNREPLICATED), ("n1 n2", causes.LEADER_WITHOUT_WRITE)]
+)
+def test_a_change_of_the_members_excuses_no_habit_of_early_answers(earlier, expected) -> None:
+    story = Story()
+    story.append(0, earlier, key="earlier")
+    lost = story.append(1, "n1")
+    story.append(2, "n3 n1")
+    seen = story.copies()
+    writes = dict(sorted({**seen.writes, **seen.doubtful}.items()))
+    writes[lost.index] = replace(writes[lost.index], majority=1)
+    story.copies = lambda: replace(seen, writes=writes, doubtful={})
+    assert story.cause(findings.LOST_ELEMENT, lost, story.read("n3", 2)).id == expected
