@@ -26,25 +26,28 @@ _VAGUE = re.compile(
 
 def system_name(spec: RunSpec) -> str:
     """The name of the system in reports: the target, or a name derived from how it starts."""
-    return _name(spec, with_checkout=True)
+    return _name(spec, is_for_ids=False)
 
 
 def stable_name(spec: RunSpec) -> str:
-    """The name for the ids of findings, if :func:`system_name` depends on the checkout's folder."""
-    name = _name(spec, with_checkout=False)
+    """The name for the ids of findings, if it differs from :func:`system_name`.
+
+    It depends neither on the checkout's folder nor on the release.
+    """
+    name = _name(spec, is_for_ids=True)
     return spec.stable_name or ("" if name == system_name(spec) else name)
 
 
-def _name(spec: RunSpec, *, with_checkout: bool) -> str:
+def _name(spec: RunSpec, *, is_for_ids: bool) -> str:
     if spec.sql and spec.target == REFERENCE:
         return dialect_of_url(spec.sql).title
     if not spec.client or spec.target != REFERENCE:
         return spec.target
     names, checkout = [], Path(os.sep)
-    for one in _candidates(spec):
+    for one in _candidates(spec, is_for_ids=is_for_ids):
         if isinstance(one, str):
             names.append(one)
-        elif not with_checkout and (one in checkout.parents or _holds_checkout(one)):
+        elif is_for_ids and (one in checkout.parents or _holds_checkout(one)):
             checkout = one
         else:
             names.append(one.name)
@@ -58,7 +61,7 @@ def _holds_checkout(folder: Path) -> bool:
     return next(roots, Path.cwd()).is_relative_to(folder)
 
 
-def _candidates(spec: RunSpec) -> Iterator[str | Path]:
+def _candidates(spec: RunSpec, *, is_for_ids: bool) -> Iterator[str | Path]:
     if spec.compose:
         yield from _folders(first_path(spec.compose).resolve())
     elif spec.kubernetes.lower().endswith((".yaml", ".yml", ".json")) or spec.pid_file:
@@ -72,11 +75,18 @@ def _candidates(spec: RunSpec) -> Iterator[str | Path]:
         yield from (name for name in first if all(name in names for names in others))
         yield Path(spec.client.partition(":")[0]).resolve().parent
     elif spec.server:
-        yield from _of_command(*words_of(spec.server))
+        words = words_of(spec.server)
+        yield from _of_command(*(words if is_for_ids else map(_without_launcher_folder, words)))
     elif spec.containers:
         yield re.split(r"[=,]", spec.containers[0])[-1]
     if (file := spec.client.partition(":")[0]).endswith(".py"):
         yield Path(file).stem
+
+
+def _without_launcher_folder(word: str) -> str:
+    """The folder of an interpreter, such as ``.venv``, says nothing about the system."""
+    name = Path(word).name
+    return name if _LAUNCHER.fullmatch(name) else word
 
 
 def _of_command(program: str, *arguments: str) -> Iterator[str | Path]:

@@ -42,3 +42,12 @@ def test_ids_do_not_depend_on_the_checkout(tmp_path, monkeypatch, has_git, folde
             RunSpec(compose=f"{checkout / folder}/compose.yml", client="orders.py"),
         ):
             assert (stable_name(spec) or system_name(spec)) == name
+
+
+def test_the_folder_of_an_interpreter_stays_only_in_ids(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    for file in (tmp_path / ".venv/bin/python", tmp_path / "shop/server.py"):
+        file.parent.mkdir(parents=True)
+        file.touch(0o755)
+    spec = RunSpec(server="env A=1 .venv/bin/python shop/server.py", client="orders.py")
+    assert (system_name(spec), stable_name(spec)) == ("shop", ".venv")
