@@ -1,6 +1,6 @@
-"""Compares how much a suite tests in its budget, now and at an earlier commit.
+"""Measures how much a suite tests in its budget, optionally beside an earlier commit.
 
-    python -m benchmarks.budget [--target etcd --target redis] [--budget 180] [--against 2a847398]
+    python -m benchmarks.budget [--target etcd --target redis] [--budget 180] [--against COMMIT]
 
 The suites run one after the other, and need an idle machine. Only runs that the suite has stored
 with a verdict count. Of these, only faults that took effect and operations that succeeded count.
@@ -67,23 +67,27 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--target", action="append")
     parser.add_argument("--budget", type=float, default=180, help="In seconds.")
-    parser.add_argument("--against", default="2a847398")
+    parser.add_argument("--against", metavar="COMMIT")
     parser.add_argument("--seed", default="1")
     given = parser.parse_args()
     print(f"{'per minute of budget':20}", *(f"{name:>10}" for name in COLUMNS))
     with TemporaryDirectory() as old:
-        archive = subprocess.check_output(["git", "archive", given.against], cwd=ROOT)
-        subprocess.run(["tar", "-xC", old], input=archive, check=True)
-        subprocess.run([sys.executable, "-m", "compileall", "-q", old], check=False)
+        sources = {"now": ROOT}
+        if given.against:
+            archive = subprocess.check_output(["git", "archive", given.against], cwd=ROOT)
+            subprocess.run(["tar", "-xC", old], input=archive, check=True)
+            subprocess.run([sys.executable, "-m", "compileall", "-q", old], check=False)
+            sources = {given.against: Path(old), **sources}
         for target in given.target or ("etcd", "redis"):
             options, both = (f"--target={target}", "--runtime=netns", f"--seed={given.seed}"), []
-            for name, source in ((given.against, Path(old)), ("now", ROOT)):
+            for name, source in sources.items():
                 figures, outcomes = measure(source, given.budget, *options)
                 both.append(figures)
                 cells = (f"{figure:10,.1f}" for figure in figures)
                 print(f"{target:10}{name:10}", *cells, f" {outcomes}", flush=True)
-            ratios = (f"{new / before:10.2f}" for before, new in zip(*both, strict=True))
-            print(f"{target:10}{'ratio':10}", *ratios, flush=True)
+            if given.against:
+                ratios = (f"{new / before:10.2f}" for before, new in zip(*both, strict=True))
+                print(f"{target:10}{'ratio':10}", *ratios, flush=True)
 
 
 if __name__ == "__main__":
