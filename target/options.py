@@ -5,6 +5,7 @@ from __future__ import annotations
 import argparse
 from collections.abc import Sequence
 from dataclasses import dataclass
+from functools import cache
 from pathlib import Path
 
 from harness.target import VERSION
@@ -61,13 +62,8 @@ def election_timeouts(numbers: Sequence[int], place: int) -> tuple[tuple[int, in
     return (numbers[place], numbers[place]), min(numbers)
 
 
-def parse(arguments: Sequence[str]) -> Options:
-    """Parses the command line of a server.
-
-    Raises:
-        OptionError: an option has a wrong value.
-        SystemExit: argparse has printed an error, the help or the version.
-    """
+@cache  # A simulation parses the options at each start of a node.
+def _parser() -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser(
         prog="python3 -m harness.target.server",
         description="One node of the reference cluster: a key-value store on Raft.",
@@ -95,7 +91,17 @@ def parse(arguments: Sequence[str]) -> Options:
     parser.add_argument("--seed", help="for the election time-outs")
     parser.add_argument("--bug", action="append", default=[], help="name or number, repeatable")
     parser.add_argument("--version", action="version", version=VERSION)
-    given = parser.parse_args(arguments)
+    return parser
+
+
+def parse(arguments: Sequence[str]) -> Options:
+    """Parses the command line of a server.
+
+    Raises:
+        OptionError: an option has a wrong value.
+        SystemExit: argparse has printed an error, the help or the version.
+    """
+    given = _parser().parse_args(arguments)
     peers = _peers(given.peers)
     if given.node not in peers:
         raise OptionError(f"--node {given.node} is not among --peers {given.peers}")

@@ -18,7 +18,7 @@ from collections.abc import (
     Sequence,
 )
 from types import EllipsisType
-from typing import Any, Protocol, Self
+from typing import Any, ClassVar, Protocol, Self
 
 from harness.core.application import Application
 from harness.core.capabilities.threads import ThreadControl
@@ -36,12 +36,17 @@ from harness.core.values import Value
 
 
 class _Traits:
+    _names: ClassVar[list[str]]
+
+    def __init_subclass__(cls) -> None:
+        cls._names = [name for name in vars(cls) if name[0] != "_"]
+
     @classmethod
     def of(cls, plugin: object) -> Self:
         """The traits that an object or a class has now, and the defaults of the others."""
         traits = cls()
-        for name in vars(cls):
-            if name[0] != "_" and hasattr(plugin, name):
+        for name in cls._names:
+            if hasattr(plugin, name):
                 setattr(traits, name, getattr(plugin, name))
         return traits
 

@@ -22,13 +22,19 @@ _IGNORED_PACKAGE = "harness/reports/"
 
 def versions() -> dict[str, str]:
     """The versions of the harness, Python, the kernel and important packages."""
-    named = {
+    return {
         "quorum-harness": __version__,
         "code": "" if skips("") else code(),  # A dry run stores no plan.
         "python": platform.python_version(),
         "kernel": platform.release(),
         "machine": platform.machine(),
+        **_package_versions(),
     }
+
+
+@cache  # A suite prepares hundreds of plans.
+def _package_versions() -> Mapping[str, str]:
+    named = {}
     for package in ("docker", "msgspec"):
         with suppress(PackageNotFoundError):
             named[package] = version(package)

@@ -17,9 +17,15 @@ def sources(*prefixes: str) -> dict[str, bytes]:
     folders["harness"] = Path(roots[0])
     found = {}
     for package, folder in folders.items():
-        for parent, _, files in os.walk(folder):
+        for parent, children, files in os.walk(folder):
             below = package + parent.removeprefix(str(folder)).replace(os.sep, "/")
+            children[:] = (name for name in children if _may_hold(f"{below}/{name}/", prefixes))
             for file in files:
                 if file.endswith(".py") and f"{below}/{file}".startswith(prefixes):
                     found[f"{below}/{file}"] = Path(parent, file).read_bytes()
     return dict(sorted(found.items()))
+
+
+def _may_hold(folder: str, prefixes: tuple[str, ...]) -> bool:
+    is_on_the_way = any(prefix.startswith(folder) for prefix in prefixes)
+    return (is_on_the_way or folder.startswith(prefixes)) and not folder.endswith("/__pycache__/")
