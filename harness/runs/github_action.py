@@ -24,7 +24,6 @@ from pathlib import Path
 
 from harness.core.errors import UsageError
 from harness.core.util.utf8 import restart_in_utf8
-from harness.runs.plan.config import read_suite
 from harness.store.sharing import is_shared
 
 BUDGET = "10m"
@@ -36,6 +35,8 @@ ARTIFACT = "harness-runs"
 
 def settings(env: Mapping[str, str]) -> dict[str, str]:
     """The outputs for one use of the action."""
+    from harness.runs.plan.config import read_suite  # The upload starts sooner without it.
+
     config = os.path.normpath(env["CONFIG"])
     suite = {}
     with suppress(UsageError):  # `harness suite` reports the error.

@@ -15,7 +15,7 @@ from collections import Counter
 from collections.abc import Collection, Iterator, Mapping
 from contextlib import suppress
 from copy import deepcopy
-from functools import cache
+from functools import cache, lru_cache
 from pathlib import Path
 from types import CodeType
 from typing import Any, NamedTuple
@@ -67,11 +67,11 @@ class _Parts(ast.NodeTransformer):
         """The innermost condition that made an expression false."""
         match node:
             case ast.BoolOp(ast.And(), parts):
-                return self.deciding(next(p for p in parts if not self.values[ast.unparse(p)]))
+                return self.deciding(next(p for p in parts if not self.values[_text(p)]))
             case ast.Call(ast.Name("all"), [ast.GeneratorExp(condition)]):
                 return self.deciding(condition)
             case ast.Compare(first, operators, others):
-                sides = [side for side in (first, *others) if ast.unparse(side) in self.values]
+                sides = [side for side in (first, *others) if _text(side) in self.values]
                 return ast.Compare(sides[-2], [operators[len(sides) - 2]], [sides[-1]])
         return node
 
@@ -83,10 +83,10 @@ class _Parts(ast.NodeTransformer):
             case ast.Call(ast.Name("len"), [inner]):
                 node = inner
         with suppress(KeyError, TypeError):
-            value = self.values[ast.unparse(node)]
+            value = self.values[_text(node)]
             if not isinstance(value, bool | Iterator):
                 recorded(value)
-                yield ast.unparse(node), value
+                yield _text(node), value
                 return
         for child in ast.iter_child_nodes(node):
             yield from self.data(child)
@@ -100,11 +100,16 @@ async def explain(error: AssertionError) -> Failure:
     failure = Failure(f"an assertion {place}", message, state=_digest(message))
     with suppress(Exception):  # The source may be missing, and the system may not answer again.
         parts, (found, code) = _Parts(), _compiled("".join(linecache.getlines(file)), line)
-        failure = failure._replace(assertion=f"`assert {ast.unparse(found.test)}` {place}")
+        failure = failure._replace(assertion=f"`assert {_text(found.test)}` {place}")
         holds = eval(code, {**frame.f_globals, **frame.f_locals, "__keep": parts.keep})
         if not (await holds if inspect.iscoroutine(holds) else holds):
             return _with_values(failure, parts, found)
     return failure
+
+
+@lru_cache(maxsize=1024)  # An eventual rule can fail thousands of times.
+def _text(node: ast.AST) -> str:
+    return ast.unparse(node)
 
 
 @cache
@@ -120,9 +125,7 @@ def _with_values(failure: Failure, parts: _Parts, statement: ast.Assert) -> Fail
     data, gap = dict(parts.data(condition)), 0.0
     odd: dict[Value, str] = {}
     if isinstance(condition, ast.Compare):
-        left, right = (
-            parts.values[ast.unparse(s)] for s in (condition.left, *condition.comparators)
-        )
+        left, right = (parts.values[_text(s)] for s in (condition.left, *condition.comparators))
         with suppress(TypeError, ValueError):
             gap = min(1e300, abs(float(left) - float(right)))
         odd = dict(_differences(condition.ops[0], data)) if len(data) == 2 else {}

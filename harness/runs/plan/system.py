@@ -355,6 +355,10 @@ class System(Hosting):
         needed = workload.functions - WorkloadTraits.of(workload).optional
         return sorted(needed - getattr(target, "functions", needed))
 
+    def can_run(self, workload: Workload) -> bool:
+        """Whether the client has all functions that a workload needs."""
+        return not self._lacking(workload, self.target)
+
     def require_functions(self, workload: Workload) -> None:
         """Raises EnvironmentFailure if the client cannot run a workload."""
         if missing := self._lacking(workload, self.target):

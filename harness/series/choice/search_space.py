@@ -140,9 +140,9 @@ class SearchSpace:
                 system = System(replace(self.spec, workload=name))
                 if fits_client(name, system):
                     workload = make_workload(system.spec, system.target)
-                    system.require_functions(workload)
-                    system.checks(workload)
-                    yield name, system
+                    if system.can_run(workload):
+                        system.checks(workload)
+                        yield name, system
 
     def _levels(self) -> list[str]:
         """Leaves out a repeatable read that is not snapshot isolation, as vendors dispute it."""
