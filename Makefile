@@ -14,7 +14,7 @@ COMPUTING := $(PYTEST) --numprocesses 2
 # The tests start thousands of Python processes, which are faster with compiled files.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: run test lint lint-rust rustfmt tests test-slow test-newcomer test-core test-ci test-remote soak-remote museum isolation evidence evidence-servers clean soak soak-parts constraints native wheel repair docs
+.PHONY: run test lint lint-rust rustfmt tests test-slow test-newcomer test-core test-rust test-ci test-remote soak-remote museum isolation evidence evidence-servers clean soak soak-parts constraints native wheel repair docs
 
 run: $(VENV)/.installed
 	$(BIN)/harness run --nemesis partition $(ARGS)
@@ -50,9 +50,15 @@ test-core: $(VENV)/.installed-dev
 	    tests/property tests/unit/agent tests/unit/checker tests/unit/histories $(ARGS)
 
 # Each kind of test keeps two cores busy. Side by side, they would only starve the real nodes.
+# The tests use the core too little to repay its full optimization. The soak tests that build.
+test-ci: export CARGO_PROFILE_RELEASE_OPT_LEVEL := 1
 test-ci:
-	$(MAKE) --no-print-directory --jobs 2 test-newcomer $(VENV)/.installed-dev lint-rust
-	$(MAKE) --no-print-directory test-core test-slow
+	$(MAKE) --no-print-directory --jobs 2 test-newcomer test-rust
+	$(MAKE) --no-print-directory test-slow
+
+# Clippy follows the installation, and uses the macros that this has compiled.
+test-rust: $(VENV)/.installed-dev
+	$(MAKE) --no-print-directory lint-rust test-core
 
 # Tests on SSH machines and on Kubernetes, each in a lab of tests/remote/labs. Needs root, Debian 12
 # and micromamba. `make test-remote LABS=ssh` runs one part. The tests of a lab share its machines,
@@ -145,7 +151,7 @@ rustfmt:
 
 # Clippy compiles the dependencies, so `make test` leaves it out.
 lint-rust: rustfmt
-	$(call cargo_or_skip,clippy,--quiet --locked -- --deny warnings)
+	$(call cargo_or_skip,clippy,--quiet --locked --release -- --deny warnings)
 
 # The compiled core in Rust. Without it everything works, but slower.
 native: $(VENV)/.installed
@@ -235,12 +241,19 @@ constraints:
 	mv build/newest/pins constraints.txt
 	rm -rf build/newest
 
-# The Rust part is compiled while pip installs the rest. pip closes the pipes that MAKEFLAGS names,
+# uv needs a fraction of pip's processor time, but does not read pip's settings. So pip installs the
+# packages if it has its own index, or if uv fails.
+DEV_PACKAGES = --quiet $(CONSTRAINTS:%=--constraint %) --editable '.[dev]'
+WITH_UV = ! $(BIN)/pip config list | grep -q index && \
+    $(BIN)/pip install --quiet $(CONSTRAINTS:%=--constraint %) uv && \
+    $(BIN)/uv pip install --no-cache --python $(BIN)/python $(DEV_PACKAGES)
+
+# The Rust part is compiled during the installation. pip closes the pipes that MAKEFLAGS names,
 # so cargo must not see them. Python compiles the few modules that are used when it imports them.
 $(VENV)/.installed-dev: pyproject.toml constraints.txt | $(BIN)/pip
 	rm -rf $(VENV)/native
 	$(if $(BUILDS_CORE),MAKEFLAGS= $(BIN)/pip wheel --quiet --no-deps --wheel-dir $(VENV)/native ./native &) \
-	    $(BIN)/pip install --quiet --no-compile $(CONSTRAINTS:%=--constraint %) --editable '.[dev]'; \
+	    { $(WITH_UV); } || $(BIN)/pip install --no-compile $(DEV_PACKAGES); \
 	    status=$$?; wait; exit $$status
 	touch $(VENV)/.installed
 	-$(if $(BUILDS_CORE),$(BIN)/pip install --quiet --no-deps --force-reinstall $(VENV)/native/*.whl,@echo "$(NO_CORE)")

@@ -99,3 +99,15 @@ def test_each_test_file_is_in_exactly_one_part_of_the_soak(tmp_path):
     ]
     assert all(parts)
     assert sorted(file for part in parts for file in part) == sorted(files_in(["tests"]))
+
+
+@pytest.mark.parametrize(
+    ("settings", "status", "installers"),
+    [("", 0, ["uv"]), ("", 1, ["uv", "pip"]), ("global.index-url=x", 0, ["pip"])],
+)
+def test_pip_installs_what_uv_cannot(tmp_path, settings, status, installers):
+    fake(tmp_path / "cargo", "exit 1")
+    fake(tmp_path / "bin/pip", f"echo pip $* {settings}")
+    fake(tmp_path / "bin/uv", f"echo uv $*; exit {status}")
+    output = make(tmp_path, "--silent", f"{tmp_path}/.installed-dev")
+    assert re.findall(r"(?m)^(\w+) .*--editable", output) == installers
