@@ -21,6 +21,7 @@ import pytest
 from hypothesis.internal.conjecture import providers
 from xdist.scheduler import LoadScopeScheduling
 
+from harness.privacy.redaction import REMEMBERED
 from tests.support.leftover_processes import none_left
 
 TESTS = Path(__file__).parent
@@ -40,7 +41,7 @@ if PROFILE == "quick":
     # depend on the tests that its process has run before.
     providers.is_local_module_file = lambda _: False
 
-SPREAD = ("tests/systems/",)
+SPREAD = ("tests/systems/", "tests/unit/series/test_explorer.py")
 """The tests of these files are spread over all processes, because they outlast their fixtures."""
 if PROFILE == "soak":
     SPREAD += ("tests/clients/", "tests/faults/", "tests/servers/", "tests/storage/")
@@ -69,6 +70,12 @@ def _no_process_is_left(request: pytest.FixtureRequest) -> Iterator[None]:
     has_real_nodes = any(marks(item) & real for item in request.session.items)
     with nullcontext() if has_real_nodes else none_left():
         yield
+
+
+@pytest.fixture(scope="module", autouse=True)
+def _no_secret_of_other_files() -> None:
+    """Each remembered secret would be searched for in the files of all later runs."""
+    REMEMBERED.clear()
 
 
 @pytest.fixture(scope="module")

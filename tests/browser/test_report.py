@@ -114,9 +114,10 @@ def test_a_history_without_times_counts_events(open_report: Open) -> None:
 @pytest.mark.parametrize("name", ["stale_read", "two_leaders", "inadequate", "environment"])
 def test_accessibility(open_report: Open, name: str, scheme: str) -> None:
     page = open_report(getattr(records, name)(), viewport=WIDE, color_scheme=scheme).page
-    for details in page.locator("details").all():
-        details.evaluate("item => { item.open = true; }")
-    found = Axe().run(page)
+    page.locator("details").evaluate_all("all => all.forEach(item => { item.open = true; })")
+    # The schemes differ only in their colours.
+    rules = {"runOnly": ["color-contrast", "link-in-text-block"]} if scheme == "dark" else {}
+    found = Axe().run(page, options={"resultTypes": ["violations"], **rules})
     assert found.violations_count == 0, found.generate_report()
 
 

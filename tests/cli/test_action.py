@@ -20,7 +20,7 @@ from tests.conftest import unavailable
 
 pytestmark = pytest.mark.slow
 
-SIMULATED = '[target]\nnodes = 3\n[run]\nruntime = "sim"\ntime-limit = "4s"\n'
+SIMULATED = '[target]\nnodes = 3\n[run]\nruntime = "sim"\ntime-limit = "4s"\nrate = 40\n'
 BROKEN = """
 [target]
 nodes = 3

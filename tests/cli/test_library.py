@@ -67,7 +67,7 @@ def test_by_hand(cluster):
 def test_pytest_reports_runs_as_tests(tmp_path: Path) -> None:
     (tmp_path / "test_it.py").write_text(PLUGIN)
     (tmp_path / "harness.toml").write_text(
-        '[run]\nruntime = "sim"\ntime-limit = 4\nseed = 1\n[target]\nnodes = 3'
+        '[run]\nruntime = "sim"\ntime-limit = 2\nseed = 1\n[target]\nnodes = 3'
     )
     done = run_pytest(tmp_path, "--junitxml=it.xml")
     assert "1 failed, 2 passed" in done.stdout

@@ -16,7 +16,7 @@ from tests.support.audit import TOKEN, processes
 
 pytestmark = pytest.mark.slow
 
-QUICK = ("run", "--runtime", "sim", "--nodes", "3", "--time-limit", "8")
+QUICK = ("run", "--runtime", "sim", "--nodes", "3", "--time-limit", "8", "--rate", "50")
 ZOO = ("zoo", "--mix", "faults", "--seeds", "900")
 STALE = (*QUICK, "--nemesis", "partition:leader", "--bug", "local-read-leader")
 
@@ -161,6 +161,6 @@ def test_on_one_core_a_signal_ends_all_runs(
 def test_workers_start_although_the_temporary_folder_has_a_long_path(tmp_path, monkeypatch):
     (folder := tmp_path / ("long" * 30)).mkdir()
     monkeypatch.setenv("TMPDIR", str(folder))
-    options = "--runtime=sim", "--nemesis=none", "--time-limit=2", "--seed=1"
+    options = "--runtime=sim", "--nemesis=none", "--nodes=1", "--time-limit=2", "--seed=1"
     done = harness_process("run", *options, "--test-count=2", "--jobs=2", cwd=tmp_path)
     assert done.returncode == 0, done.stdout + done.stderr

@@ -22,7 +22,7 @@ pytestmark = pytest.mark.slow
 
 STALE = (
     *("run", "--runtime", "sim", "--nemesis", "partition:leader", "--intensity", "brutal"),
-    *("--time-limit", "6", "--bug", "local-read-leader", "--seed", "2"),
+    *("--time-limit", "6", "--bug", "local-read-leader", "--seed", "2", "--rate", "50"),
 )
 """The command line of a run with four faults and a seeded bug.
 

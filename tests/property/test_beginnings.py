@@ -12,7 +12,6 @@ from itertools import chain, combinations
 
 import pytest
 from hypothesis import given
-from hypothesis import strategies as st
 
 from harness.checker import check, parse_model, verify_witness
 from harness.checker.model import State
@@ -20,6 +19,7 @@ from harness.checker.search.engines import present
 from harness.core.operations import History, Operation, Outcome
 from harness.core.verdict import Verdict
 from tests.oracles.fuzz_checker import EXTRA, SUBJECTS, CallGenerator, arbitrary, judge
+from tests.support.properties import randoms
 
 pytestmark = pytest.mark.slow
 
@@ -131,7 +131,7 @@ def difference(
     CASES,
     ids=[f"{place}-{case[0]}" for place, case in enumerate(CASES)],
 )
-@given(rng=st.randoms(use_true_random=False))
+@given(rng=randoms)
 def test_a_possible_initial_state_is_found(
     name: str,
     subject: CallGenerator,

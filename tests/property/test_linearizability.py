@@ -7,7 +7,6 @@ from dataclasses import replace
 
 import pytest
 from hypothesis import assume, given
-from hypothesis import strategies as st
 
 from harness.checker import check, parse_model
 from harness.checker.explain.possible_states import UNCLEAR
@@ -25,14 +24,12 @@ from tests.oracles.fuzz_checker import (
     successors,
     undeclared,
 )
-from tests.support.properties import FEW_EXAMPLES, ONLY_VIOLATIONS
+from tests.support.properties import FEW_EXAMPLES, ONLY_VIOLATIONS, randoms
 
 pytestmark = pytest.mark.slow
 
 ALL = [*SUBJECTS.values(), *EXTRA]
 NAMES = [f"{number}-{subject.model}" for number, subject in enumerate(ALL)]
-
-randoms = st.randoms(use_true_random=False)
 
 
 @pytest.mark.parametrize("subject", ALL, ids=NAMES)

@@ -8,7 +8,6 @@ from dataclasses import replace
 
 import pytest
 from hypothesis import given
-from hypothesis import strategies as st
 
 from harness.checker import parse_model
 from harness.checker.checks.linearizability import judge
@@ -22,13 +21,12 @@ from harness.core.protocols import Limits
 from harness.core.verdict import Verdict
 from tests.oracles.fuzz_checker import EXTRA, SUBJECTS, CallGenerator, arbitrary, undeclared
 from tests.support.pairing import pair
+from tests.support.properties import randoms
 
 pytestmark = pytest.mark.slow
 
 ALL = [*SUBJECTS.values(), *EXTRA]
 NAMES = [f"{number}-{subject.model}" for number, subject in enumerate(ALL)]
-
-randoms = st.randoms(use_true_random=False)
 
 
 def as_events(history: History, rng: random.Random) -> list[Event]:

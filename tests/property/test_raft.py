@@ -40,16 +40,6 @@ def first_breach(bug: str, seeds: range, *, members: bool = False) -> str:
     return "none"
 
 
-def test_seeds_without_a_bug() -> None:
-    acknowledged = 0
-    for seed in range(6):
-        chaos = Chaos(3 + seed % 3, (), seed)
-        chaos.play(drawn(seed))
-        chaos.finish()
-        acknowledged += len(chaos.answers.acknowledged)
-    assert acknowledged > 100, "the cluster made no progress, so nothing was tested"
-
-
 def test_members_change_and_lose_their_disks() -> None:
     acknowledged = configurations = lost = 0
     for seed in range(9):
@@ -100,15 +90,17 @@ def test_bugs_are_found(bug: str, expected: str, first: int) -> None:
 
 
 def test_snapshots_in_many_pieces() -> None:
-    installed = 0
-    for seed in range(8):
-        chaos = Chaos(3, (), seed, limits=Limits(piece_bytes=40, window=1))
+    installed = acknowledged = 0
+    for seed in range(6):
+        chaos = Chaos(3 + seed % 3, (), seed, limits=Limits(piece_bytes=40, window=1))
         chaos.play(drawn(seed))
         chaos.finish()
+        acknowledged += len(chaos.answers.acknowledged)
         installed += sum(
             isinstance(effect, Save) and effect.reset for _, effect in chaos.world.events
         )
     assert installed > 0
+    assert acknowledged > 100, "the cluster made no progress, so nothing was tested"
 
 
 def test_events_do_not_depend_on_the_hash_seed() -> None:

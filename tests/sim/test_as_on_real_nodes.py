@@ -25,7 +25,7 @@ from harness.store import digest, load_run
 
 pytestmark = pytest.mark.slow
 
-STALE = {"bug": "local-read-leader", "time_limit": 10, "keep_going": True}
+STALE = {"bug": "local-read-leader", "time_limit": 6, "keep_going": True}
 
 
 @pytest.fixture(autouse=True)

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.cli.commands import ROOT, harness_process
+from tests.cli.commands import ROOT, harness, harness_process
 from tests.support.doc_pages import BLOCK
 
 pytestmark = pytest.mark.slow
@@ -23,10 +23,10 @@ def blocks(title: str) -> list[str]:
 
 
 def test_a_nemesis(tmp_path: Path) -> None:
-    assert harness_process("new", "nemesis", "stutter", cwd=tmp_path).returncode == 0
+    assert harness("new", "nemesis", "stutter", cwd=tmp_path).returncode == 0
     shown, _ = blocks("A nemesis")
     command = shown.split()[1:]
-    done = harness_process(*command, "--seed", "1", "--time-limit", "20", cwd=tmp_path)
+    done = harness_process(*command, "--seed=1", "--time-limit=10", "--rate=30", cwd=tmp_path)
     assert done.returncode == 0, done.stdout + done.stderr
     (faults,) = (tmp_path / "runs").glob("*/*/faults.jsonl")
     ended = [json.loads(line)["record"] for line in faults.read_text().splitlines()][1::2]

@@ -227,7 +227,8 @@ class FakeNetwork(Faulty):
         so_far = self._counts[link]
         waiting = 0 if self.swallows else so_far.held - so_far.released
         gone = waiting if packets is None else min(packets, waiting)
-        self._counts[link] = replace(so_far, released=so_far.released + gone)
+        if gone:
+            self._counts[link] = replace(so_far, released=so_far.released + gone)
 
     async def let_go(self, link: Link, packets: int | None = None) -> None:
         await self.enter("let_go")

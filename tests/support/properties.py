@@ -1,6 +1,12 @@
 """Settings that several property tests share."""
 
 from hypothesis import HealthCheck, settings
+from hypothesis import strategies as st
+
+from tests.conftest import PROFILE
+
+randoms = st.randoms(use_true_random=PROFILE == "quick")
+"""Seeded generators. Only the soak records each draw, which is slow but lets a failure shrink."""
 
 FEW_EXAMPLES = settings(max_examples=settings().max_examples // 3)
 """For tests whose examples are slow."""

@@ -112,7 +112,8 @@ EVERY: list[tuple[Nemesis, dict[str, Value]]] = [
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("nemesis", "params"), EVERY)
-def test_links_that_do_not_change(nemesis: Nemesis, params: dict[str, Value]) -> None:
+def test_links_that_do_not_change(nemesis: Nemesis, params: dict[str, Value], monkeypatch) -> None:
+    monkeypatch.setattr("harness.nemesis.network.links.LEADER_WAIT_S", 0.3)
     cluster = FakeCluster()
     cluster.network.ignores_requests = True
     done = inject(nemesis, params, cluster)

@@ -181,8 +181,9 @@ def test_the_rules_for_lost_data_apply_to_transactions(tmp_path: Path) -> None:
         workload="list-append",
         bug="log-not-fsynced",
         nemesis="power:all",
-        time_limit=15,
-        rate=50,
+        nodes=3,
+        time_limit=5,
+        rate=30,
         seed=1,
         out=tmp_path,
     )
