@@ -48,14 +48,11 @@ _EXTRAS = (
     "usr/share/zoneinfo/UTC",
 )
 _EXCLUDED = re.compile(
-    r"test|tests|idlelib|tkinter|turtledemo|ensurepip|lib2to3|pydoc_data|config-.*|"
+    r"test|tests|idlelib|tkinter|turtledemo|ensurepip|lib2to3|pydoc_data|config-.*|__pycache__|"
     r"(site|dist)-packages|(_tkinter\.|_test|_ctypes_test\.|_xxtestfuzz\.|xxlimited).*|"
-    r".*\.(opt-\d\.pyc|a|exe|whl)"
+    r".*\.(pyc|a|exe|whl)"
 )
-"""Files and folders of the standard library that nodes do not need.
-
-The compiled modules stay, because each new container would compile them again.
-"""
+"""Files and folders of the standard library that nodes do not need."""
 _ACCOUNTS = {
     "etc/passwd": "root:x:0:0:root:/root:/bin/sh\nnobody:x:65534:65534:nobody:/:/bin/sh\n",
     "etc/group": "root:x:0:\nnogroup:x:65534:\n",

@@ -69,7 +69,7 @@ def test_the_archive_holds_what_a_node_needs(tmp_path: Path) -> None:
     assert f"{library}/asyncio/__init__.py" in entries
     assert str(host_python.interpreter()).lstrip("/") in entries
     assert entries[hostbase.PYTHON.lstrip("/")].issym()
-    assert not [name for name in entries if "site-packages" in name or ".opt-" in name]
+    assert not [name for name in entries if "site-packages" in name or name.endswith(".pyc")]
     # Every user that a node may run as can read the files, and no file belongs to a user of this
     # host.
     assert all(entry.mode & 0o444 == 0o444 for entry in entries.values() if entry.isfile())
