@@ -50,8 +50,6 @@ test-core: $(VENV)/.installed-dev
 	    tests/property tests/unit/agent tests/unit/checker tests/unit/histories $(ARGS)
 
 # Each kind of test keeps two cores busy. Side by side, they would only starve the real nodes.
-# The tests use the core too little to repay its full optimization. The soak tests that build.
-test-ci: export CARGO_PROFILE_RELEASE_OPT_LEVEL := 1
 test-ci:
 	$(MAKE) --no-print-directory --jobs 2 test-newcomer test-rust
 	$(MAKE) --no-print-directory test-slow

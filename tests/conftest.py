@@ -41,7 +41,9 @@ if PROFILE == "quick":
     # depend on the tests that its process has run before.
     providers.is_local_module_file = lambda _: False
 
-SPREAD = ("tests/systems/", "tests/unit/series/test_explorer.py")
+LAST = "tests/sim/test_nemeses.py"
+"""Its many short runs keep all processes busy until the other files have ended."""
+SPREAD = ("tests/systems/", LAST)
 """The tests of these files are spread over all processes, because they outlast their fixtures."""
 if PROFILE == "soak":
     SPREAD += ("tests/clients/", "tests/faults/", "tests/servers/", "tests/storage/")
@@ -136,7 +138,7 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     def rank(item: pytest.Item) -> tuple[bool, ...]:
         names = marks(item)
         is_quicker = "systems" not in names, "docker" not in names, not names & {"systems", "netns"}
-        return *is_quicker, item.path in waiting, "alone" in names
+        return *is_quicker, item.path in waiting, "alone" in names, item.nodeid.startswith(LAST)
 
     items.sort(key=rank)
 
