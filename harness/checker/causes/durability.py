@@ -59,12 +59,13 @@ def crash_that_emptied_all(record: RunRecord, before_ns: float) -> tuple[FaultRe
     Unlike :func:`crashes_that_lost_data`, this needs no final loss, and allows further ones. Later
     writes can hide a loss, and nodes that return one by one can lose new writes for another reason.
     """
-    if any(fault.spans(*DAMAGE) for fault in record.faults):
+    crashes = crashes_of_all(record)
+    if not crashes or any(fault.spans(*DAMAGE) for fault in record.faults):
         return ()
     done = [call for call in record.history.operations if call.outcome is Outcome.OK]
     writes = [call for call in done if call.call.f in ("write", "add", "append")]
     erased = {call.call.key for call in record.history.operations if _may_erase(call)}
-    for restart_ns, fault in crashes_of_all(record):
+    for restart_ns, fault in crashes:
         old: defaultdict[Value, set[Value]] = defaultdict(set)
         for write in (write for write in writes if (write.end or 0) <= restart_ns <= before_ns):
             old[write.call.key].add(written_value(write))

@@ -29,6 +29,7 @@ from harness.core.verdict import Verdict
 from harness.reports.model import build
 from harness.runs.judge.path import judge
 from harness.runs.judge.run_checks import Choices
+from harness.runs.triage.steps import triage
 from tests.support.edn_writer import to_edn
 from tests.support.toolchain import need_native
 from tests.unit.checker.long_histories import long_history
@@ -173,7 +174,8 @@ def long_file(path, *, stale, length=20_000):
 @pytest.mark.parametrize("stale", [False, True])
 def test_a_long_file_gets_its_verdict_from_few_python_objects(tmp_path, stale):
     with patch.object(Columns, "make", autospec=True, side_effect=Columns.make) as make:
-        report = build(judge(long_file(tmp_path / "history.edn", stale=stale), Choices()).record)
+        record = judge(long_file(tmp_path / "history.edn", stale=stale), Choices()).record
+        report = build(triage(record))
     assert report.counts.ok == 20_000
     assert ("read 14990" in report.headline) is stale
     assert bool(report.notes) is stale  # the weaker levels
