@@ -173,8 +173,10 @@ def compare(client: str, folder: Path, seconds: str, more: list[str]) -> tuple[M
     """Measures the harness, and then the commits per CPU second of the bare loop."""
     limit = ["--time-limit", seconds]
     if client == "sql":
-        definitions, transactions = noted_statements(folder, *limit)
-        measured = run_harness(folder, "--sql", os.environ["BENCHMARK_URL"], *limit, *more)
+        # With these reads, a bug of PostgreSQL before 15.20 would end the load.
+        sql = [*limit, "--sql-variety", "no-writing-reads"]
+        definitions, transactions = noted_statements(folder, *sql)
+        measured = run_harness(folder, "--sql", os.environ["BENCHMARK_URL"], *sql, *more)
         new_schema(*definitions)
         return measured, in_threads(Replaying, transactions)
     measured = run_harness(folder, *class_options(client.title()), *limit, *more)
