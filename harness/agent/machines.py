@@ -148,22 +148,25 @@ def server_processes(machine: Machine) -> list[Process]:
         return machine.find()
     here = os.fstat(machine.netns)
 
-    def is_inside(folder: Path) -> bool:
-        there = (folder / "ns/net").stat()
-        return (there.st_dev, there.st_ino) == (here.st_dev, here.st_ino)
+    def is_inside(folder: str) -> bool:  # A run asks very often, and pathlib is slow.
+        return os.path.samestat(os.stat(f"{folder}/ns/net"), here)  # noqa: PTH116
 
-    return [it for it in find_processes(is_inside) if it.pid != machine.init]
+    return [it for it in _scan(is_inside, zombies=False) if it.pid != machine.init]
 
 
 def find_processes(
     chosen: Callable[[Path], bool] = lambda _: True, *, zombies: bool = False
 ) -> list[Process]:
     """The living processes, the oldest first. ``chosen`` gets the folder of each one in /proc."""
+    return _scan(lambda folder: chosen(Path(folder)), zombies=zombies)
+
+
+def _scan(chosen: Callable[[str], bool], *, zombies: bool) -> list[Process]:
     found = []
     for entry in os.scandir("/proc"):
         # A process may end in the meantime, or belong to the kernel.
         with suppress(OSError):
-            if entry.name.isdigit() and chosen(Path(entry.path)):
+            if entry.name.isdigit() and chosen(entry.path):
                 found.append(_read(int(entry.name)))
     living = (it for it in found if zombies or it.state not in "ZX")
     return sorted(living, key=lambda process: (process.started, process.pid))

@@ -8,6 +8,7 @@ import stat
 import time
 from collections.abc import Iterator
 from contextlib import suppress
+from io import FileIO
 from pathlib import Path
 
 from harness.agent.disk.temporary import HOMES
@@ -88,12 +89,16 @@ def written_outside(pid: int, own: Path) -> str:
 
 
 def family(pid: int) -> Iterator[int]:
-    """A process and its descendants."""
+    """A process and its descendants.
+
+    A suite asks several times a second, and each client is a thread. So pathlib is too slow.
+    """
     yield pid
-    for children in Path(f"/proc/{pid}/task").glob("*/children"):
-        with suppress(OSError):
-            for child in children.read_text().split():
-                yield from family(int(child))
+    with suppress(OSError):
+        for thread in os.listdir(f"/proc/{pid}/task"):  # noqa: PTH208
+            with suppress(OSError), FileIO(f"/proc/{pid}/task/{thread}/children") as children:
+                for child in children.readall().split():
+                    yield from family(int(child))
 
 
 def _written(pid: int) -> Iterator[str]:
