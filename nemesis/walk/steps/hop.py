@@ -391,16 +391,33 @@ class _Hopping:
 
     async def _pass_messages(self, ending: Ending) -> int:
         """Delivers as much as the ending allows. Returns the number of messages."""
-        passed = 0
+        passed, receivers = 0, {self._walker.leader} & {*self._nodes}
         for turn in range(ending.rounds + ending.messages):
-            if not (waiting := await self._await_messages(self._until_ns)):
+            answers = await self._await_answers(receivers) if turn < ending.rounds else {}
+            if not (waiting := answers or await self._await_messages(self._until_ns)):
                 break
             if turn >= ending.rounds:
                 waiting = {[*waiting][turn % len(waiting)]: 1}
             passed += sum(waiting.values())
+            receivers = {receiver for _, receiver in waiting}
             await self._deliver(waiting)
-        await self._await_messages(self._walker.now() + ANSWER_NS)
+        await self._await_answers(receivers)
         return passed
+
+    async def _await_answers(self, senders: Collection[str]) -> dict[Link, int]:
+        """The next messages of these nodes, if they come soon.
+
+        Otherwise a heartbeat would use up the round of an answer that waits for a disk.
+        """
+        links = [link for link in self._links & self._inner if link[0] in senders]
+        found: dict[Link, int] = {}
+        until_ns = self._walker.now() + ANSWER_NS
+        while links and self._walker.now() < until_ns:
+            await asyncio.sleep(2 * MOMENT_S)
+            before, found = found, await self._gates.look(links)
+            if found and found == before:
+                break
+        return found
 
     async def _deliver(self, counts: Mapping[Link, int]) -> None:
         await self._gates.order({link: GateOrder(False, count) for link, count in counts.items()})
