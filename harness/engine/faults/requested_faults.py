@@ -14,6 +14,8 @@ from harness.core.nemeses.names import parse_fault
 from harness.core.plan import Plan
 
 POLL_S = 0.1
+ENOUGH_PARTS = 25
+"""A fault with this number of parts has happened, even if it stops no server."""
 
 
 class RequestedFaults:
@@ -55,8 +57,10 @@ class RequestedFaults:
         if fault.id not in self._wholes:
             return fault.ended_ns is None or fault.had_any_effect
         nodes = {*(fault.voters(self._nodes) or self._nodes)}
-        return any(
-            nodes <= {*part.nodes_with(Effect.DOWN)} and self._had_begun(part, at_ns)
+        parts = [
+            part
             for part in self._records.values()
-            if part.resolved.get(PART_OF) == fault.id
-        )
+            if part.resolved.get(PART_OF) == fault.id and self._had_begun(part, at_ns)
+        ]
+        has_stopped_all = any(nodes <= {*part.nodes_with(Effect.DOWN)} for part in parts)
+        return has_stopped_all or len(parts) >= ENOUGH_PARTS

@@ -16,7 +16,7 @@ from harness.core.run import RoleSpan
 from harness.core.units import SECOND
 from harness.core.verdict import IDLE, REMARK, UNJUDGED
 from harness.engine.faults.data_reach import Use, judged
-from harness.engine.faults.requested_faults import RequestedFaults
+from harness.engine.faults.requested_faults import ENOUGH_PARTS, RequestedFaults
 from tests.unit.checker.make import INFO, OK, fault, operation, record
 
 NODES = ("n1", "n2", "n3")
@@ -55,6 +55,14 @@ def test_a_violation_stops_the_load_only_after_a_planned_kill_of_all_nodes():
 def test_a_walk_counts_when_it_has_stopped_all_nodes(down):
     records = {"F0": fault("F0", 1, None), "F0.1": kill("F0.1", down, 5, 9, **{PART_OF: "F0"})}
     assert RequestedFaults(planned("walk", ""), records, {"F0"}).had_begun(10) == (down == NODES)
+
+
+def test_a_walk_that_never_stops_all_nodes_counts_after_many_steps():
+    times = range(1, ENOUGH_PARTS + 1)
+    parts = (kill(f"F0.{at}", ("n1",), at, at + 1, **{PART_OF: "F0"}) for at in times)
+    records = {record.id: record for record in (fault("F0", 1, None), *parts)}
+    requested = RequestedFaults(planned("walk", ""), records, {"F0"})
+    assert requested.had_begun(ENOUGH_PARTS) and not requested.had_begun(ENOUGH_PARTS - 1)
 
 
 @pytest.mark.parametrize(
