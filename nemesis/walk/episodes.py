@@ -70,7 +70,7 @@ FEW_ROUNDS, MORE_ROUNDS = (0, 0, 1, 2), (2, 4, 4, 4, 6)
 """How long a hop continues after its election. A request and its answer are two rounds."""
 ELECTION_ROUNDS = 2, 2, 3, 4
 """Guesses for the length of an election that the walk cannot see."""
-MOST_POINTS = 4, 8, 16
+MOST_POINTS = 8, 8, 16
 """A crash comes within this number of points. A vote has few, and a received snapshot has many."""
 
 Card = TypeVar("Card")
@@ -78,11 +78,11 @@ Move = Literal["keeps", "deposes", "stays", "returns"]
 """The next majority has the leader, lacks it, is the same, or is the one before the last."""
 EndsAfter = Literal["", "opening", "election", "write", "serving", "crash"]
 ENDINGS: Mapping[EndsAfter, tuple[int, int]] = {
-    "": (2, 1),
+    "": (1, 1),
     "opening": (1, 0),
     "election": (4, 3),
     "write": (1, 2),
-    "serving": (2, 0),
+    "serving": (3, 0),
     "crash": (0, 3),
 }
 """The cards for a triple's first hop, without restarts and with them."""
@@ -237,7 +237,7 @@ class Episodes:
             return self._untried_stops[0]
         if self.walker.waking_ns + self.spent_ns[Stop] > RESTARTS_SHARE * self.spent_ns.total():
             return ""
-        return self._one_of(1, STOPS)
+        return self._one_of(1, [self._deal("stops", STOPS)]) or self._one_of(1, STOPS)
 
     def _ingredients(self, extras: Collection[Extra]) -> Ingredients:
         walker, is_slow, uses = self.walker, self._is_slow, self._uses
@@ -249,9 +249,10 @@ class Episodes:
         way = way or self._one_of(RARELY, [ways.PORT] * bool(ports)) or walker.usual_way
         stop = self._stop_way() if "restarts" in extras else ""
         fails_disks = "disk errors" in extras and not {*ways.DISK_ERRORS}.isdisjoint(self.allowed)
-        ends_after = "" if fails_disks else self._ending_kind(stop)
+        has_bridges = "bridges" in extras and bool(walker.usual_way) and not is_slow
+        ends_after = "" if fails_disks or has_bridges else self._ending_kind(stop)
         awaits_answers = ends_after == "serving"
-        pauses = "pauses" in extras or (awaits_answers and uses("pauses", 2, 3))
+        pauses = "pauses" in extras or (awaits_answers and uses("pauses", 4, 5))
         return Ingredients(
             way=way,
             port=self.rng.choice(ports) if way == ways.PORT else 0,
@@ -259,7 +260,7 @@ class Episodes:
             has_laggard=self._chance(OFTEN if has_spares else HARDLY),
             has_stars=walker.gates.exist and not is_slow and uses("stars", 1, 2),
             has_late_messages=walker.gates.exist and (awaits_answers or uses("late", 1, 3)),
-            has_bridges="bridges" in extras and bool(walker.usual_way) and not is_slow,
+            has_bridges=has_bridges,
             pauses_leader=bool(self._one_of(pauses and not is_slow, [ways.PAUSE])),
             floods="floods" in extras or not (walker.most_missed or is_slow),
             overwrites=uses("overwrites", 1, 2),
@@ -310,7 +311,7 @@ class Episodes:
         extras, flooded_ns, self._stalls = self._extras(), self.spent_ns[Flood], 0
         for _ in range(triples):
             yield from self._triple(self._ingredients(extras), until_ns)
-            extras.discard("disk errors")  # One triple has time for each kind.
+            extras -= {"disk errors", "bridges"}  # They need whole hops.
         yield Heal(floods=self.spent_ns[Flood] > flooded_ns and self._has_time_for(Flood))
         if self._stalls and self._has_time_for(Without):
             yield from self._without_each()
@@ -415,7 +416,7 @@ class Episodes:
         if acts and chance(SOMETIMES) and self._has_time_for(Compact, Act):
             is_own = using.action != ways.COMPACT
             yield Act(nodes=place, action=using.action) if is_own else Compact(nodes=place)
-        may_fail = using.fails_disks and walker.is_serving and self._has_time_for(FailDisk)
+        may_fail = using.fails_disks and walker.is_serving
         if may_fail and (error := self._one_of(1, [self._deal("errors", ways.DISK_ERRORS)])):
             yield FailDisk(nodes=place, way=error)
 

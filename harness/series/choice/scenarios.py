@@ -129,7 +129,7 @@ _WALK = Scenario(
 _NETWORK_WALK = replace(
     _WALK,
     faults="walk:network",
-    seconds=45,
+    seconds=40,
     nodes=5,
     datasets=(SMALL,),
     milder=(),
@@ -138,7 +138,7 @@ _NETWORK_WALK = replace(
 )
 _SMALL_NETWORK_WALK = replace(_NETWORK_WALK, nodes=3)
 """Three nodes reach each order of leaders sooner, but some orders need five."""
-_CLUSTER_STATES = Scenario("crash:every", 75, LOSSES, datasets=LARGE_FIRST, shortest_s=45)
+_CLUSTER_STATES = Scenario("crash:every", 70, LOSSES, datasets=LARGE_FIRST, shortest_s=45)
 """Large data comes first, because only then are keys deleted, which a compaction can remove."""
 _COPIES = Scenario("crash:copies", 10, (*PLAIN_LOSSES, *READS), datasets=(SMALL,))
 """It takes only seconds, and tests the cause of a loss that a walk could only guess."""
@@ -161,12 +161,12 @@ _CLUSTER_SCENARIOS = (
 )
 
 CLUSTER = (
-    Group("walk", 28, (_WALK,)),
+    Group("walk", 33, (_WALK,)),
     Group("copies", 1, (_COPIES,), least_budget_s=120, is_urgent=True),
-    Group("small network walk", 20, (_SMALL_NETWORK_WALK,)),
-    Group("network walk", 19, (_NETWORK_WALK,)),
-    Group("cluster states", 18, (_CLUSTER_STATES,), least_budget_s=120),
-    Group("cluster", 7, _CLUSTER_SCENARIOS),
+    Group("small network walk", 19, (_SMALL_NETWORK_WALK,)),
+    Group("network walk", 17, (_NETWORK_WALK,)),
+    Group("cluster states", 17, (_CLUSTER_STATES,), least_budget_s=120),
+    Group("cluster", 6, _CLUSTER_SCENARIOS),
     Group("states", 4, (STATES,)),
     Group("single node", 3, (_POWER, _RESTARTS, _LOST_SYNC, _SLOW_READERS, _IO_ERROR)),
 )
