@@ -258,7 +258,7 @@ class Episodes:
             port=self.rng.choice(ports) if way == ways.PORT else 0,
             ends_after=ends_after,
             has_laggard=self._chance(OFTEN if has_spares else HARDLY),
-            has_stars=walker.gates.exist and not is_slow and uses("stars", 1, 2),
+            has_stars=walker.gates.exist and not is_slow and uses("stars", 2, 3),
             has_late_messages=walker.gates.exist and (awaits_answers or uses("late", 1, 3)),
             has_bridges=has_bridges,
             pauses_leader=bool(self._one_of(pauses and not is_slow, [ways.PAUSE])),
