@@ -200,9 +200,12 @@ class Episodes:
         self.walker.note_once(means, f"The walk leaves out {means}: {reasons[-1]}.")
         return False
 
+    def _usable(self, wanted: Sequence[str]) -> list[str]:
+        return [way for way in wanted if way in self.allowed and self._works(way)]
+
     def _one_of(self, share: float, wanted: Sequence[str], actions: Sequence[str] = ()) -> str:
         """With this chance, one of the wanted ways that are possible, or one of the actions."""
-        usable = [*filter(self._works, [*(way for way in wanted if way in self.allowed), *actions])]
+        usable = [*self._usable(wanted), *filter(self._works, actions)]
         return self.rng.choice(usable) if usable and self._chance(share) else ""
 
     def _extras(self) -> set[Extra]:
@@ -275,8 +278,11 @@ class Episodes:
     def _on_healed_cluster(self) -> Iterator[Step]:
         """Perhaps moves the leader, or replaces a member or its disk."""
         walker, nodes = self.walker, (self.rng.randrange(len(self.walker.order)),)
-        way = self._one_of(OFTEN, [*ways.CHANGES, ways.EMPTY, ways.TRANSFER])
-        if not (way and self._has_time_for(Remove, Add, EmptyDisk, Transfer)):
+        usable = self._usable([*ways.CHANGES, ways.EMPTY, ways.TRANSFER])
+        way = min(usable, key=walker.tries.__getitem__, default="")
+        if self._untried_stops or not (
+            way and self._has_time_for(Remove, Add, EmptyDisk, Transfer)
+        ):
             return
         if way == ways.TRANSFER:
             yield Transfer(nodes=nodes)
@@ -287,9 +293,9 @@ class Episodes:
             yield Add(hops=self._during_change()) if walker.removal else Heal()
 
     def _removal(self, nodes: tuple[int, ...], way: str) -> Remove:
-        """Mostly two followers are to leave, and then form a majority without the leader."""
+        """Each second time, two followers are to leave, and then form a majority of their own."""
         hops, count = self._during_change(), len(self.walker.order)
-        if not (hops and way == ways.REMOVE and self._chance(OFTEN)):
+        if not (hops and way == ways.REMOVE and self.walker.tries[way] % 2 == 0):
             return Remove(nodes=nodes, way=way, hops=hops)
         rivals = self.rng.sample(range(1, count), majority(count))
         hop = Hop(nodes=tuple(sorted(rivals)), way=self.walker.usual_way, tail=1)
@@ -302,7 +308,7 @@ class Episodes:
             walker.leader and walker.usual_way and not (operator and operator.lacks(MEMBERS))
         )
         using, size = self._ingredients(()), majority(len(walker.order))
-        count = self.rng.choice((0, 1, 1, 2)) if is_possible else 0
+        count = self.rng.choice((1, 1, 2)) if is_possible and not self._chance(RARELY) else 0
         outlines = self._outlines(using)[:count]
         hops = (self._hop(using, self.rng.sample(walker.order, size), hop) for hop in outlines)
         return tuple(hop.but(limit_ms=min(hop.limit_ms, CHANGE_HOP_MS)) for hop in hops)

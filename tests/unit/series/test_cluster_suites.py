@@ -86,8 +86,8 @@ def test_a_minute_has_a_whole_walk_and_no_search_that_could_not_end(explorer):
 
 
 def test_a_long_run_is_shortened_to_the_rest_of_the_budget(explorer):
-    made = [*turns(explorer(), budget_s=160, overhead_s=20)]
-    assert [turn.spec.time_limit_s for turn in made] == [40, 10, 42]
+    made = [*turns(explorer(), budget_s=150, overhead_s=20)]
+    assert [turn.spec.time_limit_s for turn in made] == [40, 10, 33]
 
 
 @pytest.mark.parametrize(
