@@ -4,7 +4,8 @@ Consensus is safe because two majorities share a node, and this node remembers. 
 share only one node, no other node can repair its mistake before a client sees it. Each step is
 recorded as a fault of its own, so all checks apply as usual.
 
-- ``episodes``: draws the steps. ``old_steps`` translates those that version 0.5.0 has stored.
+- ``episodes``: draws the steps, with ``triples`` of hops, their ``ingredients`` and a ``dealer``.
+- ``old_steps``: translates the steps that version 0.5.0 has stored.
 - ``steps``: one class for each kind of step.
 - ``walker``: the state that the steps share, with the ``links`` and the waits of ``conditions``.
 - ``fault``: takes the steps, and proves their effect.

@@ -22,7 +22,8 @@ from harness.core.walks import SITUATION, STORY, TALLY
 from harness.nemesis.disk import disks_of
 from harness.nemesis.faults import having
 from harness.nemesis.network.ports import used_ports
-from harness.nemesis.walk.episodes import REFUSALS, Episodes
+from harness.nemesis.walk.dealer import REFUSALS, Dealer
+from harness.nemesis.walk.episodes import Episodes
 from harness.nemesis.walk.old_steps import BRIDGE, Translation, read_old_steps
 from harness.nemesis.walk.snapshot_advice import snapshot_advice
 from harness.nemesis.walk.steps import Heal, Step, read_steps, stored_steps
@@ -107,7 +108,8 @@ class WalkFault:
         ways = [way for way in self.ways if has_disks or way not in (*NEED_DISKS, EMPTY)]
         if STALL in ways and not isinstance(disks_of(walker.context), CountsPoints):
             ways.remove(STALL)
-        return Episodes(Random(self.seed), walker, ways, ports, self._spent_ns).steps(until_ns)
+        dealer = Dealer(Random(self.seed), walker, ways, ports, self._spent_ns)
+        return Episodes(dealer).steps(until_ns)
 
     async def _take(self, walker: Walker, step: Step) -> None:
         if max(step.nodes, default=0) >= len(walker.order) or not step.is_possible(walker):

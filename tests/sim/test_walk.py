@@ -12,7 +12,7 @@ from harness.core.operations import Outcome
 from harness.core.verdict import ExitCode
 from harness.core.walks import LIKE, story_of, tallies_of
 from harness.debug.shrink.walk_plans import steps_in
-from harness.nemesis.walk import LEFT_OUT, Walk, episodes
+from harness.nemesis.walk import LEFT_OUT, Walk, dealer, ingredients, triples
 from harness.nemesis.walk.steps import (
     Add,
     Bridge,
@@ -259,6 +259,16 @@ def test_few_steps_show_a_bug_in_the_history(tmp_path, bug, steps):
     assert seen_by_clients(tmp_path, "", steps) is ExitCode.VALID
 
 
+@pytest.mark.parametrize(
+    ("bug", "cut"), [("commit-earlier-term", "election"), ("read-joins-round", "serving")]
+)
+def test_drawn_triples_show_what_became_of_unfinished_work(tmp_path, monkeypatch, bug, cut):
+    monkeypatch.setattr(ingredients, "ENDINGS", {cut: (1, 1)})
+    options = {"nemesis": "walk:network", "workload": "append", "recovery_timeout": 3}
+    plan = replace(planned(bug=[bug], time_limit=20, **options), checkers=("linearizable",))
+    assert run_quietly(prepare_again(plan), tmp_path).ending.exit_code is ExitCode.VIOLATION
+
+
 def test_an_answer_that_is_lost_does_no_harm(tmp_path):
     steps = [*LATE_ANSWER[:-1], hop(0, 1)]
     assert seen_by_clients(tmp_path, "read-joins-round", steps) is ExitCode.VALID
@@ -356,8 +366,9 @@ def test_a_refused_action_is_left_out(tmp_path, monkeypatch):
         raise OSError("not now")
 
     monkeypatch.setattr(RaftTarget, "compact", refuse)
-    monkeypatch.setattr(episodes, "TIME_SHARE", 1)
-    monkeypatch.setattr(episodes, "SOMETIMES", 1)
+    monkeypatch.setattr(dealer, "TIME_SHARE", 1)
+    monkeypatch.setattr(ingredients, "RARELY", 1)
+    monkeypatch.setattr(triples, "SOMETIMES", 1)
     monkeypatch.setitem(LEFT_OUT, "network", WAYS.keys() - {"hold", "compact"})
     record = walked(tmp_path, nemesis="walk:network", time_limit=20)
     assert [part.resolved[LIKE] for part in parts(record)].count("snapshot") == 2

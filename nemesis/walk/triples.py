@@ -1,0 +1,259 @@
+"""Draws hops in triples, and the steps between them.
+
+The first hop is cut short, so a leader leaves unfinished work. In the second, a majority without
+this leader takes over. The third shows what has become of the work.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Sequence
+from dataclasses import dataclass, field
+from itertools import permutations
+from typing import Literal, NamedTuple
+
+from harness.nemesis.selectors import majority
+from harness.nemesis.walk import ways
+from harness.nemesis.walk.dealer import HARDLY, OFTEN, RARELY, SOMETIMES, Dealer
+from harness.nemesis.walk.ingredients import (
+    STOPS,
+    EndsAfter,
+    Ingredients,
+)
+from harness.nemesis.walk.steps import (
+    Act,
+    Bridge,
+    Compact,
+    Crash,
+    Ending,
+    FailDisk,
+    Flood,
+    Hop,
+    Late,
+    Step,
+    Stop,
+)
+from harness.nemesis.walk.walker import Walker
+
+FEWEST_HOPS = 4
+"""A walk makes these even if its time is over."""
+CANDIDATES = 30
+"""The next majority is the best of this number of random ones."""
+PATIENCE, LEAST_PATIENCE_S = 2.5, 1.0
+"""A hop waits this many times as long as slow majorities have taken, but at least this time."""
+SHORT_TAILS, LONG_TAILS = (0, 0, 1, 1, 3), (3, 6, 6, 6, 10, 20)
+"""Only a triple's first hop gets a long one. Otherwise all logs grow alike, and are compacted."""
+FEW_ROUNDS, MORE_ROUNDS = (0, 0, 1, 2), (2, 4, 4, 4, 6)
+"""How long a hop continues after its election. A request and its answer are two rounds."""
+ELECTION_ROUNDS = 2, 2, 3, 4
+"""Guesses for the length of an election that the walk cannot see."""
+MOST_POINTS = 8, 8, 16
+"""A crash comes within this number of points. A vote has few, and a received snapshot has many."""
+
+Move = Literal["keeps", "deposes", "stays", "returns"]
+"""The next majority has the leader, lacks it, is the same, or is the one before the last."""
+
+
+class Outline(NamedTuple):
+    """A hop whose nodes are not chosen yet."""
+
+    move: Move
+    tail: int = 0
+    ending: Ending | None = None
+    crashes: bool = False
+
+
+@dataclass(slots=True)
+class Triples:
+    """Chooses each step when the last one has ended. It only reads the state of the ``walker``.
+
+    Attributes:
+        stalls: the number of whole hops in this episode whose majority did not serve.
+    """
+
+    dealer: Dealer
+    walker: Walker
+    stalls: int = 0
+    _leaders: list[str] = field(default_factory=list)
+
+    def steps(self, using: Ingredients, until_ns: int) -> Iterator[Step]:
+        walker = self.walker
+        if walker.is_healed and (using.stop or using.floods):  # Both matter more if a node lags.
+            yield self.hop(using, self._next_majority(using, "keeps", ""), Outline("keeps"))
+        followers = [node for node in walker.majority if node != walker.leader]
+        laggard, earlier = self.dealer.rng.choice(followers) * using.has_laggard, walker.majority
+        for outline in self.outlines(using):
+            if (walker.now() >= until_ns or self.stalls >= 2) and walker.tally.hops >= FEWEST_HOPS:
+                return
+            self._leaders.append(walker.leader)
+            known = {"returns": earlier, "stays": walker.majority}.get(outline.move)
+            nodes = known or self._next_majority(using, outline.move, laggard)
+            earlier = walker.majority
+            yield from self._between_hops(using, nodes)
+            yield from self._restart(using, nodes, outline)
+            yield from self._before_hop(using, nodes)
+            yield self.hop(using, nodes, outline)
+            self.stalls += not (outline.crashes or outline.ending or walker.is_serving)
+
+    def outlines(self, using: Ingredients) -> Sequence[Outline]:
+        dealer = self.dealer
+        after, restarts = using.ends_after, using.stop in ways.ENDS
+        moves: list[Move] = ["deposes"]
+        if after not in ("election", "opening"):
+            moves.append("keeps")
+        if restarts and after != "write":
+            moves += ("deposes", "stays")
+        move = dealer.deal(f"moves {after} {restarts}", moves)
+        first, second = self._endings(after, restarts=restarts)
+        has_long_tail = dealer.chance(RARELY if restarts or move == "keeps" else 1 - HARDLY)
+        tail = self._tail(LONG_TAILS) if has_long_tail else 1
+        # A leader that has crashed in its majority first gets the chance to continue there.
+        resumes = after == "crash" and move == "stays"
+        returns = after == "serving" or dealer.uses("returns", 1, 3)
+        return (
+            Outline(move, 0 if resumes else tail, first, crashes=after == "crash"),
+            Outline("stays" if resumes else "deposes", self._tail(SHORT_TAILS), second),
+            Outline("returns" if returns and not resumes else "deposes"),
+        )
+
+    def _endings(self, after: EndsAfter, *, restarts: bool) -> tuple[Ending | None, Ending | None]:
+        """Those of the first two hops. Often two new leaders in a row leave unfinished work."""
+        dealer = self.dealer
+        rng = dealer.rng
+        if not after or after == "crash":
+            return None, None
+        if after == "serving":
+            return Ending(after, rng.choice((1, 1, 1, 2))), None
+        if after == "write":
+            return Ending(after), None
+        if after == "opening" and dealer.chance(SOMETIMES):
+            few, more = sorted(rng.sample(range(1, 4 * len(self.walker.order)), 2))
+            return Ending(after, messages=few), Ending(after, messages=more)
+        election = rng.choice(ELECTION_ROUNDS) if after == "opening" else 0
+        if dealer.chance(OFTEN if restarts else RARELY):
+            return Ending(after, election + dealer.deal("few rounds", FEW_ROUNDS)), None
+        return Ending(after, election), Ending(after, election + dealer.deal("rounds", MORE_ROUNDS))
+
+    def _next_majority(self, using: Ingredients, move: Move, laggard: str) -> Sequence[str]:
+        """Mostly one that shares few nodes with the last one, and among them any that crashed."""
+        walker, dealer = self.walker, self.dealer
+        crashed = walker.stopped.keys() & {*walker.majority}
+        is_far, keeps_needed = not dealer.chance(RARELY), not dealer.chance(RARELY)
+
+        def rank(nodes: Sequence[str]) -> tuple[float, ...]:
+            shared = len({*nodes} & {*walker.majority})
+            return (
+                keeps_needed and not {*walker.tally.needed} <= {*nodes},
+                shared == len(walker.majority),
+                not crashed <= {*nodes},
+                laggard in nodes,
+                (walker.leader in nodes) == (move == "deposes"),
+                shared * is_far,
+                using.has_stars and not self._former_leaders({*nodes} & {*walker.majority}),
+                dealer.rng.random(),
+            )
+
+        size = majority(len(walker.order))
+        return min((dealer.rng.sample(walker.order, size) for _ in range(CANDIDATES)), key=rank)
+
+    def _former_leaders(self, nodes: Collection[str]) -> list[str]:
+        return [node for node in self._leaders[-len(self.walker.order) :] if node in nodes]
+
+    def _shared(self, nodes: Sequence[str]) -> str:
+        return self.dealer.rng.choice(
+            [node for node in nodes if node in self.walker.majority] or nodes
+        )
+
+    def _between_hops(self, using: Ingredients, nodes: Sequence[str]) -> Iterator[Step]:
+        dealer = self.dealer
+        walker, chance = self.walker, dealer.chance
+        place = walker.places_of([self._shared(nodes)])
+        if using.floods and not walker.is_healed and chance(OFTEN) and dealer.has_time_for(Flood):
+            yield Flood()
+        acts = using.action and dealer.works(using.action)
+        if acts and chance(SOMETIMES) and dealer.has_time_for(Compact, Act):
+            is_own = using.action != ways.COMPACT
+            yield Act(nodes=place, action=using.action) if is_own else Compact(nodes=place)
+        may_fail = using.fails_disks and walker.is_serving
+        if may_fail and (error := dealer.one_of(1, [dealer.deal("errors", ways.DISK_ERRORS)])):
+            yield FailDisk(nodes=place, way=error)
+
+    def _restart(self, using: Ingredients, nodes: Sequence[str], hop: Outline) -> Iterator[Step]:
+        """Restarts take long, so most of them hit a shared node that was just interrupted."""
+        walker, dealer = self.walker, self.dealer
+        if walker.failing and (way := dealer.one_of(1 - RARELY, STOPS)):
+            yield Stop(nodes=walker.places_of([walker.failing]), way=way)
+        if not using.stop or hop.crashes or walker.stopped.keys() & {*nodes}:
+            return
+        if hop.move == "stays":
+            victims = [walker.writer]
+        elif walker.is_serving and not dealer.chance(RARELY if using.ends_after else OFTEN):
+            return
+        elif dealer.chance(SOMETIMES if walker.is_serving else RARELY):
+            victims = dealer.rng.choice(([walker.writer], walker.majority, walker.order))
+        else:
+            victims = [self._shared(nodes)]
+        writes = self._tail(SHORT_TAILS) if walker.is_serving else 0
+        yield Stop(nodes=walker.places_of(victims), way=using.stop, writes=writes)
+
+    def _before_hop(self, using: Ingredients, nodes: Sequence[str]) -> Iterator[Step]:
+        """What happens while a leader that will be left out still leads."""
+        walker, dealer = self.walker, self.dealer
+        if walker.leader in nodes:
+            return
+        if using.has_bridges and dealer.chance(OFTEN):
+            shared = walker.places_of({*nodes} & {*walker.majority})
+            length_ms = round(1000 * dealer.failover_s * dealer.rng.uniform(0.5, 1.5))
+            yield Bridge(nodes=shared, way=walker.usual_way, length_ms=length_ms)
+        if using.pauses_leader and walker.leader not in ("", *nodes) and dealer.chance(OFTEN):
+            yield Stop(nodes=walker.places_of([walker.leader]), way=ways.PAUSE)
+
+    def hop(self, using: Ingredients, nodes: Sequence[str], outline: Outline) -> Hop:
+        dealer = self.dealer
+        walker, chance, rng = self.walker, dealer.chance, dealer.rng
+        places = walker.places_of(nodes)
+        # After a write, a correct system lets only a shared node win.
+        shared = [node for node in nodes if node in walker.majority]
+        likely = shared if walker.is_serving else self._former_leaders(nodes) or shared
+        has_centre = using.has_stars and not outline.crashes
+        if len(nodes) == 2:  # The shared node needs no help, and a leader needs no election.
+            has_centre &= outline.move == "deposes" and using.ends_after in ("", "write")
+            has_centre &= walker.leader not in nodes and not outline.ending
+            likely = [node for node in nodes if node not in shared]
+        centre = rng.choice(likely if likely and chance(OFTEN) else nodes)
+        links = permutations(places, 2) if using.has_late_messages else ()
+        if outline.move == "returns":
+            late = tuple(Late(*link) for link in links)
+        else:
+            late = tuple(self._late(*link) for link in links if chance(OFTEN))
+        waits_s = sorted(walker.waits_s) or [0]
+        slow_s = max(dealer.failover_s, waits_s[len(waits_s) * 9 // 10])
+        return Hop(
+            nodes=places,
+            way=using.way,
+            port=using.port,
+            centre=walker.order.index(centre) if has_centre else None,
+            tail=outline.tail,
+            late=late,
+            writes=rng.choice((1, 1, 1, 1, 5) if using.ends_after else (0, 1, 1, 1, 5)),
+            ending=outline.ending,
+            crash=self._crash(using.stop, nodes) if outline.crashes else None,
+            overwrites=using.overwrites,
+            is_busy=using.is_busy,
+            limit_ms=round(1000 * max(LEAST_PATIENCE_S, PATIENCE * slow_s)),
+        )
+
+    def _tail(self, lengths: Sequence[int]) -> int:
+        length = self.dealer.rng.choice(lengths)
+        return min(length, 1) if self.dealer.is_slow else length
+
+    def _crash(self, way: str, nodes: Sequence[str]) -> Crash:
+        """Hits a node that has just joined, because a catch-up has many steps. Else the leader."""
+        walker, rng = self.walker, self.dealer.rng
+        joining = [node for node in nodes if node not in walker.majority]
+        node = rng.choice(joining or [node for node in nodes if node == walker.leader] or nodes)
+        return Crash(walker.order.index(node), way, rng.randint(1, rng.choice(MOST_POINTS)))
+
+    def _late(self, sender: int, receiver: int) -> Late:
+        every = Late(sender, receiver)
+        few = Late(sender, receiver, self.dealer.rng.randint(1, 3), "lost")
+        return self.dealer.rng.choice((every, every, few, Late(sender, receiver, 0, "overtaken")))
