@@ -35,12 +35,10 @@ ENDINGS: Mapping[EndsAfter, tuple[int, int]] = {
 }
 """The cards for a triple's first hop, without restarts and with them."""
 Extra = Literal["restarts", "pauses", "bridges", "floods", "disk errors", "load"]
-EXTRAS: Sequence[Collection[Extra]] = (
-    *[()] * 6,
-    *[("bridges",), ("floods",)] * 2,
-    *[("pauses",), ("disk errors",), ("load",)],
-)
+EXTRAS: Sequence[Extra] = "bridges", "floods", "bridges", "floods", "pauses", "disk errors", "load"
 """These undo what other ingredients build up, so most episodes have at most one, and restarts."""
+BLANKS = 6
+"""The number of further cards, for episodes without an extra."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -77,9 +75,10 @@ def draw_extras(dealer: Dealer) -> set[Extra]:
         return {"restarts", "floods"}
     if dealer.untried_stops:
         return {"restarts", "disk errors"}
-    dealt = dealer.deal("extras", EXTRAS)
+    card = dealer.deal("extras", [*[None] * BLANKS, *EXTRAS])
+    dealt: set[Extra] = {card} if card else set()
     if dealer.uses("restarts", 5, 6):
-        dealt = (*dealt, "restarts")
+        dealt.add("restarts")
     return {*dealt, *(extra for extra in get_args(Extra) if dealer.chance(HARDLY))}
 
 

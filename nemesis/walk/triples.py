@@ -166,7 +166,7 @@ class Triples:
     def _between_hops(self, using: Ingredients, nodes: Sequence[str]) -> Iterator[Step]:
         dealer = self.dealer
         walker, chance = self.walker, dealer.chance
-        place = walker.places_of([self._shared(nodes)])
+        place = (walker.order.index(self._shared(nodes)),)
         if using.floods and not walker.is_healed and chance(OFTEN) and dealer.has_time_for(Flood):
             yield Flood()
         acts = using.action and dealer.works(using.action)
