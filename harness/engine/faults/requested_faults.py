@@ -51,7 +51,7 @@ class RequestedFaults:
             await asyncio.sleep(POLL_S)
 
     def _had_begun(self, fault: FaultRecord, at_ns: int) -> bool:
-        """A fault with parts has no effect itself. It counts when it has stopped all servers."""
+        """A fault with parts counts after many of them, or when it has stopped all servers."""
         if fault.began_ns is None or fault.began_ns > at_ns:
             return False
         if fault.id not in self._wholes:
