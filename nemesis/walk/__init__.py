@@ -6,7 +6,7 @@ recorded as a fault of its own, so all checks apply as usual.
 
 - ``episodes``: draws the steps, with ``triples`` of hops, their ``ingredients`` and a ``dealer``.
 - ``old_steps``: translates the steps that version 0.5.0 has stored.
-- ``steps``: one class for each kind of step.
+- ``steps``: one class for each kind of step. A hop has a ``delivery`` of its messages.
 - ``walker``: the state that the steps share, with the ``links`` and the waits of ``conditions``.
 - ``fault``: takes the steps, and proves their effect.
 """

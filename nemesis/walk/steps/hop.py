@@ -3,26 +3,23 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from functools import partial
 from typing import Literal, NamedTuple, Self, cast
 
 from harness.core.cluster import Link
 from harness.core.cluster.disks import CountsPoints
-from harness.core.cluster.network import GateOrder
 from harness.core.observations import is_acknowledged
 from harness.core.units import MILLISECOND, SECOND
 from harness.nemesis.disk import disks_of
 from harness.nemesis.network.shapes import across, between
 from harness.nemesis.selectors import majority
 from harness.nemesis.walk.conditions import ASK_S, MOMENT_S, WAITING_S
-from harness.nemesis.walk.links import ANSWER_NS, OPEN, OneSidedLink
+from harness.nemesis.walk.delivery import Delivery
+from harness.nemesis.walk.links import ANSWER_NS
 from harness.nemesis.walk.steps.base import Place, Step
 from harness.nemesis.walk.walker import Walker, listed
 from harness.nemesis.walk.ways import HOLD, KILL, RESET, STALL
-
-STAR_SHARE = 0.4
-"""After this share of its time, a hop opens the other links, because its centre cannot win."""
 
 
 class Late(NamedTuple):
@@ -146,23 +143,16 @@ class _Hopping:
         self._calls = walker.conditions
         self._nodes = walker.nodes_at(hop.nodes)
         self._others = [node for node in walker.order if node not in self._nodes]
-        self._inner = between(self._nodes, self._nodes)
         self._ending = hop.ending if walker.gates.exist else None
-        self._was_open, self._last_majority = walker.gates.opened, walker.majority
-        self._links: set[Link] = set()
-        """The links that this hop has connected."""
-        self._overtaken: list[Link] = []
-        self._one_sided: OneSidedLink | None = None
-        self._began_ns = self._opened_ns = walker.now()
-        self._limit_ns = hop.limit_ms * MILLISECOND or walker.tally.patience_ns
-
-    @property
-    def _until_ns(self) -> int:
-        return self._opened_ns + self._limit_ns
-
-    @property
-    def _star_until_ns(self) -> int:
-        return self._opened_ns + round(STAR_SHARE * self._limit_ns)
+        self._last_majority = walker.majority
+        names = dict(enumerate(walker.order))
+        fates = {
+            (names[late.sender], names[late.receiver]): (late.delivers, late.rest)
+            for late in hop.late
+            if late.sender in names and late.receiver in names
+        }
+        limit_ns = hop.limit_ms * MILLISECOND or walker.tally.patience_ns
+        self._links = Delivery(walker, self._nodes, fates, limit_ns)
 
     async def run(self) -> None:
         hop, walker, ending = self._hop, self._walker, self._ending
@@ -175,18 +165,18 @@ class _Hopping:
         if self._others and (hop.port or hop.way == RESET):
             how = f"only at port {hop.port}" if hop.port else "with resets"
             walker.say(f"The links to {listed(self._others)} were cut {how}.")
-        self._opened_ns = walker.now()
+        self._links.restart_timer()
         if hop.crash and hop.crash.node in hop.nodes:
             await self._run_into(hop.crash)
             return
         is_stepwise = ending is not None and ending.after != "serving"
         links = self._outer_links() | self._favour_centre()
-        await self._connect(links, is_stepwise=is_stepwise or bool(self._one_sided))
+        await self._links.connect(links, is_stepwise=is_stepwise or bool(self._links.one_sided))
         if ending and is_stepwise:
             await self._cut_short(ending)
         elif await self._serve() and ending:
             await self._gates.close()
-            self._opened_ns = walker.now()
+            self._links.restart_timer()
             self._calls.read([walker.writer])
             self._calls.write(walker.writer)
             await self._cut_short(ending)
@@ -210,48 +200,22 @@ class _Hopping:
         """Returns the links between the nodes that are connected first."""
         hop, walker = self._hop, self._walker
         if hop.centre is None or hop.centre not in hop.nodes or not self._gates.exist:
-            return self._inner
-        centre = walker.order[hop.centre]
-        rest = [node for node in self._nodes if node != centre]
-        if len(rest) == 1:
-            self._one_sided = OneSidedLink((centre, rest[0]), self._gates, walker.now)
-            walker.say(f"{rest[0]} could only answer {centre}.")
-        elif rest:
-            walker.say(f"{listed(rest)} reached only {centre}.")
-        return frozenset(link for link in self._inner if centre in link)
-
-    async def _connect(self, links: Collection[Link], *, is_stepwise: bool) -> None:
-        """Decides about the old messages of links. If ``is_stepwise``, new ones still wait."""
-        place = self._walker.order.index
-        fates = {(late.sender, late.receiver): late[2:] for late in self._hop.late}
-        orders, arriving = {}, []
-        for link in sorted({*links} - self._links):
-            order = GateOrder(not (is_stepwise and link in self._inner))
-            if link not in self._was_open:
-                fate = fates.get((place(link[0]), place(link[1])), (0, "lost"))
-                order = GateOrder(order.is_open, *fate)
-                if self._gates.waiting.get(link) and link in self._inner:
-                    arriving += [link] * (order.delivers > 0 or order.rest == "kept")
-                    self._overtaken += [link] * (order.rest == "overtaken")
-            orders[link] = order
-        self._links.update(links)
-        await self._gates.order(orders)
-        if arriving:
-            self._walker.say(f"Old messages arrived {_routes(arriving)}.")
+            return self._links.inner
+        return self._links.favour(walker.order[hop.centre])
 
     async def _serve(self) -> bool:
         """Waits for a read, which leaves the logs as they are, and then for the writes."""
         hop, walker, calls, nodes = self._hop, self._walker, self._calls, self._nodes
         led, server = walker.leader, ""
-        if self._one_sided:
-            await self._await_centre()
-        if not self._links >= self._inner and not (
-            server := await self._first_answer(self._star_until_ns)
+        if self._links.one_sided:
+            await self._links.await_centre()
+        if self._links.is_star and not (
+            server := await self._first_answer(self._links.star_until_ns)
         ):
             walker.say("That was not enough, so they reached each other too.")
-            self._opened_ns = walker.now()
-            await self._connect(self._inner, is_stepwise=False)
-        server = server or await self._first_answer(self._until_ns)
+            self._links.restart_timer()
+            await self._links.connect(self._links.inner, is_stepwise=False)
+        server = server or await self._first_answer(self._links.until_ns)
         served_ns = walker.now()
         # The questions come before the last write, so that the next hop can follow it at once.
         likely = [led if led in nodes else server] if server else nodes
@@ -262,33 +226,18 @@ class _Hopping:
             await calls.read_copies(nodes, walker.healed_ns, WAITING_S)
         if server and hop.writes:
             calls.write(walker.leader or server, hop.writes - 1)
-            server = await calls.await_write(nodes, walker.leader or server, self._until_ns)
+            server = await calls.await_write(nodes, walker.leader or server, self._links.until_ns)
         if server and not walker.leader:
             served_ns, walker.leader = walker.now(), await calls.leader(nodes, ASK_S[1:2])
         if not server:
-            waited_s = (walker.now() - self._opened_ns) / SECOND
+            waited_s = (walker.now() - self._links.opened_ns) / SECOND
             walker.say(f"{listed(nodes)} did not serve within {waited_s:.1f} s.")
             return False
-        self._note_service(led, served_ns - self._opened_ns)
+        self._note_service(led, served_ns - self._links.opened_ns)
         if hop.is_busy:
-            await calls.await_load(nodes, self._began_ns)
-        if self._overtaken:
-            await self._gates.order(dict.fromkeys(self._overtaken, OPEN))
-            walker.say(f"Then messages of old connections arrived {_routes(self._overtaken)}.")
-            await asyncio.sleep(MOMENT_S)
+            await calls.await_load(nodes, self._links.began_ns)
+        await self._links.deliver_overtaken()
         return True
-
-    async def _await_centre(self) -> None:
-        """Delivers messages one by one until a call succeeds, or the centre has had its chance."""
-        while waiting := await self._await_messages(self._star_until_ns):
-            await self._deliver(waiting)
-            if any(self._walker.context.seen.answers(self._opened_ns)):
-                break
-        else:
-            self._walker.say("That was not enough, so all messages passed.")
-            self._opened_ns = self._walker.now()
-        self._one_sided = None
-        await self._gates.order(dict.fromkeys(self._inner, OPEN))
 
     async def _run_into(self, crash: Crash) -> None:
         """Connects the nodes, and writes until one of them has reached its point."""
@@ -297,9 +246,9 @@ class _Hopping:
         await disks.pass_points(node, crash.points)
         await disks.stall(node, 1)
         try:
-            await self._connect(self._outer_links() | self._inner, is_stepwise=False)
-            while not (point or walker.is_over) and walker.now() < self._until_ns:
-                self._calls.keep_calling(self._nodes, self._began_ns, writes=True)
+            await self._links.connect(self._outer_links() | self._links.inner, is_stepwise=False)
+            while not (point or walker.is_over) and walker.now() < self._links.until_ns:
+                self._calls.keep_calling(self._nodes, self._links.began_ns, writes=True)
                 await asyncio.sleep(2 * MOMENT_S)
                 point = await disks.stall(node, 1)
             until = f" until {node} reached the point “{point}”" if point else ""
@@ -312,13 +261,13 @@ class _Hopping:
 
     async def _first_answer(self, until_ns: int) -> str:
         if self._calls.can_be_quiet:
-            return await self._calls.await_read(self._nodes, self._began_ns, until_ns)
+            return await self._calls.await_read(self._nodes, self._links.began_ns, until_ns)
         return await self._calls.await_write(self._nodes, "", until_ns)
 
     def _note_service(self, led: str, waited_ns: int) -> None:
         hop, walker = self._hop, self._walker
         walker.is_serving = True
-        walker.waits_s.append((walker.now() - self._opened_ns) / SECOND)
+        walker.waits_s.append((walker.now() - self._links.opened_ns) / SECOND)
         is_bare = len(self._nodes) == majority(len(walker.order)) and not hop.port
         if hop.writes and is_bare and walker.emptied in self._nodes:
             walker.emptied = ""
@@ -340,7 +289,7 @@ class _Hopping:
         if ending.after == "write":
             await self._await_acknowledgement()
             return
-        passed = await self._pass_messages(ending)
+        passed = await self._links.pass_messages(ending.rounds, ending.messages)
         if ending.after == "opening":
             walker.leader = await self._calls.leader(self._nodes, ASK_S[:1])
         when = ("at once", "after 1 message", f"after {passed} messages")[min(passed, 2)]
@@ -356,90 +305,35 @@ class _Hopping:
         led, walker.leader = walker.leader, ""
         # A node that returns may not have heard of its successor.
         deposed = await ask({*self._nodes} - {led, *self._last_majority})
-        while waiting := await self._await_messages(self._until_ns):
+        while waiting := await self._links.await_messages(self._links.until_ns):
             senders = {sender for sender, _ in waiting}
             deposed = await ask([deposed]) if deposed in senders else deposed
             walker.leader = await ask(senders - {deposed})
             if walker.leader:
-                self._one_sided = None
+                self._links.one_sided = None
                 return True
-            await self._deliver(waiting)
-            if deposed and any(walker.context.seen.answers(self._opened_ns)):
+            await self._links.deliver(waiting)
+            if deposed and any(walker.context.seen.answers(self._links.opened_ns)):
                 deposed = ""
         return False
 
     async def _await_acknowledgement(self) -> None:
         """Delivers messages round by round, so that none follows the first acknowledged write."""
         walker, nodes, seen = self._walker, self._nodes, self._walker.context.seen
-        led, until_ns = walker.leader, self._star_until_ns + self._limit_ns
+        led, until_ns = walker.leader, self._links.star_until_ns + self._links.limit_ns
 
         def has_written() -> bool:
-            answers = seen.answers(self._opened_ns)
+            answers = seen.answers(self._links.opened_ns)
             return any(is_acknowledged(call, seen.called_for(nodes), 0) for call in answers)
 
         while walker.now() < until_ns and not (walker.is_over or has_written()):
-            self._calls.keep_calling(nodes, self._began_ns, writes=True)
-            if waiting := await self._await_messages(walker.now() + ANSWER_NS):
+            self._calls.keep_calling(nodes, self._links.began_ns, writes=True)
+            if waiting := await self._links.await_messages(walker.now() + ANSWER_NS):
                 await asyncio.sleep(MOMENT_S)  # An answer may be on its way to the client.
-                await self._deliver({} if has_written() else waiting)
+                await self._links.deliver({} if has_written() else waiting)
         walker.leader = await self._calls.leader(nodes, ASK_S[:1])
         if has_written():
             elected = f"elected {walker.leader}, " * (walker.leader not in ("", led))
             walker.say(f"{listed(nodes)} {elected}took a write, and were separated at once.")
         else:
             walker.say(f"{listed(nodes)} took no write in time.")
-
-    async def _pass_messages(self, ending: Ending) -> int:
-        """Delivers as much as the ending allows. Returns the number of messages."""
-        passed, receivers = 0, {self._walker.leader} & {*self._nodes}
-        for turn in range(ending.rounds + ending.messages):
-            answers = await self._await_answers(receivers) if turn < ending.rounds else {}
-            if not (waiting := answers or await self._await_messages(self._until_ns)):
-                break
-            if turn >= ending.rounds:
-                waiting = {[*waiting][turn % len(waiting)]: 1}
-            passed += sum(waiting.values())
-            receivers = {receiver for _, receiver in waiting}
-            await self._deliver(waiting)
-        await self._await_answers(receivers)
-        return passed
-
-    async def _await_answers(self, senders: Collection[str]) -> dict[Link, int]:
-        """The next messages of these nodes, if they come soon.
-
-        Otherwise a heartbeat would use up the round of an answer that waits for a disk.
-        """
-        links = [link for link in self._links & self._inner if link[0] in senders]
-        found: dict[Link, int] = {}
-        until_ns = self._walker.now() + ANSWER_NS
-        while links and self._walker.now() < until_ns:
-            await asyncio.sleep(2 * MOMENT_S)
-            before, found = found, await self._gates.look(links)
-            if found and found == before:
-                break
-        return found
-
-    async def _deliver(self, counts: Mapping[Link, int]) -> None:
-        await self._gates.order({link: GateOrder(False, count) for link, count in counts.items()})
-
-    async def _await_messages(self, until_ns: int) -> dict[Link, int]:
-        """The messages that wait between the nodes, as soon as there are any."""
-        walker, pause_s = self._walker, MOMENT_S
-        while walker.now() < until_ns and not walker.is_over:
-            self._calls.keep_calling(self._nodes, self._began_ns)
-            await asyncio.sleep(pause_s)
-            pause_s = min(1.5 * pause_s, 4 * MOMENT_S)
-            if walker.now() > self._star_until_ns and not self._links >= self._inner:
-                await self._connect(self._inner, is_stepwise=True)
-            waiting = await self._gates.look(self._links & self._inner)
-            if self._one_sided and walker.now() <= self._star_until_ns:
-                waiting = await self._one_sided.allowed(waiting)
-            if waiting:
-                return waiting
-        return {}
-
-
-def _routes(links: Collection[Link]) -> str:
-    if len(links) > 2:
-        return f"from {listed({sender for sender, _ in links})}"
-    return listed(f"from {sender} at {receiver}" for sender, receiver in links)
