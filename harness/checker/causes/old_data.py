@@ -185,7 +185,7 @@ def _lagging_follower(
         if it.role == "leader" and since < it.end and it.start <= at_ns
     }
     isolated = any(cut_off_since(record, it, at_ns) is not None for it in (*leaders, node))
-    if len(leaders) != 1 or role is None or role.role == "leader" or isolated:
+    if len(leaders) != 1 or node in leaders or role is None or isolated:
         return ""
     return (
         f"The answer came from {node}, which was not the leader. Its copy was behind that of "

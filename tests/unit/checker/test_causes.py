@@ -21,6 +21,7 @@ from harness.analysis.quorum_watch import HELD_SYNCS, QuorumWatch
 from harness.checker.causes.calls import hit_at_call
 from harness.checker.causes.likely import likely_cause
 from harness.checker.causes.losses import acknowledged_while_cut_off
+from harness.checker.causes.old_data import old_copy
 from harness.checker.checks.registry import CHECKERS
 from harness.core.capabilities.calls import HITS, Hit, Step
 from harness.core.faults import FaultRecord, Proof
@@ -331,6 +332,16 @@ def test_a_follower_answers_from_its_own_copy() -> None:
     # Another node was leader when the write was acknowledged. The new leader may lack the write.
     early = (replace(it, start=ms(15e3), end=ms(15e3)) for it in (first, second))
     assert not reported(replace(record, history=records.history(*early, read)), stale)
+
+
+def test_a_node_is_not_called_a_follower_of_itself() -> None:
+    record, stale = read_at_a_follower()
+    roles = (
+        RoleSpan("n3", "leader", 0, 0, ms(18_005)),
+        RoleSpan("n3", "follower", 0, ms(18_005), ms(60_000)),
+    )
+    cause = old_copy(replace(record, roles=roles), stale)
+    assert cause is None or cause.id != ids.LAGGING_FOLLOWER
 
 
 def dirty_read() -> tuple[RunRecord, Anomaly]:
