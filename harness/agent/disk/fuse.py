@@ -77,6 +77,8 @@ class Mount:
         self._syncs: dict[int, Sync] = {}
         """The syncs in progress, by the ID of their request."""
         self._holds = self._loses_power = False
+        self._interrupted: list[Inode] = []
+        """The files whose syncs the current power loss interrupts."""
         self._held = self._finished = 0
         self._stalled: dict[int, Request] = {}
         """The requests at which the server has stalled, by their ID."""
@@ -303,7 +305,8 @@ class Mount:
         """Undoes changes that were certainly not synced. Returns the number of lost bytes."""
         if self.may_miss_sync():
             self._disk.tree.sync_all()
-        return self._disk.lose_power()
+        syncing, self._interrupted = self._interrupted, []
+        return self._disk.lose_power(syncing)
 
     @contextmanager
     def _past_the_cache(self) -> Iterator[None]:
@@ -340,6 +343,11 @@ class Mount:
     def hold_syncs(self) -> bool:
         """Begins a power loss: no sync ends. Returns whether the server waits for the disk."""
         self._loses_power = True
+        stalled = (request for request in self._stalled.values() if request.opcode == Op.FSYNC)
+        self._interrupted = [
+            *(sync.inode for sync in self._syncs.values()),
+            *(self._operations.inodes[request.number] for request in stalled),
+        ]
         return bool(self._stalled or self._syncs)
 
     def fail_syncs(self) -> None:

@@ -224,9 +224,9 @@ class NodeDisk(Device):
             tree.do(Change("sync", inode, began=tree.moment if has_data else 0, has_failed=True))
         return error
 
-    def lose_power(self) -> int:
-        """Simulates a power loss. Returns the number of lost bytes."""
-        tree, loss = self.tree, states.draw(self.tree, self._rng)
+    def lose_power(self, syncing: Collection[Inode] = ()) -> int:
+        """Simulates a power loss during the syncs of some files. Returns the lost bytes."""
+        tree, loss = self.tree, states.draw_during_sync(self.tree, self._rng, syncing)
         self._lost, self._undone = (
             {},
             [

@@ -8,7 +8,7 @@ from __future__ import annotations
 import functools
 import itertools
 import random
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from typing import TypeVar
 
 from harness.agent.disk import points
@@ -22,6 +22,8 @@ KILL, CUT_WRITE, UNSYNCED, NAMES = "kill", "cut write", "unsynced", "names"
 POWER_KINDS = UNSYNCED, NAMES, "tail", "zeros", "reordered", "torn"
 WORST = 0.7
 """The probability that a random power loss keeps no unsynced data, and all names or none."""
+HALF_DONE = 0.6
+"""The probability that a sync had saved a part of its work when a power loss interrupted it."""
 FEW = 4
 _MANY = 16
 _Item = TypeVar("_Item")
@@ -132,6 +134,15 @@ def draw(tree: Tree, rng: random.Random, file: Inode | None = None) -> Loss:
     pattern = rng.choice([*(name_losses(tree) if kind == NAMES else files_at_risk(tree))])
     variants = losses_of(tree, kind, rng.choice(("", pattern)))
     return rng.choice(variants or losses_of(tree, UNSYNCED, "")[:2])
+
+
+def draw_during_sync(tree: Tree, rng: random.Random, syncing: Iterable[Inode]) -> Loss:
+    """A random power loss while these files are on their way to the disk."""
+    if any(file.unsynced for file in syncing) and rng.random() < HALF_DONE:
+        kinds = (losses_of(tree, kind, "") for kind in ("tail", "zeros", "torn"))
+        if possible := [*filter(None, kinds)]:
+            return rng.choice(rng.choice(possible))
+    return draw(tree, rng)
 
 
 def digest(inode: Inode, names: Sequence[tuple[Inode, str]], left: Remains | None = None) -> int:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import random
+from collections import Counter
 
 import pytest
 
@@ -35,6 +36,20 @@ def test_every_outcome_of_replacing_a_file(syncs_file, syncs_folder, outcomes):
         disk.lose_power()
         found.add(content(tree.files()["state"]))
     assert found == outcomes
+
+
+@pytest.mark.parametrize(("is_syncing", "usual"), [(False, b"old"), (True, b"old" + bytes(3))])
+def test_an_interrupted_sync_often_leaves_half_of_an_append(is_syncing, usual):
+    found = Counter()
+    for seed in range(200):
+        tree = (disk := NodeDisk(random.Random(seed))).tree
+        log = create(tree, "log", b"old")
+        tree.sync_all()
+        disk.write(log, 3, b"new")
+        disk.lose_power([log] * is_syncing)
+        found[content(log)] += 1
+    assert found.keys() == {b"old", b"old" + bytes(3), b"oldnew"}
+    assert found[usual] > 100
 
 
 def test_a_full_disk_cuts_an_append_at_the_end_of_its_block(monkeypatch):
