@@ -150,10 +150,12 @@ class Explorer:
         self._shares.end(spec.seed, turn.wall_s * LONGER_SEARCH if is_wasted else turn.wall_s)
         if turn.exit_code is not ExitCode.VIOLATION and turn.wall_s > spec.time_limit_s:
             self._overheads_s[spec.nodes].append(turn.wall_s - spec.time_limit_s)
-        was_slow = self._feedback.is_slow
+        was_slow, was_retired = self._feedback.is_slow, self._feedback.is_retired(spec)
         fits = self._feedback.learn(turn, self.usual.spec)
         if self._feedback.is_slow and not was_slow:
             self._rotation.turns[turn.theme] -= 1  # It is repeated with more time between faults.
+        if mode_of(spec).chooses_steps and self._feedback.is_retired(spec) and not was_retired:
+            self._shares.urge(turn.group)  # Milder steps show whether a failure needs the others.
         return fits
 
     def recall(self, turn: Turn) -> None:
@@ -200,15 +202,16 @@ class Explorer:
         # In a simulation, all faults come at once. Only the swarm can leave some out.
         if scenario.faults == "all" and (space.system.simulated or self._feedback.avoided):
             return replace(scenario, faults=None)
-        if scenario.faults and scenario.milder:
-            spec = replace(
-                self.spec, nemeses=(scenario.faults,), nodes=space.size_for(scenario.nodes)
-            )
-            if self._feedback.rules_out(scenario.faults, spec) or self._feedback.is_retired(spec):
-                return self._adapted(
-                    replace(scenario, faults=scenario.milder[0], milder=scenario.milder[1:])
-                )
+        if scenario.milder and self._is_given_up(scenario):
+            milder = (replace(scenario, faults=faults, milder=()) for faults in scenario.milder)
+            turns = self._rotation.turns
+            return min(milder, key=lambda one: (self._is_given_up(one), turns[one.name]))
         return scenario
+
+    def _is_given_up(self, scenario: Scenario) -> bool:
+        faults, nodes = scenario.faults or "", self._space.size_for(scenario.nodes)
+        spec = replace(self.spec, nemeses=(faults,), nodes=nodes)
+        return self._feedback.rules_out(faults, spec) or self._feedback.is_retired(spec)
 
     def _spec(self, scenario: Scenario, left_s: float) -> RunSpec | None:
         """The next run of a scenario. None if it is not possible, or if it would end too late."""

@@ -43,7 +43,7 @@ class Scenario:
         lengths: a factor for the time limit of each turn. Then they repeat.
         shortest_s: the time that a verdict needs. If it is set, the scenario gets a shorter run
             when the budget has no room for a whole one.
-        milder: the faults that replace ``faults`` in turn, when these are no longer chosen.
+        milder: these faults take turns when ``faults`` are no longer chosen.
         stretches: whether the speed of the servers replaces ``seconds`` after the suite's first
             run. Slow servers get longer runs, and fast ones get more workloads.
         counts_like: the run counts copies if a run with this fault would, so that its findings get
@@ -122,7 +122,7 @@ _WALK = Scenario(
     rate=100.0,
     datasets=(SMALL, SMALL, SMALL, LARGE),
     shortest_s=25,
-    milder=("walk:disks", "walk:servers"),
+    milder=("walk:servers", "walk:disks"),
     stretches=True,
 )
 """Large data is rare, because its filling takes time from the hops."""

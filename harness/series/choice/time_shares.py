@@ -18,7 +18,7 @@ class TimeShares:
     def __init__(
         self, shares: Mapping[str, float], horizon_s: float = 0.0, urgent: Sequence[str] = ()
     ) -> None:
-        self._shares, self._urgent = shares, urgent
+        self._shares, self._urgent = shares, [*urgent]
         self._horizon_s = horizon_s
         self._used_s = defaultdict[str, float](float)
         self._running: dict[int, tuple[str, float]] = {}
@@ -27,6 +27,11 @@ class TimeShares:
     def begin(self, seed: int, group: str, time_limit_s: float) -> None:
         """Counts a run that has been chosen."""
         self._running[seed] = group, time_limit_s
+        self._urgent = [other for other in self._urgent if other != group]
+
+    def urge(self, group: str) -> None:
+        """Lets a group go next, after those that are already urgent."""
+        self._urgent.append(group)
 
     def end(self, seed: int, took_s: float) -> None:
         """Replaces the estimate for a run by the time that it took."""
@@ -43,7 +48,7 @@ class TimeShares:
             used_s[group] += pace * time_limit_s
         if not used_s:
             return groups[0]
-        if waiting := [group for group in self._urgent if group in groups and group not in used_s]:
+        if waiting := [group for group in self._urgent if group in groups]:
             return waiting[0]
         whole_s = max(self._horizon_s, sum(used_s[group] for group in groups))
         unit_s = whole_s / sum(self._shares[group] for group in groups)

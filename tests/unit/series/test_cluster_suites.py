@@ -138,12 +138,20 @@ def test_the_first_search_has_large_registers_if_the_client_can_delete(explorer)
     assert loads == [("register", "large"), ("set", "small")]
 
 
-@pytest.mark.parametrize(("step", "following"), [("power", "walk:disks"), ("kill", "walk")])
+@pytest.mark.parametrize(("step", "following"), [("power", "walk:servers"), ("kill", "walk")])
 def test_a_failed_walk_gets_its_time_back_and_avoids_power_losses(explorer, step, following):
     chooser = explorer()
     specs = specs_of(chooser, 3, fails("walk", "partition", step))
     assert specs[2].nemeses == (following,)
     assert any("more runs of walk" in hint for hint in chooser.hints) == (step == "power")
+
+
+def test_milder_walks_follow_a_late_failure_at_once_and_take_turns(explorer):
+    failed = {"exit_code": ExitCode.VIOLATION, "wall_s": 90, "faults": ("power",)}
+    made = [*islice(turns(explorer(), lambda spec: failed if "walk" in spec.nemeses else {}), 30)]
+    assert [turn.group for turn in made[:3]] == ["walk", "copies", "walk"]
+    walks = [turn.spec.nemeses[0] for turn in made if turn.group == "walk"]
+    assert walks[:4] == ["walk", "walk:servers", "walk:disks", "walk:servers"]
 
 
 def test_a_cluster_that_never_syncs_walks_without_power_losses(explorer):
