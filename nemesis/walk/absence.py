@@ -22,8 +22,6 @@ from harness.nemesis.walk.ways import EMPTY, PAUSE, POWER, STOP, WAYS
 STOP_S = 3.0
 ERROR_S = 1.5
 """How long a disk fails at most, if its server does not use it."""
-WRITES = 5
-"""How often clients write meanwhile. A write may fail before it reaches the disk."""
 
 
 @dataclass(kw_only=True)
@@ -95,10 +93,12 @@ class DiskError:
 
     async def begin(self, context: FaultContext) -> Resolved:
         disks, node = disks_of(context), self.node
-        before = (await disks.counts(node)).refused
+        before, began_ns = (await disks.counts(node)).refused, context.seen.now()
 
-        async def refused() -> int:
-            return (await disks.counts(node)).refused - before
+        async def write_until_refused() -> int:
+            if not (refused := (await disks.counts(node)).refused - before):
+                self.calls.write_again(self.writer, began_ns)
+            return refused
 
         trouble = DiskTrouble(
             full=self.way == "full",
@@ -107,11 +107,7 @@ class DiskError:
         )
         context.take(MAY_EXIT, (node,))
         await disks.trouble(node, trouble)
-        for _ in range(WRITES):
-            self.calls.write(self.writer)
-            self._refused = await until(refused, ERROR_S / WRITES, MOMENT_S)
-            if self._refused:
-                break
+        self._refused = await until(write_until_refused, ERROR_S, 2 * MOMENT_S)
         await disks.trouble(node, DiskTrouble())
         words = f"{node} {WAYS[self.way].words} for a moment"
         return Resolved(words, {"nodes": (node,), "how": self.way})

@@ -88,6 +88,13 @@ class Conditions:
             for _ in range(writes):
                 self._calls.write(node, overwrites=self.overwrites)
 
+    def write_again(self, node: str, since_ns: int) -> None:
+        """Like :meth:`keep_calling`, but a write that was acknowledged is followed at once."""
+        asked_ns, call = self._latest.get((node, True), (0, None))
+        if call and call.done() and any(self._seen.acknowledged([node], asked_ns)):
+            since_ns = self._seen.now()
+        self.keep_calling([node], since_ns, writes=True)
+
     def read(self, nodes: Iterable[str]) -> None:
         """Starts to read the last write at each node."""
         if self._calls:

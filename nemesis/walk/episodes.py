@@ -107,7 +107,8 @@ class Episodes:
             walker.leader and walker.usual_way and not (operator and operator.lacks(MEMBERS))
         )
         using, size = draw_ingredients(dealer, ()), majority(len(walker.order))
-        count = dealer.rng.choice((1, 1, 2)) if is_possible and not dealer.chance(RARELY) else 0
+        is_calm = dealer.spent_ns[Remove] and dealer.chance(RARELY)  # Many walks have one change.
+        count = dealer.rng.choice((1, 1, 2)) if is_possible and not is_calm else 0
         outlines = self._triples.outlines(using)[:count]
         hops = (
             self._triples.hop(using, dealer.rng.sample(walker.order, size), hop) for hop in outlines

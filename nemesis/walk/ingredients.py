@@ -26,7 +26,7 @@ STOPS = ways.STOP, ways.KILL, ways.KILL, *[ways.POWER] * 5
 
 EndsAfter = Literal["", "opening", "election", "write", "serving", "crash"]
 ENDINGS: Mapping[EndsAfter, tuple[int, int]] = {
-    "": (1, 1),
+    "": (4, 2),
     "opening": (1, 0),
     "election": (4, 3),
     "write": (1, 2),
@@ -48,6 +48,7 @@ class Ingredients:
     Attributes:
         way, port: how the nodes are separated.
         ends_after: how the first hop is cut short.
+        repairs: whether the deposed leader returns as a follower.
         has_laggard: whether one follower stays away.
         pauses_leader: whether a leader is paused while it is away, so that it cannot step down.
         stop, fails_disks, action: what happens to the shared node between two hops.
@@ -56,6 +57,7 @@ class Ingredients:
     way: str
     port: int
     ends_after: EndsAfter
+    repairs: bool
     has_laggard: bool
     has_stars: bool
     has_late_messages: bool
@@ -95,18 +97,21 @@ def draw_ingredients(dealer: Dealer, extras: Collection[Extra]) -> Ingredients:
     fails_disks = "disk errors" in extras and not {*ways.DISK_ERRORS}.isdisjoint(dealer.allowed)
     has_bridges = "bridges" in extras and bool(walker.usual_way) and not is_slow
     ends_after = "" if fails_disks or has_bridges else _ending_kind(dealer, stop)
+    is_plain = not (ends_after or fails_disks or has_bridges or is_slow)
+    repairs = is_plain and uses("repairs", 1, 2)
     awaits_answers = ends_after == "serving"
     pauses = "pauses" in extras or (awaits_answers and uses("pauses", 4, 5))
     return Ingredients(
         way=way,
         port=dealer.rng.choice(ports) if way == ways.PORT else 0,
         ends_after=ends_after,
-        has_laggard=dealer.chance(OFTEN if has_spares else HARDLY),
-        has_stars=walker.gates.exist and not is_slow and uses("stars", 2, 3),
+        repairs=repairs,
+        has_laggard=not repairs and dealer.chance(OFTEN if has_spares else HARDLY),
+        has_stars=walker.gates.exist and not is_slow and (is_plain or uses("stars", 2, 3)),
         has_late_messages=walker.gates.exist and (awaits_answers or uses("late", 1, 3)),
         has_bridges=has_bridges,
         pauses_leader=bool(dealer.one_of(pauses and not is_slow, [ways.PAUSE])),
-        floods="floods" in extras or not (walker.most_missed or is_slow),
+        floods=not repairs and ("floods" in extras or not (walker.most_missed or is_slow)),
         overwrites=uses("overwrites", 1, 2),
         is_busy="load" in extras,
         stop=stop or dealer.one_of(HARDLY, [ways.PAUSE]),

@@ -1,7 +1,8 @@
 """Draws hops in triples, and the steps between them.
 
 The first hop is cut short, so a leader leaves unfinished work. In the second, a majority without
-this leader takes over. The third shows what has become of the work.
+this leader takes over. The third shows what has become of the work. Other triples let a leader
+repair the log of its predecessor.
 """
 
 from __future__ import annotations
@@ -54,12 +55,19 @@ Move = Literal["keeps", "deposes", "stays", "returns"]
 
 
 class Outline(NamedTuple):
-    """A hop whose nodes are not chosen yet."""
+    """A hop whose nodes are not chosen yet.
+
+    Attributes:
+        writes: None leaves their number to chance.
+        compacts: whether the leader first compacts its log.
+    """
 
     move: Move
     tail: int = 0
     ending: Ending | None = None
     crashes: bool = False
+    writes: int | None = None
+    compacts: bool = False
 
 
 @dataclass(slots=True)
@@ -88,6 +96,8 @@ class Triples:
             known = {"returns": earlier, "stays": walker.majority}.get(outline.move)
             nodes = known or self._next_majority(using, outline.move, laggard)
             earlier = walker.majority
+            if outline.compacts and self.dealer.usable([ways.COMPACT]):
+                yield Compact(nodes=walker.places_of([walker.writer]))
             yield from self._between_hops(using, nodes)
             yield from self._restart(using, nodes, outline)
             yield from self._before_hop(using, nodes)
@@ -95,24 +105,36 @@ class Triples:
             self.stalls += not (outline.crashes or outline.ending or walker.is_serving)
 
     def outlines(self, using: Ingredients) -> Sequence[Outline]:
+        if using.repairs:
+            return self._repair()
         dealer = self.dealer
         after, restarts = using.ends_after, using.stop in ways.ENDS
         moves: list[Move] = ["deposes"]
-        if after not in ("election", "opening"):
+        if after not in ("election", "opening") and (after or restarts or using.floods):
             moves.append("keeps")
         if restarts and after != "write":
             moves += ("deposes", "stays")
-        move = dealer.deal(f"moves {after} {restarts}", moves)
+        move = dealer.deal(f"moves {after} {moves}", moves)
         first, second = self._endings(after, restarts=restarts)
         has_long_tail = dealer.chance(RARELY if restarts or move == "keeps" else 1 - HARDLY)
         tail = self._tail(LONG_TAILS) if has_long_tail else 1
-        # A leader that has crashed in its majority first gets the chance to continue there.
-        resumes = after == "crash" and move == "stays"
         returns = after == "serving" or dealer.uses("returns", 1, 3)
         return (
-            Outline(move, 0 if resumes else tail, first, crashes=after == "crash"),
-            Outline("stays" if resumes else "deposes", self._tail(SHORT_TAILS), second),
-            Outline("returns" if returns and not resumes else "deposes"),
+            Outline(move, tail, first, crashes=after == "crash"),
+            Outline("deposes", self._tail(SHORT_TAILS), second),
+            Outline("returns" if returns else "deposes"),
+        )
+
+    def _repair(self) -> Sequence[Outline]:
+        """A deposed leader returns with a longer log than its successor, which must replace it.
+
+        The last hop depends on the repaired node.
+        """
+        tail, compacts = max(LONG_TAILS), self.dealer.uses("compacts", 2, 3)
+        return (
+            Outline("deposes", tail, writes=tail // 2 if compacts else 1),
+            Outline("keeps", writes=1, compacts=compacts),
+            Outline("deposes", 1, writes=1),
         )
 
     def _endings(self, after: EndsAfter, *, restarts: bool) -> tuple[Ending | None, Ending | None]:
@@ -182,7 +204,8 @@ class Triples:
         walker, dealer = self.walker, self.dealer
         if walker.failing and (way := dealer.one_of(1 - RARELY, STOPS)):
             yield Stop(nodes=walker.places_of([walker.failing]), way=way)
-        if not using.stop or hop.crashes or walker.stopped.keys() & {*nodes}:
+        is_repairing = using.repairs and hop.move == "keeps"
+        if not using.stop or hop.crashes or is_repairing or walker.stopped.keys() & {*nodes}:
             return
         if hop.move == "stays":
             victims = [walker.writer]
@@ -215,7 +238,9 @@ class Triples:
         shared = [node for node in nodes if node in walker.majority]
         likely = shared if walker.is_serving else self._former_leaders(nodes) or shared
         has_centre = using.has_stars and not outline.crashes
-        if len(nodes) == 2:  # The shared node needs no help, and a leader needs no election.
+        if using.repairs:  # The successor must stay, and then the repaired node may win.
+            has_centre &= outline.move == "deposes" and len(nodes) > 2
+        elif len(nodes) == 2:  # The shared node needs no help, and a leader needs no election.
             has_centre &= outline.move == "deposes" and using.ends_after in ("", "write")
             has_centre &= walker.leader not in nodes and not outline.ending
             likely = [node for node in nodes if node not in shared]
@@ -227,6 +252,7 @@ class Triples:
             late = tuple(self._late(*link) for link in links if chance(OFTEN))
         waits_s = sorted(walker.waits_s) or [0]
         slow_s = max(dealer.failover_s, waits_s[len(waits_s) * 9 // 10])
+        writes = rng.choice((1, 1, 1, 1, 5) if using.ends_after else (0, 1, 1, 1, 5))
         return Hop(
             nodes=places,
             way=using.way,
@@ -234,7 +260,7 @@ class Triples:
             centre=walker.order.index(centre) if has_centre else None,
             tail=outline.tail,
             late=late,
-            writes=rng.choice((1, 1, 1, 1, 5) if using.ends_after else (0, 1, 1, 1, 5)),
+            writes=writes if outline.writes is None else outline.writes,
             ending=outline.ending,
             crash=self._crash(using.stop, nodes) if outline.crashes else None,
             overwrites=using.overwrites,

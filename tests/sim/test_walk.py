@@ -269,6 +269,12 @@ def test_drawn_triples_show_what_became_of_unfinished_work(tmp_path, monkeypatch
     assert run_quietly(prepare_again(plan), tmp_path).ending.exit_code is ExitCode.VIOLATION
 
 
+def test_a_drawn_repair_shows_a_follower_that_confirms_its_old_tail(tmp_path, monkeypatch):
+    monkeypatch.setattr(ingredients, "ENDINGS", {"": (1, 1)})
+    record = walked(tmp_path, bug=["whole-log-confirmed"], nemesis="walk:network", time_limit=12)
+    assert record.ending.exit_code is ExitCode.VIOLATION
+
+
 def test_an_answer_that_is_lost_does_no_harm(tmp_path):
     steps = [*LATE_ANSWER[:-1], hop(0, 1)]
     assert seen_by_clients(tmp_path, "read-joins-round", steps) is ExitCode.VALID
