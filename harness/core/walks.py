@@ -58,6 +58,7 @@ class Tally:
         needed: the nodes without which the others never served, within ``patience_ns``.
         lost: the node without which the others had served, but no longer did. The walk has waited
             for them from ``lost_ns`` until ``gave_up_ns``.
+        stalled_ns: when the walk healed the cluster, if its running servers then did not serve.
     """
 
     hops: int = 0
@@ -69,6 +70,7 @@ class Tally:
     lost: str = ""
     lost_ns: int = 0
     gave_up_ns: int = 0
+    stalled_ns: int = 0
 
 
 def tallies_of(faults: Iterable[FaultRecord]) -> list[Tally]:

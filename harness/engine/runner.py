@@ -8,7 +8,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Sequence
 from contextlib import AsyncExitStack, aclosing, suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
 from typing import Protocol
@@ -49,6 +49,7 @@ from harness.engine.faults.requested_faults import RequestedFaults
 from harness.engine.final_reads.reader import FinalReads
 from harness.engine.journal import Journal
 from harness.engine.lasting_delays import LastingDelays
+from harness.engine.liveness.earlier_wait import earlier_wait_s, time_left_s, with_earlier_wait
 from harness.engine.liveness.exits import Exits
 from harness.engine.liveness.majorities import with_majorities
 from harness.engine.liveness.operations import OperationLiveness
@@ -211,7 +212,11 @@ async def run_phases(
                     plan, [*injector.records.values()], starvation, exit_ns, fresh.evidence
                 )
                 recording.outages = await style.compute(outages.result, expected)
-            limit_s, since_ns = plan.spec.recovery_timeout_s, journal.now()
+            since_ns = journal.now()
+            waited_s = earlier_wait_s(injector.records.values(), starvation, since_ns)
+            if waited_s and (injector.is_delayed or await exited_nodes(cluster)):
+                waited_s = 0
+            limit_s = time_left_s(plan.spec.recovery_timeout_s, waited_s)
             recovered = await recover(injector, limit_s, exits.expected(), fresh)
             recording.liveness = starvation.unless_starved(recovered, since_ns, journal.now())
             if await _can_be_read(injector, recovered, style):
@@ -220,8 +225,9 @@ async def run_phases(
                 if not (gave_up and starvation.is_mostly_starved(reads_ns, journal.now())):
                     unfinished_ns = None
                 if style.checks_service and recording.liveness.verdict is Verdict.VALID:
+                    spec = replace(plan.spec, recovery_timeout_s=limit_s)
                     again = OperationLiveness(
-                        fresh, injector, run.workload, plan.spec, starvation, since_ns
+                        fresh, injector, run.workload, spec, starvation, since_ns
                     )
                     owed = await style.compute(owed_reads, journal.operations, plan.spec)
                     recording.liveness = await again.result(recording.liveness, expected, owed)
@@ -230,6 +236,7 @@ async def run_phases(
                     recording.rehearsal = [*recording.rehearsal, *wrong]
                 if style.real_time:
                     recording.data_folders = await data_reach(injector, plan.spec, since_ns)
+            recording.liveness = with_earlier_wait(recording.liveness, waited_s)
             if style.checks_service and fresh.evidence.taken_over_ns:
                 recording.outages = await style.compute(outages.result, expected)
             if processes is not None:

@@ -98,7 +98,8 @@ class Triples:
             earlier = walker.majority
             if outline.compacts and self.dealer.usable([ways.COMPACT]):
                 yield Compact(nodes=walker.places_of([walker.writer]))
-            yield from self._between_hops(using, nodes)
+            else:
+                yield from self._between_hops(using, nodes)
             yield from self._restart(using, nodes, outline)
             yield from self._before_hop(using, nodes)
             yield self.hop(using, nodes, outline)

@@ -262,11 +262,12 @@ class Walker:
             (fault, part), self.removal = self.removal, None
             await self.undo(part)
             self.say(f"{listed(fault.nodes)} was added again.")
-        conditions = self.conditions
+        conditions, since_ns = self.conditions, self.now()
         if self.is_over:
             return
         if not await conditions.await_recovery(self.order, self.parts.recovery_s, self.leader):
             exited = " ".join(conditions.exited)
+            self.tally.stalled_ns = 0 if exited else since_ns
             self.obstacle = (
                 f"{exited} exited at each start" if exited else "the nodes did not serve in time"
             )

@@ -12,6 +12,8 @@ from harness.core.operations import Outcome
 from harness.core.verdict import ExitCode
 from harness.core.walks import LIKE, story_of, tallies_of
 from harness.debug.shrink.walk_plans import steps_in
+from harness.engine.liveness.earlier_wait import earlier_wait_s
+from harness.engine.liveness.overload import Starvation
 from harness.nemesis.walk import LEFT_OUT, Walk, dealer, ingredients, triples
 from harness.nemesis.walk.steps import (
     Add,
@@ -303,6 +305,22 @@ def test_a_majority_that_no_longer_serves_is_a_violation(tmp_path, monkeypatch):
     record = walked(tmp_path, WITHOUT_EACH * 2, recovery_timeout=3)
     assert record.ending.exit_code is ExitCode.VIOLATION
     assert "had served without it" in record.ending.sentence
+
+
+def test_a_stalled_cluster_is_not_awaited_twice(tmp_path, monkeypatch):
+    allow_elections_until(monkeypatch, 1)
+    steps = [Stop(nodes=(0,), way="kill"), Heal()]
+    record = walked(tmp_path, steps, recovery_timeout=30, rate=5)
+    assert record.ending.exit_code is ExitCode.VIOLATION
+    (liveness,) = (result for result in record.results if result.checker == "liveness")
+    (tally,), (anomaly,) = tallies_of(record.faults), liveness.anomalies
+    assert 40e9 <= anomaly.at_ns - tally.stalled_ns < 45e9
+    assert "the walk had waited 3" in anomaly.sentence
+
+    # A fault during the wait may have caused the stall.
+    late = replace(parts(record)[0], ended_ns=tally.stalled_ns + 1)
+    assert earlier_wait_s(record.faults, Starvation(), anomaly.at_ns)
+    assert not earlier_wait_s([*record.faults, late], Starvation(), anomaly.at_ns)
 
 
 def test_a_cluster_that_never_fails_over_passes_with_a_remark(tmp_path, monkeypatch):
