@@ -238,12 +238,11 @@ class Triples:
         # After a write, a correct system lets only a shared node win.
         shared = [node for node in nodes if node in walker.majority]
         likely = shared if walker.is_serving else self._former_leaders(nodes) or shared
-        has_centre = using.has_stars and not outline.crashes
-        if using.repairs:  # The successor must stay, and then the repaired node may win.
-            has_centre &= outline.move == "deposes" and len(nodes) > 2
-        elif len(nodes) == 2:  # The shared node needs no help, and a leader needs no election.
+        # A leader needs no election.
+        has_centre = using.has_stars and not (outline.crashes or walker.leader in nodes)
+        if len(nodes) == 2:  # The shared node needs no help.
             has_centre &= outline.move == "deposes" and using.ends_after in ("", "write")
-            has_centre &= walker.leader not in nodes and not outline.ending
+            has_centre &= not (outline.ending or using.repairs)
             likely = [node for node in nodes if node not in shared]
         centre = rng.choice(likely if likely and chance(OFTEN) else nodes)
         links = permutations(places, 2) if using.has_late_messages else ()
