@@ -23,6 +23,8 @@ PROCESSORS, BLOCKED, MEMORY = 0.95, 0.6, 0.6
 disk or for memory, and the used share of the memory that was free at first."""
 SHORTEST_S = 0.2
 """The kernel's counters are too coarse for a shorter period."""
+MEASURING_SHARE, LONGEST_S = 0.01, 1.0
+"""Measurements take at most this share of a core, but are at most this time apart."""
 SMOOTHING_S = 1.5
 """The time constant of the averages."""
 PAUSES_S = 12.0
@@ -74,6 +76,22 @@ def usage(root: Path = Path("/")) -> Usage | None:
                 free.append(most - int(_table(group / "memory.stat")[used][0]))
     used_s = [blocked_ns() / 1e9 / BLOCKED, *(seconds / PROCESSORS for seconds in busy_s)]
     return Usage(now, used_s, min(free), _own_processor_s() / len(cores) / PROCESSORS)
+
+
+@dataclass(slots=True)
+class RecentUsage:
+    """Repeats the last :func:`usage` for a while, because many threads make it expensive."""
+
+    _last: Usage | None = None
+    _due_s: float = -inf
+
+    def __call__(self) -> Usage | None:
+        if time.monotonic() >= self._due_s:
+            began_s = time.thread_time()
+            self._last = usage()
+            pause_s = (time.thread_time() - began_s) / MEASURING_SHARE
+            self._due_s = time.monotonic() + min(pause_s, LONGEST_S)
+        return self._last
 
 
 def _own_processor_s() -> float:
@@ -131,7 +149,7 @@ class _Averages:
 class Headroom:
     """Estimates from the load so far how many runs fit."""
 
-    measure: Callable[[], Usage | None] = usage
+    measure: Callable[[], Usage | None] = field(default_factory=RecentUsage)
     _first: Usage | None = field(init=False)
     _last: Usage | None = field(init=False)
     _recent: _Averages = field(default_factory=lambda: _Averages(SMOOTHING_S))
