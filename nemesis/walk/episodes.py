@@ -29,6 +29,8 @@ from harness.nemesis.walk.triples import Triples
 
 TRIPLES = 1, 1, 2, 3
 """The numbers of triples in an episode."""
+LAST_WRITES = 6
+"""The number of writes that are under way when all nodes stop."""
 CHANGE_HOP_MS = 3000
 """The longest hop during a change of the members, which has its own time limit."""
 
@@ -47,13 +49,20 @@ class Episodes:
         dealer.failover_s = max(walker.waits_s, default=0)
         until_ns -= min(walker.now() - began_ns, (until_ns - began_ns) // 8)
         yield from self._episode(1, until_ns)
-        if ways.KILL in dealer.allowed:
-            yield Stop(nodes=walker.places_of(walker.order), way=ways.KILL)
-            yield Heal()
+        yield from self._restart_all(ways.KILL)
+        if ways.POWER in dealer.allowed and walker.now() < until_ns:
+            yield from self._episode(1, until_ns)
+            yield from self._restart_all(ways.POWER)
         while walker.now() < until_ns:
             yield from self._on_healed_cluster()
             yield from self._episode(dealer.deal("triples", TRIPLES), until_ns)
         yield from self._without_each()
+
+    def _restart_all(self, way: str) -> Iterator[Step]:
+        walker = self.walker
+        if way in self.dealer.allowed:
+            yield Stop(nodes=walker.places_of(walker.order), way=way, writes=LAST_WRITES)
+            yield Heal()
 
     def _without_each(self) -> Iterator[Step]:
         """The leader comes last, so that there is only one election."""

@@ -6,6 +6,7 @@ import asyncio
 from collections.abc import Iterator
 from typing import Self
 
+from harness.core.util.tasks import cancel_all
 from harness.nemesis.walk.absence import DiskError
 from harness.nemesis.walk.conditions import MOMENT_S
 from harness.nemesis.walk.steps.base import NodeStep, Step
@@ -34,10 +35,19 @@ class Stop(Step, frozen=True, kw_only=True, tag="stop"):
         return bool(self._running(walker))
 
     async def take(self, walker: Walker) -> None:
-        if self.writes:
-            walker.conditions.write(walker.writer, self.writes)
-            await asyncio.sleep(MOMENT_S / 4)
-        await walker.stop(self._running(walker), self.way)
+        writer = walker.writer
+
+        async def write() -> None:
+            for _ in range(self.writes):  # One of them is likely to meet the stop.
+                walker.conditions.write(writer)
+                await asyncio.sleep(MOMENT_S)
+
+        writing = asyncio.create_task(write())
+        try:
+            await asyncio.sleep(MOMENT_S / 4 if self.writes else 0)
+            await walker.stop(self._running(walker), self.way)
+        finally:
+            await cancel_all([writing])
 
     def simpler(self) -> Iterator[Self]:
         if self.writes:
