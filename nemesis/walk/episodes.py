@@ -74,12 +74,14 @@ class Episodes:
     def _episode(self, triples: int, until_ns: int) -> Iterator[Step]:
         dealer = self.dealer
         extras, flooded_ns = draw_extras(dealer), dealer.spent_ns[Flood]
-        self._triples.stalls = 0
+        self._triples.has_stalled = False
         for _ in range(triples):
             yield from self._triples.steps(draw_ingredients(dealer, extras), until_ns)
             extras -= {"disk errors", "bridges"}  # They need whole hops.
+            if self._triples.has_stalled:
+                break
         yield Heal(floods=dealer.spent_ns[Flood] > flooded_ns and dealer.has_time_for(Flood))
-        if self._triples.stalls and dealer.has_time_for(Without):
+        if self._triples.has_stalled and dealer.has_time_for(Without):
             yield from self._without_each()
 
     def _on_healed_cluster(self) -> Iterator[Step]:

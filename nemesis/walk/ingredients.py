@@ -26,7 +26,7 @@ STOPS = ways.STOP, ways.KILL, ways.KILL, *[ways.POWER] * 5
 
 EndsAfter = Literal["", "opening", "election", "write", "serving", "crash"]
 ENDINGS: Mapping[EndsAfter, tuple[int, int]] = {
-    "": (4, 2),
+    "": (6, 2),
     "opening": (1, 0),
     "election": (4, 3),
     "write": (1, 2),

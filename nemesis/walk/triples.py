@@ -75,12 +75,13 @@ class Triples:
     """Chooses each step when the last one has ended. It only reads the state of the ``walker``.
 
     Attributes:
-        stalls: the number of whole hops in this episode whose majority did not serve.
+        has_stalled: whether the majority of a whole hop has not served. This ends the episode,
+            because another election could repair the cause before the healed cluster shows it.
     """
 
     dealer: Dealer
     walker: Walker
-    stalls: int = 0
+    has_stalled: bool = False
     _leaders: list[str] = field(default_factory=list)
 
     def steps(self, using: Ingredients, until_ns: int) -> Iterator[Step]:
@@ -90,7 +91,7 @@ class Triples:
         followers = [node for node in walker.majority if node != walker.leader]
         laggard, earlier = self.dealer.rng.choice(followers) * using.has_laggard, walker.majority
         for outline in self.outlines(using):
-            if (walker.now() >= until_ns or self.stalls >= 2) and walker.tally.hops >= FEWEST_HOPS:
+            if (walker.now() >= until_ns or self.has_stalled) and walker.tally.hops >= FEWEST_HOPS:
                 return
             self._leaders.append(walker.leader)
             known = {"returns": earlier, "stays": walker.majority}.get(outline.move)
@@ -103,7 +104,7 @@ class Triples:
             yield from self._restart(using, nodes, outline)
             yield from self._before_hop(using, nodes)
             yield self.hop(using, nodes, outline)
-            self.stalls += not (outline.crashes or outline.ending or walker.is_serving)
+            self.has_stalled |= not (outline.crashes or outline.ending or walker.is_serving)
 
     def outlines(self, using: Ingredients) -> Sequence[Outline]:
         if using.repairs:
@@ -131,10 +132,10 @@ class Triples:
 
         The last hop depends on the repaired node.
         """
-        tail, compacts = max(LONG_TAILS), self.dealer.uses("compacts", 2, 3)
+        tail = max(LONG_TAILS)
         return (
-            Outline("deposes", tail, writes=tail // 2 if compacts else 1),
-            Outline("keeps", writes=1, compacts=compacts),
+            Outline("deposes", tail, writes=tail // 2),
+            Outline("keeps", writes=1, compacts=True),
             Outline("deposes", 1, writes=1),
         )
 
@@ -242,9 +243,11 @@ class Triples:
         has_centre = using.has_stars and not (outline.crashes or walker.leader in nodes)
         if len(nodes) == 2:  # The shared node needs no help.
             has_centre &= outline.move == "deposes" and using.ends_after in ("", "write")
-            has_centre &= not (outline.ending or using.repairs)
             likely = [node for node in nodes if node not in shared]
-        centre = rng.choice(likely if likely and chance(OFTEN) else nodes)
+            has_centre &= bool(likely) and not (outline.ending or using.repairs)
+        elif not chance(OFTEN):
+            likely = []
+        centre = rng.choice(likely or nodes)
         links = permutations(places, 2) if using.has_late_messages else ()
         if outline.move == "returns":
             late = tuple(Late(*link) for link in links)
