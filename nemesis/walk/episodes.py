@@ -75,11 +75,11 @@ class Episodes:
         dealer = self.dealer
         extras, flooded_ns = draw_extras(dealer), dealer.spent_ns[Flood]
         self._triples.has_stalled = False
-        for _ in range(triples):
-            yield from self._triples.steps(draw_ingredients(dealer, extras), until_ns)
+        while triples and not self._triples.has_stalled:
+            using = draw_ingredients(dealer, extras)
+            yield from self._triples.steps(using, until_ns)
             extras -= {"disk errors", "bridges"}  # They need whole hops.
-            if self._triples.has_stalled:
-                break
+            triples -= not using.repairs  # The repaired node may lead now, and is tested next.
         yield Heal(floods=dealer.spent_ns[Flood] > flooded_ns and dealer.has_time_for(Flood))
         if self._triples.has_stalled and dealer.has_time_for(Without):
             yield from self._without_each()

@@ -99,6 +99,7 @@ def draw_ingredients(dealer: Dealer, extras: Collection[Extra]) -> Ingredients:
     ends_after = "" if fails_disks or has_bridges else _ending_kind(dealer, stop)
     is_plain = not (ends_after or fails_disks or has_bridges or is_slow)
     repairs = is_plain and uses("repairs", 1, 2)
+    compares_logs = repairs or (is_plain and not stop)  # A flood would outgrow the tail.
     awaits_answers = ends_after == "serving"
     pauses = "pauses" in extras or (awaits_answers and uses("pauses", 4, 5))
     return Ingredients(
@@ -111,7 +112,7 @@ def draw_ingredients(dealer: Dealer, extras: Collection[Extra]) -> Ingredients:
         has_late_messages=walker.gates.exist and (awaits_answers or uses("late", 1, 3)),
         has_bridges=has_bridges,
         pauses_leader=bool(dealer.one_of(pauses and not is_slow, [ways.PAUSE])),
-        floods=not repairs and ("floods" in extras or not (walker.most_missed or is_slow)),
+        floods=not compares_logs and ("floods" in extras or not (walker.most_missed or is_slow)),
         overwrites=uses("overwrites", 1, 2),
         is_busy="load" in extras,
         stop=stop or dealer.one_of(HARDLY, [ways.PAUSE]),

@@ -96,6 +96,8 @@ class OneSidedLink:
             waiting = {self.link: waiting[self.link]}
         if self.link in waiting:
             self._answers_until_ns = self.now() + ANSWER_NS
+        elif waiting:  # Only the rest of this answer may follow.
+            self._answers_until_ns = min(self._answers_until_ns, self.now() + ANSWER_NS // 4)
         return waiting
 
 

@@ -112,17 +112,17 @@ class Triples:
         dealer = self.dealer
         after, restarts = using.ends_after, using.stop in ways.ENDS
         moves: list[Move] = ["deposes"]
-        if after not in ("election", "opening") and (after or restarts or using.floods):
+        if after not in ("election", "opening") and (after or restarts):
             moves.append("keeps")
         if restarts and after != "write":
             moves += ("deposes", "stays")
-        move = dealer.deal(f"moves {after} {moves}", moves)
+        move = dealer.deal(f"moves {after} {restarts}", moves)
         first, second = self._endings(after, restarts=restarts)
         has_long_tail = dealer.chance(RARELY if restarts or move == "keeps" else 1 - HARDLY)
         tail = self._tail(LONG_TAILS) if has_long_tail else 1
         returns = after == "serving" or dealer.uses("returns", 1, 3)
         return (
-            Outline(move, tail, first, crashes=after == "crash"),
+            Outline(move, tail, first, crashes=after == "crash", writes=1),
             Outline("deposes", self._tail(SHORT_TAILS), second),
             Outline("returns" if returns else "deposes"),
         )
@@ -238,7 +238,7 @@ class Triples:
         places = walker.places_of(nodes)
         # After a write, a correct system lets only a shared node win.
         shared = [node for node in nodes if node in walker.majority]
-        likely = shared if walker.is_serving else self._former_leaders(nodes) or shared
+        likely = self._former_leaders(shared if walker.is_serving else nodes) or shared
         # A leader needs no election.
         has_centre = using.has_stars and not (outline.crashes or walker.leader in nodes)
         if len(nodes) == 2:  # The shared node needs no help.
