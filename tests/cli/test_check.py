@@ -239,13 +239,14 @@ def test_a_history_from_a_pipe_is_read_from_its_first_line(path: str, tmp_path: 
     assert done.returncode == ExitCode.VIOLATION, done.stderr
 
 
-def test_a_check_that_reaches_its_time_limit_is_undecided(
-    tmp_path: Path, capsys: pytest.CaptureFixture[str]
-) -> None:
+def test_a_check_that_reaches_its_time_limit_is_undecided(tmp_path: Path) -> None:
+    """It needs its own process, because the alarm may come between ``open`` and its ``with``."""
     events = register_events(random.Random(1), 50_000, ("a", "b", "c"))
     path = history(tmp_path / "long", events)
-    assert main(["check", "--json", "--timeout", "1ms", str(path)]) == ExitCode.UNKNOWN
-    (data,) = objects(capsys.readouterr().out)
+    check = command("check", "--json", "--timeout", "1ms", str(path))
+    done = subprocess.run(check, capture_output=True, text=True, env=environment(), check=False)
+    assert done.returncode == ExitCode.UNKNOWN
+    (data,) = objects(done.stdout)
     assert data["verdict"] == "unknown"
     assert "0.001 s" in json.dumps(data)
 

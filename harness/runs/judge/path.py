@@ -69,7 +69,11 @@ def _in_time(path: Path, limits: Limits) -> Iterator[None]:
         OutOfTime: the time limit was reached.
     """
 
+    has_rung = False
+
     def stop(*_: object) -> None:
+        nonlocal has_rung
+        has_rung = True
         words = f"{path}: reading took longer than {limits.time_s:g} s. Raise the time limit."
         raise OutOfTime(words)
 
@@ -82,6 +86,8 @@ def _in_time(path: Path, limits: Limits) -> Iterator[None]:
     try:
         signal.setitimer(signal.ITIMER_REAL, left_s)
         yield
+        if has_rung:  # A library may swallow the exception, for example during an import.
+            stop()
     finally:
         signal.signal(signal.SIGALRM, before)
         signal.setitimer(signal.ITIMER_REAL, others_s)
