@@ -4,9 +4,10 @@
 # snapshot's index into the replaced database, so the next start takes that one for current.
 # The snapshot's file stays, unlike in report #22340. POSIX allows this state. We have not tried to
 # produce it on a real file system.
+# With the argument "later", the member first takes a snapshot of its own. It then never starts.
 # Needs etcd, etcdctl and strace. It runs in a network namespace of its own.
 set -eu
-[ "${1:-}" = inside ] || exec unshare -rn sh "$0" inside
+[ "${1:-}" = inside ] || exec unshare -rn sh "$0" inside "$@"
 ip link set lo up
 cd "$(mktemp -d)"
 trap 'stop 1 2 3; wait; rm -r "$PWD"' EXIT
@@ -54,6 +55,7 @@ value 1 >/dev/null
 ln data3/member/snap/db replaced
 start 3 strace -f --seccomp-bpf -y -e 'trace=/sync|rename' -o calls
 value 3 >/dev/null
+[ "${2:-}" != later ] || for number in $(seq 30); do ask 3 put other "$number" >/dev/null; done
 stop 3
 sed -n '/rename.*snap\/db"/,$p' calls >later
 echo "Syncs after the rename: $(grep -c 'snap/db.*deleted' later) of the replaced database," \
@@ -63,3 +65,4 @@ check "With the rename"
 mv data3/member/snap/db "$(sed -n '1s/[^"]*"\([^"]*\)".*/\1/p' later)"
 mv replaced data3/member/snap/db
 check "Without the rename"
+grep '^panic' log3 || true
