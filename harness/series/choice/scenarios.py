@@ -13,7 +13,7 @@ from dataclasses import dataclass, replace
 
 from harness.core.history.payloads import LARGE, SMALL
 from harness.core.modes import Mode, mode_asked_by
-from harness.core.transactions import TRANSACTION_MODELS
+from harness.core.transactions import CLOSED_PREDICATE, TRANSACTION_MODELS
 from harness.series.choice.search_space import WALK, SearchSpace
 
 LOSSES = ("list-append", "append", "set", "log", "job-queue")
@@ -144,6 +144,7 @@ _COPIES = Scenario("crash:copies", 10, (*PLAIN_LOSSES, *READS), datasets=(SMALL,
 """It takes only seconds, and tests the cause of a loss that a walk could only guess."""
 _CONFLICTS = replace(TRANSACTIONS, seconds=6)
 """Walks get transactions late, and have too little load for their conflicts."""
+_PHANTOMS = replace(_CONFLICTS, seconds=5, wants=(CLOSED_PREDICATE,))
 _CLUSTER_SCENARIOS = (
     QUIET,
     ALL,
@@ -232,6 +233,7 @@ def groups_for(space: SearchSpace, budget_s: float) -> list[Group]:
             Group("services", BESIDE_CLUSTER if space.services else 0, SERVICE_SCENARIOS),
             Group("transactions", BESIDE_CLUSTER if has_levels else 0, (TRANSACTIONS,)),
             Group("conflicts", bool(transactions), (_CONFLICTS,), is_urgent=True),
+            Group("phantoms", CLOSED_PREDICATE in space.workloads, (_PHANTOMS,), is_urgent=True),
         ]
     else:
         is_simple = space.sizes == [1] and not has_levels

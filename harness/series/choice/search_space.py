@@ -6,7 +6,7 @@ from collections import defaultdict
 from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import replace
-from typing import Any
+from typing import Any, cast
 
 from harness.core.errors import HarnessError
 from harness.core.isolation import READ_COMMITTED, SNAPSHOT_ISOLATION
@@ -15,7 +15,7 @@ from harness.core.nemeses.names import fault_name
 from harness.core.plan import RunSpec
 from harness.core.protocols import HasFunctions, HasLeader
 from harness.core.traits import NemesisTraits, WorkloadTraits
-from harness.core.transactions import LIST_APPEND, TRANSACTION_MODELS
+from harness.core.transactions import CLOSED_PREDICATE, LIST_APPEND, SELECT, TRANSACTION_MODELS
 from harness.nemesis.rounds.base import Steering
 from harness.runs.plan import plugins
 from harness.runs.plan.all_faults import has_cluster, suits_services, why_left_out
@@ -24,6 +24,7 @@ from harness.runs.plan.system import ClientKind, System
 from harness.runs.plan.workload import make_workload
 from harness.sql.dialects import dialect_of_url
 from harness.target.adapters.custom.command_line import can_find_peers
+from harness.target.adapters.custom.steps import mentions_step
 from harness.target.adapters.custom.user_client import method_names
 
 WEIGHTS = {
@@ -38,8 +39,8 @@ STRICTER = {
     "rw-register": (LIST_APPEND, 'transaction() has the step "w"'),
     "closed-predicate": (LIST_APPEND, 'transaction() has the steps "w", "insert" and "rp"'),
 }
-"""Workloads that call the same methods as another one, but demand more. Only the user knows
-whether they fit."""
+"""Workloads that call the same methods as another one, but demand more. Mostly, only the user
+knows whether they fit."""
 SIZES = (3, 1, 5)
 WALK = "walk"
 _OPTIONAL = ("action", "upgrade", "steady", "backlog", "handover", "rivals")
@@ -71,6 +72,8 @@ def fits_client(workload: str, system: System) -> bool:
     match system.client:
         case ClientKind.SQL:  # The others need linearizability, which no level promises.
             return workload in TRANSACTION_MODELS
+        case ClientKind.CLASS if workload == CLOSED_PREDICATE:  # No other workload has this step.
+            return mentions_step(cast(type, system.caller), SELECT)
         case ClientKind.CLASS:  # A listener may promise only the latest value.
             return (
                 hasattr(system.caller, "watch") if workload == "watch" else workload not in STRICTER
@@ -198,7 +201,7 @@ class SearchSpace:
         if system.client is not ClientKind.CLASS:
             return
         for name, (weaker, condition) in STRICTER.items():
-            if weaker in self.workloads:
+            if weaker in self.workloads and name not in self.workloads:
                 yield f"workload {name}", f"name it if {condition}"
         for name in (it for it in WEIGHTS if it not in (*self.workloads, *STRICTER)):
             kind = plugins.workload(name)

@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import asyncio
+import inspect
 import re
 import time
 from collections.abc import AsyncIterator, Iterator, Mapping
 from dataclasses import dataclass, field
 from random import Random
 from reprlib import repr as short
+from types import CodeType
 from typing import Any
 
 from harness.core.errors import UsageError
@@ -136,3 +138,22 @@ def whole(answer: object) -> int:
     if not _WHOLE.fullmatch(text := text.removesuffix(".0")):
         raise ValueError(answer)
     return int(text)
+
+
+def mentions_step(kind: type, f: str) -> bool:
+    """Whether a method of a client class contains the name of a step as a literal.
+
+    Trying the step would be unsafe, because many clients take each unknown step for a write.
+    """
+    methods = (inspect.unwrap(method) for _, method in inspect.getmembers(kind, inspect.isfunction))
+    return any(f in _literals(getattr(method, "__code__", None)) for method in methods)
+
+
+def _literals(constant: object) -> Iterator[object]:
+    if isinstance(constant, CodeType):
+        yield from _literals(constant.co_consts)
+    elif isinstance(constant, tuple | frozenset):
+        for part in constant:
+            yield from _literals(part)
+    else:
+        yield constant

@@ -113,9 +113,10 @@ def test_a_suite_of_upgrades_does_not_walk(explorer):
 def test_a_simulated_cluster_has_whole_walks_even_in_a_small_budget():
     specs = specs_of(Explorer(spec_from({"runtime": "sim"}), 20), 1)
     assert (specs[0].nemeses, specs[0].time_limit_s) == (("walk",), 25)
-    specs = specs_of(Explorer(spec_from({"runtime": "sim"}), 300), 7)
+    specs = specs_of(Explorer(spec_from({"runtime": "sim"}), 300), 8)
     assert (specs[1].workload, specs[1].nemeses) == ("list-append", ())
-    assert kinds_of([specs[0], *specs[2:]])[:4] == MAIN
+    assert (specs[2].workload, specs[2].nemeses) == ("closed-predicate", ())
+    assert kinds_of([specs[0], *specs[3:]])[:4] == MAIN
 
 
 def test_a_cluster_among_services_shares_the_time_with_them(explorer):

@@ -59,6 +59,22 @@ def test_no_workload_demands_more_than_the_methods_promise(client, methods, work
     assert SearchSpace(spec).workloads == workloads
 
 
+@pytest.mark.parametrize(
+    ("code", "has_predicates"),
+    [
+        ('[self.rows(step) if step[0] == "rp" else None for step in ops]', True),
+        ('ops[0][0] in {"r", "rp"}', True),
+        ('self.call("rpc", ops)  # no "rp" yet', False),
+    ],
+)
+def test_a_client_gets_predicates_early_if_it_has_their_step(client, code, has_predicates):
+    file = client("read append")
+    with Path(file).open("a") as text:
+        text.write(f"    def transaction(self, ops):\n        return {code}\n")
+    workloads = [spec.workload for spec in chosen(4, server=CLUSTER, client=file)]
+    assert ("closed-predicate" in workloads) == has_predicates
+
+
 def test_the_options_of_the_user_hold_for_all_runs(client):
     fixed = {"nodes": 4, "rate": 7, "concurrency": 3, "nemesis": "kill", "intensity": "calm"}
     specs = chosen(server=CLUSTER, client=client(), **fixed)
