@@ -63,6 +63,8 @@ def with_copies(record: RunRecord, anomaly: Anomaly, cause: Cause) -> Cause:
     found = () if record.crash else _explanations(record, anomaly, suspects, copies, at_ns)
     best = next((pair for pair in found if _is_better(pair[1], cause, anomaly)), None)
     if best is None:
+        if read and anomaly.kind not in TWICE and _lacks_repetition(record, suspects[0], read):
+            return cause
         story = _story(suspects[0], copies, at_ns, anomaly)
         return replace(cause, evidence=(*cause.evidence, " ".join(story)))
     write, own = best
@@ -300,6 +302,11 @@ def _lost_repetition(
         return None
     words = f"Every node stored all {calls} calls with this value, but a read had it less often."
     return Cause(causes.NOT_RETURNED, None, read.end, (words,))
+
+
+def _lacks_repetition(record: RunRecord, write: WriteCopies, read: Operation) -> bool:
+    """Equal calls share one mark. Its copies tell of the first call, which the read has."""
+    return has_returned(read, write.operation) and len(_calls_of_value(record, write)) > 1
 
 
 def _calls_of_value(record: RunRecord, write: WriteCopies) -> list[Operation]:
