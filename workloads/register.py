@@ -5,7 +5,7 @@ from __future__ import annotations
 import random
 from collections import deque
 from collections.abc import Iterator
-from itertools import count
+from itertools import count, cycle
 
 from harness.core.operations import Call, Completion, Outcome
 from harness.core.protocols import WorkloadOptions
@@ -89,6 +89,7 @@ class Register(Registers):
         super().__init__(rng, options)
         self._writes_only, self._deletes = "cas" in options.lacking, options.can_delete
         self._overwritten: deque[Key] = deque()
+        self._ends_with_zero = cycle((True, False))
 
     def next(self, thread: int) -> Call | None:
         """The next call of a thread. There always is one."""
@@ -108,7 +109,10 @@ class Register(Registers):
         return Call("cas", key.name, (self._expected(key.name, pick), key.fresh()))
 
     def overwrite(self) -> Call:
-        """A few keys take turns. Each second change of a key deletes it, if the client can."""
+        """A few keys take turns. Each second change of a key deletes it, if the client can.
+
+        Each second key ends with the value 0, which many encodings confuse with a missing value.
+        """
         if len(self._overwritten) < OVERWRITTEN_KEYS:
             self._keys.take()  # A thread may still have an open cas of this first key.
             self._overwritten.appendleft(self._keys.take())
@@ -116,6 +120,8 @@ class Register(Registers):
         call = self.change(key)
         if key.last < OVERWRITES:
             self._overwritten.append(key)
+        elif next(self._ends_with_zero):
+            return Call("write", key.name, 0)
         return Call("write", key.name, None) if self._deletes and key.last % 2 == 0 else call
 
     def change(self, key: Key) -> Call:

@@ -19,6 +19,8 @@ TENTH_DIGIT = 10**9
 class MarkTable:
     """The marks of a run. When all are used, further values stay small.
 
+    The value 0 has no mark, because it tests whether a system takes it for a missing value.
+
     With ``are_texts``, a further first digit differs between the successive values of a key.
     Otherwise a log that has only the changed part of a row would hide the mark.
     """
@@ -38,7 +40,7 @@ class MarkTable:
     def marked(self, key: Value, number: int) -> int:
         """The same for any value of a key. It is always the same."""
         if (name := label(key, number)) not in self.marks:
-            if len(self.marks) == len(MARKS):
+            if len(self.marks) == len(MARKS) or number == 0:
                 return number
             mark = self.marks[name] = MARKS[len(self.marks)]
             self._numbers[self.sent(mark, number)] = number

@@ -118,6 +118,19 @@ def test_a_repair_tests_only_a_cause_that_the_copies_show(seen, expected) -> Non
     assert shown_causes(Round(ADDS[0], ("n2", "n3"), False, 50), copies) == expected
 
 
+def test_the_copies_of_a_value_do_not_tell_of_its_lost_repetition(tmp_path) -> None:
+    again = Operation(21, 1, ADDS[0].call, Outcome.OK, 60, 70)
+    history = History((*ADDS, replace(READ, result=tuple(range(20))), again))
+    record = replace(record_of(tmp_path, marks_of((SYNCED,) * 3)), history=history)
+    anomaly = Anomaly(findings.LOST_ELEMENT, "", (0, again.index, READ.index), READ.index, key="k")
+    assert "synced" not in with_copies(record, anomaly, Cause()).words
+
+
+def test_zero_gets_no_mark() -> None:
+    table = MarkTable(are_texts=False)
+    assert [table.marked("k", number) for number in (0, 1)] == [0, MARKS[0]]
+
+
 def test_without_copies_only_a_fast_answer_shows_a_cause() -> None:
     unseen = copies_on_disks(SeenMarks(), ADDS, 0)
     fast = Round(ADDS[0], ("n2", "n3"), False, 50)
@@ -139,7 +152,7 @@ def test_a_stored_table_gives_the_same_numbers(are_texts) -> None:
 
 def test_values_stay_small_when_the_marks_run_out() -> None:
     table = MarkTable(are_texts=False)
-    assert max(table.marked("k", number) for number in range(len(MARKS))) < 2**31
+    assert max(table.marked("k", number + 1) for number in range(len(MARKS))) < 2**31
     assert table.marked("other", 5) == table.unmarked(5) == 5
 
 
