@@ -59,6 +59,7 @@ class Tally:
         lost: the node without which the others had served, but no longer did. The walk has waited
             for them from ``lost_ns`` until ``gave_up_ns``.
         stalled_ns: when the walk healed the cluster, if its running servers then did not serve.
+        is_lost_by_transfer: whether the leader had been asked to hand over to the node ``lost``.
     """
 
     hops: int = 0
@@ -71,6 +72,7 @@ class Tally:
     lost_ns: int = 0
     gave_up_ns: int = 0
     stalled_ns: int = 0
+    is_lost_by_transfer: bool = False
 
 
 def tallies_of(faults: Iterable[FaultRecord]) -> list[Tally]:

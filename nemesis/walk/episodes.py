@@ -16,6 +16,7 @@ from harness.nemesis.walk.ingredients import (
 from harness.nemesis.walk.steps import (
     Add,
     EmptyDisk,
+    FailedTransfer,
     Flood,
     Heal,
     Hop,
@@ -90,10 +91,13 @@ class Episodes:
         walker, nodes = self.walker, (dealer.rng.randrange(len(self.walker.order)),)
         usable = dealer.usable([*ways.CHANGES, ways.EMPTY, ways.TRANSFER])
         way = min(usable, key=walker.tries.__getitem__, default="")
-        has_time = dealer.has_time_for(Remove, Add, EmptyDisk, Transfer)
+        has_time = dealer.has_time_for(Remove, Add, EmptyDisk, Transfer, FailedTransfer)
         if dealer.untried_stops or not (way and has_time):
             return
         if way == ways.TRANSFER:
+            follower = (dealer.rng.randrange(1, len(walker.order)),)
+            if not dealer.spent_ns[FailedTransfer] and walker.usual_way:
+                yield FailedTransfer(nodes=follower, way=walker.usual_way)
             yield Transfer(nodes=nodes)
         elif way == ways.EMPTY:
             yield EmptyDisk(nodes=nodes)

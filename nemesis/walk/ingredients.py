@@ -24,7 +24,7 @@ RESTARTS_SHARE = 0.5
 STOPS = ways.STOP, ways.KILL, ways.KILL, *[ways.POWER] * 5
 """A power loss shows most of what the others show."""
 
-EndsAfter = Literal["", "opening", "election", "write", "serving", "crash"]
+EndsAfter = Literal["", "opening", "election", "write", "serving", "crash", "sync"]
 ENDINGS: Mapping[EndsAfter, tuple[int, int]] = {
     "": (6, 2),
     "opening": (1, 0),
@@ -32,6 +32,7 @@ ENDINGS: Mapping[EndsAfter, tuple[int, int]] = {
     "write": (1, 2),
     "serving": (3, 0),
     "crash": (0, 3),
+    "sync": (0, 2),
 }
 """The cards for a triple's first hop, without restarts and with them."""
 Extra = Literal["restarts", "pauses", "bridges", "floods", "disk errors", "load"]
@@ -129,6 +130,9 @@ def _ending_kind(dealer: Dealer, stop: str) -> EndsAfter:
     kind = dealer.deal(f"endings {bool(stop)}", cards)
     if kind == "crash":
         return kind if stop != ways.STOP and ways.STALL in dealer.allowed else ""
+    if kind == "sync":
+        is_possible = {ways.KILL, ways.POWER, ways.STALL} <= {*dealer.allowed}
+        return kind if is_possible and not dealer.untried_stops else _ending_kind(dealer, stop)
     if not walker.gates.exist or (dealer.is_slow and not dealer.chance(RARELY)):
         return ""
     return "opening" if kind == "election" and not walker.context.led else kind

@@ -2,7 +2,7 @@
 
 The first hop is cut short, so a leader leaves unfinished work. In the second, a majority without
 this leader takes over. The third shows what has become of the work. Other triples let a leader
-repair the log of its predecessor.
+repair the log of its predecessor, or crash the shared node twice.
 """
 
 from __future__ import annotations
@@ -29,6 +29,7 @@ from harness.nemesis.walk.steps import (
     FailDisk,
     Flood,
     Hop,
+    KillInSync,
     Late,
     Step,
     Stop,
@@ -86,6 +87,9 @@ class Triples:
 
     def steps(self, using: Ingredients, until_ns: int) -> Iterator[Step]:
         walker = self.walker
+        if using.ends_after == "sync":
+            yield from self._two_crashes(using) if walker.now() < until_ns else ()
+            return
         if walker.is_healed and (using.stop or using.floods):  # Both matter more if a node lags.
             yield self.hop(using, self._next_majority(using, "keeps", ""), Outline("keeps"))
         followers = [node for node in walker.majority if node != walker.leader]
@@ -105,6 +109,26 @@ class Triples:
             yield from self._before_hop(using, nodes)
             yield self.hop(using, nodes, outline)
             self.has_stalled |= not (outline.crashes or outline.ending or walker.is_serving)
+
+    def _two_crashes(self, using: Ingredients) -> Iterator[Step]:
+        """A follower recovers from a kill, and loses its power before it has a new reason to sync.
+
+        An election would be such a reason, so the leader is paused during the restart.
+        """
+        walker = self.walker
+        yield self.hop(using, self._next_majority(using, "keeps", ""), Outline("keeps", writes=1))
+        if not walker.is_serving:
+            self.has_stalled = True
+            return
+        followers = [node for node in walker.majority if node != walker.leader]
+        (place,) = walker.places_of([self.dealer.rng.choice(followers)])
+        yield KillInSync(nodes=(place,))
+        if walker.leader and self.dealer.usable([ways.PAUSE]):
+            yield Stop(nodes=walker.places_of([walker.leader]), way=ways.PAUSE)
+        yield self.hop(using, walker.majority, Outline("stays", writes=0))
+        yield Stop(nodes=(place,), way=ways.POWER)
+        yield self.hop(using, self._next_majority(using, "deposes", ""), Outline("deposes"))
+        self.has_stalled |= not walker.is_serving
 
     def outlines(self, using: Ingredients) -> Sequence[Outline]:
         if using.repairs:
@@ -143,7 +167,7 @@ class Triples:
         """Those of the first two hops. Often two new leaders in a row leave unfinished work."""
         dealer = self.dealer
         rng = dealer.rng
-        if not after or after == "crash":
+        if after in ("", "crash", "sync"):
             return None, None
         if after == "serving":
             return Ending(after, rng.choice((1, 1, 1, 2))), None

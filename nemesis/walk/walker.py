@@ -194,18 +194,29 @@ class Walker:
         All running nodes get a read, which then meets the first messages of the next hop.
         """
         parts = dict.fromkeys(part for node, part in self.stopped.items() if node in nodes)
+        restarted = [
+            node for node, part in self.stopped.items() if part in parts and part.means != PAUSE
+        ]
         began_ns = self.now()
         for part in parts:
-            woken = [node for node in self.stopped if self.stopped[node] == part]
-            self.conditions.read(woken if part.means == PAUSE else ())
-            await self.undo(part)
-            self.say(f"{listed(woken)} {'resumed' if part.means == PAUSE else 'restarted'}.")
-        for node in [node for node, part in self.stopped.items() if part in parts]:
-            del self.stopped[node]
+            if part.means != PAUSE:
+                await self._end_absence(part)
+        for node in restarted:
             await self.conditions.listen(node)
+        for part in parts:
+            if part.means == PAUSE:  # A paused node does not see how long a restart takes.
+                await self._end_absence(part)
         self.waking_ns += self.now() - began_ns
         self.conditions.read(node for node in self.order if node not in self.stopped)
         await asyncio.sleep(MOMENT_S)
+
+    async def _end_absence(self, part: Part) -> None:
+        woken = [node for node in self.stopped if self.stopped[node] == part]
+        self.conditions.read(woken if part.means == PAUSE else ())
+        await self.undo(part)
+        self.say(f"{listed(woken)} {'resumed' if part.means == PAUSE else 'restarted'}.")
+        for node in woken:
+            del self.stopped[node]
 
     @asynccontextmanager
     async def separating(

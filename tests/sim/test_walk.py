@@ -22,8 +22,10 @@ from harness.nemesis.walk.steps import (
     Crash,
     Ending,
     FailDisk,
+    FailedTransfer,
     Flood,
     Heal,
+    KillInSync,
     Late,
     Remove,
     Stop,
@@ -239,6 +241,14 @@ LATE_ANSWER = [
     hop(1, 2),
     hop(0, 1, late=(Late(1, 0),)),
 ]
+TWO_CRASHES = [
+    hop(0, 1),
+    KillInSync(nodes=(1,)),
+    Stop(nodes=(0,), way="pause"),
+    hop(0, 1, writes=0),
+    Stop(nodes=(1,), way="power"),
+    hop(1, 2),
+]
 
 
 @pytest.mark.parametrize(
@@ -252,6 +262,11 @@ LATE_ANSWER = [
             [hop(0, 1), Stop(nodes=(1,), way="pause"), hop(0, limit_ms=2000), hop(1, 2)],
         ),
         ("read-joins-round", LATE_ANSWER),
+        ("recovery-not-synced", TWO_CRASHES),
+        (
+            "snapshot-omits-empty",
+            [hop(0, 1), Flood(), Compact(nodes=(1,)), Stop(nodes=(1,), way="kill")],
+        ),
         ("longer-log-wins", [hop(1, 2, tail=10, centre=1), hop(0, 2, centre=0, limit_ms=3000)]),
         ("two-changes-at-once", [Remove(nodes=(1, 2), way="remove", hops=(hop(1, 2, tail=1),))]),
     ],
@@ -305,6 +320,20 @@ def test_a_majority_that_no_longer_serves_is_a_violation(tmp_path, monkeypatch):
     record = walked(tmp_path, WITHOUT_EACH * 2, recovery_timeout=3)
     assert record.ending.exit_code is ExitCode.VIOLATION
     assert "had served without it" in record.ending.sentence
+
+
+@pytest.mark.parametrize("bug", [[], ["transfer-never-ends"]])
+def test_a_leader_must_give_up_a_transfer_to_an_absent_node(tmp_path, bug):
+    steps = [*WITHOUT_EACH, FailedTransfer(nodes=(1,), way="hold")]
+    record = walked(tmp_path, steps, bug=bug, recovery_timeout=2)
+    assert [part.proven for part in parts(record) if part.resolved[LIKE] == "transfer"] == [True]
+    assert record.ending.exit_code is (ExitCode.VIOLATION if bug else ExitCode.VALID)
+    assert ("does not give up a transfer" in record.ending.sentence) == bool(bug)
+
+
+def test_a_cluster_that_has_not_failed_over_gets_no_failed_transfer(tmp_path):
+    record = walked(tmp_path, [*WITHOUT_EACH[:2], FailedTransfer(nodes=(1,), way="hold")])
+    assert {part.resolved[LIKE] for part in parts(record)} == {"partition"}
 
 
 def test_a_stalled_cluster_is_not_awaited_twice(tmp_path, monkeypatch):

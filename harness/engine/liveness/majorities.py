@@ -30,6 +30,11 @@ def with_majorities(
         f"The cluster was healed, but {words}. They had served without it earlier in the run, "
         "so the cluster no longer survives the loss of one node."
     )
+    if tally.is_lost_by_transfer:
+        sentence = (
+            f"The leader was asked to hand over to {tally.lost}, which was cut off. Then {words}. "
+            "They had served just before, so the cluster does not give up a transfer that fails."
+        )
     anomaly = Anomaly(findings.NO_PROGRESS_AFTER_THE_HEAL, sentence, at_ns=tally.gave_up_ns)
     broken = replace(liveness, verdict=Verdict.INVALID, reason=words, anomalies=(anomaly,))
     return unless_delayed(

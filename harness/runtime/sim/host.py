@@ -215,7 +215,11 @@ class SimHost:
         self._end()
         if power:
             return self.disk.lose_power()
-        # The kernel completes a running sync although the process was killed.
+        # The kernel completes a running sync although the process was killed. A stalled sync
+        # counts as not begun, as on real nodes.
+        if self._trouble.slow_ns > SHORT_SYNC_NS:
+            for file in self.disk.files.values():
+                file.syncing = file.durable
         self.disk.settle()
         return 0
 

@@ -9,9 +9,10 @@ import msgspec
 from harness.core.values import Value, freeze, thaw
 from harness.nemesis.walk.steps.base import Step
 from harness.nemesis.walk.steps.bridge import Bridge
+from harness.nemesis.walk.steps.failed_transfer import FailedTransfer
 from harness.nemesis.walk.steps.hop import Crash, Ending, Hop, Late
 from harness.nemesis.walk.steps.operator import Act, Add, Compact, Remove, Transfer
-from harness.nemesis.walk.steps.servers import EmptyDisk, FailDisk, Stop
+from harness.nemesis.walk.steps.servers import EmptyDisk, FailDisk, KillInSync, Stop
 from harness.nemesis.walk.steps.service import Flood, Heal, Without
 
 __all__ = [
@@ -23,9 +24,11 @@ __all__ = [
     "EmptyDisk",
     "Ending",
     "FailDisk",
+    "FailedTransfer",
     "Flood",
     "Heal",
     "Hop",
+    "KillInSync",
     "Late",
     "Remove",
     "Step",
@@ -40,11 +43,13 @@ _Stored = (
     Hop
     | Bridge
     | Stop
+    | KillInSync
     | FailDisk
     | EmptyDisk
     | Compact
     | Act
     | Transfer
+    | FailedTransfer
     | Remove
     | Add
     | Heal

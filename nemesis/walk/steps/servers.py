@@ -6,14 +6,19 @@ import asyncio
 from collections.abc import Iterator
 from typing import Self
 
+from harness.core.cluster import DiskTrouble
+from harness.core.units import SECOND
 from harness.core.util.tasks import cancel_all
+from harness.nemesis.disk import disks_of
+from harness.nemesis.faults import until
 from harness.nemesis.walk.absence import DiskError
-from harness.nemesis.walk.conditions import MOMENT_S
+from harness.nemesis.walk.conditions import MOMENT_S, WAITING_S
 from harness.nemesis.walk.steps.base import NodeStep, Step
 from harness.nemesis.walk.walker import Walker
-from harness.nemesis.walk.ways import EMPTY, KILL, POWER, STOP, WAYS
+from harness.nemesis.walk.ways import EMPTY, KILL, POWER, STALL, STOP, WAYS
 
 MILDER = {POWER: KILL, KILL: STOP}
+STALLED_SYNC_NS = 2 * SECOND
 
 
 class Stop(Step, frozen=True, kw_only=True, tag="stop"):
@@ -56,6 +61,35 @@ class Stop(Step, frozen=True, kw_only=True, tag="stop"):
             yield self.but(way=MILDER[self.way])
         if self.nodes[1:]:
             yield from (self.but(nodes=(node,)) for node in self.nodes)
+
+
+class KillInSync(NodeStep, frozen=True, kw_only=True, tag="kill in sync"):
+    """Kills a server that has written a new value, but has not synced it yet."""
+
+    way: str = KILL
+
+    @property
+    def ways(self) -> set[str]:
+        return {self.way, STALL}
+
+    def is_possible(self, walker: Walker) -> bool:
+        return walker.is_serving and self.node(walker) in walker.majority
+
+    async def take(self, walker: Walker) -> None:
+        node, disks = self.node(walker), disks_of(walker.context)
+        before = (await disks.counts(node)).slowed
+
+        async def is_syncing() -> bool:
+            return (await disks.counts(node)).slowed > before
+
+        await disks.trouble(node, DiskTrouble(slow_ns=STALLED_SYNC_NS))
+        try:
+            walker.conditions.write(walker.writer)
+            if await until(is_syncing, WAITING_S, MOMENT_S):
+                walker.say(f"{node} began a sync.")
+            await walker.stop([node], self.way)
+        finally:
+            await disks.trouble(node, DiskTrouble())
 
 
 class FailDisk(NodeStep, frozen=True, kw_only=True, tag="fail disk"):

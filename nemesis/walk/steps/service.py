@@ -66,12 +66,12 @@ class Without(NodeStep, frozen=True, kw_only=True, tag="without"):
         limit_s = tally.patience_ns / SECOND
         if is_owed:
             limit_s = max(RETRY_SHARE * recovery_s, 2 * max(walker.waits_s))
-        has_served = await self._serves(walker, node, limit_s)
+        has_served = await serves_without(walker, node, self.way, limit_s)
         await walker.heal()
         if is_owed and not (has_served or walker.is_over):
             await asyncio.sleep(RETRY_SHARE * recovery_s)
             is_owed, since_ns = _is_owed(walker, node), walker.now()
-            has_served = await self._serves(walker, node, max(limit_s, recovery_s))
+            has_served = await serves_without(walker, node, self.way, max(limit_s, recovery_s))
             until_ns = walker.now()
             await walker.heal()
             # The same clients are served again now, so they were not stuck.
@@ -83,19 +83,21 @@ class Without(NodeStep, frozen=True, kw_only=True, tag="without"):
         elif not walker.is_over:
             tally.needed = sorted({*tally.needed, node})
 
-    async def _serves(self, walker: Walker, node: str, limit_s: float) -> bool:
-        others = [other for other in walker.order if other != node]
-        walker.conditions.set_quiet(is_quiet=True)
-        async with walker.separating(others, self.way, is_thorough=node not in walker.spared):
-            await walker.gates.order(dict.fromkeys(between(others, others), OPEN))
-        since_ns = walker.now()
-        until_ns = since_ns + round(limit_s * SECOND)
-        has_served = bool(await walker.conditions.await_write(others, walker.leader, until_ns))
-        waited_s = (walker.now() - since_ns) / SECOND
-        walker.waits_s += [waited_s] * has_served
-        result = "took a write" if has_served else f"took no write within {waited_s:.1f} s"
-        walker.say(f"{node} was taken away, and the others {result}.")
-        return has_served
+
+async def serves_without(walker: Walker, node: str, way: str, limit_s: float) -> bool:
+    """Separates a node from the others, and waits until these take a write."""
+    others = [other for other in walker.order if other != node]
+    walker.conditions.set_quiet(is_quiet=True)
+    async with walker.separating(others, way, is_thorough=node not in walker.spared):
+        await walker.gates.order(dict.fromkeys(between(others, others), OPEN))
+    since_ns = walker.now()
+    until_ns = since_ns + round(limit_s * SECOND)
+    has_served = bool(await walker.conditions.await_write(others, walker.leader, until_ns))
+    waited_s = (walker.now() - since_ns) / SECOND
+    walker.waits_s += [waited_s] * has_served
+    result = "took a write" if has_served else f"took no write within {waited_s:.1f} s"
+    walker.say(f"{node} was taken away, and the others {result}.")
+    return has_served
 
 
 def _is_owed(walker: Walker, node: str) -> bool:
