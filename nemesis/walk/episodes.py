@@ -76,7 +76,7 @@ class Episodes:
         dealer = self.dealer
         extras, flooded_ns = draw_extras(dealer), dealer.spent_ns[Flood]
         self._triples.has_stalled = False
-        while triples and not self._triples.has_stalled:
+        while triples and not (self._triples.has_stalled or self._triples.is_late(until_ns)):
             using = draw_ingredients(dealer, extras)
             yield from self._triples.steps(using, until_ns)
             extras -= {"disk errors", "bridges"}  # They need whole hops.

@@ -98,8 +98,9 @@ def draw_ingredients(dealer: Dealer, extras: Collection[Extra]) -> Ingredients:
     fails_disks = "disk errors" in extras and not {*ways.DISK_ERRORS}.isdisjoint(dealer.allowed)
     has_bridges = "bridges" in extras and bool(walker.usual_way) and not is_slow
     ends_after = "" if fails_disks or has_bridges else _ending_kind(dealer, stop)
-    is_plain = not (ends_after or fails_disks or has_bridges or is_slow)
-    repairs = is_plain and uses("repairs", 1, 2)
+    is_whole = not (ends_after or fails_disks or has_bridges)
+    is_plain = is_whole and not is_slow
+    repairs = (is_plain or (is_whole and has_spares)) and uses("repairs", 1, 2)
     compares_logs = repairs or (is_plain and not stop)  # A flood would outgrow the tail.
     awaits_answers = ends_after == "serving"
     pauses = "pauses" in extras or (awaits_answers and uses("pauses", 4, 5))
@@ -108,7 +109,7 @@ def draw_ingredients(dealer: Dealer, extras: Collection[Extra]) -> Ingredients:
         port=dealer.rng.choice(ports) if way == ways.PORT else 0,
         ends_after=ends_after,
         repairs=repairs,
-        has_laggard=not repairs and dealer.chance(OFTEN if has_spares else HARDLY),
+        has_laggard=has_spares if repairs else dealer.chance(OFTEN if has_spares else HARDLY),
         has_stars=walker.gates.exist and not is_slow and (is_plain or uses("stars", 2, 3)),
         has_late_messages=walker.gates.exist and (awaits_answers or uses("late", 1, 3)),
         has_bridges=has_bridges,

@@ -61,6 +61,7 @@ class Outline(NamedTuple):
     Attributes:
         writes: None leaves their number to chance.
         compacts: whether the leader first compacts its log.
+        takes_laggard: whether the follower that has stayed away may return.
     """
 
     move: Move
@@ -69,6 +70,7 @@ class Outline(NamedTuple):
     crashes: bool = False
     writes: int | None = None
     compacts: bool = False
+    takes_laggard: bool = False
 
 
 @dataclass(slots=True)
@@ -85,21 +87,26 @@ class Triples:
     has_stalled: bool = False
     _leaders: list[str] = field(default_factory=list)
 
+    def is_late(self, until_ns: int) -> bool:
+        return self.walker.now() >= until_ns and self.walker.tally.hops >= FEWEST_HOPS
+
     def steps(self, using: Ingredients, until_ns: int) -> Iterator[Step]:
         walker = self.walker
         if using.ends_after == "sync":
-            yield from self._two_crashes(using) if walker.now() < until_ns else ()
+            yield from self._two_crashes(using)
             return
         if walker.is_healed and (using.stop or using.floods):  # Both matter more if a node lags.
             yield self.hop(using, self._next_majority(using, "keeps", ""), Outline("keeps"))
         followers = [node for node in walker.majority if node != walker.leader]
         laggard, earlier = self.dealer.rng.choice(followers) * using.has_laggard, walker.majority
-        for outline in self.outlines(using):
-            if (walker.now() >= until_ns or self.has_stalled) and walker.tally.hops >= FEWEST_HOPS:
+        deposed = walker.leader if using.repairs else ""
+        for turn, outline in enumerate(self.outlines(using)):
+            if self.is_late(until_ns) or (self.has_stalled and walker.tally.hops >= FEWEST_HOPS):
                 return
             self._leaders.append(walker.leader)
             known = {"returns": earlier, "stays": walker.majority}.get(outline.move)
-            nodes = known or self._next_majority(using, outline.move, laggard)
+            absent = "" if outline.takes_laggard else laggard
+            nodes = known or self._next_majority(using, outline.move, absent, deposed * (turn > 0))
             earlier = walker.majority
             if outline.compacts and self.dealer.usable([ways.COMPACT]):
                 yield Compact(nodes=walker.places_of([walker.writer]))
@@ -154,13 +161,14 @@ class Triples:
     def _repair(self) -> Sequence[Outline]:
         """A deposed leader returns with a longer log than its successor, which must replace it.
 
-        The last hop depends on the repaired node.
+        The last hop depends on the repaired node. In a larger cluster, this node must then update
+        a follower that has missed both hops.
         """
-        tail = max(LONG_TAILS)
+        tail = 2 if self.dealer.is_slow else max(LONG_TAILS)
         return (
             Outline("deposes", tail, writes=tail // 2),
             Outline("keeps", writes=1, compacts=True),
-            Outline("deposes", 1, writes=1),
+            Outline("deposes", 1, writes=1, takes_laggard=True),
         )
 
     def _endings(self, after: EndsAfter, *, restarts: bool) -> tuple[Ending | None, Ending | None]:
@@ -181,7 +189,9 @@ class Triples:
             return Ending(after, election + dealer.deal("few rounds", FEW_ROUNDS)), None
         return Ending(after, election), Ending(after, election + dealer.deal("rounds", MORE_ROUNDS))
 
-    def _next_majority(self, using: Ingredients, move: Move, laggard: str) -> Sequence[str]:
+    def _next_majority(
+        self, using: Ingredients, move: Move, laggard: str, repaired: str = ""
+    ) -> Sequence[str]:
         """Mostly one that shares few nodes with the last one, and among them any that crashed."""
         walker, dealer = self.walker, self.dealer
         crashed = walker.stopped.keys() & {*walker.majority}
@@ -193,6 +203,7 @@ class Triples:
                 keeps_needed and not {*walker.tally.needed} <= {*nodes},
                 shared == len(walker.majority),
                 not crashed <= {*nodes},
+                repaired not in ("", *nodes),
                 laggard in nodes,
                 (walker.leader in nodes) == (move == "deposes"),
                 shared * is_far,

@@ -292,6 +292,17 @@ def test_a_drawn_repair_shows_a_follower_that_confirms_its_old_tail(tmp_path, mo
     assert record.ending.exit_code is ExitCode.VIOLATION
 
 
+def test_a_repaired_node_meets_a_follower_that_has_missed_the_repair(tmp_path, monkeypatch):
+    monkeypatch.setattr(ingredients, "ENDINGS", {"": (1, 1)})
+    monkeypatch.setattr(dealer.Dealer, "uses", lambda *_: True)
+    record = walked(tmp_path, nemesis="walk:network", nodes=5, time_limit=6)
+    scenes = [*zip(steps_in(plan_of(record), "WK1"), story_of(record.faults), strict=True)]
+    *_, before, first, second, third = [scene for step, scene in scenes if step.kind == "hop"][:6]
+    (deposed,) = (node for node, role in before.roles.items() if role == "leader")
+    assert present(second) - present(first) == present(second) & present(third) == {deposed}
+    assert len(present(third) - present(first) - present(second)) == 1
+
+
 def test_an_answer_that_is_lost_does_no_harm(tmp_path):
     steps = [*LATE_ANSWER[:-1], hop(0, 1)]
     assert seen_by_clients(tmp_path, "read-joins-round", steps) is ExitCode.VALID
