@@ -1,5 +1,6 @@
 """Tests walks on the simulated reference Raft."""
 
+import asyncio
 from dataclasses import replace
 from functools import partial
 from itertools import pairwise
@@ -9,6 +10,7 @@ import pytest
 from harness.core.errors import UsageError
 from harness.core.faults import PART_OF, FaultSpec
 from harness.core.operations import Outcome
+from harness.core.operators import OutcomeUnknown
 from harness.core.verdict import ExitCode
 from harness.core.walks import LIKE, story_of, tallies_of
 from harness.debug.shrink.walk_plans import steps_in
@@ -340,6 +342,17 @@ def test_a_leader_must_give_up_a_transfer_to_an_absent_node(tmp_path, bug):
     assert [part.proven for part in parts(record) if part.resolved[LIKE] == "transfer"] == [True]
     assert record.ending.exit_code is (ExitCode.VIOLATION if bug else ExitCode.VALID)
     assert ("does not give up a transfer" in record.ending.sentence) == bool(bug)
+
+
+@pytest.mark.parametrize("waits", [False, True])
+def test_a_transfer_that_ends_with_an_error_proves_nothing(tmp_path, monkeypatch, waits):
+    async def transfer(_target, _cluster, _to, timeout_s):
+        await asyncio.sleep(timeout_s * waits)  # The time is simulated.
+        raise OutcomeUnknown("no answer")
+
+    monkeypatch.setattr(RaftTarget, "transfer", transfer)
+    record = walked(tmp_path, [*WITHOUT_EACH, FailedTransfer(nodes=(1,), way="hold")])
+    assert [part.proven for part in parts(record) if part.resolved[LIKE] == "transfer"] == [waits]
 
 
 def test_a_cluster_that_has_not_failed_over_gets_no_failed_transfer(tmp_path):

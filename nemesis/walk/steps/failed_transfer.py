@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from contextlib import suppress
 from dataclasses import dataclass
 
 from harness.core.faults import Effect, Proof
@@ -17,6 +16,8 @@ from harness.nemesis.walk.walker import Walker
 from harness.nemesis.walk.ways import TRANSFER
 
 MEANS = "transfers to absent nodes"
+TIMER_SLACK_NS = SECOND // 100
+"""A time-out can end slightly early."""
 
 
 class FailedTransfer(NodeStep, frozen=True, kw_only=True, tag="failed transfer"):
@@ -63,17 +64,24 @@ class _Request:
 
     leader: str
     to: str
+    error: str = ""
 
     async def begin(self, context: FaultContext) -> Resolved:
         target = required(context.target, HasTransfer, "the leadership cannot be transferred")
         context.effects.begin(Effect.LEADER_MOVED, (self.leader,))
-        with suppress(OutcomeUnknown):  # Many leaders answer only when the transfer has ended.
+        asked_ns = context.seen.now()
+        try:
             await target.transfer(context.cluster, self.to, WAITING_S)
+        except OutcomeUnknown as error:
+            # Many leaders answer only when the transfer has ended. After an earlier error, the
+            # request may not have arrived.
+            if context.seen.now() - asked_ns < WAITING_S * SECOND - TIMER_SLACK_NS:
+                self.error = str(error)
         words = f"{self.leader} was asked to hand over to {self.to}, which was cut off"
         return Resolved(words, {"leader": self.leader, "to": (self.to,)})
 
     async def prove(self, context: FaultContext) -> Proof:  # noqa: ARG002
-        return Proof(True, "the request was not refused")
+        return Proof(not self.error, self.error or "the request was accepted, or had no answer yet")
 
     async def end(self, context: FaultContext) -> Proof:  # noqa: ARG002
         return Proof(True, "nothing to undo")
