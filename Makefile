@@ -6,7 +6,8 @@ PYTHON ?= $(shell /usr/bin/python3.11 -c 'import ensurepip, sys; print(sys.execu
 VENV   ?= .venv
 BIN    := $(VENV)/bin
 ARGS   ?=
-PYTEST := $(BIN)/pytest --dist loadscope --no-loadscope-reorder --durations 10
+# As in an activated environment. Test servers would start slowly with the python3 of pyenv.
+PYTEST := PATH="$(abspath $(BIN)):$$PATH" $(BIN)/pytest --dist loadscope --no-loadscope-reorder --durations 10
 # Tests on real nodes often wait, so they get more processes than there are cores.
 WAITING   := $(PYTEST) --numprocesses 4
 COMPUTING := $(PYTEST) --numprocesses 2
@@ -14,7 +15,7 @@ COMPUTING := $(PYTEST) --numprocesses 2
 # The tests start thousands of Python processes, which are faster with compiled files.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: run test lint lint-rust rustfmt tests test-slow test-newcomer test-core test-rust test-ci test-remote soak-remote museum isolation evidence evidence-servers clean soak soak-parts constraints native wheel repair docs
+.PHONY: run test lint lint-rust rustfmt tests test-slow test-newcomer test-core test-ci test-remote soak-remote museum isolation evidence evidence-servers clean soak soak-parts constraints native core-wheel wheel repair docs
 
 run: $(VENV)/.installed
 	$(BIN)/harness run --nemesis partition $(ARGS)
@@ -49,14 +50,10 @@ test-core: $(VENV)/.installed-dev
 	$(COMPUTING) -m 'not $(SLOW) and not $(NIGHTLY)' $(SAME_FOR_ALL:%=--ignore=%) \
 	    tests/property tests/unit/agent tests/unit/checker tests/unit/histories $(ARGS)
 
+# Root continues in the newcomer's clone, so that nothing is installed or compiled twice.
 # Each kind of test keeps two cores busy. Side by side, they would only starve the real nodes.
 test-ci:
-	$(MAKE) --no-print-directory --jobs 2 test-newcomer test-rust
-	$(MAKE) --no-print-directory test-slow
-
-# Clippy follows the installation, and uses the macros that this has compiled.
-test-rust: $(VENV)/.installed-dev
-	$(MAKE) --no-print-directory lint-rust test-core
+	PYTHON=$(PYTHON) .ci/newcomer test-core test-slow
 
 # Tests on SSH machines and on Kubernetes, each in a lab of tests/remote/labs. Needs root, Debian 12
 # and micromamba. `make test-remote LABS=ssh` runs one part. The tests of a lab share its machines,
@@ -157,6 +154,12 @@ lint-rust: rustfmt
 native: $(VENV)/.installed
 	$(BIN)/pip install --quiet ./native
 
+# pip closes the pipes that MAKEFLAGS names, so cargo must not see them.
+BUILD_CORE = MAKEFLAGS= $(BIN)/pip wheel --quiet --no-deps --wheel-dir $(VENV)/native ./native
+core-wheel: $(BIN)/pip
+	rm -rf $(VENV)/native
+	$(BUILD_CORE)
+
 # Packages to publish. The wheel of the Rust part is for this platform.
 wheel: $(BIN)/pip
 	$(BIN)/pip install --quiet build
@@ -201,7 +204,7 @@ $(SOAK_RUNS): soak-raft-%: $(VENV)/.installed-dev
 # Removes what runs left, the images of the nodes, and everything that was installed here.
 # Docker lists the newest image first, so each one goes before the image that it was built from.
 clean:
-	-$(BIN)/harness clean
+	-[ ! -e $(BIN)/harness ] || $(BIN)/harness clean
 	-docker image ls --quiet --filter label=quorum-harness.image | uniq | xargs -r docker image rm --force
 	rm -rf $(VENV) build dist native/target *.egg-info
 
@@ -248,11 +251,11 @@ WITH_UV = ! $(BIN)/pip config list | grep -q index && \
     $(BIN)/pip install --quiet $(CONSTRAINTS:%=--constraint %) uv && \
     $(BIN)/uv pip install --no-cache --python $(BIN)/python $(DEV_PACKAGES)
 
-# The Rust part is compiled during the installation. pip closes the pipes that MAKEFLAGS names,
-# so cargo must not see them. Python compiles the few modules that are used when it imports them.
+# The Rust part is compiled during the installation. Python compiles the few modules that are used
+# when it imports them.
 $(VENV)/.installed-dev: pyproject.toml constraints.txt | $(BIN)/pip
 	rm -rf $(VENV)/native
-	$(if $(BUILDS_CORE),MAKEFLAGS= $(BIN)/pip wheel --quiet --no-deps --wheel-dir $(VENV)/native ./native &) \
+	$(if $(BUILDS_CORE),$(BUILD_CORE) &) \
 	    { $(WITH_UV); } || $(BIN)/pip install --no-compile $(DEV_PACKAGES); \
 	    status=$$?; wait; exit $$status
 	touch $(VENV)/.installed
