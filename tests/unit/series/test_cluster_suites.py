@@ -19,17 +19,16 @@ from harness.store.results import Results
 from harness.suite_results.campaign import Combination, RunSummary
 from tests.support.choices import specs_of, teach, turns
 
-pytestmark = pytest.mark.netns  # Runs are only planned, but that asks the machine.
+# Runs are only planned, but that asks the machine.
+pytestmark = [pytest.mark.netns, pytest.mark.usefixtures("shared_plans")]
 
+METHODS = "read write add delete leader"
 MAIN = [(("walk",), 3), (("walk:network",), 3), (("walk:network",), 5), (("crash:every",), 3)]
 
 
 @pytest.fixture
-def explorer(tmp_path):
-    methods = ("__init__", "read", "write", "add", "delete", "leader")
-    body = "".join(f"    def {name}(self, *_): ...\n" for name in methods)
-    (tmp_path / "shop.py").write_text(f"class Shop:\n{body}")
-    system = {"server": "sh {peers:7000} {data}", "client": str(tmp_path / "shop.py")}
+def explorer(client):
+    system = {"server": "sh {peers:7000} {data}", "client": client(METHODS)}
     return lambda budget_s=300, **options: Explorer(spec_from(system | options), budget_s)
 
 
@@ -126,10 +125,9 @@ def test_a_cluster_among_services_shares_the_time_with_them(explorer):
     assert {"services", "network walk", "cluster states"} <= {turn.group for turn in made}
 
 
-def test_walks_get_sets_then_registers_and_transactions_last(explorer, tmp_path):
-    with (tmp_path / "shop.py").open("a") as client:
-        client.write("    def transaction(self, *_): ...\n")
-    walks = (turn.spec.workload for turn in turns(explorer()) if turn.group == "walk")
+def test_walks_get_sets_then_registers_and_transactions_last(explorer, client):
+    chooser = explorer(client=client(f"{METHODS} transaction"))
+    walks = (turn.spec.workload for turn in turns(chooser) if turn.group == "walk")
     assert [*dict.fromkeys(islice(walks, 6))] == ["set", "register", "list-append"]
 
 
@@ -188,7 +186,7 @@ def test_different_scenarios_have_different_names():
 
 
 def test_the_steps_of_a_walk_count_as_ordinary_faults_and_as_situations(tmp_path):
-    options = {"runtime": "sim", "nemesis": "walk:network", "time_limit": 5, "seed": 1}
+    options = {"runtime": "sim", "nemesis": "walk:network", "time_limit": 5, "rate": 20, "seed": 1}
     run = SuiteJob(tmp_path)(spec_from(options))
     assert "partition" in run.faults and "walk" not in run.faults
     assert any(run.points[SITUATION].values())

@@ -21,21 +21,10 @@ from harness.sql.variety import GROUPS, OF_FORMS
 from harness.suite_results.campaign import RunSummary
 from tests.support.choices import specs_of, teach
 
-pytestmark = pytest.mark.netns  # Runs are only planned, but that asks the machine.
+# Runs are only planned, but that asks the machine.
+pytestmark = [pytest.mark.netns, pytest.mark.usefixtures("shared_plans")]
 
 CLUSTER = "sh {peers:7000}"
-
-
-@pytest.fixture
-def client(tmp_path, monkeypatch):
-    monkeypatch.chdir(tmp_path)
-
-    def write(methods="read write add"):
-        body = "".join(f"    def {it}(self, *_): ...\n" for it in ("__init__", *methods.split()))
-        (tmp_path / "shop.py").write_text(f"class Shop:\n{body}")
-        return str(tmp_path / "shop.py")
-
-    return write
 
 
 def chosen(number=16, **options):
@@ -68,9 +57,7 @@ def test_no_workload_demands_more_than_the_methods_promise(client, methods, work
     ],
 )
 def test_a_client_gets_predicates_early_if_it_has_their_step(client, code, has_predicates):
-    file = client("read append")
-    with Path(file).open("a") as text:
-        text.write(f"    def transaction(self, ops):\n        return {code}\n")
+    file = client("read append", f"    def transaction(self, ops):\n        return {code}\n")
     workloads = [spec.workload for spec in chosen(4, server=CLUSTER, client=file)]
     assert ("closed-predicate" in workloads) == has_predicates
 
@@ -192,8 +179,9 @@ def test_each_level_is_held_to_its_own_promise():
 
 
 @pytest.fixture
-def suite(client, monkeypatch, capsys):
+def suite(client, tmp_path, monkeypatch, capsys):
     """Runs a suite on a false clock. ``outcome`` decides how each run ends."""
+    monkeypatch.chdir(tmp_path)
     now = [0.0]
     monkeypatch.setattr("time.time", lambda: now[0])
 
