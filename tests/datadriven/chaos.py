@@ -13,8 +13,6 @@ import random
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field, replace
 
-from hypothesis import strategies as st
-
 from harness.target.events import Answer
 from harness.target.limits import Limits
 from harness.target.raft.membership import Membership
@@ -330,7 +328,10 @@ class Chaos:
                 set(self.answers.acknowledged),
                 self.answers.longest,
             )
-            self.world.run(1_000, step=10)
+            self.world.settle()
+            until_ms = self.world.now_ms + 1_000
+            while ref not in self.world.replies and self.world.now_ms < until_ms:
+                self.world.run(10, step=10)
             answer = self.world.replies.get(ref, NOTHING)
             if answer.error is not None:
                 raise Breach(f"LV {name} does not serve a read: {answer.error}")
@@ -358,9 +359,6 @@ class Chaos:
             self.world.run(200, step=10)
         roles = {name: node.raft.members.roles for name, node in self.world.nodes.items()}
         raise Breach(f"LV not all are members again: {roles}")
-
-
-DECISIONS = st.lists(st.integers(0, 1 << 24), min_size=100, max_size=600)
 
 
 def drawn(seed: int, length: int = 3_000) -> list[int]:

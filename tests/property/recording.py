@@ -1,4 +1,4 @@
-"""Clusters in memory that are checked only through their traces."""
+"""Clusters in memory that are checked through their traces."""
 
 from __future__ import annotations
 
@@ -24,14 +24,19 @@ class NoChecks(Invariants):
 
 
 class Recording:
-    """Creates a :class:`World` without checks during the run, and judges its traces afterwards."""
+    """Creates a :class:`World`, and judges its traces afterwards.
 
-    def __init__(self) -> None:
+    Only with ``checks`` does the world also check its nodes during the run.
+    """
+
+    def __init__(self, *, checks: bool = False) -> None:
+        self.checks = checks
         self.worlds: list[World] = []
 
     def __call__(self, timeouts: dict[str, tuple[int, int]], **rest: Any) -> World:
         self.worlds.append(World(timeouts, **rest))
-        self.worlds[-1].invariants = NoChecks()
+        if not self.checks:
+            self.worlds[-1].invariants = NoChecks()
         return self.worlds[-1]
 
     def judged(self, folder: Path) -> dict[str, CheckResult]:

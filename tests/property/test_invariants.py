@@ -6,7 +6,7 @@ Correct clusters must satisfy all invariants, and seeded bugs must violate them.
 from __future__ import annotations
 
 import time
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
@@ -24,11 +24,13 @@ from harness.target.raft.messages import COMMAND, Entry, HardState
 from harness.target.raft.ready import Save
 from harness.target.storage import Storage
 from harness.target.trace import Trace
-from tests.datadriven.chaos import DECISIONS, Chaos, drawn
+from tests.datadriven.chaos import Chaos, drawn
 from tests.datadriven.transcripts import SCRIPTS, rewritten
 from tests.property.recording import Recording
 
 pytestmark = pytest.mark.slow
+
+DECISIONS = st.lists(st.integers(0, 1 << 24), min_size=100, max_size=600)
 
 
 def chaos(
@@ -41,13 +43,13 @@ def chaos(
 ) -> set[str]:
     """Runs random events. Returns the invariants that are violated according to the traces.
 
-    Violations that clients or nodes notice during the run are ignored.
+    With a seeded bug, violations that clients or nodes notice during the run are ignored.
     """
     with TemporaryDirectory() as folder, pytest.MonkeyPatch.context() as patch:
-        recording = Recording()
+        recording = Recording(checks=not bugs)
         patch.setattr("tests.datadriven.chaos.World", recording)
         run = Chaos(nodes, bugs, seed, members=members)
-        with suppress(AssertionError):
+        with suppress(AssertionError) if bugs else nullcontext():
             run.play(decisions)
             run.finish()
         results = recording.judged(Path(folder))
@@ -66,8 +68,8 @@ def test_correct_clusters_keep_all_invariants(
     assert chaos(nodes, decisions, members=members) == set()
 
 
-@pytest.mark.parametrize("seed", range(3))
-@pytest.mark.parametrize("members", [False, True], ids=["", "members"])
+# test_machine_clocks.py has the other three combinations.
+@pytest.mark.parametrize(("seed", "members"), [(0, True), (1, False), (2, True)])
 def test_correct_clusters_keep_all_invariants_for_long(seed: int, members: bool) -> None:
     assert chaos(3 + seed % 3, drawn(seed), (), seed, members=members) == set()
 

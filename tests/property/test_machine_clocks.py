@@ -154,8 +154,11 @@ def test_a_slow_answer_is_ignored_but_a_jump_is_not() -> None:
 @pytest.mark.parametrize("seed", range(4))
 def test_correct_clusters_pass_with_any_error(seed: int, tmp_path: Path) -> None:
     exact, moved = chaos(tmp_path, seed, 10 ** (6 + seed % 4))
-    assert verdicts(moved) == verdicts(exact)
+    results = {it.name: it.check(exact, Limits()) for it in INVARIANTS}
+    assert verdicts(moved) == {name: result.verdict for name, result in results.items()}
     assert not violated(moved)
+    unknown = [result for result in results.values() if result.verdict is Verdict.UNKNOWN]
+    assert all("nothing to check" in result.reason for result in unknown), unknown
 
 
 @pytest.mark.parametrize(

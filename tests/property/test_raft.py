@@ -8,25 +8,16 @@ import sys
 from pathlib import Path
 
 import pytest
-from hypothesis import given
-from hypothesis import strategies as st
 
 from harness.target.events import Configured
 from harness.target.limits import Limits
 from harness.target.raft.ready import Save
-from tests.datadriven.chaos import DECISIONS, Chaos, drawn
+from tests.datadriven.chaos import Chaos, drawn
 from tests.datadriven.world import Breach
 
 pytestmark = pytest.mark.slow
 
 ROOT = Path(__file__).parents[2]
-
-
-@given(nodes=st.sampled_from((1, 2, 3, 4, 5)), members=st.booleans(), decisions=DECISIONS)
-def test_random_events_without_a_bug(nodes: int, members: bool, decisions: list[int]) -> None:
-    chaos = Chaos(nodes, members=members)
-    chaos.play(decisions)
-    chaos.finish()
 
 
 def first_breach(bug: str, seeds: range, *, members: bool = False) -> str:
