@@ -12,7 +12,6 @@ import subprocess
 import sys
 from collections.abc import Callable
 from itertools import pairwise
-from typing import Any
 
 import pytest
 from hypothesis import given
@@ -24,31 +23,17 @@ from harness.core.protocols import Nemesis
 from harness.core.units import SECOND
 from harness.core.util.rng import derive
 from harness.core.values import freeze, thaw
-from harness.nemesis.churn import Churn
-from harness.nemesis.clock import Clock
-from harness.nemesis.disk import Disk
-from harness.nemesis.kill import Kill, Power
-from harness.nemesis.network.links import Corrupt, Duplicate, Loss, Rate, Reorder
+from harness.nemesis.kill import Kill
 from harness.nemesis.network.partition import Partition
 from harness.nemesis.network.shapes import SHAPES
-from harness.nemesis.network.slow import Slow
 from harness.nemesis.pause import Pause
 from harness.nemesis.planner import INTENSITIES, SHORTEST_LOAD_NS, windows
-from harness.nemesis.resources import Resources
-from harness.nemesis.restart import Restart
 from harness.nemesis.selectors import majority
 from harness.store.codec import decode, encode
+from tests.property.schedules import FAMILIES, everything, names
 
-FAMILIES: tuple[Callable[[], Nemesis], ...] = (
-    *(Partition, Kill, Power, Pause, Clock, Slow, Loss),
-    *(Duplicate, Reorder, Corrupt, Rate, Disk, Churn, Restart, Resources),
-)
 SEEDS = st.integers(0, 2**32)
 LOADS = st.integers(SHORTEST_LOAD_NS, 600 * SECOND)
-
-
-def names(count: int) -> tuple[str, ...]:
-    return tuple(f"n{number}" for number in range(1, count + 1))
 
 
 @st.composite
@@ -204,21 +189,9 @@ def test_every_variant_can_be_planned(
 
 DUMP = """
 import json, sys
-from tests.property.test_nemesis_plans import everything
+from tests.property.schedules import everything
 json.dump(everything(), sys.stdout)
 """
-
-
-def everything() -> Any:
-    """Returns the schedules of every nemesis and variant for some seeds, as JSON data."""
-    found = []
-    for family in FAMILIES:
-        nemesis = family()
-        for variant in (None, *nemesis.variants):
-            for seed in (1, 2):
-                steps = nemesis.plan(derive(seed, "any"), names(5), 60 * SECOND, variant)
-                found.append([encode(step) for step in steps])
-    return found
 
 
 @pytest.mark.slow

@@ -11,8 +11,6 @@ import os
 import subprocess
 import sys
 from collections import Counter as Count
-from collections.abc import Callable, Iterator
-from typing import Any
 
 import pytest
 from hypothesis import given
@@ -21,9 +19,8 @@ from hypothesis import strategies as st
 from harness.checker.checks.registry import CHECKERS
 from harness.checker.models.registry import parse_model
 from harness.core.operations import Call, Completion, Outcome
-from harness.core.protocols import Workload, WorkloadOptions
 from harness.core.util.rng import derive
-from harness.core.values import Value, thaw
+from harness.core.values import Value
 from harness.workloads.append import Append
 from harness.workloads.bank import Bank
 from harness.workloads.cas_register import CasRegister
@@ -34,42 +31,23 @@ from harness.workloads.queue import Queue
 from harness.workloads.register import Register
 from harness.workloads.set import GrowSet
 from harness.workloads.unique_ids import UniqueIds
+from tests.property.calls import (
+    NODES,
+    WITH_READS,
+    WORKLOADS,
+    Make,
+    everything,
+    made,
+    rounds,
+    run_calls,
+)
 from tests.property.store import Store
 from tests.support.properties import FEW_EXAMPLES
 
 pytestmark = pytest.mark.slow
 
-NODES = ("n1", "n2", "n3", "n4", "n5")
-Make = Callable[[Any, WorkloadOptions], Workload]
-WITH_READS: tuple[Make, ...] = (Register, GrowSet, Counter, Append, CasRegister)
-"""The workloads whose final calls are reads."""
-WORKLOADS: tuple[Make, ...] = (*WITH_READS, Queue, Lock, Bank, UniqueIds)
 SEEDS = st.integers(0, 2**32)
 THREADS = st.integers(1, 30)
-
-
-def made(make: Make, seed: int, threads: int) -> Workload:
-    return make(derive(seed, "workload"), WorkloadOptions(NODES, threads))
-
-
-def run_calls(
-    workload: Workload, turns: list[int], store: Store | None = None
-) -> Iterator[tuple[Call, Completion]]:
-    """Makes calls one after the other.
-
-    ``turns`` has the number of the thread that makes each call.
-    """
-    store = store or Store()
-    for thread in turns:
-        call = workload.next(thread)
-        assert call is not None
-        completion = store.answer(call)
-        workload.ended(call, completion)
-        yield call, completion
-
-
-def rounds(threads: int, calls: int) -> list[int]:
-    return [number % threads for number in range(calls)]
 
 
 def fresh_value(call: Call) -> Value:
@@ -343,21 +321,9 @@ def test_groups_are_even(threads: int) -> None:
 
 DUMP = """
 import json, sys
-from tests.property.test_workloads import everything
+from tests.property.calls import everything
 json.dump(everything(), sys.stdout)
 """
-
-
-def everything() -> Any:
-    """Returns calls of every workload and the answers of a correct store, as JSON data."""
-    return [
-        [
-            [call.f, thaw(call.key), thaw(call.value)]
-            for call, _ in run_calls(workload, rounds(7, 400))
-        ]
-        for make in WORKLOADS
-        for workload in (made(make, 5, 7),)
-    ]
 
 
 def test_the_same_seed_gives_the_same_calls_under_any_hash_seed() -> None:
