@@ -52,6 +52,8 @@ class _JumpingSelector(selectors.SelectSelector):
         self.now = 0.0
 
     def select(self, timeout: float | None = None) -> list[tuple[selectors.SelectorKey, int]]:
+        if timeout == 0:  # The loop has work, and selects again before the time can advance.
+            return []
         ready = super().select(0)
         if not ready:
             if timeout is None:

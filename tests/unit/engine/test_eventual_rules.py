@@ -26,6 +26,7 @@ from harness.engine.final_reads.reader import FinalReads
 from harness.engine.journal import Journal
 from harness.workloads.application import MOST_FAILURES, workload_of
 from tests.support.fakes import VirtualLoop
+from tests.unit.engine.shop import Shop
 
 OK, FAIL, INFO = Outcome.OK, Outcome.FAIL, Outcome.INFO
 
@@ -34,24 +35,6 @@ OK, FAIL, INFO = Outcome.OK, Outcome.FAIL, Outcome.INFO
 def _forgotten():
     with patch.dict(operations._table):
         yield
-
-
-class Shop:
-    """``state`` computes a query's answer from the time, the key's number and the node."""
-
-    state: Any
-    node = ""
-
-    @harness.operation(order=harness.unique, retry=True)
-    def place(self, key, order): ...
-
-    @harness.query
-    def read(self, key):
-        return self.state(asyncio.get_running_loop().time(), int(key), self.node)
-
-    @harness.eventually
-    def settled(self, key, calls):
-        assert self.read(key) == [call["order"] for call in calls.acknowledged("place")]
 
 
 def application(**members):
@@ -68,8 +51,8 @@ def orders(key):
     return [100000 + key, 200000 + key]
 
 
-def judged(state, until=None, **members):
-    """The result for 12 keys with two orders each, and a limit of 30 s."""
+def judged(state, until=None, keys=12, **members):
+    """The result for some keys with two orders each, and a limit of 30 s."""
     app = application(**members)
 
     class Client:
@@ -93,7 +76,7 @@ def judged(state, until=None, **members):
         loop = runner.get_loop()
         origin = loop.time()
         journal.now = lambda: round((loop.time() - origin) * 1e9)
-        for key in range(12):
+        for key in range(keys):
             for order in orders(key):
                 journal.complete(journal.invoke(0, "a", place(key, order)), Completion(OK))
         workload: Any = workload_of(app)(Random(1), Mock(nodes=("a", "b"), concurrency=1))
@@ -125,13 +108,15 @@ SYSTEMS = {
     ),
     "goes down": (lambda now, *_: [] if now < 9 else unreachable(), Verdict.UNKNOWN),
 }
+BY_KEY = ("lost", "backlog", "one stale node")
+"""The systems whose keys behave differently. For the others, two keys per node are enough."""
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", SYSTEMS)
 def test_verdict(name) -> None:
     state, verdict = SYSTEMS[name]
-    assert judged(state).verdict is verdict
+    assert judged(state, keys=12 if name in BY_KEY else 4).verdict is verdict
 
 
 @pytest.mark.slow
@@ -140,7 +125,7 @@ def test_a_number_makes_progress_only_towards_its_goal(speed, verdict) -> None:
     def settled(self, key, calls):
         assert self.read(key) == 0
 
-    assert judged(lambda now, *_: 100 + speed * now, settled=settled).verdict is verdict
+    assert judged(lambda now, *_: 100 + speed * now, keys=4, settled=settled).verdict is verdict
 
 
 @pytest.mark.parametrize("until", [24, 26, -1])
@@ -149,7 +134,10 @@ def test_an_interrupted_run_is_undecided(until) -> None:
 
 
 def test_an_assertion_of_a_helper_is_no_violation() -> None:
-    assert judged(None, settled=lambda self, key, calls: unreachable()).verdict is Verdict.UNKNOWN
+    assert (
+        judged(None, keys=4, settled=lambda self, key, calls: unreachable()).verdict
+        is Verdict.UNKNOWN
+    )
 
 
 def test_only_the_concerned_call_is_shown() -> None:
@@ -170,7 +158,7 @@ def test_only_the_concerned_call_is_shown() -> None:
 )
 def test_a_mistake_names_its_line(rule) -> None:
     with pytest.raises(UsageError, match=f"rules.py, line {rule.__code__.co_firstlineno}"):
-        judged(None, settled=rule)
+        judged(None, keys=4, settled=rule)
 
 
 @pytest.mark.parametrize(

@@ -98,7 +98,7 @@ class Store:
 
 
 def run(store, fault=None, seconds=(4, 6), who="one", **options):
-    spec = replace(RunSpec(nemeses=(), time_limit_s=22, rate=40, concurrency=6), **options)
+    spec = replace(RunSpec(nemeses=(), time_limit_s=22, rate=15, concurrency=6), **options)
     start, end = (it * SECOND for it in seconds)
     step = FaultStep("F1", start, end - start, FaultSpec(fault, {"who": who, "order": NODES}))
     plan = Plan(spec, "fake", NODES, (step,) if fault else ())
@@ -214,7 +214,7 @@ def test_a_set_that_outgrows_a_limit_is_no_violation():
 
             return ScriptedClient(answer)
 
-    done = run(Limited(), workload="set", time_limit_s=2, recovery_timeout_s=1)
+    done = run(Limited(), workload="set", time_limit_s=2, rate=40, recovery_timeout_s=1)
     assert done.liveness.verdict is Verdict.VALID
 
 
@@ -348,7 +348,7 @@ def test_a_stored_pass_is_withdrawn_if_writes_never_came_back(until_s, verdict):
     ],
 )
 def test_a_fault_that_the_history_contradicts_is_not_proven(fault, store, who, holds):
-    (found,) = run(Store(**store), fault, who=who, time_limit_s=7).faults
+    (found,) = run(Store(**store), fault, who=who, time_limit_s=7, rate=40).faults
     assert found.began_ns is not None
     assert found.took_effect.holds is holds
 
@@ -407,7 +407,7 @@ class Backlog(Store):
 )
 def test_a_backlog_is_no_loss_while_it_shrinks(workload, promise, most, limit_s, verdict):
     options = {"workload": workload, "promise": promise, "recovery_timeout_s": limit_s}
-    done = run(Backlog(most), time_limit_s=5, **options)
+    done = run(Backlog(most), time_limit_s=5, rate=40, **options)
     evidence = Evidence(History(done.operations), NODES, model="cas-register")
     assert plugins.checker(promise).check(evidence, Limits()).verdict is verdict
 
