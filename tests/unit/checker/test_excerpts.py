@@ -56,6 +56,6 @@ def test_one_element_explains_the_read_of_a_large_set(at_the_end, kind):
     rest = tuple(it for it in range(5_001) if it != 2_000)
     early = Operation(6_000, 1, Call("read"), Outcome.OK, 20_000, 20_001, rest)
     late = Operation(6_001, 1, Call("read"), Outcome.OK, 20_002, 20_003, rest + at_the_end)
-    (anomaly,) = check(History([*adds, early, late]), "set", levels="unless lost").anomalies
+    (anomaly,) = check(History([*adds, early, late]), "set", levels="never").anomalies
     assert (anomaly.kind, anomaly.operations) == (kind, (2_000, 6_000))
     assert "without 2000" in anomaly.sentence and anomaly.legal == ("{… 2000}",)

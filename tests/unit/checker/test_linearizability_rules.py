@@ -157,8 +157,8 @@ def is_noticed(
 ) -> bool:
     """Whether ``engine`` gives a wrong verdict or an illegal order for some random history.
 
-    The verdict is compared with that of another algorithm. Histories are left out if one of the two
-    algorithms needs too much time for them.
+    An order is verified step by step. If there is none, another algorithm must not find one either.
+    Histories are left out if one of the two algorithms needs too much time for them.
     """
     limits = Limits(time_s=1.0)
     unchanged = parse_model(name)
@@ -168,15 +168,13 @@ def is_noticed(
             answer = judge(None, history.operations, model, Budget(limits), engine)
         except (ValueError, IndexError):
             return True  # an operation fits nowhere in the order
-        second = judge(None, history.operations, unchanged, Budget(limits), wgl)
-        if answer.limit or second.limit:
-            continue  # this does not depend on the rules
-        if (answer.witness is None) is not (second.witness is None):
-            return True
-        if answer.witness is not None and verify_witness(
-            history, unchanged, {None: answer.witness}
-        ):
-            return True
+        if answer.witness is not None:
+            if verify_witness(history, unchanged, {None: answer.witness}):
+                return True
+        elif not answer.limit:  # A limit does not depend on the rules.
+            second = judge(None, history.operations, unchanged, Budget(limits), wgl)
+            if second.witness is not None:
+                return True
     return False
 
 

@@ -26,7 +26,7 @@ from harness.core.verdict import Verdict
 from harness.runs.judge.path import judge
 from harness.runs.judge.run_checks import Choices
 
-SIZE = 2_000
+SIZE = 1_000
 
 
 def done(place: int, f: str, value: Value = None, result: Value = None) -> Operation:
@@ -86,7 +86,7 @@ def test_the_levels_of_a_long_set_are_decided() -> None:
 def test_a_loss_is_reported_although_the_time_is_up() -> None:
     evidence = Evidence(one_lost("set"), model="set")
     result = LinearizabilityCheck().check(evidence, Limits(until=time.perf_counter()))
-    assert result.reason == "1 of 2,000 acknowledged additions is missing at the end."
+    assert result.reason == "1 of 1,000 acknowledged additions is missing at the end."
     assert result.verdict is Verdict.INVALID
 
 

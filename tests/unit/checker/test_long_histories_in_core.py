@@ -32,8 +32,7 @@ def history_of(calls):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("model", ["register", "fifo-queue", "set"])
-@pytest.mark.parametrize("unwritten", [5_001, 10**9 + 5_001, "other"])
-def test_low_and_high_numbers_and_texts_stay_different(model, unwritten):
+def test_low_and_high_numbers_and_texts_stay_different(model):
     need_native()
     values = [kind for it in range(1_700) for kind in (it, 10**9 + it, f"v{it}")]
     random.Random(1).shuffle(values)
@@ -48,7 +47,7 @@ def test_low_and_high_numbers_and_texts_stay_different(model, unwritten):
     assert result.verdict is Verdict.VALID
     assert verify_witness(history, parse_model(model), result.witness) is None
     *before, last = history.operations
-    for wrong in (unwritten, values[0]):
+    for wrong in (5_001, 10**9 + 5_001, "other", values[0]):
         changed = replace(last, result=(*values[:-1], wrong) if model == "set" else wrong)
         result = check(History((*before, changed)), model, engine="native", explain=False)
         assert result.verdict is Verdict.INVALID
