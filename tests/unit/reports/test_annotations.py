@@ -83,9 +83,11 @@ def test_hostile_text_in_markdown() -> None:
 
 
 @pytest.mark.slow
-def test_the_summary_has_a_limit() -> None:
-    text = summary([build(records.stale_read())] * 2_000)
-    assert len(text.encode()) <= SUMMARY_LIMIT
+def test_the_summary_has_a_limit(monkeypatch: pytest.MonkeyPatch) -> None:
+    limit = SUMMARY_LIMIT // 20
+    monkeypatch.setattr("harness.reports.exports.annotations.SUMMARY_LIMIT", limit)
+    text = summary([build(records.stale_read())] * 100)
+    assert len(text.encode()) <= limit
     assert "The reports have the rest." in text
 
 

@@ -175,7 +175,10 @@ def test_an_old_leader_is_the_cause_of_a_stale_read() -> None:
 
 
 @pytest.mark.slow
-def test_the_rules_for_lost_data_apply_to_transactions(tmp_path: Path) -> None:
+def test_the_rules_for_lost_data_apply_to_transactions(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("harness.result.find_needed", None)  # It would repeat the run.
     result = harness.run(
         runtime="sim",
         workload="list-append",

@@ -7,7 +7,6 @@ from pathlib import Path
 
 import pytest
 
-import harness
 from harness.agent.disk.marks import MARKS
 from harness.analysis.copies import NOT_FOUND, copies_on_disks
 from harness.checker.causes.copies import with_copies
@@ -24,7 +23,9 @@ from harness.core.verdict import Anomaly
 from harness.runs.copies.values import MarkTable
 from harness.runs.crashes.copy_search import UNREPLICATED_ANSWER, UNSYNCED_ANSWER, shown_causes
 from harness.runs.crashes.slow_majority import SLOW_SYNC_NS, Round
+from harness.runs.execute import run_quietly
 from harness.runs.judge.copies import copies_remark
+from harness.runs.plan.options import spec_from
 from harness.runs.plan.prepare import prepare
 from harness.store.copies import StoredCopies, save_marks
 from harness.store.load import load_run
@@ -163,8 +164,8 @@ def test_values_with_a_meaning_get_no_marks(workload) -> None:
 
 @pytest.mark.parametrize("bugs", [[], ["early-ack"]])
 def test_traces_give_the_copies(bugs, tmp_path) -> None:
-    result = harness.run(runtime="sim", bug=bugs, time_limit=5, rate=30, seed=1, out=tmp_path)
-    copies = load_run(result.folder).copies
+    spec = spec_from({"runtime": "sim", "bug": bugs, "time_limit": 5, "rate": 30, "seed": 1})
+    copies = load_run(run_quietly(prepare(spec), tmp_path).folder).copies
     assert copies.writes
     assert bool(copies.short) == bool(bugs)
 

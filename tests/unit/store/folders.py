@@ -25,6 +25,7 @@ BEGAN = FaultRecord("F1", "kill", 10, 20, None, "n1", {"nodes": ("n1",)}, *(Proo
 ENDED = replace(BEGAN, ended_ns=50, healing_ns=30, bit=Proof(True, "+"), healed=Proof(True, "+"))
 RESULT = CheckResult("linearizable", Verdict.VALID, "fine")
 ENDING = Ending("valid", ExitCode.VALID, "Fine.")
+LOG = "".join(f"line {number}\n" for number in range(100_000))
 
 
 def run_folder(out: Path, *, finished: bool = True, answer: Value = 3) -> Path:
@@ -43,7 +44,7 @@ def run_folder(out: Path, *, finished: bool = True, answer: Value = 3) -> Path:
     folder(FaultChanged(0, ENDED))
     home = folder.nodes / "n1"
     home.mkdir()
-    (home / "log.txt").write_text("".join(f"line {number}\n" for number in range(100_000)))
+    (home / "log.txt").write_text(LOG)
     if finished:
         folder(Complete(3, 2, 60, Completion(Outcome.OK, answer)))
         folder(PhaseBegan(70, "recovery"))
