@@ -35,7 +35,11 @@ def test_nodes_find_all_sources(unpacked):
 
 @pytest.mark.slow
 def test_the_wheel_has_all_files(unpacked):
-    subprocess.check_call([sys.executable, "-m", "pip", "wheel", "--no-deps", "."], cwd=unpacked)
+    # uv needs half of pip's processor time, but does not know an index that was set for pip.
+    with_uv = ["uv", "build", "--wheel", "--no-cache", "--python", sys.executable, "--out-dir", "."]
+    if subprocess.call([sys.executable, "-m", *with_uv], cwd=unpacked):
+        with_pip = ["pip", "wheel", "--no-deps", "."]
+        subprocess.check_call([sys.executable, "-m", *with_pip], cwd=unpacked)
     with zipfile.ZipFile(next(unpacked.glob("*.whl"))) as wheel:
         packed = {name for name in wheel.namelist() if ".dist-info/" not in name}
     data = [*ROOT.glob("reports/assets/*"), *(ROOT / name / "py.typed" for name in ("", *LINKED))]
