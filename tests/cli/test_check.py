@@ -21,8 +21,9 @@ from harness.core.faults import Proof
 from harness.core.operations import Event
 from harness.core.verdict import ExitCode
 from harness.store import Header, HistoryWriter, load_run
-from tests.cli.commands import command, environment, install, start
+from tests.cli.commands import command, environment, harness, install, start
 from tests.cli.files import TOOK_EFFECT, answered, stored_run
+from tests.cli.in_process import with_packages
 from tests.property.samples import register_events
 
 pytestmark = pytest.mark.slow
@@ -302,13 +303,13 @@ def package(tmp_path: Path) -> dict[str, str]:
         (("list", "models"), 0, "from another package: lights:LIGHT"),
     ],
 )
+@pytest.mark.usefixtures("package")
 def test_another_package_can_add_a_model(
-    arguments: tuple[str, ...], code: int, words: str, package: dict[str, str], tmp_path: Path
+    arguments: tuple[str, ...], code: int, words: str, tmp_path: Path
 ) -> None:
     history(tmp_path / "light", answered(("switch", None), ("read", "red")))
-    done = subprocess.run(
-        command(*arguments), cwd=tmp_path, env=package, capture_output=True, text=True, check=False
-    )
+    with with_packages(tmp_path / "site"):
+        done = harness(*arguments, cwd=tmp_path)
     assert done.returncode == code, done.stderr
     assert words in done.stdout + done.stderr
     assert "Traceback" not in done.stderr

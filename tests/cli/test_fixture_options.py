@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-import subprocess
-import sys
 from pathlib import Path
 
 import pytest
+
+from tests.cli.in_process import pytest_in_process
 
 FILE = """
 [target]
@@ -39,6 +39,5 @@ def test(harness_options, cluster):
 def test_the_values_of_the_file_are_converted(tmp_path: Path) -> None:
     (tmp_path / "harness.toml").write_text(FILE)
     (tmp_path / "test_it.py").write_text(TEST)
-    command = [sys.executable, "-m", "pytest", "-q"]
-    done = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=False)
+    done = pytest_in_process(tmp_path)
     assert done.returncode == 0, done.stdout

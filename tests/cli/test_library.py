@@ -13,10 +13,11 @@ from harness.core.errors import UsageError
 from harness.runs.plan.config import with_file
 from tests.cli.commands import harness as command
 from tests.cli.commands import run_pytest
+from tests.cli.in_process import pytest_in_process
 
 pytestmark = pytest.mark.slow
 
-SHORT = {"runtime": "sim", "nodes": 3, "time_limit": 4, "seed": 1}
+SHORT = {"runtime": "sim", "nodes": 3, "time_limit": 4, "rate": 50, "seed": 1}
 
 
 def test_run_returns_the_result(tmp_path: Path) -> None:
@@ -67,19 +68,19 @@ def test_by_hand(cluster):
 def test_pytest_reports_runs_as_tests(tmp_path: Path) -> None:
     (tmp_path / "test_it.py").write_text(PLUGIN)
     (tmp_path / "harness.toml").write_text(
-        '[run]\nruntime = "sim"\ntime-limit = 2\nseed = 1\n[target]\nnodes = 3'
+        '[run]\nruntime = "sim"\ntime-limit = 1\nseed = 1\n[target]\nnodes = 3'
     )
     done = run_pytest(tmp_path, "--junitxml=it.xml")
     assert "1 failed, 2 passed" in done.stdout
     assert "BROKEN" in done.stdout and "harness run --target raft" in done.stdout
     assert "local-read-follower" in (tmp_path / "it.xml").read_text()
-    again = run_pytest(tmp_path, "-x")
+    again = pytest_in_process(tmp_path, "-x")
     assert "1 failed in" in again.stdout, "failed tests run first"
 
 
 def test_a_test_without_a_system_fails(tmp_path: Path) -> None:
     (tmp_path / "test_it.py").write_text(PLUGIN)
-    done = run_pytest(tmp_path)
+    done = pytest_in_process(tmp_path)
     assert "3 failed" in done.stdout and "No system given" in done.stdout
 
 
@@ -94,7 +95,7 @@ def test_a_marked_test_never_passes_without_a_run_of_its_system(tmp_path: Path) 
         "@pytest.mark.nemesis('partition')\n"
         "def test_survives(): ...\n"
     )
-    done = run_pytest(tmp_path)
+    done = pytest_in_process(tmp_path)
     assert done.returncode == 1 and f"Start pytest in {tmp_path / 'shop'} " in done.stdout
 
 
@@ -109,7 +110,7 @@ def test_harness_options_adds_to_the_file(tmp_path: Path) -> None:
         "    assert '--runtime sim' in cluster.run('none').command\n"
         "    assert cluster.options == {'runtime': 'sim', 'rate': 50, 'time_limit': 2, 'seed': 3}\n"
     )
-    done = run_pytest(tmp_path, "--harness-seed", "3")
+    done = pytest_in_process(tmp_path, "--harness-seed", "3")
     assert "1 passed" in done.stdout, done.stdout
 
 

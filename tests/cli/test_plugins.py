@@ -12,6 +12,7 @@ import pytest
 
 from harness.store import load_run
 from tests.cli.commands import command, harness, install, until
+from tests.cli.in_process import with_packages
 
 pytestmark = pytest.mark.slow
 
@@ -61,7 +62,7 @@ misspelt = tickets:Misspelt
 modelled = tickets:Modelled
 """
 POINTS = {"workloads": WORKLOADS, "checkers": "sold-once = tickets:SoldOnce"}
-RUN = ("run", "--runtime", "sim", "--nemesis", "none", "--time-limit", "1", "--workload")
+RUN = ("run", "--runtime=sim", "--nodes=1", "--nemesis=none", "--time-limit=1", "--workload")
 
 
 @pytest.fixture
@@ -69,22 +70,15 @@ def package(tmp_path: Path) -> dict[str, str]:
     return install(tmp_path / "site", "tickets", TICKETS, POINTS)
 
 
-def test_a_checker_from_another_package_judges_runs(
-    package: dict[str, str], tmp_path: Path
-) -> None:
+@pytest.mark.usefixtures("package")
+def test_a_checker_from_another_package_judges_runs(tmp_path: Path) -> None:
     for arguments, code, words in (
         ((*RUN, "tickets"), 1, "tickets are gone"),
         (("check", "runs/latest"), 1, "tickets are gone"),
         (("list", "checkers"), 0, "from another package: tickets:SoldOnce"),
     ):
-        done = subprocess.run(
-            command(*arguments),
-            cwd=tmp_path,
-            env=package,
-            capture_output=True,
-            text=True,
-            check=False,
-        )
+        with with_packages(tmp_path / "site"):
+            done = harness(*arguments, cwd=tmp_path)
         assert done.returncode == code, done.stdout + done.stderr
         assert words in done.stdout
     without = harness("check", "runs/latest", cwd=tmp_path)
@@ -99,17 +93,12 @@ def test_a_checker_from_another_package_judges_runs(
         ("modelled", "workload modelled: unknown model 'registry'"),
     ],
 )
+@pytest.mark.usefixtures("package")
 def test_an_unknown_checker_or_model_is_reported_before_the_run(
-    workload: str, words: str, package: dict[str, str], tmp_path: Path
+    workload: str, words: str, tmp_path: Path
 ) -> None:
-    done = subprocess.run(
-        command(*RUN, workload),
-        cwd=tmp_path,
-        env=package,
-        capture_output=True,
-        text=True,
-        check=False,
-    )
+    with with_packages(tmp_path / "site"):
+        done = harness(*RUN, workload, cwd=tmp_path)
     assert done.returncode == 2, done.stdout + done.stderr
     assert done.stderr.startswith(f"harness: {words}") and len(done.stderr.splitlines()) == 1
     assert not (tmp_path / "runs").exists()

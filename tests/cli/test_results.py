@@ -8,9 +8,10 @@ import pytest
 
 import harness
 from tests.cli.commands import harness as command
-from tests.cli.commands import last_json, run_pytest
+from tests.cli.commands import last_json
+from tests.cli.in_process import pytest_in_process
 
-SIMULATED = ("run", "--runtime=sim", "--nodes=3", "--time-limit=4", "--rate=40", "--seed=1")
+SIMULATED = ("run", "--runtime=sim", "--nodes=3", "--time-limit=4", "--rate=20", "--seed=1")
 
 
 def test_several_runs_have_the_json_fields_of_a_single_run(tmp_path: Path) -> None:
@@ -47,10 +48,10 @@ def test_the_folder_in_harness_options_is_used(tmp_path: Path) -> None:
         "import pytest\n"
         "@pytest.fixture(scope='session')\n"
         "def harness_options():\n"
-        "    return {'target': 'raft', 'runtime': 'sim', 'time_limit': 2, 'out': 'here'}\n"
+        "    return {'target': 'raft', 'runtime': 'sim', 'time_limit': 1, 'out': 'here'}\n"
         "def test_quiet(cluster):\n"
         "    assert cluster.run('none').passed\n"
     )
-    done = run_pytest(tmp_path)
+    done = pytest_in_process(tmp_path)
     assert "1 passed" in done.stdout, done.stdout
     assert (tmp_path / "here").is_dir() and not (tmp_path / "runs").exists()
