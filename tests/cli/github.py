@@ -211,6 +211,15 @@ PROGRAMS = {
     """,
 }
 
+WITHOUT_SETTINGS = f"""
+    case "$3" in *github_action)
+        printf '%s\\n' out=runs artifact=runs paths=runs >>"$GITHUB_OUTPUT"
+        exit
+    esac
+    {PROGRAMS["python"]}
+"""
+"""A ``python`` that does not import the harness, for tests of the steps that only use the shell."""
+
 
 def install(github: GitHub, name: str, script: str) -> None:
     (github.programs / name).write_text(f"#!/bin/sh\n{script}\n")
