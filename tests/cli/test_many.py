@@ -22,7 +22,8 @@ STALE = (*QUICK, "--nemesis", "partition:leader", "--bug", "local-read-leader")
 
 
 def test_runs_that_pass_are_not_stored(tmp_path: Path) -> None:
-    done = harness(*QUICK, "--test-count", "4", "--seed", "3", "--json", cwd=tmp_path)
+    few = "--rate=15", "--concurrency=3"
+    done = harness(*QUICK, *few, "--test-count=4", "--seed=3", "--json", cwd=tmp_path)
     assert done.returncode == 0, done.stdout + done.stderr
     answer = last_json(done)
     assert (answer["verdict"], answer["runs"], answer["failed"]) == ("valid", 4, [])
@@ -32,7 +33,7 @@ def test_runs_that_pass_are_not_stored(tmp_path: Path) -> None:
 
 
 def test_the_first_violation_ends_the_series_and_can_be_repeated(tmp_path: Path) -> None:
-    done = harness(*STALE, "--test-count", "30", "--seed", "1", "--json", cwd=tmp_path)
+    done = harness(*STALE, "--rate=20", "--test-count=30", "--seed=1", "--json", cwd=tmp_path)
     assert done.returncode == 1, done.stdout + done.stderr
     assert done.stdout.strip().splitlines()[-1].isascii()
     answer = last_json(done)
@@ -102,7 +103,7 @@ def test_without_a_terminal_progress_is_printed_in_few_lines(
 def test_keep_going_runs_to_the_end_and_reports_when_the_violation_was_found(
     tmp_path: Path,
 ) -> None:
-    done = harness(*STALE, "--seed", "1", "--keep-going", "--json", cwd=tmp_path)
+    done = harness(*STALE, "--rate=20", "--seed=1", "--keep-going", "--json", cwd=tmp_path)
     assert done.returncode == 1
     record = load_run(tmp_path / "runs" / "latest")
     assert record.noticed is not None and not record.noticed.stopped

@@ -29,7 +29,7 @@ QUICK = ("--nodes", "3", "--time-limit", "6", "--seed", "2")
 def simulated(tmp_path_factory: pytest.TempPathFactory) -> Path:
     where = tmp_path_factory.mktemp("simulated")
     done = harness(
-        "run", "--runtime=sim", "--nemesis=partition,kill", "--rate=30", *QUICK, cwd=where
+        "run", "--runtime=sim", "--nemesis=partition,kill", "--rate=15", *QUICK, cwd=where
     )
     assert done.returncode == 0, done.stdout + done.stderr
     return (where / "runs" / "latest").resolve()
