@@ -21,6 +21,8 @@ from collections.abc import Callable, Iterator
 from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
+from types import SimpleNamespace
+from unittest.mock import patch
 
 import pytest
 
@@ -70,7 +72,7 @@ asyncio.run(main())
 """
 
 
-@pytest.fixture
+@pytest.fixture(scope="module")
 def engine() -> Iterator[Engine]:
     missing = DockerRuntime().missing()
     if missing:
@@ -244,27 +246,58 @@ def test_a_name_that_is_in_use(engine: Engine, run_id: str, tmp_path: Path) -> N
         engine.remove(foreign)
 
 
-def test_a_subnet_that_was_taken_in_the_meantime(
-    engine: Engine, run_id: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    theirs = f"{run_id}x"
+COMMAND = CustomTarget(TargetOptions(client="true", server="sh -c true"))
+
+
+@pytest.fixture(scope="module")
+def ended(engine: Engine, tmp_path_factory: pytest.TempPathFactory) -> SimpleNamespace:
+    """The facts about a cluster that has run a program of this host. Its first subnet was taken."""
+    run_id = secrets.token_hex(4)
+    script = f"import os, harness.agent\nassert not os.access('/usr', os.W_OK)\n{ECHO}"
     free = subnets.candidates(run_id, [*engine.subnets(), *subnets.host_routes()])
     taken, following = next(free), next(free)
-    network = engine.create_network(
-        f"harness-{theirs}-net", taken, subnets.gateway(taken), f"x{run_id}", {"not": "ours"}
+    facts = SimpleNamespace(folder=tmp_path_factory.mktemp("ended"), subnet=following, notes=[])
+
+    async def go() -> None:
+        request = Provision(run_id, ("n1",), facts.folder, target=COMMAND, say=facts.notes.append)
+        async with DockerRuntime().provision(request) as cluster:
+            place = cluster.place("n1")
+            server = ServerSpec((place.python, "-c", script), {"PYTHONPATH": place.code})
+            await cluster.processes.launch("n1", server)
+            facts.address, facts.answer = cluster.addresses["n1"], await answers(cluster, "n1")
+
+    facts.foreign = engine.create_network(
+        f"harness-{run_id}x-net", taken, subnets.gateway(taken), f"x{run_id}", {"not": "ours"}
     )
     try:
         # As if the subnet had been free when the free ones were listed.
-        monkeypatch.setattr(subnets, "candidates", lambda *_: iter([taken, following]))
-
-        async def go() -> str:
-            async with DockerRuntime().provision(Provision(run_id, ("n1",), tmp_path)) as cluster:
-                return cluster.addresses["n1"]
-
-        assert asyncio.run(go()) == subnets.addresses(following, ("n1",))["n1"]
-        assert [it.id for it in engine.objects("not=ours")] == [network]
+        with patch.object(subnets, "candidates", lambda *_: iter([taken, following])):
+            asyncio.run(go())
+        facts.left = [it.id for it in engine.objects("not=ours")]
     finally:
-        engine.remove(network, "network")
+        engine.remove(facts.foreign, "network")
+        leftovers.remove(engine, run_id)
+    return facts
+
+
+def test_a_subnet_that_was_taken_in_the_meantime(ended: SimpleNamespace) -> None:
+    assert ended.address == subnets.addresses(ended.subnet, ("n1",))["n1"]
+    assert ended.left == [ended.foreign]
+
+
+def test_programs_of_this_host(ended: SimpleNamespace) -> None:
+    """Containers can run programs that are installed on this host.
+
+    A program finds its libraries and can import the harness. It can write only to the home folder
+    of its node.
+    """
+    assert ended.answer == b"HELLO"
+    assert (ended.folder / "n1" / "written").exists()
+
+
+def test_the_chosen_firewall_is_reported(ended: SimpleNamespace) -> None:
+    assert any(note.startswith("firewall: ") for note in ended.notes)
+    assert json.dumps(ended.notes)
 
 
 class Relay:
@@ -379,29 +412,6 @@ def test_clients_through_published_ports(run_id: str, tmp_path: Path) -> None:
     asyncio.run(go())
 
 
-COMMAND = CustomTarget(TargetOptions(client="true", server="sh -c true"))
-
-
-def test_programs_of_this_host(run_id: str, tmp_path: Path) -> None:
-    """Containers can run programs that are installed on this host.
-
-    A program finds its libraries and can import the harness. It can write only to the home folder
-    of its node.
-    """
-    script = f"import os, harness.agent\nassert not os.access('/usr', os.W_OK)\n{ECHO}"
-
-    async def go() -> None:
-        request = Provision(run_id, ("n1",), tmp_path, target=COMMAND)
-        async with DockerRuntime().provision(request) as cluster:
-            place = cluster.place("n1")
-            server = ServerSpec((place.python, "-c", script), {"PYTHONPATH": place.code})
-            await cluster.processes.launch("n1", server)
-            assert await answers(cluster, "n1") == b"HELLO"
-
-    asyncio.run(go())
-    assert (tmp_path / "n1" / "written").exists()
-
-
 def test_programs_of_this_host_do_not_run_in_a_virtual_machine(run_id: str, tmp_path: Path) -> None:
     async def go() -> None:
         request = Provision(run_id, ("n1",), tmp_path, target=COMMAND)
@@ -416,13 +426,12 @@ def test_programs_of_this_host_do_not_run_in_a_virtual_machine(run_id: str, tmp_
 def test_servers_of_an_ordinary_user(engine: Engine, run_id: str, tmp_path: Path) -> None:
     """Servers can run as a user without privileges, who then owns the files of the node."""
     user = 65534
-    for node in ("n1", "n2"):
-        (tmp_path / node).mkdir()
-        os.chown(tmp_path / node, user, user)
+    (tmp_path / "n1").mkdir()
+    os.chown(tmp_path / "n1", user, user)
     image = images.ensure(engine, lambda _: None)
 
     async def go() -> None:
-        request = Provision(run_id, ("n1", "n2"), tmp_path)
+        request = Provision(run_id, ("n1",), tmp_path)
         provisioner = NodeProvisioner(
             engine, request, image, request.say, False, user=f"{user}:{user}"
         )
@@ -437,16 +446,3 @@ def test_servers_of_an_ordinary_user(engine: Engine, run_id: str, tmp_path: Path
             assert (await cluster.processes.state("n1")).state == "gone"
 
     asyncio.run(go())
-
-
-def test_the_chosen_firewall_is_reported(run_id: str, tmp_path: Path) -> None:
-    notes: list[str] = []
-
-    async def go() -> None:
-        request = Provision(run_id, ("n1",), tmp_path, say=notes.append)
-        async with DockerRuntime().provision(request):
-            pass
-
-    asyncio.run(go())
-    assert any(note.startswith("firewall: ") for note in notes)
-    assert json.dumps(notes)

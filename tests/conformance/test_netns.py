@@ -275,32 +275,37 @@ def test_foreign_rules_stay_as_they_are(firewall: str, tmp_path: Path) -> None:
     assert {(tmp_path / name).read_bytes() for name in ("up", "down", "after")} == {before}
 
 
+@pytest.fixture(scope="module")
+def public_copy() -> Iterator[Path]:
+    """A folder with the harness, which an ordinary user can read."""
+    with tempfile.TemporaryDirectory() as folder:
+        unfinished = shutil.ignore_patterns("*.pyc.*")  # Another process may be writing bytecode.
+        shutil.copytree(ROOT / "harness", f"{folder}/harness", ignore=unfinished)
+        Path(folder).chmod(0o755)
+        yield Path(folder)
+
+
 @pytest.mark.parametrize("firewall", ["nft", "iptables"])
-def test_an_ordinary_user_can_use_every_fault(firewall: str) -> None:
+def test_an_ordinary_user_can_use_every_fault(firewall: str, public_copy: Path) -> None:
     if os.geteuid() != 0:
         unavailable("all the other tests are run by an ordinary user already")
     candidates = (sys.executable, shutil.which("python3", path="/usr/local/bin:/usr/bin"))
     python = next((it for it in candidates if it and as_nobody([it, "-c", FRESH_ENOUGH])), None)
     if python is None:
         unavailable("no Python 3.11 that an ordinary user may run")
-    with tempfile.TemporaryDirectory() as folder:
-        shutil.copytree(
-            ROOT / "harness", f"{folder}/harness", ignore=shutil.ignore_patterns("__pycache__")
-        )
-        Path(folder).chmod(0o755)
-        home = Path(folder, "run")
-        home.mkdir()
-        os.chown(home, NOBODY, NOBODY)
-        ended = subprocess.run(
-            [*AS_NOBODY, python, "-c", RUN, str(home), SERVER, firewall, "stop"],
-            check=False,
-            capture_output=True,
-            text=True,
-            cwd=folder,
-            timeout=60,
-        )
-        assert ended.stderr == ""
-        assert ended.stdout == "up\ndown\n"
+    home = public_copy / firewall
+    home.mkdir()
+    os.chown(home, NOBODY, NOBODY)
+    ended = subprocess.run(
+        [*AS_NOBODY, python, "-c", RUN, str(home), SERVER, firewall, "stop"],
+        check=False,
+        capture_output=True,
+        text=True,
+        cwd=public_copy,
+        timeout=60,
+    )
+    assert ended.stderr == ""
+    assert ended.stdout == "up\ndown\n"
 
 
 FRESH_ENOUGH = """
