@@ -48,6 +48,7 @@ SPREAD = ("tests/systems/", LAST)
 if PROFILE == "soak":
     SPREAD += ("tests/clients/", "tests/faults/", "tests/servers/", "tests/storage/")
     SPREAD += ("tests/cli/test_manual.py",)
+BROWSER = "tests/browser/"
 COSTLY_FIXTURES = "tests/clients/test_client_templates.py", "tests/systems/test_emulated_machine.py"
 
 current_marks: set[str] = set()
@@ -137,7 +138,8 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
 
     def rank(item: pytest.Item) -> tuple[bool, ...]:
         names = marks(item)
-        is_quicker = "systems" not in names, "docker" not in names, not names & {"systems", "netns"}
+        kinds = {"systems"}, {"docker"}, {"browser"}, {"systems", "netns"}
+        is_quicker = (names.isdisjoint(kind) for kind in kinds)
         return *is_quicker, item.path in waiting, "alone" in names, item.nodeid.startswith(LAST)
 
     items.sort(key=rank)
@@ -188,10 +190,12 @@ def pytest_xdist_make_scheduler(config: pytest.Config, log: Any) -> LoadScopeSch
 
 
 class ByFixtures(LoadScopeScheduling):
-    """Runs the tests of a file, or of a cluster of tests/conformance, in the same process."""
+    """Runs tests in the same process if they share a file, a cluster or a browser."""
 
     def _split_scope(self, nodeid: str) -> str:
         if cluster := re.match(r"tests/conformance/.*\b((docker|netns)-(nft|iptables))", nodeid):
             return cluster[1]
+        if nodeid.startswith(BROWSER):
+            return BROWSER
         file = nodeid.partition("::")[0]
         return nodeid if file.startswith(SPREAD) and file not in COSTLY_FIXTURES else file

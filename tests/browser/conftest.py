@@ -6,12 +6,14 @@ If Chromium is missing, the tests are skipped. Under CI, they fail.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
+from contextlib import ExitStack
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Any
+from tempfile import mkdtemp
+from typing import Any, Literal
 
 import pytest
-from playwright.sync_api import Browser, Error, Page, expect, sync_playwright
+from playwright.sync_api import Browser, Error, Page, ViewportSize, expect, sync_playwright
 
 from harness import reports
 from harness.core.run import RunRecord
@@ -20,6 +22,8 @@ from tests.conftest import unavailable
 
 # The default of 5 s is too short for a busy machine.
 expect.set_options(timeout=60_000)
+
+USUAL_SIZE = ViewportSize(width=1280, height=720)
 
 
 @dataclass(slots=True)
@@ -40,43 +44,65 @@ class Opened:
 Open = Callable[..., Opened]
 
 
-@pytest.fixture(scope="module")
+@pytest.fixture(scope="package")
 def browser() -> Iterator[Browser]:
     # The scope is not the session, because Playwright keeps an event loop running in this thread.
     # Other tests could not run their own.
     path = chromium()
     with sync_playwright() as playwright:
         try:
-            made = playwright.chromium.launch(executable_path=path, args=["--no-sandbox"])
+            made = playwright.chromium.launch(
+                executable_path=path, args=["--no-sandbox", "--disable-gpu"]
+            )
         except Error as error:
             unavailable(f"Chromium does not start: {error.message.splitlines()[0]}")
         yield made
         made.close()
 
 
+@pytest.fixture(scope="package")
+def shared_page(browser: Browser) -> Iterator[Page]:
+    """A new page would need a new process. Reports store nothing in the browser."""
+    with browser.new_context(offline=True) as context:
+        yield context.new_page()
+
+
 @pytest.fixture
-def open_report(browser: Browser, tmp_path: Path) -> Iterator[Open]:
-    """Returns a function that writes a report and opens it offline.
+def open_report(browser: Browser, shared_page: Page, tmp_path: Path) -> Iterator[Open]:
+    """Returns a function that writes a report and opens it offline, in place of the last one.
 
-    The function appends its argument ``link`` to the address of the page.
+    The function appends its argument ``link`` to the address of the page. With ``options`` for the
+    browser's context, the report gets its own page.
     """
-    contexts = []
 
-    def opened(record: RunRecord, link: str = "", **options: Any) -> Opened:
-        path = reports.write(record, tmp_path)
-        context = browser.new_context(offline=True, **options)
-        contexts.append(context)
-        page = context.new_page()
+    def opened(
+        record: RunRecord,
+        link: str = "",
+        viewport: ViewportSize = USUAL_SIZE,
+        color_scheme: Literal["light", "dark"] = "light",
+        **options: Any,
+    ) -> Opened:
+        # At the address of the last report, the browser would only follow the link.
+        path = reports.write(record, Path(mkdtemp(dir=tmp_path)))
+        page = shared_page
+        if options:
+            page = stack.enter_context(browser.new_context(offline=True, **options)).new_page()
+        page.mouse.move(0, 0)
+        page.set_viewport_size(viewport)
+        page.emulate_media(media="null", color_scheme=color_scheme)
         found = Opened(page, address=path.as_uri())
-        page.on("console", lambda message: found.messages.append(message.text))
-        page.on("pageerror", lambda error: found.messages.append(str(error)))
-        page.on("request", lambda request: found.requests.append(request.url))
+        for event, listener in {
+            "console": lambda message: found.messages.append(message.text),
+            "pageerror": lambda error: found.messages.append(str(error)),
+            "request": lambda request: found.requests.append(request.url),
+        }.items():
+            page.on(event, listener)
+            stack.callback(page.remove_listener, event, listener)
         page.goto(path.as_uri() + link)
         if options.get("java_script_enabled", True):
             # wait_for_function does not work, because the page's policy forbids evaluating strings.
             page.evaluate("report.ready")
         return found
 
-    yield opened
-    for context in contexts:
-        context.close()
+    with ExitStack() as stack:
+        yield opened

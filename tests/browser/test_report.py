@@ -22,16 +22,13 @@ from tests.unit.reports.walks import walked
 pytestmark = pytest.mark.browser
 
 
-def test_one_request_and_a_silent_console(open_report: Open) -> None:
+def test_one_request_shows_the_proof_on_the_first_screen(open_report: Open) -> None:
     opened = open_report(records.stale_read(), viewport=WIDE)
-    expect(opened.page.locator("svg.ce .bar.bad").first).to_be_visible()
-    expect(opened.page.locator("#plot-latency canvas")).to_be_visible()
+    page = opened.page
+    expect(page.locator("svg.ce .bar.bad").first).to_be_visible()
+    expect(page.locator("#plot-latency canvas")).to_be_visible()
     assert opened.messages == []
     assert opened.requests == [opened.address]
-
-
-def test_the_proof_is_on_the_first_screen(open_report: Open) -> None:
-    page = open_report(records.stale_read(), viewport=WIDE).page
     for wanted in ("h1", ".verdict .commands code", "svg.ce .bar.bad", "svg.ce .held"):
         for item in page.locator(wanted).all():
             box = item.bounding_box()
@@ -110,15 +107,16 @@ def test_a_history_without_times_counts_events(open_report: Open) -> None:
     assert opened.messages == []
 
 
-@pytest.mark.parametrize("scheme", ["light", "dark"])
 @pytest.mark.parametrize("name", ["stale_read", "two_leaders", "inadequate", "environment"])
-def test_accessibility(open_report: Open, name: str, scheme: str) -> None:
-    page = open_report(getattr(records, name)(), viewport=WIDE, color_scheme=scheme).page
+def test_accessibility(open_report: Open, name: str) -> None:
+    page = open_report(getattr(records, name)(), viewport=WIDE).page
     page.locator("details").evaluate_all("all => all.forEach(item => { item.open = true; })")
     # The schemes differ only in their colours.
-    rules = {"runOnly": ["color-contrast", "link-in-text-block"]} if scheme == "dark" else {}
-    found = Axe().run(page, options={"resultTypes": ["violations"], **rules})
-    assert found.violations_count == 0, found.generate_report()
+    of_colours = {"runOnly": ["color-contrast", "link-in-text-block"]}
+    for scheme, rules in (("light", {}), ("dark", of_colours)):
+        page.emulate_media(color_scheme=scheme)
+        found = Axe().run(page, options={"resultTypes": ["violations"], **rules})
+        assert found.violations_count == 0, found.generate_report()
 
 
 def test_themes(open_report: Open) -> None:
