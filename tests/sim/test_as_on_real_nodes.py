@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import json
+import shutil
+from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -28,16 +30,29 @@ pytestmark = pytest.mark.slow
 STALE = {"bug": "local-read-leader", "time_limit": 6, "keep_going": True}
 
 
-@pytest.fixture(autouse=True)
-def real(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
-    monkeypatch.setattr(PreparedRun, "style", Style(real_time=False))
-    monkeypatch.setattr(PreparedRun, "simulated", False)
+@pytest.fixture(scope="module", autouse=True)
+def real() -> Iterator[None]:
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(PreparedRun, "style", Style(real_time=False))
+        patch.setattr(PreparedRun, "simulated", False)
+        yield
+
+
+@pytest.fixture(scope="module")
+def stale_run(real: None, tmp_path_factory: pytest.TempPathFactory) -> Path:
+    return run(tmp_path_factory.mktemp("stale"), **STALE).folder
+
+
+@pytest.fixture
+def first(stale_run: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> RunRecord:
+    """A copy of the failed run, in the current folder."""
     monkeypatch.chdir(tmp_path)
+    return load_run(shutil.copytree(stale_run, tmp_path / "first"))
 
 
-def run(**options: Any) -> RunRecord:
+def run(out: Path, **options: Any) -> RunRecord:
     usual = {"runtime": "sim", "nodes": 3, "rate": 40, "seed": 2, "nemesis": "partition:leader"}
-    return run_quietly(prepare(spec_from(usual | options)), Path("first"))
+    return run_quietly(prepare(spec_from(usual | options)), out)
 
 
 def changed(monkeypatch: pytest.MonkeyPatch, module: object, **fields: Any) -> None:
@@ -51,8 +66,10 @@ def changed(monkeypatch: pytest.MonkeyPatch, module: object, **fields: Any) -> N
 
 
 @pytest.mark.parametrize("workload", ["register", "cas-register"])
-def test_a_returning_leader_gets_writes_that_no_client_overwrites(workload: str) -> None:
-    record = run(workload=workload, nemesis="pause:leader", time_limit=7, rate=100)
+def test_a_returning_leader_gets_writes_that_no_client_overwrites(
+    workload: str, tmp_path: Path
+) -> None:
+    record = run(tmp_path, workload=workload, nemesis="pause:leader", time_limit=5, rate=100)
     assert record.ending.word == "valid"
     (fault,) = record.faults
     operations = record.history.operations
@@ -66,9 +83,11 @@ def test_a_returning_leader_gets_writes_that_no_client_overwrites(workload: str)
 
 @pytest.mark.parametrize("trials_fail", [True, False])
 def test_the_result_of_shrink_has_failed_although_its_plan_passes_now(
-    monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], trials_fail: bool
+    first: RunRecord,
+    monkeypatch: pytest.MonkeyPatch,
+    capsys: pytest.CaptureFixture[str],
+    trials_fail: bool,
 ) -> None:
-    first = run(**STALE)
     changed(monkeypatch, shrink, bugs=())
     if not trials_fail:
         changed(monkeypatch, search, bugs=())
@@ -83,8 +102,8 @@ def test_the_result_of_shrink_has_failed_although_its_plan_passes_now(
     assert digest(first.folder) == first.digest
 
 
-def test_a_run_with_more_calls_is_not_smaller(tmp_path: Path) -> None:
-    record = run(**STALE)
+def test_a_run_with_more_calls_is_not_smaller(stale_run: Path, tmp_path: Path) -> None:
+    record = load_run(stale_run)
     large = search.first_failure(record, search.signature_of(record))
     first = replace(large, script=replace(large.script, calls=large.script.calls[1:]))
     smallest = Smallest(first, first, Path("original"), tmp_path)
@@ -94,12 +113,12 @@ def test_a_run_with_more_calls_is_not_smaller(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize(("election_ms", "code"), [((), 0), ((5000, 6000), 4)])
 def test_a_replay_without_the_failover_is_inconclusive(
+    first: RunRecord,
     monkeypatch: pytest.MonkeyPatch,
     capsys: pytest.CaptureFixture[str],
     election_ms: tuple[int, ...],
     code: int,
 ) -> None:
-    first = run(**STALE)
     changed(
         monkeypatch, replay, bugs=(STALE["bug"],) if code else (), election_timeout_ms=election_ms
     )

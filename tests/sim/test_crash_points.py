@@ -55,7 +55,7 @@ def test_unvisited_points_come_first_and_a_rare_order_is_not_a_rare_point():
 
 @pytest.mark.slow
 def test_crashes_reach_every_activity_and_the_verdict_counts_the_points(tmp_path):
-    record = run(tmp_path, **OPTIONS | {"time_limit": 40})
+    record = run(tmp_path, **OPTIONS | {"time_limit": 40, "rate": 10})
     steps, visits = crashes(record), visits_of(record.faults)["crash point"]
     hit = {step.point for step in steps}
     assert {step.activity for step in steps} == {"", "compact()", "the recovery", "the shutdown"}

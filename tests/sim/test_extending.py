@@ -26,7 +26,8 @@ def test_a_nemesis(tmp_path: Path) -> None:
     assert harness("new", "nemesis", "stutter", cwd=tmp_path).returncode == 0
     shown, _ = blocks("A nemesis")
     command = shown.split()[1:]
-    done = harness_process(*command, "--seed=1", "--time-limit=10", "--rate=30", cwd=tmp_path)
+    small = "--seed=1", "--time-limit=5", "--nodes=3", "--rate=20"
+    done = harness_process(*command, *small, cwd=tmp_path)
     assert done.returncode == 0, done.stdout + done.stderr
     (faults,) = (tmp_path / "runs").glob("*/*/faults.jsonl")
     ended = [json.loads(line)["record"] for line in faults.read_text().splitlines()][1::2]

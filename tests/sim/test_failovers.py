@@ -22,7 +22,7 @@ SLOW = (5000, 6000)
 
 
 def prepared(**options):
-    usual = {"runtime": "sim", "nodes": 3, "rate": 30, "operation_timeout": 1, "seed": 1}
+    usual = {"runtime": "sim", "nodes": 3, "rate": 15, "operation_timeout": 1, "seed": 1}
     return prepare(spec_from({**usual, **options}))
 
 

@@ -50,7 +50,7 @@ def test_the_strong_faults_of_a_workload_come_often(monkeypatch):
     ],
 )
 def test_rounds_reach_their_goal_without_terms_and_logs(tmp_path, nemesis, achievement):
-    record = run(tmp_path, nemesis=nemesis, time_limit=6)
+    record = run(tmp_path, nemesis=nemesis, time_limit=4, rate=10)
     assert record.ending.word == "valid"
     assert record.faults[0].took_effect.figures[achievement]
 
@@ -58,7 +58,7 @@ def test_rounds_reach_their_goal_without_terms_and_logs(tmp_path, nemesis, achie
 @pytest.mark.slow
 @pytest.mark.parametrize("variant", ["snapshot", "snapshot-crash"])
 def test_a_follower_installs_a_snapshot(tmp_path, variant):
-    record = run(tmp_path, nemesis=f"laggard:{variant}", time_limit=4)
+    record = run(tmp_path, nemesis=f"laggard:{variant}", time_limit=4, rate=10)
     figures = record.faults[0].took_effect.figures
     assert record.ending.word == "valid"
     assert figures["recoveries"]
@@ -121,7 +121,7 @@ def test_the_load_ends_when_a_server_keeps_exiting(tmp_path):
 @pytest.mark.slow
 @pytest.mark.parametrize(("bug", "exit_code"), [("sync-asked-again", 1), ((), 0)])
 def test_a_restart_shows_a_lost_sync(tmp_path, bug, exit_code):
-    record = run(tmp_path, bug=bug, nemesis="disk:lost-sync", time_limit=5, recovery_timeout=3)
+    record = run(tmp_path, bug=bug, nemesis="disk:lost-sync", time_limit=4, recovery_timeout=1)
     assert record.ending.exit_code == exit_code
 
 

@@ -86,7 +86,7 @@ def test_a_fault_above_a_long_delay_proves_only_itself(run, lasting, above):
 
 def test_a_walk_repeats_above_a_delay(run):
     delays = "slow:delay=20ms:jitter=5ms:for=run,slow:clients:delay=5ms:jitter=5ms:for=run"
-    first, second = (run(f"walk,{delays}") for _ in "12")
+    first, second = (run(f"walk,{delays}", time_limit=4) for _ in "12")
     assert first.passed and first.digest == second.digest, first.story
 
 

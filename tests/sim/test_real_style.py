@@ -27,7 +27,7 @@ def test_the_correct_raft_passes(tmp_path, workload):
 
 @pytest.mark.slow
 def test_a_violation_is_found_and_repeats_exactly(tmp_path):
-    stale = {"bug": "local-read-leader", "nemesis": "partition:leader"}
+    stale = {"bug": "local-read-leader", "nemesis": "partition:leader", "time_limit": 5}
     first, second = (run(tmp_path / it, **stale) for it in "ab")
     assert first.ending.word == "invalid"
     assert first.history.operations == second.history.operations

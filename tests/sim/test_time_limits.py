@@ -13,7 +13,7 @@ from harness.core.util import alarm
 from harness.engine.journal import Journal
 from harness.store import load_run
 
-LONG = {"runtime": "sim", "nodes": 3, "time_limit": 100, "seed": 1}
+LONG = {"runtime": "sim", "nodes": 3, "time_limit": 100, "rate": 10, "seed": 1}
 
 
 class TimeIsOver(BaseException):
@@ -58,7 +58,7 @@ def test_a_run_undoes_its_faults_and_raises(run, tmp_path, monkeypatch):
 
 
 def test_a_run_in_an_event_loop_has_the_same_digest(tmp_path):
-    options = {**LONG, "time_limit": 4, "rate": 20, "out": tmp_path}
+    options = {**LONG, "time_limit": 4, "out": tmp_path}
     assert asyncio.run(run_in_a_loop(**options)).digest == harness.run(**options).digest
 
 

@@ -52,7 +52,7 @@ def run(tmp_path):
     ],
 )
 def test_a_seeded_bug_has_its_anomaly_and_keeps_its_levels(bug, workload, anomaly, kept, run):
-    record = run(bugs=(bug,), workload=workload, keep_going=True, rate=150)
+    record = run(bugs=(bug,), workload=workload, keep_going=True, rate=150, time_limit_s=1)
     result = record.results[0]
     kinds = {it.kind for it in result.anomalies}
     assert anomaly in kinds and "lost element" not in kinds

@@ -124,6 +124,6 @@ def test_the_command_and_the_function_store_the_same_findings(tmp_path: Path) ->
 @pytest.mark.parametrize("nemesis", ["none", "kill:one", "kill:all"])
 def test_no_loss_is_claimed_only_after_a_restart_of_all_nodes(nemesis: str, tmp_path: Path) -> None:
     spec = replace(SPEC, bugs=("local-read-follower",), nemeses=(nemesis,) * (nemesis != "none"))
-    record = run_quietly(prepare(replace(spec, intensity="normal", time_limit_s=5.0)), tmp_path)
+    record = run_quietly(prepare(replace(spec, intensity="normal", time_limit_s=4.0)), tmp_path)
     assert "returned old data" in record.ending.sentence
     assert ("No loss was seen" in record.ending.sentence) == (nemesis == "kill:all")

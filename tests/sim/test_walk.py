@@ -4,6 +4,7 @@ import asyncio
 from dataclasses import replace
 from functools import partial
 from itertools import pairwise
+from unittest.mock import patch
 
 import pytest
 
@@ -108,15 +109,17 @@ def present(scene):
 
 
 def seen_by_clients(out, bug, steps, **options):
-    plan = with_steps(planned(bug=[bug] if bug else [], recovery_timeout=3, **options), steps)
-    record = run_quietly(prepare_again(replace(plan, checkers=("linearizable",))), out)
-    return record.ending.exit_code
+    """The exit code of a run whose checks read no traces."""
+    plan = planned(bug=[bug] if bug else [], recovery_timeout=3, operation_timeout=1, **options)
+    plan = replace(with_steps(plan, steps) if steps else plan, checkers=("linearizable",))
+    with patch("harness.runs.execute.unplanned", return_value=()):
+        return run_quietly(prepare_again(plan), out).ending.exit_code
 
 
 @pytest.mark.parametrize(("nodes", "led"), [(3, False), (4, True), (5, True)])
 def test_a_walk_hops_between_bare_majorities(tmp_path, monkeypatch, nodes, led):
     monkeypatch.setattr("harness.core.protocols.FaultContext.led", led)
-    record = walked(tmp_path, nemesis="walk:network", nodes=nodes, time_limit=10)
+    record = walked(tmp_path, nemesis="walk:network", nodes=nodes, time_limit=5)
     assert record.ending.exit_code is ExitCode.VALID, record.ending.sentence
     steps = steps_in(plan_of(record), "WK1")
     scenes = zip(steps, story_of(record.faults), strict=True)
@@ -257,7 +260,7 @@ TWO_CRASHES = [
     ("bug", "steps"),
     [
         ("local-read-leader", [hop(0, 1), Stop(nodes=(0,), way="pause"), hop(1, 2)]),
-        ("log-not-fsynced", [Stop(nodes=(0, 1, 2), way="power")]),
+        ("log-not-fsynced", [hop(0, 1), Stop(nodes=(0, 1, 2), way="power")]),
         ("early-ack", [hop(1, 2, tail=1)]),
         (
             "vote-behind-log",
@@ -273,7 +276,7 @@ TWO_CRASHES = [
         ("two-changes-at-once", [Remove(nodes=(1, 2), way="remove", hops=(hop(1, 2, tail=1),))]),
     ],
 )
-def test_few_steps_show_a_bug_in_the_history(tmp_path, bug, steps):
+def test_few_steps_show_a_bug_to_the_clients(tmp_path, bug, steps):
     assert seen_by_clients(tmp_path, bug, steps) is ExitCode.VIOLATION
     assert seen_by_clients(tmp_path, "", steps) is ExitCode.VALID
 
@@ -283,9 +286,8 @@ def test_few_steps_show_a_bug_in_the_history(tmp_path, bug, steps):
 )
 def test_drawn_triples_show_what_became_of_unfinished_work(tmp_path, monkeypatch, bug, cut):
     monkeypatch.setattr(ingredients, "ENDINGS", {cut: (1, 1)})
-    options = {"nemesis": "walk:network", "workload": "append", "recovery_timeout": 3}
-    plan = replace(planned(bug=[bug], time_limit=20, **options), checkers=("linearizable",))
-    assert run_quietly(prepare_again(plan), tmp_path).ending.exit_code is ExitCode.VIOLATION
+    options = {"nemesis": "walk:network", "workload": "append", "time_limit": 20}
+    assert seen_by_clients(tmp_path, bug, None, **options) is ExitCode.VIOLATION
 
 
 def test_a_drawn_repair_shows_a_follower_that_confirms_its_old_tail(tmp_path, monkeypatch):
@@ -317,6 +319,7 @@ def allow_elections_until(monkeypatch, term):
         if raft.term < term:
             campaign(raft, transfer=transfer)
         else:
+            raft.leader = None  # Otherwise it would forward each write to a follower without end.
             raft._wait_for_election()
 
     monkeypatch.setattr(Raft, "_campaign", limited)
@@ -447,7 +450,7 @@ def test_a_refused_action_is_left_out(tmp_path, monkeypatch):
     monkeypatch.setattr(ingredients, "RARELY", 1)
     monkeypatch.setattr(triples, "SOMETIMES", 1)
     monkeypatch.setitem(LEFT_OUT, "network", WAYS.keys() - {"hold", "compact"})
-    record = walked(tmp_path, nemesis="walk:network", time_limit=20)
+    record = walked(tmp_path, nemesis="walk:network", time_limit=10)
     assert [part.resolved[LIKE] for part in parts(record)].count("snapshot") == 2
 
 

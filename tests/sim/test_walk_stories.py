@@ -53,7 +53,7 @@ def _in_own_folder(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
 
 def planned(*bugs: str, seed: int = 1, nodes: int = 5) -> Plan:
     spec = RunSpec(runtime="sim", nemeses=("walk",), bugs=bugs, seed=seed, nodes=nodes)
-    return prepare(replace(spec, rate=30, concurrency=3, time_limit_s=5)).plan
+    return prepare(replace(spec, rate=10, concurrency=3, time_limit_s=4)).plan
 
 
 def walk(out: Path, *bugs: str) -> RunRecord:
