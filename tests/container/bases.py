@@ -2,14 +2,24 @@
 
 from __future__ import annotations
 
+import io
+import marshal
+import re
 import shutil
 import subprocess
 import sys
+import sysconfig
 import tarfile
 import tomllib
+from collections.abc import Iterable, Iterator
+from importlib.machinery import SourceFileLoader
+from importlib.metadata import Distribution, distribution
+from importlib.util import MAGIC_NUMBER
 from pathlib import Path
+from zipfile import ZipFile
 
 import pip
+from packaging.requirements import Requirement
 
 from harness.runtime.docker import hostbase
 from harness.runtime.host_python import libraries
@@ -22,6 +32,9 @@ PROGRAMS = ("getent", "git", "id", "make", "mkdir", "sed", "setpriv", "stat", "t
 FOR_WHEELS = ("libdl.so.2", "libgcc_s.so.1", "libpthread.so.0", "librt.so.1")
 """Libraries that compiled wheels expect on every Linux."""
 CERTIFICATES = "/etc/ssl/certs/ca-certificates.crt"
+STDLIB = Path(sysconfig.get_path("stdlib"))
+PIP = '#!/bin/sh\nTMPDIR=/dev/shm exec python3 /opt/pip.zip/pip "$@"\n'
+"""Its temporary files are in memory, because the file system of a container can be slow."""
 LABEL = "quorum-harness.test-base"
 
 
@@ -32,28 +45,57 @@ def docker(*arguments: str | Path) -> str:
 
 
 def from_host(tag: str, folder: Path) -> None:
-    """A base of this host's programs, with wheels of the compiled core and of all dependencies."""
+    """A base of this host's programs, with wheels of the compiled core and of all dependencies.
+
+    The standard library and pip are archives with bytecode, because each step of a build may visit
+    all files of the image, and each start of Python would compile the sources again.
+    """
     need_file("/usr/sbin/nft", "nftables")
     need_file("/usr/sbin/iptables", "iptables")
     need_file("/usr/sbin/tc", "iproute2")
     _collect_wheels(folder / "wheels")
-    (folder / "pip").write_text('#!/bin/sh\nexec python3 /opt/pip/__pip-runner__.py "$@"\n')
+    (folder / "pip").write_text(PIP)
     (folder / "pip").chmod(0o755)
+    home = Path(pip.__file__).parent
+    _pack(home.rglob("*"), home.parent, folder / "pip.zip")
     programs = [Path(shutil.which(name, path=hostbase.PATH)) for name in PROGRAMS]
+    of_nodes = io.BytesIO()
+    hostbase.write(of_nodes)
+    of_nodes.seek(0)
     archive = folder / "base.tar"
-    with archive.open("wb") as file:
-        hostbase.write(file)
-    with tarfile.open(archive, "a", dereference=True) as tar:
-        present = {Path("/", name) for name in tar.getnames()}
-        for path in {*programs, *_libraries(programs)} - present:
+    with (
+        tarfile.open(fileobj=of_nodes) as given,
+        tarfile.open(archive, "w", dereference=True) as tar,
+    ):
+        present = {Path("/", entry.name): entry for entry in given}
+        modules = {it for it in present if it.suffix == ".py" and it.is_relative_to(STDLIB)}
+        _pack(modules, STDLIB, folder / "stdlib.zip")
+        for path, entry in present.items():
+            if path not in modules or path == STDLIB / "os.py":  # Python finds its home by it.
+                tar.addfile(entry, given.extractfile(entry) if entry.isfile() else None)
+        for path in {*programs, *_libraries(programs)} - {*present}:
             tar.add(path)
+        tar.add(folder / "stdlib.zip", STDLIB.with_name("python{}{}.zip".format(*sys.version_info)))
         tar.add(folder / "wheels", "opt/wheels")
         tar.add(folder / "pip", "usr/local/bin/pip")
-        tar.add(Path(pip.__file__).parent, "opt/pip")
+        tar.add(folder / "pip.zip", "opt/pip.zip")
     # pip installs programs beside its Python.
     path = f"{hostbase.PATH}:{sys.base_prefix}/bin"
     variables = f"PATH={path} PIP_FIND_LINKS=/opt/wheels PIP_NO_INDEX=1 PIP_COMPILE=0"
     _import(archive, tag, variables)
+
+
+def _pack(paths: Iterable[Path], top: Path, archive: Path) -> None:
+    """Writes an archive from which Python can import, with the bytecode of each module."""
+    header = MAGIC_NUMBER + b"\1".ljust(12, b"\0")  # Python does not compare it with the source.
+    with ZipFile(archive, "w", strict_timestamps=False) as packed:
+        for path in paths:
+            name = path.relative_to(top)
+            if "__pycache__" not in name.parts:
+                packed.write(path, name)
+            if path.suffix == ".py":
+                code = SourceFileLoader(path.stem, str(path)).get_code(path.stem)
+                packed.writestr(f"{name}c", header + marshal.dumps(code))
 
 
 def _libraries(programs: list[Path]) -> list[Path]:
@@ -67,9 +109,29 @@ def _collect_wheels(folder: Path) -> None:
     if core is None:
         unavailable("`make test` has built no wheel of the compiled core: install Rust")
     project = tomllib.loads((ROOT / "pyproject.toml").read_text())
-    wanted = [*project["build-system"]["requires"], *project["project"]["dependencies"], "pytest"]
     download = [sys.executable, "-m", "pip", "download", "--quiet", "--dest", folder]
-    subprocess.run([*download, core, *wanted], check=True)
+    subprocess.run([*download, core, *project["build-system"]["requires"]], check=True)
+    for name in {*_with_dependencies([*project["project"]["dependencies"], "pytest"])}:
+        _write_wheel(distribution(name), folder)
+
+
+def _with_dependencies(requirements: Iterable[str]) -> Iterator[str]:
+    """The names of the installed packages that these requirements need."""
+    for requirement in map(Requirement, requirements):
+        if requirement.marker is None or requirement.marker.evaluate({"extra": ""}):
+            package = distribution(requirement.name)
+            yield package.name
+            yield from _with_dependencies(package.requires or ())
+
+
+def _write_wheel(package: Distribution, folder: Path) -> None:
+    """Packs an installed package without its tests, which is faster than asking an index."""
+    name = re.sub(r"[-.]", "_", package.name)
+    tag = re.findall(r"Tag: (\S+)", package.read_text("WHEEL"))[-1]
+    with ZipFile(folder / f"{name}-{package.version}-{tag}.whl", "w") as wheel:
+        for file in package.files:
+            if {"..", "__pycache__", "tests"}.isdisjoint(file.parts):
+                wheel.write(file.locate(), file)
 
 
 def plain_debian(tag: str, folder: Path) -> None:
