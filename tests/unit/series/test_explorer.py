@@ -312,10 +312,10 @@ def test_a_slow_system_gets_more_time_between_faults(suite):
     assert sum(it.intensity == "brutal" for it in specs) > 1
 
 
-@pytest.mark.soak
 def test_most_runs_need_a_verdict(suite):
-    assert suite(lambda it: 0 if it.nemeses else 4)[0] == 0
-    code, _, text = suite(lambda it: 4 if it.nemeses else 0)
+    code, _, text = suite(lambda it: 4 if it.seed == 2 else 0, "--seed=1")
+    assert code == 0 and "inconclusive" in text
+    code, _, text = suite(lambda it: 0 if it.seed == 102 else 4, "--seed=101")
     assert code == 4 and "The suite is inconclusive" in text and "kill (1)" in text
 
 
