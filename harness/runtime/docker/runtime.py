@@ -52,6 +52,9 @@ _ROUNDS = 4
 Without a limit, the search would never end if an object cannot be removed.
 """
 
+_probed: dict[tuple[str, str, str], Mapping[str, str | None]] = {}
+"""The results of :func:`_probe`, by the engine's address, the image and the shaper."""
+
 
 class DockerRuntime(ChoosesShaper):
     """Implements :class:`~harness.core.cluster.Runtime`. Connects to an engine only when necessary.
@@ -89,7 +92,7 @@ class DockerRuntime(ChoosesShaper):
             return reason
         if self._abilities is None and not skips("whether containers here lack a tool for a fault"):
             with closing(Engine.connect()) as engine:
-                self._abilities = _probe(engine, self.shaper)
+                self._abilities = _probe(engine, self.shaper) or unasked
         return why_unavailable(capability, self._abilities or unasked, self.shaper)
 
     def lacks_program(self, program: Program) -> str | None:
@@ -317,14 +320,17 @@ def _probe(engine: Engine, shaper: str) -> Mapping[str, str | None] | None:
     """Tests which of the agent's tools work in a container.
 
     Returns tool → None, or the reason why it does not work. Returns None if there is no image for
-    the container.
+    the container. A process tests each image only once, because a suite plans hundreds of runs.
     """
     image = images.existing(engine)
     if image is None:
         return None
-    # The caller may have an event loop, so run this one in another thread.
-    with ThreadPoolExecutor(1) as pool:
-        return pool.submit(asyncio.run, _abilities(engine, image, shaper)).result()
+    key = engine.address, image, shaper
+    if key not in _probed:
+        # The caller may have an event loop, so run this one in another thread.
+        with ThreadPoolExecutor(1) as pool:
+            _probed[key] = pool.submit(asyncio.run, _abilities(engine, image, shaper)).result()
+    return _probed[key]
 
 
 async def _abilities(engine: Engine, image: str, shaper: str) -> Mapping[str, str | None]:
