@@ -7,13 +7,16 @@ import os
 import re
 import subprocess
 import sys
+from contextlib import chdir
 from dataclasses import dataclass, field
 from pathlib import Path
 from tempfile import mkdtemp
 from typing import Any
+from unittest.mock import patch
 
 import yaml
 
+from harness.runs import github_action
 from tests.cli.commands import ROOT, environment
 
 ACTION = yaml.safe_load((ROOT / "action.yml").read_text())
@@ -135,7 +138,22 @@ class Job:
         self.log += done.stdout + done.stderr
         if done.returncode:
             raise StepFailed(f"Process completed with exit code {done.returncode}.")
+        if output.with_suffix(".arguments").exists():
+            self._run_module(output)
         return {it[1]: it[2] or it[4] or "" for it in _OUTPUT.finditer(output.read_text())}
+
+    def _run_module(self, output: Path) -> None:
+        """Makes the call that ``python`` has recorded. A new process would need a second."""
+        files = output.with_suffix(".arguments"), output.with_suffix(".variables")
+        arguments, variables = (file.read_text().split("\0")[:-1] for file in files)
+        files[0].unlink()
+        with (
+            chdir(self.workspace),
+            patch.dict(os.environ, [it.split("=", 1) for it in variables], clear=True),
+            patch.object(sys, "argv", arguments),
+            patch.object(github_action, "restart_in_utf8"),
+        ):
+            github_action._main()
 
     def _restore(self, path: str, key: str, restore_keys: str = "") -> dict[str, str]:
         newest = [name for name, saved in reversed(self.github.caches) if saved == path]
@@ -192,9 +210,15 @@ def _evaluate(expression: str, values: dict[str, str]) -> object:
 
 PROGRAMS = {
     # Like the builds of setup-python outside their usual folder, it needs help to find libpython.
+    # It leaves the action's module to the test's process, unless the job sets OWN_PROCESS.
     "python": f"""
         [ "${{LD_LIBRARY_PATH%%:*}}" = "${{0%/bin/python}}/lib" ] || exit 127
         if [ "$3" = pip ]; then shift 3; exec "${{0%/*}}/pip" "$@"; fi
+        if [ "$3" = harness.runs.github_action ] && [ -z "$OWN_PROCESS" ]; then
+            shift 2
+            printf '%s\\0' "$@" >"$GITHUB_OUTPUT.arguments"
+            exec env -0 >"$GITHUB_OUTPUT.variables"
+        fi
         exec {sys.executable} "$@"
     """,
     "cargo": "exit 127",
@@ -210,15 +234,6 @@ PROGRAMS = {
         echo "$MARK" >>"${2#--out=}/results.sqlite"
     """,
 }
-
-WITHOUT_SETTINGS = f"""
-    case "$3" in *github_action)
-        printf '%s\\n' out=runs artifact=runs paths=runs >>"$GITHUB_OUTPUT"
-        exit
-    esac
-    {PROGRAMS["python"]}
-"""
-"""A ``python`` that does not import the harness, for tests of the steps that only use the shell."""
 
 
 def install(github: GitHub, name: str, script: str) -> None:

@@ -15,7 +15,7 @@ import pytest
 import yaml
 
 from tests.cli.commands import ROOT
-from tests.cli.github import PROGRAMS, WITHOUT_SETTINGS, GitHub, Job, install
+from tests.cli.github import PROGRAMS, GitHub, Job, install
 from tests.conftest import unavailable
 
 pytestmark = pytest.mark.slow
@@ -60,6 +60,7 @@ def test_the_lists_of_the_nightly_suite_pass(github: GitHub) -> None:
     nightly = tomllib.loads(config.read_text())["suite"]
     suite = f"[suite]\nworkloads = {nightly['workloads']}\nnemeses = {nightly['nemeses']}\n"
     job = github.job({"harness.toml": SIMULATED + suite + "seeds = 1\nseed = 1\njobs = 1\n"})
+    job.env["OWN_PROCESS"] = "yes"
     job.use()
     assert not job.failed, job.log
     junit = ET.fromstring(github.artifacts[1, "harness-runs"]["runs/junit.xml"])
@@ -131,7 +132,6 @@ def test_the_runs_are_no_change_of_the_repository(github: GitHub) -> None:
 
 
 def test_drivers_are_installed_and_the_job_keeps_its_python(github: GitHub) -> None:
-    install(github, "python", WITHOUT_SETTINGS)
     install(github, "pip", 'echo "pip $*"; cat "$5"')
     job = github.job(EMPTY)
     path = job.env["PATH"]
@@ -153,7 +153,6 @@ def test_drivers_are_installed_and_the_job_keeps_its_python(github: GitHub) -> N
     ],
 )
 def test_only_a_hosted_runner_gets_user_namespaces(github, runner, sysctl, sudo, logged) -> None:
-    install(github, "python", WITHOUT_SETTINGS)
     tools = GitHub(github.folder, github.folder / "tools")
     tools.programs.mkdir()
     install(tools, "sysctl", sysctl)
