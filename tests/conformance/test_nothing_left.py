@@ -78,8 +78,8 @@ def test_of_two_runs_one_is_killed_and_the_other_continues(runtime: str, tmp_pat
 @pytest.mark.parametrize("runtime", mainly("netns"))
 @pytest.mark.parametrize(
     ("signals", "prologue"),
-    [in_soak((INT,), ""), ((TERM,), ""), ((INT,), IMPATIENT)],
-    ids=["int", "term", "int, and again while it cleans up"],
+    [in_soak((INT,), ""), ((TERM,), IMPATIENT)],
+    ids=["int", "term, and int while it cleans up"],
 )
 def test_interrupted(
     runtime: str, signals: tuple[signal.Signals, ...], prologue: str, tmp_path: Path
