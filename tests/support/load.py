@@ -1,6 +1,7 @@
 """Keeps runs in this process independent of luck, and of how busy the machine is.
 
-The load or a fault lasts until something has happened, instead of for a planned time.
+The load or a fault lasts until something has happened, instead of for a planned time. Two
+functions leave out the costly parts of a run that a test does not check.
 
 ``python -m tests.support.load FUNCTION run …`` is the command ``harness`` under one of these
 functions. It is for the clients of examples, which leave sockets to the garbage collector.
@@ -69,6 +70,22 @@ def first_fault_until(
     return patch.object(Injector, "_prove", prove_later)
 
 
+def faults_after(
+    is_enough: Callable[[Sequence[Operation]], bool],
+) -> AbstractContextManager[object]:
+    """Delays the faults, and keeps the load running, until its calls are enough."""
+    begin = Injector._begin
+
+    async def begin_later(injector, *arguments):
+        journal = injector.journal
+        while journal.now() < LIMIT_NS:
+            if is_enough(journal.operations) or await injector._pause(POLL_S):
+                break
+        return await begin(injector, *arguments)
+
+    return patch.object(Injector, "_begin", begin_later)
+
+
 def are_conclusive(calls: Sequence[Operation]) -> bool:
     """Whether enough calls have succeeded for a verdict."""
     answered = [done.call for done in calls if done.outcome is Outcome.OK]
@@ -81,6 +98,24 @@ def first_fault_until_violation() -> Iterator[None]:
     with (
         patch.object(Injector, "is_avoided", lambda injector, _: not injector.records),
         first_fault_until(lambda _: False),
+    ):
+        yield
+
+
+@contextmanager
+def without_live_check() -> Iterator[None]:
+    """Saves the process of the live check, for a run that no violation has to stop."""
+    with patch("harness.runs.execute.live_checker", return_value=None):
+        yield
+
+
+@contextmanager
+def without_report() -> Iterator[None]:
+    """Saves the time for a report and its list of packages, for a test that reads neither."""
+    with (
+        patch("harness.reports.write_if_possible"),
+        patch("harness.runs.setup.packages.of_modules", return_value=()),
+        patch("harness.runs.setup.packages.of_processes", return_value=()),
     ):
         yield
 
