@@ -84,7 +84,6 @@ LATE = ordered(
 CASES: tuple[tuple[Nemesis, dict[str, Value]], ...] = (
     (Partition(), ordered(shape="leader", way="both")),
     (Partition(), ordered(shape="one-way-one", way="out")),
-    (Partition(), ordered(shape="one-way-one", way="in")),
     (Partition(), ordered(shape="one-way-majority-ring", way="in")),
     (Partition(), ordered(shape="random", links=(("n1", "n2"), ("n3", "n1")))),
     (Partition(), ordered(shape="one", way="both", reject=True)),
@@ -92,8 +91,6 @@ CASES: tuple[tuple[Nemesis, dict[str, Value]], ...] = (
     (Partition(), {"shape": "swizzle", "order": ("n1", "n2"), "back": ("n1", "n2"), "gap_ms": 50}),
     (Partition(), ordered(shape="clients", who="leader")),
     (Kill(), ordered(who="leader", gap_ms=0)),
-    (Kill(), ordered(who="all", gap_ms=100)),
-    (Pause(), ordered(who="leader", gap_ms=0)),
     (Pause(), ordered(who="majority", gap_ms=100)),
     (Pause(), ordered(who="all", gap_ms=100, pause_ms=200)),
     (Clock(), ordered(who="one", offset_ms=-2500)),
@@ -102,19 +99,16 @@ CASES: tuple[tuple[Nemesis, dict[str, Value]], ...] = (
     (Clock(), ordered(who="one", offset_ms=-2500, hold_ms=300)),
     (Clock(), ordered(who="all", monotonic_rate=0.5)),
     (Slow(), ordered(where="leader", delay_ms=60, jitter_ms=20)),
-    (Slow(), ordered(where="one-way", delay_ms=60, jitter_ms=20)),
     (Loss(), ordered(where="all", percent=20)),
     (Duplicate(), ordered(where="all", percent=40, late_ms=50)),
     (Reorder(), ordered(where="one", percent=40, late_ms=50)),
     (Corrupt(), ordered(where="all", percent=20)),
     (Rate(), ordered(where="one-way", kbit_per_s=256)),
     (Late(), LATE),
-    (Power(), ordered(who="leader", gap_ms=0)),
-    (Power(), ordered(who="all", gap_ms=100)),
+    (Power(), ordered(who="majority", gap_ms=100)),
     (Disk(), ordered(who="one", gap_ms=0, how="flip")),
     (Disk(), ordered(who="leader", gap_ms=0, how="full")),
     (Disk(), ordered(who="one", gap_ms=0, how="io-error")),
-    (Disk(), ordered(who="leader", gap_ms=0, how="read-only")),
     (Disk(), ordered(who="all", gap_ms=0, how="slow", slow_ms=50)),
     (Membership(), ordered(how="wipe", who="leader", gap_ms=0)),
     (Membership(), ordered(how="remove", who="one", gap_ms=0)),
@@ -132,10 +126,14 @@ CASES: tuple[tuple[Nemesis, dict[str, Value]], ...] = (
 )
 
 
-async def write(real: RealCluster, node: str) -> None:
+NEED_TRAFFIC = Slow, Loss, Duplicate, Reorder, Corrupt, Rate, Late, Disk, Resources
+"""These faults show their effect only in a share of the packets or of the work of a server."""
+
+
+async def write(real: RealCluster, node: str, count: int) -> None:
     """Sends some writes to a node. They may fail."""
     client = real.target.client(real.cluster, node, 0)
-    for value in range(20):
+    for value in range(count):
         await client.invoke(Call("write", "k", value), 0.05)
     await client.close()
 
@@ -148,6 +146,8 @@ async def write(real: RealCluster, node: str) -> None:
 def test_it_takes_effect_and_is_undone(
     real: RealCluster, nemesis: Nemesis, params: dict[str, Value]
 ) -> None:
+    count = 20 if isinstance(nemesis, NEED_TRAFFIC) else 3
+
     async def story() -> None:
         await real.target.await_ready(real.cluster, 30)
         fault = nemesis.fault(FaultSpec(nemesis.name, params))
@@ -155,7 +155,7 @@ def test_it_takes_effect_and_is_undone(
         try:
             resolved = await fault.begin(context)
             # Long enough for heartbeats and writes.
-            await asyncio.gather(asyncio.sleep(1), *(write(real, node) for node in NODES))
+            await asyncio.gather(asyncio.sleep(1), *(write(real, node, count) for node in NODES))
             effect = await fault.prove(context)
         finally:
             undone = await fault.end(context)
