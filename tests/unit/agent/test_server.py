@@ -31,8 +31,7 @@ class RunningAgent:
         return json.loads(self.process.stdout.readline())
 
 
-@pytest.fixture
-def agent() -> Iterator[RunningAgent]:
+def running_agent() -> Iterator[RunningAgent]:
     with subprocess.Popen(
         agent_command(sys.executable, CODE),
         stdin=subprocess.PIPE,
@@ -42,6 +41,11 @@ def agent() -> Iterator[RunningAgent]:
     ) as process:
         yield RunningAgent(process)
         process.kill()
+
+
+agent = pytest.fixture(running_agent, scope="module", name="agent")
+own_agent = pytest.fixture(running_agent, name="own_agent")
+"""For a test that ends the agent."""
 
 
 def test_hello(agent: RunningAgent) -> None:
@@ -87,16 +91,16 @@ def test_input_that_is_not_a_request_gets_an_error(agent: RunningAgent, line: st
     assert answer["error"].startswith("not a request: ")
 
 
-def test_ends_when_standard_input_is_closed(agent: RunningAgent) -> None:
-    agent.ask('{"id": 1, "op": "hello"}')
-    _, errors = agent.process.communicate(timeout=10)
-    assert (agent.process.returncode, errors) == (0, "")
+def test_ends_when_standard_input_is_closed(own_agent: RunningAgent) -> None:
+    own_agent.ask('{"id": 1, "op": "hello"}')
+    _, errors = own_agent.process.communicate(timeout=10)
+    assert (own_agent.process.returncode, errors) == (0, "")
 
 
-def test_ends_after_sigterm(agent: RunningAgent) -> None:
-    agent.ask('{"id": 1, "op": "hello"}')
-    agent.process.send_signal(signal.SIGTERM)
-    assert agent.process.wait(10) == 0
+def test_ends_after_sigterm(own_agent: RunningAgent) -> None:
+    own_agent.ask('{"id": 1, "op": "hello"}')
+    own_agent.process.send_signal(signal.SIGTERM)
+    assert own_agent.process.wait(10) == 0
 
 
 def test_the_code_for_other_machines_has_the_syntax_of_python_3_9() -> None:

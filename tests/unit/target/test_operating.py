@@ -74,46 +74,46 @@ def test_a_member_leaves_loses_its_disk_and_comes_back(tmp_path: Path) -> None:
     asyncio.run(scenario())
 
 
+async def check_refusals_and_kill_all(cluster: Loopback, target: RaftTarget) -> None:
+    await target.await_ready(cluster, 120)
+    with pytest.raises(NodeFailure, match="no_member"):
+        await target.promote(cluster, "n9", 30)
+    for node in cluster.nodes:
+        await cluster.processes.kill(node)
+    with pytest.raises(NodeFailure, match="there is no leader"):
+        await target.remove_member(cluster, "n1", 30)
+    with pytest.raises(NodeFailure, match="n1 does not answer"):
+        await target.add_learner(cluster, "n1", 30)
+    assert await target.members(cluster, 30) is None
+    with pytest.raises(NodeFailure, match="n1: "):
+        await target.compact(cluster, "n1", 30)
+
+
+async def check_leadership_and_logs(cluster: Loopback, target: RaftTarget) -> None:
+    assert isinstance(target, HasTransfer)
+    assert isinstance(target, HasCompaction)
+    await target.await_ready(cluster, 120)
+    first = await leader_of(cluster, target)
+    second = next(node for node in cluster.nodes if node != first)
+    await target.transfer(cluster, second, 30)
+
+    async def leads() -> bool:
+        statuses = await target.statuses(cluster, 30)
+        return second in statuses and statuses[second].role == "leader"
+
+    assert await until(leads, 10)
+    await target.await_ready(cluster, 120)
+    index = await target.compact(cluster, first, 30)
+    assert index > 0
+    assert await target.compact(cluster, first, 30) == index
+    assert await target.members(cluster, 30) == Members(cluster.nodes)
+
+
 @pytest.mark.slow
-def test_refusals_have_a_reason(tmp_path: Path) -> None:
+def test_leadership_logs_and_the_reasons_of_refusals(tmp_path: Path) -> None:
     async def scenario() -> None:
         async with running(tmp_path) as (cluster, target):
-            await target.await_ready(cluster, 120)
-            with pytest.raises(NodeFailure, match="no_member"):
-                await target.promote(cluster, "n9", 30)
-            for node in cluster.nodes:
-                await cluster.processes.kill(node)
-            with pytest.raises(NodeFailure, match="there is no leader"):
-                await target.remove_member(cluster, "n1", 30)
-            with pytest.raises(NodeFailure, match="n1 does not answer"):
-                await target.add_learner(cluster, "n1", 30)
-            assert await target.members(cluster, 30) is None
-            with pytest.raises(NodeFailure, match="n1: "):
-                await target.compact(cluster, "n1", 30)
-
-    asyncio.run(scenario())
-
-
-@pytest.mark.slow
-def test_leadership_and_logs(tmp_path: Path) -> None:
-    async def scenario() -> None:
-        async with running(tmp_path) as (cluster, target):
-            assert isinstance(target, HasTransfer)
-            assert isinstance(target, HasCompaction)
-            await target.await_ready(cluster, 120)
-            first = await leader_of(cluster, target)
-            second = next(node for node in cluster.nodes if node != first)
-            await target.transfer(cluster, second, 30)
-
-            async def leads() -> bool:
-                statuses = await target.statuses(cluster, 30)
-                return second in statuses and statuses[second].role == "leader"
-
-            assert await until(leads, 10)
-            await target.await_ready(cluster, 120)
-            index = await target.compact(cluster, first, 30)
-            assert index > 0
-            assert await target.compact(cluster, first, 30) == index
-            assert await target.members(cluster, 30) == Members(cluster.nodes)
+            await check_leadership_and_logs(cluster, target)
+            await check_refusals_and_kill_all(cluster, target)
 
     asyncio.run(scenario())
