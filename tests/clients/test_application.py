@@ -25,7 +25,7 @@ from harness.store import load_run
 from harness.workloads.application import ApplicationWorkload
 from tests.cli.commands import ROOT, harness, harness_process, need
 from tests.programs import wallet_server
-from tests.support.load import rules_wait
+from tests.support.load import rules_wait, without_live_check, without_report
 
 HOTEL = ROOT / "examples" / "application" / "hotel.py"
 SERVER = f"{sys.executable} -S {wallet_server.__file__}"
@@ -87,7 +87,7 @@ def _short_and_forgotten() -> Iterator[None]:
     with (
         patch.dict(operations._table),
         patch.object(ApplicationWorkload, "next", limited),
-        patch("harness.runs.execute.live_checker", return_value=None),
+        without_live_check(),
         patch.object(rehearsal, "SETTLE_S", 0),
         patch.object(rehearsal, "LENGTHS", (3, 20)),
     ):
@@ -142,6 +142,7 @@ def test_only_the_faulty_server_is_reported(tmp_path, server, mode, is_program) 
         ("amount <= self.money", "amount < self.money", "transfer(amount="),
     ],
 )
+@without_report()
 def test_a_rule_that_one_client_breaks_is_no_race(tmp_path, server, old, new, named) -> None:
     edit(tmp_path / "wallet.py", old, new)
     assert harness(*RUN, cwd=tmp_path).returncode == 1
@@ -151,6 +152,7 @@ def test_a_rule_that_one_client_breaks_is_no_race(tmp_path, server, old, new, na
     assert likely_cause(record).evidence == (found.sentence,)
 
 
+@without_report()
 def test_a_wrong_answer_counts_even_if_the_load_does_not_repeat_it(tmp_path, server) -> None:
     edit(tmp_path / "wallet.py", 'ask("members", key)', 'ask("members", key) + ("alone" in key)')
     assert (harness(*RUN, cwd=tmp_path).returncode, findings(tmp_path)) == (1, {WRONG_ALONE})
@@ -169,6 +171,7 @@ def test_a_wrong_answer_counts_even_if_the_load_does_not_repeat_it(tmp_path, ser
         ('ask("members", key)', "file.fileno", "never succeeded"),
     ],
 )
+@without_report()
 def test_a_mistake_is_no_violation(tmp_path, server, old, new, named) -> None:
     edit(tmp_path / "wallet.py", old, new)
     done = harness(*RUN, cwd=tmp_path)
@@ -200,6 +203,7 @@ def test_a_wrong_declaration_is_refused(tmp_path, old, new) -> None:
         plugins.application(str(file))
 
 
+@without_report()
 def test_one_wrong_answer_to_the_single_client_is_no_mistake(tmp_path) -> None:
     answers = iter([0, 0, 0, -1])
 
@@ -219,6 +223,7 @@ def test_one_wrong_answer_to_the_single_client_is_no_mistake(tmp_path) -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("is_damaged", [False, True])
+@without_report()
 def test_a_rare_mistake_is_told_from_a_damaged_system(tmp_path, is_damaged) -> None:
     """Neither shows before the load, in which a key gets more changes than before it."""
     counts: Counter[str] = Counter()
@@ -258,6 +263,7 @@ def test_the_example_of_the_docs_passes_on_sqlite(tmp_path) -> None:
         ("with suppress(Exception): self.db.execute('SELECT * FROM gone')", "gone"),
     ],
 )
+@without_report()
 def test_wrong_sql_is_a_mistake(tmp_path, statement, named) -> None:
     (file := tmp_path / "hotel.py").write_text(f"from contextlib import *\n{HOTEL.read_text()}")
     edit(file, "return True", f"{statement}\n        return True")
@@ -275,6 +281,7 @@ def test_the_verdict_and_the_bug_report_name_the_application_and_the_level(tmp_p
     assert verdict.startswith("hotel on SQLite at serializable ")
 
 
+@without_report()
 def test_an_exception_rolls_the_transaction_back(tmp_path) -> None:
     class Notes:
         def __init__(self, db: Any) -> None:
@@ -393,6 +400,7 @@ SELL = ("run", "--workload", "tickets.py", "--sql", "sqlite:///t.db", *SHORT)
 
 
 @patch("harness.engine.final_reads.eventual_rules.QUIET", 0)
+@without_report()
 def test_unique_numbers_are_new_in_a_database_that_keeps_its_rows(tmp_path) -> None:
     (tmp_path / "tickets.py").write_text(TICKETS)
     for _ in range(2):

@@ -25,6 +25,7 @@ from tests.cli.commands import RUNTIMES, need
 from tests.conftest import unavailable
 from tests.programs.redirected_store import SCRIPT, Store, get
 from tests.support import audit
+from tests.support.load import without_live_check, without_report
 
 SERVER = f"python3 {SCRIPT} {{node}} {{nodes:{{node}}={{address}}}}"
 NODES = ["n1", "n2", "n3"]
@@ -59,12 +60,12 @@ class AsyncStore:
         await self.read(f"{key}/{value}")
 
 
-def in_cluster(story, runtime="netns", client=Store, **options):
+def in_cluster(story, runtime="netns", client=Store, nodes=3, **options):
     need(runtime)
 
     async def run():
         async with harness.cluster(
-            server=SERVER, client=client, nodes=3, runtime=runtime, **options
+            server=SERVER, client=client, nodes=nodes, runtime=runtime, **options
         ) as cluster:
             return await story(cluster)
 
@@ -145,7 +146,8 @@ def test_a_name_of_netns_comes_before_the_hosts_file():
 def test_the_history_does_not_claim_which_node_of_netns_answered_a_redirect(tmp_path):
     need("netns")
     options = {"nodes": 3, "runtime": "netns", "nemesis": "none", "time_limit": 1}
-    result = harness.run(server=SERVER, client=Store, out=tmp_path, **options)
+    with without_live_check(), without_report():
+        result = harness.run(server=SERVER, client=Store, out=tmp_path, **options)
     assert result.valid, result.story
     nodes = {it.node for it in result.history.operations if it.final}
     assert nodes == {"n1 or a peer", "n2 or a peer", "n3"}
@@ -193,7 +195,7 @@ def test_a_thread_that_outlives_its_cluster_in_netns_keeps_working():
     earlier: list[str] = []
     with ThreadPoolExecutor(1) as pool, socket.create_server(("127.0.0.1", 0)) as on_host:
         for _ in range(2):
-            in_cluster(story)
+            in_cluster(story, nodes=1)
             assert pool.submit(connect_in_c, *on_host.getsockname()).result() == 0
             assert pool.submit(device).result() == b"lo\0", "nothing leaves the host"
 
@@ -210,7 +212,7 @@ def test_an_older_thread_cannot_send_to_an_address_of_netns(monkeypatch):
 
     with ThreadPoolExecutor(1) as pool:
         pool.submit(int).result()
-        in_cluster(story)
+        in_cluster(story, nodes=1)
 
 
 @pytest.mark.netns

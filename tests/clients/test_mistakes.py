@@ -13,6 +13,7 @@ from harness.runs.execute import run_quietly
 from harness.series import job
 from harness.store import load_run
 from harness.target.adapters.custom.client_errors import CLIENT_LOG, ClientErrors
+from tests.support.load import without_live_check, without_report
 
 PLUGIN = """\
 from harness.core.operations import Call
@@ -116,6 +117,8 @@ def test_a_fault_a_follower_or_a_driver_is_no_mistake(tmp_path, method, working,
 
 @pytest.mark.parametrize("size", [("--seeds", "50"), ("--budget", "20m")])
 @pytest.mark.parametrize(("read", "code", "error"), [("None", 4, "denied"), ("valeu", 2, "valeu")])
+@without_live_check()
+@without_report()
 def test_a_suite_stops_if_its_client_never_succeeds(tmp_path, capsys, size, read, code, error):
     (tmp_path / "slip.py").write_text(CLIENT.replace("None", read))
     (tmp_path / "suite.toml").write_text('[run]\ntime-limit = 0.5\nworkload = "register"\n')

@@ -20,6 +20,8 @@ from tests.cli.commands import need
 from tests.support.load import (
     LIMIT_NS,
     first_fault_until,
+    without_live_check,
+    without_report,
 )
 from tests.support.rates import at_rate
 
@@ -52,14 +54,13 @@ class Retries(Store):
 def run(out: Path, nemesis: str, client: type, workload: str, bug: str = "", **more) -> RunRecord:
     need("netns")
     # A stale read may come before the fault, so the run continues.
-    usual = {"time_limit": 4, "seed": 1, "keep_going": True}
+    usual = {"time_limit": 4, "rate": 150, "seed": 1, "keep_going": True}
     result = harness.run(
         client=client,
         server=f"{SERVER} --bug {bug}" if bug else SERVER,
         nemesis=nemesis,
         workload=workload,
         nodes=3,
-        rate=150,
         out=out,
         **usual | more,
     )
@@ -113,7 +114,8 @@ def test_a_write_without_a_synced_majority_is_lost(tmp_path: Path, monkeypatch) 
 
     monkeypatch.setattr(UnsyncedFault, "_run", watch_until_acknowledged)
     monkeypatch.setattr(f"{__name__}.SERVER", f"{SERVER} --election-timeout 3000,4000")
-    record = run(tmp_path, "unsynced:followers", Once, "register", "early-ack")
+    with without_live_check(), without_report():
+        record = run(tmp_path, "unsynced:followers", Once, "register", "early-ack", rate=30)
     assert record.ending.outcome is RunOutcome.BROKEN
     (_, watch), *_ = watches(record.faults)
     assert watch.acknowledged

@@ -13,6 +13,7 @@ from tests.programs import line_server
 from tests.support.load import (
     are_conclusive,
     first_fault_until,
+    without_report,
 )
 from tests.support.marks import in_soak
 
@@ -33,7 +34,7 @@ def show_half_an_element(calls) -> bool:
 )
 def test_only_a_server_that_executes_half_a_request_fails(tmp_path, bug, is_enough, outcome):
     need("netns")
-    with first_fault_until(is_enough):
+    with first_fault_until(is_enough), without_report():
         result = harness.run(
             client=line_server.Client,
             server=f"{sys.executable} {line_server.__file__} {bug}",

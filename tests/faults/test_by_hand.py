@@ -37,7 +37,8 @@ def example(words: str) -> str:
 @pytest.mark.parametrize("bug", [True, in_soak(False)])
 def test_the_test_by_hand_fails_only_with_the_bug(bug, tmp_path):
     project(tmp_path, example("def test_a_cut_off_leader"), bug=bug)
-    done = run_pytest(tmp_path)
+    # Through its entry point, pytest would rewrite the assertions of the whole harness.
+    done = run_pytest(tmp_path, "--disable-plugin-autoload", "-p", "harness.pytest_plugin")
     assert ("assert None == 1" if bug else "1 passed") in done.stdout, done.stdout
 
 

@@ -13,9 +13,10 @@ from harness.core.capabilities.calls import HITS, Hit
 from harness.core.results.outcome import RunOutcome
 from harness.debug.shrink.shrink import first_failure, signature_of
 from harness.debug.shrink.shrinking import shrink
+from harness.runs.plan import rehearsal
 from harness.store import load_run
 from tests.cli.commands import need
-from tests.support.load import overload_ignored
+from tests.support.load import overload_ignored, rules_wait, without_report
 from tests.support.marks import in_soak
 
 pytestmark = pytest.mark.netns
@@ -94,8 +95,10 @@ def run(folder, action):
 
 
 @pytest.mark.parametrize("action", ["lose", *map(in_soak, ("kill-before", "kill-after", "hold"))])
-def test_only_a_kill_before_a_call_keeps_it_from_taking_effect(tmp_path, action):
-    assert run(tmp_path, action)[1] == {action != "kill-before"}
+def test_only_a_kill_before_a_call_keeps_it_from_taking_effect(tmp_path, monkeypatch, action):
+    monkeypatch.setattr(rehearsal, "LENGTHS", (3,))
+    with rules_wait(0.5), without_report():  # The verdict does not matter here.
+        assert run(tmp_path, action)[1] == {action != "kill-before"}
 
 
 @pytest.mark.soak

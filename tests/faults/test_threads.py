@@ -22,6 +22,7 @@ from tests.conftest import unavailable
 from tests.support.load import (
     are_conclusive,
     first_fault_until,
+    without_report,
 )
 from tests.support.rates import at_rate
 
@@ -90,6 +91,7 @@ def server(tmp_path_factory):
     return f"{folder}/counter {{data}}"
 
 
+@without_report()
 def run(command, nemesis, folder, seed=1):
     result = harness.run(
         server=command,

@@ -9,7 +9,7 @@ import pytest
 
 from harness.store import load_evidence
 from tests.cli.commands import harness, last_json, need
-from tests.support.load import load_until_written, overload_ignored
+from tests.support.load import load_until_written, overload_ignored, without_report
 from tests.support.marks import in_soak
 from tests.support.packages import need_file
 from tests.systems.examples import run
@@ -37,7 +37,7 @@ def test_servers_in_netns(client: str, bug: str, tmp_path: Path) -> None:
     with load_until_written(100):
         done = harness(
             *("run", "--workload", "log", "--client", client, "--runtime", "netns", *SHORT),
-            *("--server", f"python3 {BROKER} serve {bug}", "--time-limit", "3"),
+            *("--server", f"python3 {BROKER} serve {bug}", "--time-limit", "1"),
             *("--operation-timeout", "30", "--ready-timeout", "90"),
             cwd=tmp_path,
         )
@@ -47,6 +47,7 @@ def test_servers_in_netns(client: str, bug: str, tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("bug", ["", in_soak("drops")])
 @pytest.mark.parametrize("workload", ["kafka", "txn-list-append", "txn-rw-register"])
+@without_report()
 def test_maelstrom(workload: str, bug: str, tmp_path: Path) -> None:
     with overload_ignored() if bug else nullcontext():  # Dropped records never arrive.
         done = harness(

@@ -19,6 +19,7 @@ from tests.support.load import (
     first_fault_until,
     load_until,
     overload_ignored,
+    without_report,
 )
 
 pytestmark = pytest.mark.slow
@@ -69,6 +70,7 @@ def test_a_broadcast_without_retries_loses_messages(
     assert "acknowledged additions are missing at some nodes" in output
 
 
+@without_report()
 def test_a_store_on_a_linearizable_service_passes(tmp_path: Path) -> None:
     need_node_js()
     verdict, output = run(tmp_path, f"{LIN_KV} lin-kv", "lin-kv", "kill:one,pause:one,slow", 6)
@@ -99,6 +101,7 @@ def test_ids_of_several_nodes(tmp_path: Path) -> None:
         ("print('got four')", "invalid", "Standard output is only for messages"),
     ],
 )
+@without_report()
 def test_violations_of_the_protocol_are_blamed_on_the_node(
     fault: str, verdict: str, words: str, tmp_path: Path
 ) -> None:
@@ -108,7 +111,7 @@ def test_violations_of_the_protocol_are_blamed_on_the_node(
     wrong = f"    if body.get('echo') == 'Please echo 4':\n        {fault}\n"
     program.write_text(ECHO.replace(before, wrong + before))
     # Nodes that have ended never recover, so a long wait would show nothing more.
-    more = ["--recovery-timeout=5"] * (verdict == "invalid")
+    more = ["--nodes=2", *["--recovery-timeout=5"] * (verdict == "invalid")]
     found, output = run(tmp_path, f"python3 {shlex.quote(str(program))}", "echo", "none", 1, *more)
     assert found == verdict, output
     assert words in " ".join(output.split())

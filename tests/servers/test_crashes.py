@@ -12,6 +12,7 @@ from harness.core import findings
 from harness.store import load_run
 from tests import services
 from tests.cli.commands import need
+from tests.support.load import without_live_check, without_report
 
 pytestmark = pytest.mark.netns
 
@@ -34,7 +35,9 @@ def test_a_crash_is_found_although_a_fault_restarts_the_server(tmp_path: Path) -
     script.write_text(CRASHES_ONCE.format(once=str(tmp_path / "once"), folder=str(services.HERE)))
     options = services.options("store", bug=False)
     options["server"] = f"{sys.executable} {script} {{address}} {{peers:7000}} {{data}}"
-    harness.run(**options, nemesis="restart:rolling-kill", time_limit=5, seed=1, out=tmp_path)
+    options |= {"nemesis": "restart:rolling-kill", "time_limit": 5, "rate": 20, "concurrency": 3}
+    with without_live_check(), without_report():
+        harness.run(**options, seed=1, out=tmp_path)
     results = load_run(tmp_path / "latest").results
     (crash,) = (it for result in results for it in result.anomalies)
     assert crash.kind == findings.SERVER_CRASHED

@@ -18,8 +18,9 @@ import harness
 from harness.core import findings
 from harness.core.operations import Outcome
 from harness.store.load import load_run
+from harness.workloads.register import Register
 from tests.cli.commands import need
-from tests.support.load import overload_ignored
+from tests.support.load import faults_after, overload_ignored, without_live_check, without_report
 from tests.support.marks import in_soak
 
 pytestmark = pytest.mark.netns
@@ -77,25 +78,37 @@ class Client:
             raise harness.Failed("not the leader") from None
 
 
+def written_keys(calls) -> set[Any]:
+    return {it.call.key for it in calls if it.call.f != "read" and it.outcome is Outcome.OK}
+
+
+def have_many_keys(calls) -> bool:
+    """The last six keys are read at every node anyway. Older ones also get no later write."""
+    return len(written_keys(calls)) >= 16
+
+
 @pytest.mark.parametrize(
     ("durable", "promise"),
     [in_soak(True, "linearizable"), (False, "linearizable"), in_soak(False, "sequential")],
 )
+@without_live_check()
+@without_report()
 def test_every_key_is_read_although_followers_refuse(
-    tmp_path: Path, promise: str, *, durable: bool
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, promise: str, *, durable: bool
 ) -> None:
     need("netns")
+    monkeypatch.setattr(Register, "life", (10, 20))
     (tmp_path / "store.py").write_text(STORE)
     file = "{data}/data.json" if durable else "-"
-    with nullcontext() if durable else overload_ignored():
+    with nullcontext() if durable else overload_ignored(), faults_after(have_many_keys):
         result = harness.run(
             server=f"python3 {tmp_path}/store.py {{index}} {file}",
             client=Client,
             nemesis="kill:all",
             runtime="netns",
             nodes=3,
-            rate=300,
-            time_limit=10,
+            rate=60,
+            time_limit=4,
             seed=1,
             promise=promise,
             recovery_timeout=30 if promise == "linearizable" else 10,
@@ -105,7 +118,7 @@ def test_every_key_is_read_although_followers_refuse(
     (folder,) = (path.parent for path in (tmp_path / "runs").rglob("plan.json"))
     record = load_run(folder)
     operations = record.history.operations
-    written = {it.call.key for it in operations if it.call.f != "read" and it.outcome is Outcome.OK}
+    written = written_keys(operations)
     final = {it.call.key: it.result for it in operations if it.final and it.outcome is Outcome.OK}
     assert written <= final.keys()
     lost = [key for key in written if final[key] is None]

@@ -16,6 +16,7 @@ from harness.core.faults import AIM
 from harness.runs.plan.prepare import plan_of, prepare_again
 from harness.store.load import load_run
 from tests.programs import service_node
+from tests.support.load import load_until, without_report
 
 NODE = f"{sys.executable} {service_node.__file__}"
 SERVICES = {
@@ -63,6 +64,7 @@ class AtPeer(Sets):
         return elements
 
 
+@without_report()
 def run(out, **options):
     usual = {"client": Sets, "workload": "set", "nemesis": "none", "time_limit": 2, "rate": 40}
     harness.run(out=out, **usual | options)
@@ -71,7 +73,8 @@ def run(out, **options):
 
 @pytest.mark.netns
 def test_the_entry_is_found_and_stored(tmp_path):
-    record = run(tmp_path, services=SERVICES, runtime="netns")
+    with load_until(lambda calls: len({call.node for call in calls}) > 1):
+        record = run(tmp_path, services=SERVICES, runtime="netns", time_limit=0.5)
     assert {call.node for call in record.history.operations} == {"api1", "api2"}
     assert json.loads((record.folder / "plan.json").read_text())["version"] == 2
     ports = {service.name: service.ports for service in record.plan.spec.services}
@@ -82,8 +85,10 @@ def test_the_entry_is_found_and_stored(tmp_path):
 
 @pytest.mark.netns
 def test_a_client_that_goes_to_a_peer_makes_no_worker_an_entry():
+    services = SERVICES | {"worker": {"command": "sleep 1000"}}
+
     async def story():
-        async with harness.cluster(services=SERVICES, client=AtPeer, runtime="netns") as cluster:
+        async with harness.cluster(services=services, client=AtPeer, runtime="netns") as cluster:
             return called_nodes(cluster._cluster)
 
     assert asyncio.run(story()) == ("api1", "api2")

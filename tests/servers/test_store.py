@@ -15,10 +15,14 @@ import harness
 from harness.nemesis.faults import until
 from harness.runs.plan import plugins
 from harness.store import load_run
-from tests.cli.commands import UNTIL_FOUND, harness_process, need
+from tests.cli.commands import harness as command
+from tests.cli.commands import harness_process, need
+from tests.programs import line_server
 from tests.programs.example_store import SERVER, STORE
 
 pytestmark = pytest.mark.netns
+
+SETS = "--client", f"{line_server.__file__}:Client", "--workload", "set"
 
 
 def test_a_command_line(tmp_path: Path) -> None:
@@ -26,7 +30,8 @@ def test_a_command_line(tmp_path: Path) -> None:
     done = harness_process(
         "first_fault_until_violation",
         *("run", "--server", SERVER, "--client", str(STORE / "client.py"), "--nodes", "3"),
-        *("--nemesis", "partition:leader", "--runtime", "netns", "--seed", "1", *UNTIL_FOUND),
+        *("--nemesis", "partition:leader", "--runtime", "netns", "--seed", "1"),
+        *("--time-limit", "4"),
         cwd=tmp_path,
         module="tests.support.load",
     )
@@ -42,8 +47,8 @@ def test_a_command_line(tmp_path: Path) -> None:
 def test_a_server_that_does_not_start(tmp_path: Path) -> None:
     need("netns")
     (tmp_path / "bad.py").write_text("print('reading')\nraise SystemExit('no ledger here')\n")
-    done = harness_process(
-        *("run", "--server", "python3 bad.py", "--client", str(STORE / "client.py")),
+    done = command(
+        *("run", "--server", "python3 bad.py", *SETS),
         *("--nodes", "1", "--nemesis", "none", "--runtime", "netns"),
         cwd=tmp_path,
     )
@@ -55,9 +60,9 @@ def test_each_node_has_its_own_temporary_files(tmp_path: Path) -> None:
     need("netns")
     script = f'mkdir "${{TMPDIR:?}}/lock" && echo "$TMPDIR" >>{tmp_path}/folders && exec "$@"'
     (tmp_path / "start.sh").write_text(script)
-    done = harness_process(
-        *("run", "--server", f"sh start.sh {SERVER}", "--client", str(STORE / "client.py")),
-        *("--nodes", "2", "--nemesis", "none", "--runtime", "netns", "--time-limit", "1"),
+    done = command(
+        *("run", "--server", f"sh start.sh python3 {line_server.__file__} none", *SETS),
+        *("--nodes", "2", "--nemesis", "none", "--runtime", "netns", "--time-limit", "0.2"),
         cwd=tmp_path,
     )
     folders = set((tmp_path / "folders").read_text().split())

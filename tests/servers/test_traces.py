@@ -11,7 +11,7 @@ from harness.core.verdict import IDLE
 from harness.runs.judge.path import judge
 from harness.runs.judge.run_checks import Choices
 from tests.cli.commands import ROOT, need
-from tests.support.load import load_until_written
+from tests.support.load import load_until_written, without_live_check, without_report
 
 pytestmark = pytest.mark.netns
 
@@ -36,7 +36,7 @@ class Raft:
 def test_traces_are_checked_or_the_verdict_says_why_not(tmp_path):
     need("netns")
     (tmp_path / "raft_client.py").write_text(CLIENT)
-    with load_until_written(50):
+    with load_until_written(50), without_live_check(), without_report():
         result = harness.run(
             server=f"env PYTHONPATH={ROOT} {sys.executable} -m harness.target.server "
             "--bug early-ack --node {node} --home {home} --peers {nodes:{node}={address}:7000}",
@@ -44,7 +44,7 @@ def test_traces_are_checked_or_the_verdict_says_why_not(tmp_path):
             runtime="netns",
             nodes=3,
             nemesis="none",
-            time_limit=2,
+            time_limit=0.5,
             seed=1,
             keep_going=True,
             out=tmp_path,

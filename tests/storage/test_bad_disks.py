@@ -12,6 +12,7 @@ from harness.runs.judge.lost_files import lost_files
 from harness.store.load import load_run
 from tests.cli.commands import need
 from tests.programs import PROGRAMS
+from tests.support.load import without_live_check, without_report
 from tests.support.marks import in_soak
 
 pytestmark = pytest.mark.netns
@@ -50,6 +51,8 @@ class Counters:
         in_soak("full", "abort", {}),
     ],
 )
+@without_live_check()
+@without_report()
 def test_a_server_may_refuse_but_not_forget_or_crash(tmp_path, how, reaction, verdicts):
     need("netns")
     result = harness.run(

@@ -17,12 +17,14 @@ from harness.store.load import load_run
 from harness.traces.copies import copies_in_traces
 from tests.cli.commands import need
 from tests.programs import PROGRAMS
+from tests.support.load import without_report
 
 pytestmark = pytest.mark.netns
 
 COUNT = {"nemesis": "none", "copies": "on", "time_limit": 1}
 
 
+@without_report()
 def run(out: Path, **options) -> RunRecord:
     need("netns")
     usual = {"runtime": "netns", "nodes": 3, "workload": "set", "seed": 1}

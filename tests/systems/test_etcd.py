@@ -22,6 +22,7 @@ from tests.support.load import (
     are_conclusive,
     first_fault_until,
     first_fault_until_violation,
+    without_report,
 )
 from tests.support.marks import mainly
 from tests.support.rates import conclusive
@@ -71,10 +72,10 @@ def test_serializable_reads_are_stale_at_a_leader_that_was_cut_off(
     runtime: str, tmp_path: Path
 ) -> None:
     need_etcd(runtime)
-    with first_fault_until_violation():
+    with first_fault_until_violation(), without_report():
         done = harness(
             *("run", "--target", "etcd", "--runtime", runtime, "--nemesis", "partition:leader"),
-            *("--option", "reads=serializable", "--nodes", "3", "--time-limit", "30"),
+            *("--option", "reads=serializable", "--nodes", "3", "--time-limit", "4"),
             *("--seed", "1", "--json"),
             cwd=tmp_path,
         )
@@ -106,6 +107,7 @@ def test_without_the_program_nothing_is_started_in_netns(
         "harness: target etcd: etcd is not installed here: apt-get install etcd-server"
     ]
     assert list(tmp_path.iterdir()) == []
+    monkeypatch.setattr("harness.cli.doctor._of_system", lambda *_, **__: ())  # Only the targets.
     # The output has line breaks to fit the terminal's width.
     doctor = " ".join(harness("doctor", "--all", cwd=tmp_path).stdout.split())
     assert "apt-get install etcd-server" in doctor

@@ -23,9 +23,7 @@ from harness.sql.forms import GUARDS
 from harness.store import load_run
 from tests.cli.commands import harness, until
 from tests.sql.sql_runs import agrees_with_a_dict, append, running
-from tests.support.load import (
-    load_until_written,
-)
+from tests.support.load import load_until_written, without_live_check
 from tests.support.ordinary_user import NOBODY
 from tests.support.packages import need_file
 from tests.unit.reports import transactions as made
@@ -265,7 +263,7 @@ def test_an_application_gets_texts_from_a_database_without_an_encoding(server, t
     with psycopg.connect(host=str(server), user="test", dbname="shop", autocommit=True) as admin:
         admin.execute("CREATE DATABASE plain OWNER app ENCODING SQL_ASCII TEMPLATE template0")
     (tmp_path / "greeter.py").write_text(GREETER, encoding="utf-8")
-    options = "--sql", f"postgresql://app@/plain?host={server}", "--time-limit", "3"
-    with load_until_written(20):
+    options = "--sql", f"postgresql://app@/plain?host={server}", "--time-limit", "0.5"
+    with load_until_written(20), without_live_check():
         done = harness("run", "--workload", "greeter.py", *options, cwd=tmp_path)
     assert done.returncode == 0, done.stdout + done.stderr
