@@ -14,7 +14,7 @@ from harness.runtime.docker import compose_config
 from harness.runtime.docker.engine import Engine
 from harness.store import load_run
 from harness.store.node_logs import read_logs
-from tests.cli.commands import ROOT, SLOW_START, harness_process, start
+from tests.cli.commands import ROOT, SLOW_START, command, environment, harness_process
 from tests.support import audit
 
 pytestmark = pytest.mark.docker
@@ -25,10 +25,9 @@ PROJECT = "quorum-test-store"
 
 @pytest.fixture(scope="module")
 def engine(image: str) -> Iterator[Engine]:
-    """Returns the Docker engine. After the tests, removes the example store and its image."""
+    """Returns the Docker engine. After the tests, removes the image of the example store."""
     engine = Engine.connect()
     yield engine
-    compose_store("down", "-t", "1")
     engine.remove_image("example-store")
     engine.close()
 
@@ -38,19 +37,29 @@ def compose_store(*words: str) -> None:
     subprocess.run([*compose_config.command(), "-p", PROJECT, "-f", file, *words], check=True)
 
 
-def test_a_compose_file_as_it_is(engine: Engine, tmp_path: Path) -> None:
-    """The example store loses writes, and the verdict reports this.
+@pytest.fixture
+def running_store(engine: Engine) -> Iterator[None]:
+    try:
+        compose_store("up", "-d")
+        yield
+    finally:
+        compose_store("down", "-t", "1")
 
-    The store acknowledges writes before they are replicated. So the writes to a leader that is cut
-    off are lost.
+
+def test_a_compose_file_as_it_is(engine: Engine, tmp_path: Path) -> None:
+    """The verdict reports that the example store breaks its promise during a partition.
+
+    The store acknowledges writes before they are replicated, and a leader that is cut off continues
+    to serve. The partition lasts until the live check has found a violation.
     """
-    run = start(
-        *("run", "--compose", str(STORE / "docker-compose.yml"), "--client"),
-        *(str(STORE / "client.py"), "--nemesis", "partition:leader", "--time-limit", "12"),
-        "--keep-going",  # A stale read could otherwise end the run before the partition.
-        SLOW_START,
-        cwd=tmp_path,
+    arguments = command(
+        *("first_fault_until_violation", "run", "--compose", str(STORE / "docker-compose.yml")),
+        *("--client", str(STORE / "client.py"), "--nemesis", "partition:leader"),
+        *("--time-limit", "12", "--rate", "50", SLOW_START),
+        module="tests.support.load",
     )
+    pipes = {"stdout": subprocess.PIPE, "stderr": subprocess.STDOUT}
+    run = subprocess.Popen(arguments, cwd=tmp_path, env=environment(), text=True, **pipes)
     with run:
         try:
             output, _ = run.communicate()
@@ -67,13 +76,13 @@ def test_a_compose_file_as_it_is(engine: Engine, tmp_path: Path) -> None:
 
 
 @pytest.mark.soak
+@pytest.mark.usefixtures("running_store")
 def test_containers_that_run_are_left_running(engine: Engine, tmp_path: Path) -> None:
     """The harness tests containers that already run, and leaves them running afterwards.
 
     One fault kills all containers. They start again in another order, and so swap their addresses.
     Cuts and pauses must affect the right nodes nevertheless.
     """
-    compose_store("up", "-d")
     done = harness_process(
         *("run", "--containers", f"com.docker.compose.project={PROJECT}"),
         *("--client", str(STORE / "client.py"), "--nemesis", "kill:all,partition:one,pause:one"),
