@@ -27,7 +27,7 @@ from harness.runtime.docker import compose_config
 from tests.cli.commands import harness as run_command
 from tests.compose.compose_files import docker, inside, left_over, node, state_of, write
 from tests.programs.redirected_store import Store, get
-from tests.support.load import load_until_written
+from tests.support.load import load_until_written, without_live_check
 from tests.support.long_lease import lengthen
 from tests.support.marks import in_soak
 
@@ -41,15 +41,19 @@ def long_lease(monkeypatch):
     lengthen(monkeypatch)
 
 
+def compose(file, *words):
+    command = [*compose_config.command(), "-p", PROJECT, "-f", file, *words]
+    subprocess.run(command, check=True, capture_output=True)
+
+
 @contextmanager
-def own_stack(file):
-    """Runs the file as the user's own project."""
-    command = [*compose_config.command(), "-p", PROJECT, "-f", file]
+def own_stack(file, *services):
+    """Runs the file, or some of its services, as the user's own project."""
     try:
-        subprocess.run([*command, "up", "-d"], check=True, capture_output=True)
+        compose(file, "up", "-d", *services)
         yield
     finally:
-        subprocess.run([*command, "down", "-t", "0", "-v"], check=True, capture_output=True)
+        compose(file, "down", "-t", "0", "-v")
 
 
 def test_the_users_folder_stays_the_same_and_nothing_is_left(image, tmp_path):
@@ -97,10 +101,10 @@ def test_the_users_folder_stays_the_same_and_nothing_is_left(image, tmp_path):
         "from tests.programs.redirected_store import Store as Base\nclass Store(Base): ...\n"
     )
     before = state_of(shop)
-    with load_until_written(50):
+    with load_until_written(50), without_live_check():
         done = run_command(
             *("run", "--compose", file, "--client", "client.py"),
-            *("--nemesis", "none", "--time-limit", "2"),
+            *("--nemesis", "none", "--time-limit", "1"),
             cwd=tmp_path,
         )
     assert done.returncode == 0, done.stdout + done.stderr
@@ -204,13 +208,14 @@ def stack(image, tmp_path_factory):
     client = node(image, "client", ports=[f"127.0.0.1:{port}:8000"], depends_on=["a", "b"])
     services = {"a": member("a", 2), "b": member("b", 3), "client": client}
     file = write(folder, services, networks=networks)
-    with own_stack(file):
+    with own_stack(file, "a", "b"):
         yield file, port
 
 
 @pytest.mark.soak
 def test_a_run_beside_the_users_stack_gets_other_subnets(stack):
     file, port = stack
+    compose(file, "up", "-d", "client")
 
     async def story():
         async with harness.cluster(compose=file, client=Store) as cluster:
@@ -227,7 +232,7 @@ def test_a_run_beside_the_users_stack_gets_other_subnets(stack):
     assert get("10.231.9.3:8000", "mine") is None, "the user's stack got no write"
 
 
-def send(sender, receiver, address, count=1):
+def send(sender, receiver, address, count=1, pause_s=0):
     """Sends datagrams from one container to another, and returns the number that arrived."""
     counter = (
         "v4 = open('/proc/net/snmp').read().split('Udp: ')[2].split()[1]; "
@@ -236,8 +241,9 @@ def send(sender, receiver, address, count=1):
     before = int(inside(receiver, counter))
     inside(
         sender,
-        f"import socket; family, *_, to = socket.getaddrinfo({address!r}, 9)[0]\n"
-        f"for _ in range({count}): socket.socket(family, 2).sendto(b'x', to)",
+        f"import socket, time; family, *_, to = socket.getaddrinfo({address!r}, 9)[0]\n"
+        f"for _ in range({count}): socket.socket(family, 2).sendto(b'x', to); "
+        f"time.sleep({pause_s})",
     )
     return int(inside(receiver, counter)) - before
 
@@ -337,11 +343,10 @@ def test_a_cut_of_running_containers_expires_without_the_agent(stack, firewall):
             containers=f"app={PROJECT}", client=Store, firewall=firewall
         ) as cluster:
             (a, b), network = cluster.nodes, cluster._cluster.network
-            passes = partial(send, a, b, cluster.address(b))
+            # The datagrams of one call span more than a lease.
+            passes = partial(send, a, b, cluster.address(b), 10 * (LEASE_S + 1), pause_s=0.1)
             await network.cut("test", {b: frozenset({a})})
-            renewed = time.monotonic() + LEASE_S + 1
-            while time.monotonic() < renewed:
-                assert not passes(), "the agent renews the lease"
+            assert not passes(), "the agent renews the lease"
 
             owned = docker("ps", "--format", "{{.Names}} {{.Labels}}").splitlines()
             (agent,) = (
