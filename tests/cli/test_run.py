@@ -11,6 +11,7 @@ from tests.support.load import (
     are_conclusive,
     first_fault_until,
     first_fault_until_violation,
+    without_live_check,
 )
 
 pytestmark = pytest.mark.parametrize(
@@ -30,7 +31,7 @@ def test_the_correct_cluster_passes(runtime, firewall, tmp_path, monkeypatch) ->
     with first_fault_until(are_conclusive):
         done = harness(
             *("run", "--runtime", runtime, "--firewall", firewall, "--nemesis", FAULTS),
-            *("--nodes", "3", "--time-limit", "12", "--seed", "7", "--json"),
+            *("--nodes", "3", "--time-limit", "12", "--rate", "40", "--seed", "7", "--json"),
             cwd=tmp_path,
         )
     assert done.returncode == 0, done.stdout + done.stderr
@@ -110,11 +111,20 @@ def test_writes_that_no_majority_had_are_lost_after_a_partition(runtime, firewal
         additions = (call for call in calls if call.call.f == "add")
         return len({call.node for call in additions if call.outcome is Outcome.OK}) == 3
 
-    with first_fault_until(both_sides_have_written):
+    with first_fault_until(both_sides_have_written), without_live_check():
         done = harness(
             *("run", "--runtime", runtime, "--firewall", firewall, "--nemesis", "partition:leader"),
             *("--nodes", "3", "--bug", "early-ack", "--workload", "set", "--keep-going"),
-            *("--election-timeout", "3000,4000", "--time-limit", "4", "--seed", "1"),
+            *(
+                "--election-timeout",
+                "3000,4000",
+                "--time-limit",
+                "4",
+                "--rate",
+                "40",
+                "--seed",
+                "1",
+            ),
             cwd=tmp_path,
         )
     assert done.returncode == 1, done.stdout + done.stderr
