@@ -108,6 +108,7 @@ def test_the_action_shares_no_secret_and_the_run_can_be_repeated(tmp_path: Path)
     for name, script in (PROGRAMS | {"harness": f'exec {sys.executable} -m harness "$@"'}).items():
         install(github, name, script)
     job = github.job(FILES)
+    job.env["OWN_PROCESS"] = "yes"  # The output of each step must be in the log.
     (job.workspace / "shop.conf").chmod(0o600)
     job.use()
     uploaded, (cached,) = github.artifacts[1, "harness-runs"], github.caches.values()
