@@ -48,7 +48,7 @@ SAME_FOR_ALL := tests/unit/checker/raft \
         hold_turns marks netlink nfqueue packet_corruption power_loss rules tcp_proxy tunnels)
 test-core: $(VENV)/.installed-dev
 	$(COMPUTING) -m 'not $(SLOW) and not $(NIGHTLY)' $(SAME_FOR_ALL:%=--ignore=%) \
-	    tests/property tests/unit/agent tests/unit/checker tests/unit/histories $(ARGS)
+	    tests/unit/agent tests/property tests/unit/histories tests/unit/checker $(ARGS)
 
 # Root continues in the newcomer's clone, so that nothing is installed or compiled twice.
 # Each kind of test keeps two cores busy. Side by side, they would only starve the real nodes.
