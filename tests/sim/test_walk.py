@@ -112,7 +112,10 @@ def seen_by_clients(out, bug, steps, **options):
     """The exit code of a run whose checks read no traces."""
     plan = planned(bug=[bug] if bug else [], recovery_timeout=3, operation_timeout=1, **options)
     plan = replace(with_steps(plan, steps) if steps else plan, checkers=("linearizable",))
-    with patch("harness.runs.execute.unplanned", return_value=()):
+    with (
+        patch("harness.runs.execute.unplanned", return_value=()),
+        patch("harness.engine.final_reads.reader.READY_S", 1),
+    ):
         return run_quietly(prepare_again(plan), out).ending.exit_code
 
 

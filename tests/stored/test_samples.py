@@ -6,12 +6,15 @@ It must read the same values from the data as the version that stored it.
 from __future__ import annotations
 
 import json
+import lzma
 import sqlite3
 import tarfile
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import closing
 from dataclasses import replace
 from enum import Enum
+from functools import cache
+from io import BytesIO
 from pathlib import Path
 from typing import Any
 
@@ -68,10 +71,15 @@ MADE_BY_READERS = {"warnings"}
 """Fields with texts that are created when a file is read. Versions may have different texts."""
 
 
+@cache
+def decompressed(archive: Path) -> bytes:
+    return lzma.decompress(archive.read_bytes())
+
+
 @pytest.fixture(params=ARCHIVES, ids=lambda path: path.name.partition(".")[0])
 def samples(request: pytest.FixtureRequest, tmp_path: Path) -> Path:
     """The unpacked samples of a version."""
-    with tarfile.open(request.param) as archive:
+    with tarfile.open(fileobj=BytesIO(decompressed(request.param))) as archive:
         archive.extraction_filter = getattr(tarfile, "data_filter", None)  # since Python 3.11.4
         archive.extractall(tmp_path)
     return tmp_path
