@@ -50,7 +50,7 @@ def test_the_folder_in_harness_options_is_used(tmp_path: Path) -> None:
         "def harness_options():\n"
         "    return {'target': 'raft', 'runtime': 'sim', 'time_limit': 1, 'out': 'here'}\n"
         "def test_quiet(cluster):\n"
-        "    assert cluster.run('none').passed\n"
+        "    assert cluster.run('none', seed=1).passed\n"
     )
     done = pytest_in_process(tmp_path)
     assert "1 passed" in done.stdout, done.stdout

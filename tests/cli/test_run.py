@@ -115,16 +115,7 @@ def test_writes_that_no_majority_had_are_lost_after_a_partition(runtime, firewal
         done = harness(
             *("run", "--runtime", runtime, "--firewall", firewall, "--nemesis", "partition:leader"),
             *("--nodes", "3", "--bug", "early-ack", "--workload", "set", "--keep-going"),
-            *(
-                "--election-timeout",
-                "3000,4000",
-                "--time-limit",
-                "4",
-                "--rate",
-                "40",
-                "--seed",
-                "1",
-            ),
+            *("--election-timeout=3000,4000", "--time-limit=4", "--rate=40", "--seed=1"),
             cwd=tmp_path,
         )
     assert done.returncode == 1, done.stdout + done.stderr
