@@ -48,8 +48,8 @@ def test_most_runs_have_tiny_limits_unless_the_user_chose_the_limits():
 
 
 def test_all_runs_differ_and_have_only_faults_that_the_user_allowed():
-    made = search(60)
-    assert len(set(made)) == len(made) == 60
+    made = search(200)
+    assert len(set(made)) == len(made) == 200
     for spec in made:
         kinds = {it.fault.kind for it in make_schedule(spec, make_nemeses(spec.nemeses))}
         assert kinds == set(spec.nemeses) <= set(NEMESES)
