@@ -89,6 +89,8 @@ class Register(Registers):
         super().__init__(rng, options)
         self._writes_only, self._deletes = "cas" in options.lacking, options.can_delete
         self._overwritten: deque[Key] = deque()
+        self._swapped: set[str] = set()
+        self._swaps = cycle((False, False, not self._writes_only))
         self._ends_with_zero = cycle((True, False))
 
     def next(self, thread: int) -> Call | None:
@@ -112,15 +114,21 @@ class Register(Registers):
         """A few keys take turns. Each second change of a key deletes it, if the client can.
 
         Each second key ends with the value 0, which many encodings confuse with a missing value.
+        Each third key gets a chain of compare-and-sets instead, because a cas that compares
+        versions would be wrong after a delete.
         """
         if len(self._overwritten) < OVERWRITTEN_KEYS:
             self._keys.take()  # A thread may still have an open cas of this first key.
             self._overwritten.appendleft(self._keys.take())
+            if next(self._swaps):
+                self._swapped.add(self._overwritten[0].name)
         key = self._overwritten.popleft()
         call = self.change(key)
         if key.last < OVERWRITES:
             self._overwritten.append(key)
-        elif next(self._ends_with_zero):
+        if key.name in self._swapped and key.last > 1:
+            return Call("cas", key.name, (self._expected(key.name), key.last))
+        if key.last >= OVERWRITES and next(self._ends_with_zero):
             return Call("write", key.name, 0)
         return Call("write", key.name, None) if self._deletes and key.last % 2 == 0 else call
 

@@ -7,7 +7,8 @@ from harness.core.walks import Tally
 
 SLOW_ELECTION_NS = SECOND // 2
 """A time-out for faster elections would be too short for a busy machine."""
-DOMINANT_SHARE = 0.4
+SLOW_FAILOVER_NS = 5 * SECOND
+DOMINANT_SHARE = 0.25
 
 
 def missing_failover(tally: Tally) -> str:
@@ -22,6 +23,12 @@ def slow_elections(tally: Tally) -> str:
     """A clause about what a shorter time-out would gain. Empty if it would gain little."""
     share = tally.elections_ns / max(1, tally.duration_ns)
     each_ns = tally.elections_ns // max(1, tally.elections)
+    if tally.failover_ns > SLOW_FAILOVER_NS:
+        return (
+            f"the cluster needed up to {show_ms(tally.failover_ns)} to serve without a node. With "
+            f"time-outs that cut this to 1 s, such steps would be up to "
+            f"{tally.failover_ns / SECOND:.0f} times as fast"
+        )
     if share < DOMINANT_SHARE or each_ns < SLOW_ELECTION_NS:
         return ""
     return (

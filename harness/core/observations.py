@@ -49,7 +49,10 @@ class OwnCalls(Protocol):
         """Makes one write at a node. With ``overwrites``, it may replace or delete another one."""
 
     def read(self, node: str, since_ns: int | None = None) -> Future[None]:
-        """Reads at a node what :meth:`write` has written since this time, or its last write."""
+        """Reads the last write of :meth:`write` at a node.
+
+        With ``since_ns``, it reads those since this time instead, and a few older ones.
+        """
 
     def read_interrupted(self, node: str, since_ns: int) -> None:
         """Waits for a node's open calls. Then reads there what any client has asked it to write

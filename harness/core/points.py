@@ -18,7 +18,20 @@ POINTS = "points"
 POINT_KIND = "point_kind"
 """A figure with the noun for these points."""
 CRASH_POINT = "crash point"
+LONE_START = "lone start"
+"""The kind of a visit after which a node of a cluster only started alone, and was not read."""
+OF_STATES = CRASH_POINT, LONE_START
+LONE_STARTS = "lone_starts"
+"""A figure of a search: how many of its visits to each point were of this kind."""
 DURING = ", during "
+LOAD, RECOVERY = "", "the recovery"
+CATCH_UPS = SHORT_CATCH_UP, LONG_CATCH_UP, FORMER_LEADER, NEEDED = (
+    "a short catch-up",
+    "a long catch-up",
+    "a former leader's return",
+    "a return that the majority needs",
+)
+"""What a server does when it reaches a point. This is the end of the point's name."""
 STEPS = "steps"
 """A figure of a fault: where it has aimed. A repetition of the fault gets it as a parameter."""
 
@@ -107,4 +120,8 @@ def visits_of(
         if isinstance(points := figures.get(POINTS), Record):
             counts = {name: count for name, count in points.items if isinstance(count, int)}
             visits.setdefault(str(figures.get(POINT_KIND, CRASH_POINT)), Counter()).update(counts)
+        if isinstance(alone := figures.get(LONE_STARTS), Record):
+            counts = {name: count for name, count in alone.items if isinstance(count, int)}
+            visits[LONE_START] = Counter(counts)
+            visits[CRASH_POINT].subtract(counts)
     return visits

@@ -4,11 +4,12 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass, fields, replace
+from dataclasses import dataclass, field, fields, replace
 from typing import Any
 
 from harness.core.faults import PART_OF, FaultRecord
 from harness.core.points import visits_of
+from harness.core.units import SECOND
 from harness.core.values import thaw
 
 SITUATION = "situation"
@@ -60,6 +61,11 @@ class Tally:
             for them from ``lost_ns`` until ``gave_up_ns``.
         stalled_ns: when the walk healed the cluster, if its running servers then did not serve.
         is_lost_by_transfer: whether the leader had been asked to hand over to the node ``lost``.
+        failover_ns: the longest time until the others took a write without one node.
+        opening_ns: how long it took to take each node away once.
+        reached: how often it has reached each row of :mod:`harness.core.checklist`.
+        crash_points: its crashes at each point that it has seen.
+        power_losses: the time of each, and the row at which its episode aimed.
     """
 
     hops: int = 0
@@ -73,13 +79,23 @@ class Tally:
     gave_up_ns: int = 0
     stalled_ns: int = 0
     is_lost_by_transfer: bool = False
+    failover_ns: int = 0
+    opening_ns: int = 0
+    reached: dict[str, int] = field(default_factory=dict)
+    crash_points: dict[str, int] = field(default_factory=dict)
+    power_losses: list[tuple[int, str]] = field(default_factory=list)
 
 
 def tallies_of(faults: Iterable[FaultRecord]) -> list[Tally]:
     """The tally of each walk of a run. Walks of version 0.5.0 have none."""
     stored: list[Any] = [thaw(fault.took_effect.figures.get(TALLY)) for fault in faults]
-    known = {field.name for field in fields(Tally)}
+    known = {one.name for one in fields(Tally)}
     return [Tally(**{name: one[name] for name in known & {*one}}) for one in stored if one]
+
+
+def load_s(time_limit_s: float, tally: Tally | None) -> float:
+    """How long a load has lasted. A walk on slow servers outlasts its time limit."""
+    return max(time_limit_s, tally.duration_ns / SECOND if tally else 0)
 
 
 def story_of(faults: Iterable[FaultRecord]) -> list[Scene]:

@@ -15,6 +15,7 @@ from tempfile import TemporaryDirectory
 
 from harness.checker.checks.registry import TRACED
 from harness.checker.explain.headline import NO_LOSS
+from harness.core.checklist import CHECKLIST
 from harness.core.clients.user_code import blamed
 from harness.core.errors import DiskFull, HarnessError
 from harness.core.faults import FaultRecord
@@ -23,13 +24,14 @@ from harness.core.isolation import ISOLATION_LEVELS, describe_level
 from harness.core.modes import mode_of
 from harness.core.operations import Outcome
 from harness.core.plan import RunSpec
-from harness.core.points import visits_of
+from harness.core.points import CRASH_POINT, visits_of
 from harness.core.protocols import HasLimits, HasTrace
 from harness.core.results.causes import Cause
 from harness.core.results.crash_findings import listed_findings
 from harness.core.results.defects import leading_violation
 from harness.core.results.extras import FULL_DISK
 from harness.core.run import RunRecord
+from harness.core.traits import WorkloadTraits
 from harness.core.verdict import ExitCode, Verdict, gravest
 from harness.core.walks import LIKE, STORY, tallies_of
 from harness.debug.shrink.shrink import (
@@ -47,12 +49,14 @@ from harness.reports import json_line
 from harness.runs.deadline import Deadline
 from harness.runs.execute import going_on, run_once, run_quietly
 from harness.runs.plan.prepare import prepare
+from harness.runs.plan.workload import workload_kind
 from harness.runs.triage.steps import SERIES, triage
 from harness.store import load_run
 from harness.store.full_disk import reporting_full_disk
 from harness.store.results import pack
 from harness.suite_results.accepted import NOTHING, Accepted
 from harness.suite_results.campaign import RunSummary
+from harness.suite_results.checklist import counts_of
 
 STOP_S = 0.3
 """How long servers without traces may take to stop at the end. No check depends on it."""
@@ -138,6 +142,17 @@ def scope_of(spec: RunSpec) -> object:
     A search makes too many to share them with faults, and its states depend on the number of nodes.
     """
     return spec.target, len(spec.node_names) if mode_of(spec).restores_disks else None
+
+
+def _visits(record: RunRecord, run: RunSummary) -> dict[str, Counter[str]]:
+    """The visits to fault points and to the rows of the checklist, by their kind."""
+    assert record.plan
+    visits = visits_of(record.faults, record.results)
+    for tally in tallies_of(record.faults):
+        visits.setdefault(CRASH_POINT, Counter()).update(tally.crash_points)
+    overwrites = bool(WorkloadTraits.of(workload_kind(record.plan.spec)).overwrite)
+    visits[CHECKLIST] = counts_of(record, run.found_ns, overwrites=overwrites)
+    return {kind: counts for kind, counts in visits.items() if counts}
 
 
 def _with_findings(record: RunRecord, run: RunSummary) -> RunSummary:
@@ -299,7 +314,7 @@ class SuiteJob(Job):
         tally = next(iter(tallies_of(record.faults)), None)
         tried = replace(tried, diskless=diskless, checks=checks, tally=tally)
         if tried.exit_code in (ExitCode.VALID, ExitCode.VIOLATION):
-            tried = replace(tried, points=visits_of(record.faults, record.results))
+            tried = replace(tried, points=_visits(record, tried))
         if tried.exit_code is ExitCode.VALID:
             kept = (it.reason for it in record.results if it.checker in ISOLATION_LEVELS)
             levels = (f" Isolation: {it}." for it in kept)

@@ -141,6 +141,9 @@ def run_suite(
     shutil.rmtree(scratch, ignore_errors=True)  # left by a suite that was killed
     every = [explorer.usual.spec] if explorer else [made.spec for made in log.made.values()]
 
+    if explorer:
+        log.results.set_checklist(log.number, explorer.rows, 0)
+
     def is_real(spec: RunSpec) -> bool:
         return spec.runtime not in simulators
 
@@ -196,6 +199,7 @@ def run_suite(
         shutil.rmtree(scratch, ignore_errors=True)
         log.store_waiting()
         if explorer:
+            log.results.set_checklist(log.number, explorer.rows, explorer.needed_budget_s)
             log.results.set_hints(log.number, explorer.untested(log.results.suite(log.number)))
     return log.code
 

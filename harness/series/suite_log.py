@@ -11,10 +11,12 @@ from statistics import median
 from typing import Protocol
 
 from harness import reports
+from harness.core.checklist import ASSERTION
 from harness.core.errors import DiskFull
 from harness.core.plan import RunSpec
 from harness.core.results.extras import FULL_DISK
 from harness.core.verdict import ExitCode, worst_exit
+from harness.core.walks import load_s
 from harness.privacy.public import public, redactor_for
 from harness.reports.exports.suites import label, title
 from harness.reports.words import outcome, outcomes
@@ -136,8 +138,8 @@ class SuiteLog:
         except DiskFull as error:
             self.note_full_disk(error.path)
             self._waiting.append((run, number))
-        for visits in run.points.values():
-            self._count(run.spec, visits)
+        for kind in run.points.keys() - {ASSERTION}:
+            self._count(run.spec, run.points[kind])
         self.shrunk[run.kind] += bool(run.shape)
         is_new = False
         if run.exit_code is ExitCode.VIOLATION:
@@ -150,8 +152,8 @@ class SuiteLog:
                     self._read_failures()
                     words = f"{label(combination)}, seed {run.spec.seed}: {one.sentence}"
                     self.progress.log(public(words, redactor_for(run.spec)))
-        elif run.wall_s > run.spec.time_limit_s and not run.judged:
-            self._extra_s.append(run.wall_s - run.spec.time_limit_s)
+        elif run.wall_s > (loaded_s := load_s(run.spec.time_limit_s, run.tally)) and not run.judged:
+            self._extra_s.append(run.wall_s - loaded_s)
         if self.dead_ends.add(whole):
             self.code = worst_exit([self.code, run.exit_code])
             self.say(f"{label(combination)} gets no more runs. {run.sentence}", run)

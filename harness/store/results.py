@@ -29,15 +29,18 @@ from functools import wraps
 from pathlib import Path
 from typing import Concatenate, ParamSpec, TypeVar
 
+from harness.core.checklist import ASSERTION, CHECKLIST
 from harness.core.errors import DiskFull, EnvironmentFailure, FormatError, UsageError
 from harness.core.modes import mode_of
 from harness.core.plan import RunSpec
+from harness.core.points import LONE_START, OF_STATES
 from harness.core.results.outcome import ACCEPTED, RunOutcome
 from harness.core.results.settings import HIDDEN
 from harness.core.results.stored_formats import STORED
 from harness.core.util.files import PRIVATE, replace_file
 from harness.privacy.public import has_secret, public, public_spec, redactor_for
 from harness.store.accepted_runs import ACCEPTED_RUNS, accepted_findings, add_accepted
+from harness.store.checklists import CHECKLISTS, checklist, set_checklist
 from harness.store.codec import parse, to_json
 from harness.store.defects import DEFECTS, add_defects
 from harness.store.failures import FINDINGS, RUNS, failures, has_old_secrets, spec_of, tested_of
@@ -93,6 +96,9 @@ _SUMMARY = ("word", "sentence", "kind", "symptom", "cause", "shape", "wall_s", "
 
 Column and field have the same name.
 """
+
+_NO_PLACES = CHECKLIST, ASSERTION, LONE_START
+"""The kinds in the table ``points`` that have no share of visited points."""
 
 AGAIN = 20
 """A suite lists at most this many runs that were repeated after a problem of the host."""
@@ -310,6 +316,11 @@ class Results:
         self._db.execute("update suites set hints = ? where number = ?", (text, suite))
 
     @_transaction
+    def set_checklist(self, suite: int, allowed: Sequence[str], needed_budget_s: float) -> None:
+        """Stores which rows such a suite can reach."""
+        set_checklist(self._db, suite, allowed, needed_budget_s)
+
+    @_transaction
     def add_turn(self, suite: int, turn: Turn) -> None:
         """Stores what such a suite needs to know of a run, to choose the next ones."""
         sentence = public(turn.sentence, redactor_for(turn.spec))
@@ -447,8 +458,10 @@ class Results:
 
     def visits(self, combination: int) -> dict[str, int]:
         """How often the runs of a combination have visited each fault point that they have seen."""
-        query = "select name, visits from points where combination = ?"
-        return dict(self._db.execute(query, (combination,)))
+        query = (
+            "select name, sum(visits) from points where combination = ? and kind != ? group by 1"
+        )
+        return dict(self._db.execute(query, (combination, ASSERTION)))
 
     def suite(self, number: int) -> Suite:
         """The complete result of a suite.
@@ -484,9 +497,12 @@ class Results:
             "group by system, kind, name) group by kind"
         )
         rows = self._db.execute(query, (number,))
-        points = {kind: Share(*counts) for kind, *counts in rows}
+        points = {kind: Share(*counts) for kind, *counts in rows if kind not in _NO_PLACES}
         searches = (key for key, made in combinations.items() if mode_of(made.spec).restores_disks)
-        states = sum(sum(self.visits(search).values()) for search in searches)
+        query = "select total(visits) from points where combination = ? and kind in (?, ?)"
+        totals = (self._db.execute(query, (search, *OF_STATES)).fetchone() for search in searches)
+        states = sum(int(total) for (total,) in totals)
+        suite = replace(suite, checklist=checklist(self._db, number))
         suite = replace(suite, accepted=accepted_findings(self._db, number, combinations))
         return replace(suite, points=points, states=states, promises=promises(self._db, number))
 
@@ -502,7 +518,7 @@ def _convert(db: sqlite3.Connection, version: int) -> None:
     with db:
         db.execute("begin immediate")
         STORED[FILE].convert(db, version, FILE)
-        for statement in (*_SCHEMA.split(";"), PROMISES, DEFECTS, ACCEPTED_RUNS):
+        for statement in (*_SCHEMA.split(";"), PROMISES, DEFECTS, ACCEPTED_RUNS, CHECKLISTS):
             db.execute(statement)
         db.execute(f"pragma user_version = {STORED[FILE].version}")
 

@@ -15,6 +15,7 @@ from harness.core.results.outcome import ACCEPTED
 from harness.core.run import Ending
 from harness.core.verdict import ExitCode
 from harness.core.walks import Tally
+from harness.suite_results.checklist import Checklist
 from harness.suite_results.novelty import Novelty, Origin, Tested
 
 Z95 = 1.959963984540054
@@ -443,9 +444,19 @@ class Suite:
     """They are not among the failures."""
     absent: tuple[Absent, ...] = ()
     """The accepted findings that did not show. They are not stored."""
+    checklist: Checklist = field(default_factory=Checklist)
 
     @property
     def is_conclusive(self) -> bool:
+        """Whether it has enough verdicts, and the needed rows of its checklist.
+
+        An accepted finding may be the reason for missing copies.
+        """
+        lacks_copies = self.checklist.lacks_copies and not self.accepted
+        return self.has_verdicts and not (self.checklist.lacking or lacks_copies)
+
+    @property
+    def has_verdicts(self) -> bool:
         """Whether each listed combination has a verdict, or else most of the chosen runs.
 
         Runs without faults cannot make up for those with faults.

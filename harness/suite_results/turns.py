@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field, replace
 
+from harness.core.checklist import CHECKLIST
 from harness.core.plan import RunSpec
-from harness.core.points import CRASH_POINT
+from harness.core.points import OF_STATES
 from harness.core.verdict import ExitCode
 from harness.core.walks import Tally
 from harness.suite_results.campaign import RunSummary
@@ -19,6 +20,7 @@ class Turn:
         group, theme: the names of the group and of the scenario.
         causes: those of the run's own finding, and then those of its further findings.
         states: the number of visits to crash points.
+        reached: what the run adds to the checklist.
     """
 
     group: str
@@ -36,6 +38,7 @@ class Turn:
     diskless: bool = False
     is_accepted: bool = False
     tally: Tally | None = None
+    reached: dict[str, int] = field(default_factory=dict)
 
     @classmethod
     def of(cls, group: str, theme: str, run: RunSummary) -> Turn:
@@ -52,10 +55,12 @@ class Turn:
             found_by=run.found_by,
             faults=tuple(dict.fromkeys(run.faults)),
             operations=run.operations,
-            states=sum(run.points.get(CRASH_POINT, {}).values()),
+            states=sum(sum(run.points.get(kind, {}).values()) for kind in OF_STATES),
             diskless=run.diskless,
             is_accepted=run.is_accepted,
-            tally=run.tally,
+            # The names of files may have secrets.
+            tally=run.tally and replace(run.tally, crash_points={}, power_losses=[]),
+            reached=dict(run.points.get(CHECKLIST, {})),
         )
 
     @property

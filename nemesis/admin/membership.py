@@ -147,7 +147,7 @@ class MembersFault(ServerFault):
         """Makes the first request of the next change during another fault. Its outcome does not
         matter, because the usual requests follow."""
         self.also: tuple[str, ...] = ()
-        """Further nodes that ``interrupt`` may remove. They are added again at the end."""
+        """Further nodes that ``interrupt`` may remove. Without it, they are removed in turn."""
 
     def is_safe(self, context: FaultContext, nodes: Collection[str]) -> bool:
         if self.how in ALONE:
@@ -190,6 +190,8 @@ class MembersFault(ServerFault):
             for error in (await on_all(remove, nodes)).values():
                 raise error
             self.changed = dict.fromkeys(nodes, "removed")
+            for node in () if interrupt else self.also:
+                await remove(node)
         if empties_later:
             await on_all(context.cluster.processes.kill, nodes, "not killed")
         elif self.how in ALONE:

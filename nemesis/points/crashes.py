@@ -20,6 +20,7 @@ from harness.analysis.exits import Exited
 from harness.analysis.restarts import STARTS, bring_back
 from harness.core.cluster import PowerControl
 from harness.core.operators import ACTION_S, actions_of
+from harness.core.points import LOAD, RECOVERY
 from harness.core.protocols import FaultContext
 from harness.core.units import SECOND
 from harness.core.util.reference_counts import NO_NEW_CALLS
@@ -34,8 +35,6 @@ from harness.nemesis.selectors import DOWN
 from harness.nemesis.servers import crash, is_free, listens
 from harness.nemesis.shortage import EFFECT_LIMIT_S
 
-LOAD = ""
-RECOVERY = "the recovery"
 SHUTDOWN = "the shutdown"
 END = "the end of "
 """With an action or the shutdown, the name of the point just after it."""

@@ -16,13 +16,13 @@ from typing import cast
 from harness.core.cluster.disks import Aim, AimsAtPoints
 from harness.core.errors import UsageError
 from harness.core.faults import TOO_LATE, Proof
-from harness.core.points import DURING
+from harness.core.points import DURING, LOAD, RECOVERY
 from harness.core.protocols import Fault, FaultContext, Variant
 from harness.core.util.reference_counts import NO_NEW_CALLS, NO_WRITES
 from harness.core.values import Value
 from harness.nemesis.disk import disks_of
 from harness.nemesis.planner import Draft, Family
-from harness.nemesis.points.crashes import LOAD, RECOVERY, Crashes, CrashVisitor, Step
+from harness.nemesis.points.crashes import Crashes, CrashVisitor, Step
 from harness.nemesis.points.functions import FunctionCrashFault
 from harness.nemesis.rounds.random_crash import RandomCrashFault, stalls_of
 

@@ -18,13 +18,14 @@ import msgspec
 
 from harness.core.capabilities.threads import Hold, place_words
 from harness.core.faults import Effect, Proof
+from harness.core.points import LOAD
 from harness.core.protocols import FaultContext, Resolved
 from harness.core.units import MILLISECOND, show_ms
 from harness.core.util.rng import derive
 from harness.core.values import Value
 from harness.nemesis.faults import REFUSED, having, reasons
 from harness.nemesis.planner import log_uniform
-from harness.nemesis.points.crashes import LOAD, Crashes, CrashVisitor, Step
+from harness.nemesis.points.crashes import Crashes, CrashVisitor, Step
 from harness.nemesis.points.holds import TracingFault, control_of
 
 CRASH_AT = "crash at "

@@ -4,10 +4,14 @@ Consensus is safe because two majorities share a node, and this node remembers. 
 share only one node, no other node can repair its mistake before a client sees it. Each step is
 recorded as a fault of its own, so all checks apply as usual.
 
-- ``episodes``: draws the steps, with ``triples`` of hops, their ``ingredients`` and a ``dealer``.
+- ``agenda``: chooses the row of the checklist that the next episode aims at.
+- ``episodes``: draws its steps with a ``dealer``. They are ``triples`` of hops with their
+  ``ingredients``, or ``returns`` of one node while the leader stays.
 - ``old_steps``: translates the steps that version 0.5.0 has stored.
 - ``steps``: one class for each kind of step. A hop has a ``delivery`` of its messages.
 - ``walker``: the state that the steps share, with the ``links`` and the waits of ``conditions``.
+- ``traps``: stall a server at a file operation.
+- ``evidence``: counts the rows that were reached, with the help of ``snapshots``.
 - ``fault``: takes the steps, and proves their effect.
 """
 

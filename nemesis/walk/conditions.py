@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Collection, Iterable, Sequence
-from contextlib import suppress
+from collections.abc import AsyncIterator, Callable, Collection, Iterable, Sequence
+from contextlib import asynccontextmanager, suppress
 from functools import partial
 from itertools import count
 from pathlib import Path
@@ -68,7 +68,7 @@ class Conditions:
         if self._calls:
             await asyncio.wait([self._calls.write(node) for node in nodes], timeout=READ_S)
         await self.read_copies(nodes, 0)
-        self.followers_serve = all(self._has_answered(node, since_ns) for node in nodes)
+        self.followers_serve = all(self.has_answered(node, since_ns) for node in nodes)
         await self.await_load(nodes, 0)
 
     @property
@@ -82,11 +82,29 @@ class Conditions:
         if is_quiet and self.can_be_quiet:
             self._context.take(NO_NEW_CALLS, self._seen.called_for(self._context.cluster.nodes))
 
-    def write(self, node: str, writes: int = 1) -> None:
+    def write(self, node: str, writes: int = 1) -> list[asyncio.Future[None]]:
         """Starts writes at a node."""
-        if self._calls:
-            for _ in range(writes):
-                self._calls.write(node, overwrites=self.overwrites)
+        if not self._calls:
+            return []
+        return [self._calls.write(node, overwrites=self.overwrites) for _ in range(writes)]
+
+    @asynccontextmanager
+    async def writing(self, present: Sequence[str], writers: int) -> AsyncIterator[None]:
+        """Lets clients write without pauses during the block."""
+
+        async def keep_writing() -> None:
+            while self._calls and self.can_be_quiet:
+                write = self._calls.write(self._writers(present, 0)[0], overwrites=True)
+                await asyncio.sleep(MOMENT_S)
+                await asyncio.wait([write], timeout=LOOK_S)
+
+        tasks = [asyncio.create_task(keep_writing()) for _ in range(writers)]
+        if writers and not self.can_be_quiet:
+            self._context.burst(self._writers(present, 0)[0], writers, 16)
+        try:
+            yield
+        finally:
+            await cancel_all(tasks)
 
     def write_again(self, node: str, since_ns: int) -> None:
         """Like :meth:`keep_calling`, but a write that was acknowledged is followed at once."""
@@ -110,6 +128,15 @@ class Conditions:
                 [self._calls.read(node, since_ns) for node in nodes], timeout=limit_s
             )
 
+    async def look_at(self, nodes: Collection[str], since_ns: int) -> list[str]:
+        """Reads the writes since this time, and some older ones. Returns the nodes that answer."""
+        if not self.can_be_quiet:  # The usual clients have called the nodes.
+            return [*nodes]
+        asked_ns = self._seen.now()
+        await self.read_copies(nodes, since_ns)
+        entries = ((node, self._seen.called_for([node])[0]) for node in nodes)
+        return [node for node, entry in entries if self.has_answered(entry, asked_ns)]
+
     def read_interrupted(self, nodes: Iterable[str], since_ns: int) -> None:
         """Lets each node show what became of the writes that it got since this time."""
         if self._calls:
@@ -118,8 +145,13 @@ class Conditions:
 
     async def listen(self, node: str) -> None:
         """Waits until a server that has just started has opened a port."""
-        if self._seen.sets_pace and isinstance(self._context.cluster.network, SeesConnections):
-            await until(partial(listens, self._context, node), READ_S, POLL_S)
+        await until(partial(self.is_listening, node), READ_S, POLL_S)
+
+    async def is_listening(self, node: str) -> bool:
+        """True also if the runtime cannot tell."""
+        network = self._context.cluster.network
+        can_tell = self._seen.sets_pace and isinstance(network, SeesConnections)
+        return not can_tell or await listens(self._context, node)
 
     async def leader(self, present: Collection[str], limits_s: Sequence[float] = ASK_S) -> str:
         """The present node that leads. Empty if there is none, or if the client cannot tell."""
@@ -137,7 +169,7 @@ class Conditions:
 
         def reader() -> str:
             entries = ((node, self._seen.called_for([node])[0]) for node in nodes)
-            found = next((node for node, at in entries if self._has_answered(at, since_ns)), "")
+            found = next((node for node, at in entries if self.has_answered(at, since_ns)), "")
             self.keep_calling(() if found else nodes, since_ns)
             return found
 
@@ -235,7 +267,7 @@ class Conditions:
         node = called_node(last) if last else ""
         return [node] if node in present else present
 
-    def _has_answered(self, node: str, since_ns: int) -> bool:
+    def has_answered(self, node: str, since_ns: int) -> bool:
         """Only a read counts, because a follower may pass on writes before it has caught up."""
         answers = self._seen.answers(since_ns)
         calls = (call for call in answers if call.start >= since_ns and called_node(call) == node)
@@ -244,8 +276,8 @@ class Conditions:
     async def _is_back(self, node: str, since_ns: int) -> bool:
         context = self._context
         if self.followers_serve:
-            return self._has_answered(node, since_ns)
-        if self._has_answered(node, since_ns):
+            return self.has_answered(node, since_ns)
+        if self.has_answered(node, since_ns):
             return True
         if isinstance(context.target, HasLeader):
             with only_asking([node]):
@@ -263,7 +295,7 @@ class Conditions:
 
         await until(is_over, USUAL_S)
 
-    async def flood(self, present: Sequence[str]) -> int:
+    async def flood(self, present: Sequence[str], least: int = MANY_WRITES) -> int:
         """Writes until a server has made a new file, such as a snapshot or a part of its log.
 
         Returns the number of writes.
@@ -277,23 +309,14 @@ class Conditions:
         async def is_enough() -> bool:
             nonlocal writes, is_new
             writes = len([*self._seen.acknowledged(present, since_ns)])
-            if writes >= MANY_WRITES:
+            if writes >= least:
                 is_new = is_new or bool(await self._files(folders) - before)
             if not self.can_be_quiet:
                 context.burst(self._writers(present, since_ns)[0], 2, 16)
-            return (is_new and writes >= MANY_WRITES) or writes >= MOST_WRITES or self._is_stopped()
+            return (is_new and writes >= least) or writes >= MOST_WRITES or self._is_stopped()
 
-        async def keep_writing() -> None:
-            while self._calls and self.can_be_quiet:
-                write = self._calls.write(self._writers(present, 0)[0], overwrites=True)
-                await asyncio.sleep(MOMENT_S)
-                await asyncio.wait([write], timeout=LOOK_S)
-
-        writers = [asyncio.create_task(keep_writing()) for _ in range(FLOOD_WRITERS)]
-        try:
+        async with self.writing(present, FLOOD_WRITERS):
             await until(is_enough, FLOOD_S, POLL_S)
-        finally:
-            await cancel_all(writers)
         return writes
 
     async def _files(self, folders: Sequence[Path]) -> set[tuple[Path, int]]:

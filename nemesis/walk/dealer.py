@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 from random import Random
 from typing import Any, TypeVar
 
+from harness.core.checklist import FAILED_IN
 from harness.nemesis.walk import ways
 from harness.nemesis.walk.steps import (
     Step,
@@ -21,6 +22,8 @@ TIME_SHARE = 0.08
 SLOW_FAILOVER_S = 2.5
 """With a slower failover, most episodes spare the servers their time-outs. They reset connections,
 let each election end, and have no stars. Tails are short, because calls pile up in an election."""
+PATIENCE, LEAST_PATIENCE_S = 2.5, 1.0
+"""A hop waits this many times as long as slow majorities have taken, but at least this time."""
 REFUSALS = 2
 """A walk leaves out a way or an action that has had no effect this often, and never one."""
 
@@ -51,10 +54,19 @@ class Dealer:
         return self.failover_s > SLOW_FAILOVER_S
 
     @property
-    def untried_stops(self) -> list[str]:
-        """Kills come first, because a missing sync would hide what they show."""
-        allowed = (way for way in (ways.KILL, ways.POWER) if way in self.allowed)
-        return [way for way in allowed if not self.walker.tries[way]]
+    def hop_limit_ms(self) -> int:
+        waits_s = sorted(self.walker.waits_s) or [0]
+        slow_s = max(self.failover_s, waits_s[len(waits_s) * 9 // 10])
+        return round(1000 * max(LEAST_PATIENCE_S, PATIENCE * slow_s))
+
+    def has_failed_in(self, row: str) -> bool:
+        """Whether a power loss in an episode for this row has preceded a failure in the suite."""
+        return bool(self.walker.context.seen.points.visits[FAILED_IN + row])
+
+    def crash_way(self) -> str:
+        """Kills and power losses take turns. Empty if the walk has neither."""
+        wanted = self.deal("crashes", (ways.KILL, ways.POWER))
+        return next(iter(self.usable([wanted, ways.KILL])), "")
 
     def chance(self, share: float) -> bool:
         return self.rng.random() < share
@@ -80,7 +92,9 @@ class Dealer:
         return False
 
     def usable(self, wanted: Sequence[str]) -> list[str]:
-        return [way for way in wanted if way in self.allowed and self.works(way)]
+        avoided = ways.POWER if self.has_failed_in(self.walker.episode) else ""
+        allowed = (way for way in wanted if way in self.allowed and way != avoided)
+        return [*filter(self.works, allowed)]
 
     def one_of(self, share: float, wanted: Sequence[str], actions: Sequence[str] = ()) -> str:
         """With this chance, one of the wanted ways that are possible, or one of the actions."""

@@ -1,20 +1,26 @@
-"""Draws the steps of a walk. An episode is a row of hops, after which the cluster heals."""
+"""Draws the steps of a walk. An episode aims at one row of the checklist, and then heals."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator, Mapping
+from functools import partial
 
+from harness.core import checklist as rows
 from harness.core.operators import MEMBERS
 from harness.nemesis.admin.rejoin import member_operator
 from harness.nemesis.selectors import majority
 from harness.nemesis.walk import ways
-from harness.nemesis.walk.dealer import RARELY, Dealer
+from harness.nemesis.walk.agenda import Agenda
+from harness.nemesis.walk.dealer import RARELY, SOMETIMES, Dealer
 from harness.nemesis.walk.ingredients import (
+    Extra,
     draw_extras,
     draw_ingredients,
 )
+from harness.nemesis.walk.returns import Returns
 from harness.nemesis.walk.steps import (
     Add,
+    Compact,
     EmptyDisk,
     FailedTransfer,
     Flood,
@@ -32,6 +38,8 @@ TRIPLES = 1, 1, 2, 3
 """The numbers of triples in an episode."""
 LAST_WRITES = 6
 """The number of writes that are under way when all nodes stop."""
+CLOSING_SHARE = 0.2
+"""A slow walk takes each node away again only if this share of its time is enough."""
 CHANGE_HOP_MS = 3000
 """The longest hop during a change of the members, which has its own time limit."""
 
@@ -42,28 +50,72 @@ class Episodes:
     def __init__(self, dealer: Dealer) -> None:
         self.dealer, self.walker = dealer, dealer.walker
         self._triples = Triples(dealer, dealer.walker)
+        self._agenda = Agenda(self.walker.context.seen.points.visits)
+        self._until_ns = 0
+        returns = Returns(dealer, dealer.walker)
+        self._episodes: Mapping[str, Callable[[], Iterator[Step]]] = {
+            rows.HOP: self._hops,
+            rows.FORMER_LEADER: partial(self._hops, "repair"),
+            rows.DISK_ERROR: partial(self._hops, "disk errors"),
+            rows.TWO_CRASHES: self._two_crashes,
+            rows.ALL_KILLED: partial(self._restart_all, ways.KILL),
+            rows.ALL_LOSE_POWER: partial(self._restart_all, ways.POWER),
+            rows.MEMBERS: self._change_members,
+            rows.AFTER_MEMBERS: self._restart_after_change,
+            rows.TRANSFER: self._transfer,
+            rows.RETURN: returns.plain,
+            rows.CUT_CATCH_UP: returns.cut_catch_up,
+            rows.IN_CATCH_UP: returns.crash_in_catch_up,
+            rows.IN_WRITE: returns.crash_in_write,
+            rows.IN_LOAD: returns.crash_under_load,
+            rows.IN_RECOVERY: returns.crash_in_recovery,
+            rows.IN_COMPACTION: returns.crash_in_action,
+            rows.AFTER_REQUEST: returns.restart_after_request,
+        }
 
     def steps(self, until_ns: int) -> Iterator[Step]:
-        dealer = self.dealer
+        """Even after its time, a walk makes some hops, and tries what a suite needs to pass."""
         walker, began_ns = self.walker, self.walker.now()
         yield from self._without_each()
-        dealer.failover_s = max(walker.waits_s, default=0)
-        until_ns -= min(walker.now() - began_ns, (until_ns - began_ns) // 8)
-        yield from self._episode(1, until_ns)
-        yield from self._restart_all(ways.KILL)
-        if ways.POWER in dealer.allowed and walker.now() < until_ns:
-            yield from self._episode(1, until_ns)
-            yield from self._restart_all(ways.POWER)
-        while walker.now() < until_ns:
-            yield from self._on_healed_cluster()
-            yield from self._episode(dealer.deal("triples", TRIPLES), until_ns)
-        yield from self._without_each()
+        self.dealer.failover_s = max(walker.waits_s, default=0)
+        opening_ns = walker.tally.opening_ns = walker.now() - began_ns
+        has_closing = not self.dealer.is_slow or opening_ns < CLOSING_SHARE * (until_ns - began_ns)
+        closing_ns = min(opening_ns, (until_ns - began_ns) // 8) if has_closing else 0
+        self._until_ns = until_ns - closing_ns
+        while walker.now() < self._until_ns:
+            yield from self._episode(self._agenda.due(self._possible()))
+        for row in *rows.needed_rows(self._possible()), rows.HOP:
+            is_done = self._agenda.turns[row] or row in walker.tally.reached
+            if row in self._episodes and not is_done:
+                yield from self._episode(row)
+        if has_closing:
+            yield from self._without_each()
+
+    def _possible(self) -> list[str]:
+        dealer, walker = self.dealer, self.walker
+        usable = frozenset(filter(dealer.works, dealer.allowed))
+        possible = rows.allowed_rows(usable if walker.gates.exist else usable - {ways.HOLD})
+        if ways.KILL in usable:  # Without points, the node crashes at the end of its catch-up.
+            possible.append(rows.IN_CATCH_UP)
+        if ways.EMPTY in usable:
+            possible.append(rows.MEMBERS)
+        left_out = [*filter(dealer.has_failed_in, (rows.ALL_LOSE_POWER, rows.TWO_CRASHES))]
+        if not walker.spared:  # No node can miss a write.
+            left_out += rows.RETURN, rows.CUT_CATCH_UP, rows.IN_CATCH_UP, rows.AFTER_REQUEST
+        return [row for row in possible if row not in left_out]
+
+    def _episode(self, row: str) -> Iterator[Step]:
+        walker, began_ns = self.walker, self.walker.now()
+        walker.episode, self._triples.has_stalled = row, False
+        yield from self._episodes[row]()
+        if not walker.is_healed:
+            yield Heal()
+        self._agenda.add(row, walker.now() - began_ns)
+        if self._triples.has_stalled and self.dealer.has_time_for(Without):
+            yield from self._without_each()
 
     def _restart_all(self, way: str) -> Iterator[Step]:
-        walker = self.walker
-        if way in self.dealer.allowed:
-            yield Stop(nodes=walker.places_of(walker.order), way=way, writes=LAST_WRITES)
-            yield Heal()
+        yield Stop(nodes=self.walker.places_of(self.walker.order), way=way, writes=LAST_WRITES)
 
     def _without_each(self) -> Iterator[Step]:
         """The leader comes last, so that there is only one election."""
@@ -72,43 +124,68 @@ class Episodes:
             if node not in walker.tally.needed:
                 yield Without(nodes=(walker.order.index(node),), way=walker.usual_way)
 
-    def _episode(self, triples: int, until_ns: int) -> Iterator[Step]:
-        dealer = self.dealer
+    def _hops(self, first: Extra | None = None) -> Iterator[Step]:
+        """Some triples. The first one gets the extra ``first``."""
+        dealer, until_ns = self.dealer, self._until_ns
         extras, flooded_ns = draw_extras(dealer), dealer.spent_ns[Flood]
-        self._triples.has_stalled = False
+        triples = 1 if first else dealer.deal("triples", TRIPLES)
+        if first:
+            extras = (extras - {"bridges"}) | {first}
         while triples and not (self._triples.has_stalled or self._triples.is_late(until_ns)):
             using = draw_ingredients(dealer, extras)
             yield from self._triples.steps(using, until_ns)
-            extras -= {"disk errors", "bridges"}  # They need whole hops.
+            extras -= {"disk errors", "bridges", "repair"}  # They need whole hops.
             triples -= not using.repairs  # The repaired node may lead now, and is tested next.
         yield Heal(floods=dealer.spent_ns[Flood] > flooded_ns and dealer.has_time_for(Flood))
-        if self._triples.has_stalled and dealer.has_time_for(Without):
-            yield from self._without_each()
 
-    def _on_healed_cluster(self) -> Iterator[Step]:
-        """Perhaps moves the leader, or replaces a member or its disk."""
+    def _two_crashes(self) -> Iterator[Step]:
+        return self._triples.two_crashes(draw_ingredients(self.dealer, ()))
+
+    def _transfer(self) -> Iterator[Step]:
+        dealer, walker = self.dealer, self.walker
+        follower = (dealer.rng.randrange(1, len(walker.order)),)
+        if not dealer.spent_ns[FailedTransfer] and walker.usual_way:
+            yield FailedTransfer(nodes=follower, way=walker.usual_way)
+        yield Transfer(nodes=follower)
+
+    def _change_members(self) -> Iterator[Step]:
+        """Replaces a member or its disk. Hops mostly interrupt the change."""
         dealer = self.dealer
         walker, nodes = self.walker, (dealer.rng.randrange(len(self.walker.order)),)
-        usable = dealer.usable([*ways.CHANGES, ways.EMPTY, ways.TRANSFER])
-        way = min(usable, key=walker.tries.__getitem__, default="")
-        has_time = dealer.has_time_for(Remove, Add, EmptyDisk, Transfer, FailedTransfer)
-        if dealer.untried_stops or not (way and has_time):
-            return
-        if way == ways.TRANSFER:
-            follower = (dealer.rng.randrange(1, len(walker.order)),)
-            if not dealer.spent_ns[FailedTransfer] and walker.usual_way:
-                yield FailedTransfer(nodes=follower, way=walker.usual_way)
-            yield Transfer(nodes=nodes)
-        elif way == ways.EMPTY:
+        way = min(dealer.usable([*ways.CHANGES, ways.EMPTY]), key=walker.tries.__getitem__)
+        if way == ways.EMPTY:
             yield EmptyDisk(nodes=nodes)
         else:
             yield self._removal(nodes, way)
-            yield Add(hops=self._during_change()) if walker.removal else Heal()
+            if walker.removal:
+                yield Add(hops=self._during_change())
+
+    def _restart_after_change(self) -> Iterator[Step]:
+        """All nodes restart after a removal, and one after the addition.
+
+        If they keep their data, a majority is removed. It must not serve on its own.
+        """
+        dealer, walker = self.dealer, self.walker
+        way, count = dealer.deal("changes", dealer.usable(ways.CHANGES)), len(walker.order)
+        is_majority = way == ways.REMOVE and bool(walker.usual_way and walker.leader)
+        removed = tuple(dealer.rng.sample(range(1, count), majority(count) if is_majority else 1))
+        yield Remove(nodes=removed, way=way, in_turn=is_majority)
+        if not walker.removal:
+            return
+        if dealer.one_of(SOMETIMES, [ways.COMPACT]):
+            yield Compact(nodes=walker.places_of(walker.majority))
+        members, limit_ms = walker.places_of(walker.majority), dealer.hop_limit_ms
+        if is_majority:
+            yield Stop(nodes=removed, way=dealer.crash_way())
+            yield Hop(nodes=removed, way=walker.usual_way, tail=1, limit_ms=limit_ms)
+        yield Stop(nodes=members, way=dealer.crash_way())
+        yield Add()
+        yield Stop(nodes=(dealer.rng.randrange(count),), way=dealer.crash_way())
 
     def _removal(self, nodes: tuple[int, ...], way: str) -> Remove:
         """Each second time, two followers are to leave, and then form a majority of their own."""
         hops, count = self._during_change(), len(self.walker.order)
-        if not (hops and way == ways.REMOVE and self.walker.tries[way] % 2 == 0):
+        if not (hops and way == ways.REMOVE and self._agenda.turns[rows.MEMBERS] % 2 == 0):
             return Remove(nodes=nodes, way=way, hops=hops)
         rivals = self.dealer.rng.sample(range(1, count), majority(count))
         hop = Hop(nodes=tuple(sorted(rivals)), way=self.walker.usual_way, tail=1)

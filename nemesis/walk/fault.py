@@ -25,7 +25,6 @@ from harness.nemesis.network.ports import used_ports
 from harness.nemesis.walk.dealer import REFUSALS, Dealer
 from harness.nemesis.walk.episodes import Episodes
 from harness.nemesis.walk.old_steps import BRIDGE, Translation, read_old_steps
-from harness.nemesis.walk.snapshot_advice import snapshot_advice
 from harness.nemesis.walk.steps import Heal, Step, read_steps, stored_steps
 from harness.nemesis.walk.walker import Walker
 from harness.nemesis.walk.ways import EMPTY, NEED_DISKS, PORT, STALL, WAYS
@@ -74,7 +73,7 @@ class WalkFault:
     async def inject_parts(self, context: FaultContext, parts: Parts, duration_s: float) -> None:
         began_ns = context.seen.now()
         order = [node for node in self.order if node in context.cluster.nodes]
-        walker = self._walker = Walker(context, parts, order, self.ways, duration_s)
+        walker = self._walker = Walker(context, parts, order, self._usable_ways(context), self.seed)
         ports, _ = await asyncio.gather(self._ports(context), walker.begin())
         for step in self._steps(walker, ports, began_ns + round(duration_s * SECOND)):
             if walker.is_over:
@@ -85,10 +84,7 @@ class WalkFault:
         elif not walker.is_healed:
             await self._take(walker, Heal())
         walker.tally.duration_ns = walker.now() - began_ns
-        if walker.most_missed and context.seen.sets_pace:
-            homes = [*map(context.cluster.home, order)]
-            advice = await asyncio.to_thread(snapshot_advice, homes, walker.most_missed)
-            walker.note_once("snapshots", advice)
+        walker.note_once("snapshots", walker.snapshots.advice())
         if walker.obstacle and not parts.is_stopped():
             parts.note(f"The walk ends, because {walker.obstacle}.")
             parts.end_load()
@@ -103,13 +99,18 @@ class WalkFault:
     def _steps(self, walker: Walker, ports: list[int], until_ns: int) -> Iterable[Step]:
         if self.steps is not None:
             return Translation(walker).steps(self._old) if self._old else self._given
-        services = walker.context.services
-        has_disks = not any(one.trusted and {*one.nodes} & {*self.order} for one in services)
-        ways = [way for way in self.ways if has_disks or way not in (*NEED_DISKS, EMPTY)]
-        if STALL in ways and not isinstance(disks_of(walker.context), CountsPoints):
-            ways.remove(STALL)
+        ways = self._usable_ways(walker.context)
         dealer = Dealer(Random(self.seed), walker, ways, ports, self._spent_ns)
         return Episodes(dealer).steps(until_ns)
+
+    def _usable_ways(self, context: FaultContext) -> list[str]:
+        has_disks = not any(
+            one.trusted and {*one.nodes} & {*self.order} for one in context.services
+        )
+        ways = [way for way in self.ways if has_disks or way not in (*NEED_DISKS, EMPTY)]
+        if STALL in ways and not isinstance(disks_of(context), CountsPoints):
+            ways.remove(STALL)
+        return ways
 
     async def _take(self, walker: Walker, step: Step) -> None:
         if max(step.nodes, default=0) >= len(walker.order) or not step.is_possible(walker):
@@ -119,7 +120,8 @@ class WalkFault:
         self._situations[step.situation(walker)] += 1
         began_ns = walker.now()
         async with walker.scene(number):
-            await step.take(walker)
+            if taken := await step.take(walker):
+                self._taken[-1] = taken.but(number=number)
         self._spent_ns[type(step)] += walker.now() - began_ns
 
     async def prove(self, context: FaultContext) -> Proof:  # noqa: ARG002

@@ -8,14 +8,13 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Literal, get_args
+from typing import Literal
 
 from harness.core.operators import operator_of
 from harness.nemesis.selectors import majority
 from harness.nemesis.walk import ways
 from harness.nemesis.walk.dealer import HARDLY, OFTEN, RARELY, SOMETIMES, Dealer
 from harness.nemesis.walk.steps import (
-    Hop,
     Stop,
 )
 
@@ -24,21 +23,20 @@ RESTARTS_SHARE = 0.5
 STOPS = ways.STOP, ways.KILL, ways.KILL, *[ways.POWER] * 5
 """A power loss shows most of what the others show."""
 
-EndsAfter = Literal["", "opening", "election", "write", "serving", "crash", "sync"]
+EndsAfter = Literal["", "opening", "election", "write", "serving", "crash"]
 ENDINGS: Mapping[EndsAfter, tuple[int, int]] = {
-    "": (6, 2),
+    "": (4, 2),
     "opening": (1, 0),
     "election": (4, 3),
     "write": (1, 2),
     "serving": (3, 0),
     "crash": (0, 3),
-    "sync": (0, 2),
 }
 """The cards for a triple's first hop, without restarts and with them."""
-Extra = Literal["restarts", "pauses", "bridges", "floods", "disk errors", "load"]
-EXTRAS: Sequence[Extra] = "bridges", "floods", "bridges", "floods", "pauses", "disk errors", "load"
+Extra = Literal["restarts", "pauses", "bridges", "floods", "disk errors", "load", "repair"]
+EXTRAS: Sequence[Extra] = "bridges", "floods", "bridges", "floods", "pauses", "load"
 """These undo what other ingredients build up, so most episodes have at most one, and restarts."""
-BLANKS = 6
+BLANKS = 5
 """The number of further cards, for episodes without an extra."""
 
 
@@ -73,16 +71,12 @@ class Ingredients:
 
 
 def draw_extras(dealer: Dealer) -> set[Extra]:
-    """Mostly one. A short walk has few episodes, so the first ones are not left to chance."""
-    if not dealer.spent_ns[Hop]:
-        return {"restarts", "floods"}
-    if dealer.untried_stops:
-        return {"restarts", "disk errors"}
+    """Mostly one."""
     card = dealer.deal("extras", [*[None] * BLANKS, *EXTRAS])
     dealt: set[Extra] = {card} if card else set()
     if dealer.uses("restarts", 5, 6):
         dealt.add("restarts")
-    return {*dealt, *(extra for extra in get_args(Extra) if dealer.chance(HARDLY))}
+    return {*dealt, *(extra for extra in dict.fromkeys(EXTRAS) if dealer.chance(HARDLY))}
 
 
 def draw_ingredients(dealer: Dealer, extras: Collection[Extra]) -> Ingredients:
@@ -97,10 +91,10 @@ def draw_ingredients(dealer: Dealer, extras: Collection[Extra]) -> Ingredients:
     stop = _stop_way(dealer) if "restarts" in extras else ""
     fails_disks = "disk errors" in extras and not {*ways.DISK_ERRORS}.isdisjoint(dealer.allowed)
     has_bridges = "bridges" in extras and bool(walker.usual_way) and not is_slow
-    ends_after = "" if fails_disks or has_bridges else _ending_kind(dealer, stop)
-    is_whole = not (ends_after or fails_disks or has_bridges)
-    is_plain = is_whole and not is_slow
-    repairs = (is_plain or (is_whole and has_spares)) and uses("repairs", 1, 2)
+    repairs = "repair" in extras
+    is_fixed = fails_disks or has_bridges or repairs
+    ends_after = "" if is_fixed else _ending_kind(dealer, stop)
+    is_plain = not (ends_after or fails_disks or has_bridges or is_slow)
     compares_logs = repairs or (is_plain and not stop)  # A flood would outgrow the tail.
     awaits_answers = ends_after == "serving"
     pauses = "pauses" in extras or (awaits_answers and uses("pauses", 4, 5))
@@ -114,7 +108,7 @@ def draw_ingredients(dealer: Dealer, extras: Collection[Extra]) -> Ingredients:
         has_late_messages=walker.gates.exist and (awaits_answers or uses("late", 1, 3)),
         has_bridges=has_bridges,
         pauses_leader=bool(dealer.one_of(pauses and not is_slow, [ways.PAUSE])),
-        floods=not compares_logs and ("floods" in extras or not (walker.most_missed or is_slow)),
+        floods=not compares_logs and "floods" in extras,
         overwrites=uses("overwrites", 1, 2),
         is_busy="load" in extras,
         stop=stop or dealer.one_of(HARDLY, [ways.PAUSE]),
@@ -131,17 +125,12 @@ def _ending_kind(dealer: Dealer, stop: str) -> EndsAfter:
     kind = dealer.deal(f"endings {bool(stop)}", cards)
     if kind == "crash":
         return kind if stop != ways.STOP and ways.STALL in dealer.allowed else ""
-    if kind == "sync":
-        is_possible = {ways.KILL, ways.POWER, ways.STALL} <= {*dealer.allowed}
-        return kind if is_possible and not dealer.untried_stops else _ending_kind(dealer, stop)
     if not walker.gates.exist or (dealer.is_slow and not dealer.chance(RARELY)):
         return ""
     return "opening" if kind == "election" and not walker.context.led else kind
 
 
 def _stop_way(dealer: Dealer) -> str:
-    if dealer.untried_stops:
-        return dealer.untried_stops[0]
     if dealer.walker.waking_ns + dealer.spent_ns[Stop] > RESTARTS_SHARE * dealer.spent_ns.total():
         return ""
     return dealer.one_of(1, [dealer.deal("stops", STOPS)]) or dealer.one_of(1, STOPS)

@@ -18,6 +18,8 @@ from harness.nemesis.network.shapes import Cut, across, between
 from harness.nemesis.walk.ways import HOLD, RESET
 
 CLOSED, OPEN = GateOrder(is_open=False), GateOrder(is_open=True)
+LOSING = GateOrder(False, 0, "lost")
+"""Closes a gate, and resets the connections whose messages wait there."""
 FIRST_PACKET_S = 1.0
 """How long the first separation in each way waits for a packet that proves its effect."""
 ANSWER_NS = 60 * MILLISECOND
@@ -91,7 +93,7 @@ class OneSidedLink:
             if self.link not in waiting:
                 return {}
             if back in waiting:
-                await self.gates.order({back: GateOrder(False, 0, "lost")})
+                await self.gates.order({back: LOSING})
                 await asyncio.sleep(RECONNECT_S)
             waiting = {self.link: waiting[self.link]}
         if self.link in waiting:

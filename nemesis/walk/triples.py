@@ -40,8 +40,6 @@ FEWEST_HOPS = 4
 """A walk makes these even if its time is over."""
 CANDIDATES = 30
 """The next majority is the best of this number of random ones."""
-PATIENCE, LEAST_PATIENCE_S = 2.5, 1.0
-"""A hop waits this many times as long as slow majorities have taken, but at least this time."""
 SHORT_TAILS, LONG_TAILS = (0, 0, 1, 1, 3), (3, 6, 6, 6, 10, 20)
 """Only a triple's first hop gets a long one. Otherwise all logs grow alike, and are compacted."""
 FEW_ROUNDS, MORE_ROUNDS = (0, 0, 1, 2), (2, 4, 4, 4, 6)
@@ -92,13 +90,11 @@ class Triples:
 
     def steps(self, using: Ingredients, until_ns: int) -> Iterator[Step]:
         walker = self.walker
-        if using.ends_after == "sync":
-            yield from self._two_crashes(using)
-            return
         if walker.is_healed and (using.stop or using.floods):  # Both matter more if a node lags.
             yield self.hop(using, self._next_majority(using, "keeps", ""), Outline("keeps"))
         followers = [node for node in walker.majority if node != walker.leader]
-        laggard, earlier = self.dealer.rng.choice(followers) * using.has_laggard, walker.majority
+        laggard = self.dealer.rng.choice(followers) if using.has_laggard else ""
+        earlier = walker.majority
         deposed = walker.leader if using.repairs else ""
         for turn, outline in enumerate(self.outlines(using)):
             if self.is_late(until_ns) or (self.has_stalled and walker.tally.hops >= FEWEST_HOPS):
@@ -117,7 +113,7 @@ class Triples:
             yield self.hop(using, nodes, outline)
             self.has_stalled |= not (outline.crashes or outline.ending or walker.is_serving)
 
-    def _two_crashes(self, using: Ingredients) -> Iterator[Step]:
+    def two_crashes(self, using: Ingredients) -> Iterator[Step]:
         """A follower recovers from a kill, and loses its power before it has a new reason to sync.
 
         An election would be such a reason, so the leader is paused during the restart.
@@ -175,7 +171,7 @@ class Triples:
         """Those of the first two hops. Often two new leaders in a row leave unfinished work."""
         dealer = self.dealer
         rng = dealer.rng
-        if after in ("", "crash", "sync"):
+        if after in ("", "crash"):
             return None, None
         if after == "serving":
             return Ending(after, rng.choice((1, 1, 1, 2))), None
@@ -227,7 +223,7 @@ class Triples:
         walker, chance = self.walker, dealer.chance
         place = (walker.order.index(self._shared(nodes)),)
         if using.floods and not walker.is_healed and chance(OFTEN) and dealer.has_time_for(Flood):
-            yield Flood()
+            yield Flood(writes=walker.snapshots.flood_writes)
         acts = using.action and dealer.works(using.action)
         if acts and chance(SOMETIMES) and dealer.has_time_for(Compact, Act):
             is_own = using.action != ways.COMPACT
@@ -288,8 +284,6 @@ class Triples:
             late = tuple(Late(*link) for link in links)
         else:
             late = tuple(self._late(*link) for link in links if chance(OFTEN))
-        waits_s = sorted(walker.waits_s) or [0]
-        slow_s = max(dealer.failover_s, waits_s[len(waits_s) * 9 // 10])
         writes = rng.choice((1, 1, 1, 1, 5) if using.ends_after else (0, 1, 1, 1, 5))
         return Hop(
             nodes=places,
@@ -303,7 +297,7 @@ class Triples:
             crash=self._crash(using.stop, nodes) if outline.crashes else None,
             overwrites=using.overwrites,
             is_busy=using.is_busy,
-            limit_ms=round(1000 * max(LEAST_PATIENCE_S, PATIENCE * slow_s)),
+            limit_ms=dealer.hop_limit_ms,
         )
 
     def _tail(self, lengths: Sequence[int]) -> int:

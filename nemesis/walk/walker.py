@@ -6,9 +6,12 @@ import asyncio
 from collections import Counter, defaultdict
 from collections.abc import AsyncIterator, Collection, Iterable, Sequence
 from contextlib import asynccontextmanager
+from random import Random
+from statistics import median_high
 from typing import NamedTuple
 
-from harness.core import walks
+from harness.core import checklist as rows
+from harness.core import points, walks
 from harness.core.cluster import SeesConnections
 from harness.core.nemeses.names import parse_fault
 from harness.core.protocols import Fault, FaultContext, Parts
@@ -16,15 +19,20 @@ from harness.core.units import SECOND
 from harness.core.values import Value
 from harness.nemesis.admin.membership import MembersFault
 from harness.nemesis.network.ports import AtPort
+from harness.nemesis.network.shapes import between
+from harness.nemesis.selectors import majority
 from harness.nemesis.walk.absence import Absence
 from harness.nemesis.walk.conditions import MOMENT_S, Conditions
+from harness.nemesis.walk.evidence import Evidence
 from harness.nemesis.walk.links import OPEN, Gates, Separation
-from harness.nemesis.walk.ways import CUT, HOLD, KILL, PAUSE, WAYS
+from harness.nemesis.walk.snapshots import Snapshots
+from harness.nemesis.walk.traps import Traps
+from harness.nemesis.walk.ways import CUT, HOLD, KILL, PAUSE, POWER, STALL, WAYS
 
 OPERATOR_S = 3.0
 """How long a step repeats a request that the system refuses."""
-FIRST_WAIT_S, FIRST_WAIT_SHARE = 12.0, 0.25
-"""A walk waits this time or this share of its duration for a failover of unknown length."""
+CATCH_UP_PATIENCE = 2
+"""A step waits this many times as long as a usual catch-up, but at least for a second."""
 
 
 class Part(NamedTuple):
@@ -56,8 +64,9 @@ class Walker:
         removal: the change that has removed a member, until this is added again.
         spared: the nodes without which a healed cluster has served.
         healed_ns, waking_ns: when the cluster last healed, and how long all restarts have taken.
-        most_missed: the most writes that a node has missed in a flood.
-        waits_s: how long each majority took to serve.
+        far_behind: the nodes that have missed a flood or a compaction.
+        episode: the row of the checklist at which the current steps aim.
+        waits_s, catch_ups_ns: how long each majority took to serve, and each node to return.
         tries, failures: for each means, how often it was used, and why it had no effect.
         obstacle: why the walk cannot continue. The checks after the load judge it.
     """
@@ -68,14 +77,14 @@ class Walker:
         parts: Parts,
         order: Sequence[str],
         ways: Collection[str],
-        duration_s: float,
+        seed: int,
     ) -> None:
         self.context, self.parts, self.now = context, parts, context.seen.now
         self.conditions = Conditions(context, parts.is_stopped)
         self.gates = Gates(context, are_allowed=HOLD in ways)
         self.usual_way = HOLD if self.gates.exist else CUT if CUT in ways else ""
         self.order, self.majority = [*order], [*order]
-        self.leader = self.failing = self.emptied = self.obstacle = ""
+        self.leader = self.failing = self.emptied = self.obstacle = self.episode = ""
         self.is_healed = self.is_serving = True
         self.stopped: dict[str, Part] = {}
         self.removal: tuple[MembersFault, Part] | None = None
@@ -83,10 +92,16 @@ class Walker:
         self.waits_s: list[float] = []
         self.tries: Counter[str] = Counter()
         self.failures = defaultdict[str, list[str]](list)
-        patience_s = min(parts.recovery_s, max(FIRST_WAIT_S, FIRST_WAIT_SHARE * duration_s))
-        self.tally = walks.Tally(patience_ns=round(patience_s * SECOND))
+        self.tally = walks.Tally(patience_ns=round(parts.recovery_s * SECOND))
+        self.evidence = Evidence(self.tally.reached)
+        self.traps = Traps(context, Random(seed), self.tally.crash_points)
+        self.sees_points = STALL in ways
+        logged = order if context.seen.sets_pace else ()
+        self.snapshots = Snapshots([*map(context.cluster.home, logged)])
+        self.far_behind: set[str] = set()
+        self.catch_ups_ns: list[int] = []
         self.story: list[walks.Scene] = []
-        self.healed_ns = self.waking_ns = self.most_missed = 0
+        self.healed_ns = self.waking_ns = 0
         self._separation: Part | None = None
         self._proven: set[str] = set()
         self._noted: set[str] = set()
@@ -98,6 +113,30 @@ class Walker:
 
     def places_of(self, nodes: Iterable[str]) -> tuple[int, ...]:
         return tuple(sorted(map(self.order.index, nodes)))
+
+    def others(self, node: str) -> list[str]:
+        return [other for other in self.order if other != node]
+
+    def is_down_alone(self, node: str) -> bool:
+        return [*self.stopped] == [node] and self.stopped[node].means != PAUSE
+
+    def is_only_absent(self, node: str) -> bool:
+        """Whether this node is stopped or cut off, and all others are present."""
+        absent = {*self.stopped, *({*self.order} - {*self.majority})}
+        return absent == {node} and not self.removal
+
+    def catch_up_of(self, node: str) -> str:
+        """The activity of a node that returns now, for the names of its points."""
+        if node == self.leader or node in self.evidence.with_tail:
+            return points.FORMER_LEADER
+        return points.LONG_CATCH_UP if node in self.far_behind else points.SHORT_CATCH_UP
+
+    @property
+    def catch_up_ns(self) -> int:
+        """How long a step waits for a catch-up. Until one is measured, a failover stands for it."""
+        usual_ns = median_high(self.catch_ups_ns or [self.tally.failover_ns])
+        longest_ns = min(self.tally.patience_ns, CATCH_UP_PATIENCE * self.tally.failover_ns)
+        return max(SECOND, min(CATCH_UP_PATIENCE * usual_ns, longest_ns or usual_ns))
 
     @property
     def writer(self) -> str:
@@ -115,6 +154,17 @@ class Walker:
         if isinstance(network := self.context.cluster.network, SeesConnections) and self.usual_way:
             await network.is_direct(self.gates.links)  # A cut may end the connections that show it.
         await self._put_leader_first()
+        self.snapshots.was_sent()  # Some nodes get a snapshot when they first join.
+
+    def note_write(self, present: Collection[str], led: str) -> None:
+        """Notes that these nodes have taken a write alone. ``led`` was the leader before."""
+        absent = [node for node in self.order if node not in present]
+        self.tally.needed = [node for node in self.tally.needed if node in present]
+        self.evidence.note_write(present, absent)
+        if led in absent:
+            self.evidence.note(rows.FAILOVER)
+        if not self.conditions.followers_serve and len(present) == majority(len(self.order)):
+            self.evidence.confirm(present, only=rows.RETURN)  # The write has needed each of them.
 
     # -- the story -------------------------------------------------------------------------------
 
@@ -153,6 +203,8 @@ class Walker:
         """Begins a fault. None if it could not be injected."""
         like = parse_fault(WAYS[way].like).family
         data: dict[str, Value] = {walks.LIKE: like, walks.STEP: self._number}
+        if way == POWER and self.episode:
+            self.tally.power_losses.append((self.now(), self.episode))
         record = await self.parts.begin(fault, data, limit_s)
         part, self._fault = Part(record.id, means or way), record.id
         if record.began_ns is not None:
@@ -171,11 +223,13 @@ class Walker:
             self.failures[part.means].append(record.error or record.took_effect.words)
         return record.took_effect.holds
 
-    async def once(self, fault: Fault, way: str, words: str, means: str = "") -> None:
-        """Begins and ends a fault, and tells ``words`` if it has taken effect."""
+    async def once(self, fault: Fault, way: str, words: str, means: str = "") -> bool:
+        """Begins and ends a fault. If it has taken effect, tells ``words`` and returns True."""
+        has_effect = False
         if part := await self.inject(fault, way, means):
             has_effect, reasons = await self.undo(part), self.failures[part.means]
             self.say(words if has_effect else f"The step had no effect: {reasons[-1]}.")
+        return has_effect
 
     async def stop(self, nodes: Sequence[str], way: str) -> None:
         """Pauses or ends servers, until :meth:`wake` gets one of them."""
@@ -187,6 +241,8 @@ class Walker:
             self.is_serving &= {*nodes}.isdisjoint(self.majority)
             if way != PAUSE and self.failing in nodes:
                 self.failing = ""
+            for node in nodes if way != PAUSE else ():
+                self.evidence.note_end(node, lost_power=way == POWER)
 
     async def wake(self, nodes: Collection[str]) -> None:
         """Resumes or restarts these servers, and those that were stopped together with them.
@@ -200,17 +256,17 @@ class Walker:
         began_ns = self.now()
         for part in parts:
             if part.means != PAUSE:
-                await self._end_absence(part)
+                await self.end_absence(part)
         for node in restarted:
             await self.conditions.listen(node)
         for part in parts:
             if part.means == PAUSE:  # A paused node does not see how long a restart takes.
-                await self._end_absence(part)
+                await self.end_absence(part)
         self.waking_ns += self.now() - began_ns
         self.conditions.read(node for node in self.order if node not in self.stopped)
         await asyncio.sleep(MOMENT_S)
 
-    async def _end_absence(self, part: Part) -> None:
+    async def end_absence(self, part: Part) -> None:
         woken = [node for node in self.stopped if self.stopped[node] == part]
         self.conditions.read(woken if part.means == PAUSE else ())
         await self.undo(part)
@@ -255,6 +311,20 @@ class Walker:
             await self.undo(last)
         self.majority, self.is_healed, self.is_serving = [*nodes], False, False
 
+    async def leave_out(self, node: str, way: str, *, is_thorough: bool = False) -> None:
+        """Connects all nodes except one. A node that is down needs no separation."""
+        others = self.others(node)
+        way = "" if node in self.stopped else way
+        async with self.separating(others, way, is_thorough=is_thorough):
+            await self.gates.order(dict.fromkeys(between(others, others), OPEN))
+
+    async def let_in(self) -> None:
+        """Ends the separation, but leaves the gates as they are."""
+        last, self._separation = self._separation, None
+        if last:
+            await self.undo(last)
+        self.majority = [*self.order]
+
     async def reconnect(self) -> None:
         """Starts all servers and opens all links, without waiting for the nodes."""
         async with self.separating(self.order, ""):
@@ -268,6 +338,7 @@ class Walker:
         if self.failing:  # Its memory may hide what its disk has lost.
             await self.wake([self.failing])
             await self.stop([self.failing], KILL)
+        self.evidence.forget_changes()
         await self.reconnect()
         if self.removal:
             (fault, part), self.removal = self.removal, None
@@ -283,11 +354,15 @@ class Walker:
                 f"{exited} exited at each start" if exited else "the nodes did not serve in time"
             )
             self.say(f"Then {self.obstacle}.")
+            self.evidence.confirm(self.order)  # The checks judge what the nodes have shown.
             return
         await self._put_leader_first()
         readable = [self.leader] if self.leader and not conditions.followers_serve else self.order
         conditions.read_interrupted(readable, self.healed_ns)
-        await conditions.read_copies(readable, self.healed_ns)
+        if self.snapshots.was_sent() and self.far_behind:
+            self.evidence.note(rows.SNAPSHOT, min(self.far_behind))
+        self.far_behind.clear()
+        self.evidence.confirm(await conditions.look_at(readable, self.healed_ns))
         self.is_healed, self.is_serving, self.healed_ns = True, True, self.now()
 
     async def _put_leader_first(self) -> None:

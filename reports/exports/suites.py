@@ -16,6 +16,7 @@ from harness.core.nemeses.names import fault_name
 from harness.core.results.outcome import ACCEPTED, RunOutcome
 from harness.core.walks import SITUATION
 from harness.reports import findings
+from harness.reports.exports import checklist
 from harness.reports.exports.annotations import fenced, inline
 from harness.reports.exports.junit import add_case, document
 from harness.reports.model import ISSUE_FILE
@@ -141,7 +142,19 @@ def is_failure(failure: Failure) -> bool:
 
 def why_inconclusive(suite: Suite) -> str:
     """The reason why a suite that has chosen its runs is inconclusive."""
-    return "too few runs had a verdict" if suite.combinations else "no run has ended"
+    why = checklist.shortfall(suite) or "too few runs had a verdict"
+    parts = why if suite.combinations else "no run has ended", checklist.budget_advice(suite)
+    return ". ".join(filter(None, parts))
+
+
+def has_violation(suite: Suite) -> bool:
+    """Whether the suite is broken. It is then never called inconclusive."""
+    return any(failure.word == RunOutcome.BROKEN.word for failure in suite.failures)
+
+
+def checklist_remarks(suite: Suite) -> list[str]:
+    """The sentences that follow the rows of the checklist."""
+    return [*filter(None, (checklist.copies_words(suite), checklist.left_out(suite)))]
 
 
 def coverage(suite: Suite) -> dict[str, str]:
@@ -269,7 +282,12 @@ def to_markdown(suite: Suite, out: Path) -> str:
     rows += [f"- Covered {name}: {inline(text)}" for name, text in coverage(suite).items()]
     if suite.covered:
         rows += [f"- Not tested: {inline(it)}" for it in suite.covered.hints]
+    rows += [f"- {inline(words)}" for words in checklist_remarks(suite)]
     rows += [""] if rows else []
+    if lines := checklist.lines(suite):
+        rows += ["| | checklist | count |", "|---|---|--:|"]
+        rows += [f"| {one.mark} | {inline(one.words)} | {count(one.count)} |" for one in lines]
+        rows.append("")
     rows += ["| system | workload | faults | | runs |", "|---|---|---|---|---|"]
     for made in suite.combinations:
         spec = named(made.spec)
@@ -321,11 +339,20 @@ def to_junit(suite: Suite, failing: Collection[str], out: Path) -> str:
         ET.SubElement(cases[broken], "system-out").text = words_of(it)
     if suite.covered:
         whole = add_case(root, "harness.suite", "most runs have a verdict", 0.0)
-        if not suite.is_conclusive:
+        if not (suite.is_conclusive or has_violation(suite)):
             why = why_inconclusive(suite)
             ET.SubElement(whole, "error", type=RunOutcome.INCONCLUSIVE.word, message=why)
-    if suite.absent:
-        ET.SubElement(root, "system-out").text = "\n".join([*absent(suite), ""])
+    # Otherwise the reached rows, and so the names of the test cases, would depend on the seed.
+    for line in checklist.lines(suite) if suite.checklist.allowed else ():
+        case = add_case(root, "harness.checklist", line.id, 0.0)
+        if not line.count:
+            tag = "error" if line.is_lacking and not has_violation(suite) else "skipped"
+            ET.SubElement(
+                case, tag, type=RunOutcome.INCONCLUSIVE.word, message=line.waived or "not reached"
+            )
+        ET.SubElement(case, "system-out").text = f"{line.words}: {count(line.count)}"
+    if remarks := [*absent(suite), *checklist_remarks(suite)]:
+        ET.SubElement(root, "system-out").text = "\n".join([*remarks, ""])
     return document(root, _seconds(suite))
 
 
@@ -386,6 +413,7 @@ def to_data(suite: Suite, exit_code: int) -> dict[str, object]:
         ],
         "absent": [one.id for one in suite.absent],
         "covered": asdict(suite.covered) if suite.covered else None,
+        "checklist": checklist.to_data(suite),
         "points": {
             kind: {"visited": hit.found, "discovered": hit.tried}
             for kind, hit in suite.points.items()

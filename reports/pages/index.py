@@ -11,7 +11,7 @@ from urllib.parse import quote
 
 from harness.core.results.outcome import ACCEPTED, RunOutcome
 from harness.core.run import Listed
-from harness.reports.exports import suites
+from harness.reports.exports import checklist, suites
 from harness.reports.pages.html import page
 from harness.reports.words import count, counted
 from harness.suite_results.campaign import Failure, Suite
@@ -87,6 +87,7 @@ def render(index: Index, base: Path, *, live: bool = False) -> str:
         live=live,
         suites=suites,
         suite=suite,
+        checklist=checklist.lines(suite) if suite else (),
         sections={"Findings": [*filter(suites.is_failure, every)], "Without a verdict": unclear},
         broken=BROKEN,
         suite_running=index.suite_running,

@@ -12,7 +12,7 @@ from harness.core.results.causes import Cause
 from harness.core.results.outcome import RunOutcome
 from harness.core.verdict import ExitCode
 from harness.reports import findings
-from harness.reports.exports import suites
+from harness.reports.exports import checklist, suites
 from harness.reports.screen import HEIGHT, height, title_line, wrapped
 from harness.reports.textline import WIDTH
 from harness.reports.words import (
@@ -31,6 +31,7 @@ from harness.sql.published_bugs import published_bug
 from harness.sql.variety import WITHOUT
 from harness.suite_results.campaign import Combination, Failure, Suite
 
+MOST_ROWS = 32
 LISTED = 5
 """The maximum number of combinations that each list of gaps has."""
 
@@ -63,7 +64,7 @@ class Summary:
     def lines(self) -> list[str]:
         """What was tested, then each failure once, and last the verdict with the next step."""
         end = ["", *self._verdict()]
-        before = *self._gaps(), *self._coverage()
+        before = *self._gaps(), *self._coverage(), *self._checklist()
         if self._violations:  # Accepted findings must not take their room.
             return [*before, *self._accepted(), *self._failures(HEIGHT - _rows(end)), *end]
         return [*before, *self._failures(HEIGHT - _rows(end)), *self._accepted(), *end]
@@ -114,6 +115,19 @@ class Summary:
             yield from ("", "Not tested:")
             for hint in self._hints:
                 yield from self._wrapped(f"  {hint}", 4)
+
+    def _checklist(self) -> Iterator[str]:
+        lines, remarks = checklist.lines(self.suite), suites.checklist_remarks(self.suite)
+        if lines or remarks:
+            yield from ("", "Checklist:")
+        width = max((len(count(line.count)) for line in lines), default=0)
+        for line in lines[:MOST_ROWS]:
+            words = f"  {line.mark} {count(line.count):>{width}}  {line.words}"
+            yield from self._wrapped(words, width + 6)
+        if lines[MOST_ROWS:]:
+            yield f"  The report has {counted(len(lines) - MOST_ROWS, 'more row')}."
+        for remark in remarks:
+            yield from self._wrapped(f"  {remark}")
 
     @property
     def _hints(self) -> list[str]:
@@ -178,7 +192,7 @@ class Summary:
         numbers = {"finding": len(self._violations), "accepted finding": len(suite.accepted)}
         found = ", ".join(counted(number, noun) for noun, number in numbers.items() if number)
         yield from self._wrapped(f"{words}. {found}." if found else words)
-        if suite.covered and not suite.is_conclusive:
+        if suite.covered and not (suite.is_conclusive or self._violations):
             why = suites.why_inconclusive(suite)
             yield from self._wrapped(f"  The suite is inconclusive, because {why}.")
         if self.obstacle:
@@ -192,7 +206,8 @@ class Summary:
     def _next_step(self) -> Iterator[tuple[str, str]]:
         """A command for the worst failure, or else a larger budget."""
         failures = self._violations or [*filter(suites.is_failure, self.suite.failures)]
-        if self.next_budget_s and not (failures or self.obstacle):
+        has_advice = self.obstacle or checklist.shortfall(self.suite)
+        if self.next_budget_s and not (failures or has_advice):
             yield (
                 "Next: Test more",
                 f"raise --budget to {budget_words(self.next_budget_s)} for more",

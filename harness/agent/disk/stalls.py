@@ -82,14 +82,19 @@ class PointStalls(Stalls):
         self._slow_syncs = 0
 
     def aim(
-        self, activity: str, points: Collection[str] | None, *, slow_syncs: bool = False
+        self,
+        activity: str,
+        points: Collection[str] | None,
+        *,
+        slow_syncs: bool = False,
+        spared: Collection[str] = (),
     ) -> tuple[str | None, dict[str, int]]:
         """See :meth:`harness.core.cluster.disks.AimsAtPoints.aim`."""
         reached, self._reached = self._reached, Counter()
         if activity != self._activity:
             self._slow_syncs = SLOW_SYNCS if slow_syncs else 0
         self._activity, self._only = activity, points
-        return self.arm(1, ()), dict(reached)
+        return self.arm(1, frozenset(spared)), dict(reached)
 
     def sync_delay_ns(self) -> int:
         """Counts a sync that begins now, and returns how much longer it takes."""

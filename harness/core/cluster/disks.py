@@ -101,7 +101,7 @@ class CountsPoints(StallsDisks, Protocol):
 
 
 class Aim(NamedTuple):
-    """Where a server stalls: at ``points``, or at any point if that is None.
+    """Where a server stalls: at ``points``, or at any point except ``spared`` if that is None.
 
     ``activity`` is what the server does from now on. It becomes a part of the points' names.
     With ``slow_syncs``, a sync that the server does not wait for outlasts the activity.
@@ -110,6 +110,7 @@ class Aim(NamedTuple):
     activity: str
     points: Sequence[str] | None = ()
     slow_syncs: bool = False
+    spared: Sequence[str] = ()
 
 
 @runtime_checkable

@@ -6,12 +6,14 @@ A new connection for each call would be slow, and is itself a write in some syst
 from __future__ import annotations
 
 import asyncio
+from bisect import bisect_left
 from collections import defaultdict
-from collections.abc import Awaitable, Callable, Iterator, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Iterator, Sequence
 from contextlib import AsyncExitStack
 from dataclasses import dataclass, field
 from functools import partial
 from itertools import takewhile
+from operator import itemgetter
 
 from harness.analysis.service import called_node
 from harness.core.history.steps import changed_keys, only_reads, read_of
@@ -21,7 +23,8 @@ from harness.engine.clients.worker import Worker
 
 MOST_CLIENTS = 32
 """How many of these clients a node has at most. Each makes one call at a time."""
-MOST_READS = 24
+LATEST_READS, OTHER_READS, OLD_READS = 12, 12, 4
+"""A look at a node reads the latest keys, some others of its period, and some from before."""
 POLL_S = 0.05
 DRAWS = 20
 """How many calls are drawn from the workload to find a write."""
@@ -35,6 +38,13 @@ def read_after(call: Call, functions: frozenset[str]) -> Call | None:
         return Call(read_by, call.key)
     keys = changed_keys(call)
     return read_of(keys) if keys else None
+
+
+def _some(reads: Iterable[Call]) -> list[Call]:
+    """The first different reads, and a sample of the rest."""
+    different = [*dict.fromkeys(reads)]
+    rest = different[LATEST_READS:]
+    return different[:LATEST_READS] + rest[:: len(rest) // OTHER_READS + 1]
 
 
 def has_free_writes(functions: frozenset[str]) -> bool:
@@ -69,10 +79,13 @@ class SteadyClients:
         return self._start(node, partial(self._write, overwrites))
 
     def read(self, node: str, since_ns: int | None = None) -> asyncio.Future[None]:
-        written = self._written[-1:]
+        reads = [read for _, read in self._written[-1:]]
         if since_ns is not None:
-            written = [write for write in self._written if write[0] >= since_ns] or written
-        return self._start(node, partial(self._read, [read for _, read in written]))
+            first = bisect_left(self._written, since_ns, key=itemgetter(0))
+            older = self._written[:first][:: -(first // OLD_READS + 1)]
+            recent = (read for _, read in reversed(self._written[first:]))
+            reads = [*_some(recent), *(read for _, read in older)]
+        return self._start(node, partial(self._read, reads))
 
     def read_interrupted(self, node: str, since_ns: int) -> None:
         journal, entry = self.worker.journal, self.entry(node)
@@ -92,7 +105,7 @@ class SteadyClients:
                 if done.call.function.changes and done.outcome is not Outcome.FAIL
             )
             reads = (read_after(call, self.worker.workload.functions) for call in calls)
-            await self._start(node, partial(self._read, [*filter(None, reads)]))
+            await self._start(node, partial(self._read, _some(filter(None, reads))))
 
         self.tasks.create_task(read_later())
 
@@ -116,8 +129,7 @@ class SteadyClients:
         return self.tasks.create_task(with_client())
 
     async def _read(self, reads: Sequence[Call], send: Send) -> None:
-        different = [*dict.fromkeys(reads)]
-        for read in different[:: len(different) // MOST_READS + 1]:
+        for read in dict.fromkeys(reads):
             done = await send(read)
             if not is_answer(done.outcome, done.error):
                 return

@@ -10,16 +10,17 @@ stricter ``queue`` and ``lock``.
 
 from __future__ import annotations
 
-from collections import defaultdict
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from math import floor, inf
-from statistics import median
+from typing import cast
 
+from harness.core.checklist import ROWS, allowed_rows
 from harness.core.modes import mode_of
 from harness.core.nemeses.names import BUILT_IN, fault_name, parse_fault
 from harness.core.plan import FLAGS, RunSpec
 from harness.core.verdict import ExitCode
+from harness.nemesis.walk.ways import NEED_DISKS
 from harness.privacy.public import public, redactor_for
 from harness.reports.words import budget_words
 from harness.runs.deadline import AFTER_LOAD_S
@@ -31,6 +32,8 @@ from harness.runs.plan.schedule import can_plan
 from harness.runs.plan.workload import filling_share
 from harness.series.choice import swarm
 from harness.series.choice.feedback import Feedback
+from harness.series.choice.pace import Pace
+from harness.series.choice.progress import Progress, due
 from harness.series.choice.rotation import Rotation
 from harness.series.choice.scenarios import (
     ALL,
@@ -39,6 +42,7 @@ from harness.series.choice.scenarios import (
     READS,
     STATES,
     TRANSACTIONS,
+    WALKS,
     Scenario,
     groups_for,
 )
@@ -59,11 +63,6 @@ FULL_CLUSTER_BUDGET_S = 300.0
 USUAL_BUDGET_S, LARGER_BUDGET = 600.0, 3
 """A suite that has left something out advises this budget, or this multiple of its own."""
 SHORTEST_S = 5.0
-OVERHEAD_S = 20.0
-"""What set-up, recovery and final reads take on slow servers. It counts until a run has ended."""
-STRETCH = 8
-LONGEST_STRETCH_S = 70
-"""A scenario that stretches gets a load of this many times the overhead, up to this length."""
 SAFE_PART = 0.9
 """The part of the remaining time that a load may plan, because its last fault extends it."""
 BACKGROUND_RATE = 1 / 8
@@ -88,6 +87,7 @@ class Explorer:
     Attributes:
         usual: the system's default size and level, with all faults that the user allows.
         next_budget_s: the budget that a suite advises for more runs.
+        rows: those of the checklist that its runs can reach. Empty if the system cannot walk.
 
     Raises:
         HarnessError: the options are wrong, or the system cannot run here.
@@ -102,14 +102,30 @@ class Explorer:
         self.next_budget_s = max(USUAL_BUDGET_S, LARGER_BUDGET * budget_s)
         self._scale = min(1.0, budget_s / full_s)
         self._groups = {group.name: group for group in groups_for(space, self._budget_s)}
-        shares = {name: group.share for name, group in self._groups.items()}
-        urgent = [name for name, group in self._groups.items() if group.is_urgent]
-        self._shares = TimeShares(shares, min(budget_s, full_s) if space.walks else 0.0, urgent)
+        self._shares = TimeShares({name: group.weight for name, group in self._groups.items()})
         self._rotation = Rotation(space)
         self._feedback = Feedback(space, accepted.of_system(space.system.spec))
-        self._overheads_s = defaultdict[int, list[float]](list)
+        self._pace = Pace(budget_s)
+        self._has_stuck_walk = False
         usual = self._load(self._adapted(ALL))
         self.usual = _combination(self._with_faults(self._adapted(ALL), usual) or usual)
+        self.rows = self._allowed_rows() if space.walks else []
+        self._progress = Progress(self.rows)
+
+    def _allowed_rows(self) -> list[str]:
+        scenario = self._adapted(WALKS.scenarios[0])
+        faults = "walk:network" if self._is_given_up(scenario) else str(scenario.faults)
+        plan = prepare(replace(self._load(scenario), nemeses=(faults,))).plan
+        ways = frozenset(cast(tuple[str, ...], plan.schedule[0].fault.params["ways"]))
+        is_trusted = any(service.trusted for service in self._space.services)
+        return allowed_rows(ways.difference(NEED_DISKS) if is_trusted else ways)
+
+    @property
+    def needed_budget_s(self) -> float:
+        """A budget for the needed rows. 0 if a walk has had its time, and still gave no verdict."""
+        if self._has_stuck_walk or not self._space.workloads:
+            return 0.0
+        return self._pace.needed_budget_s(self._space.sizes[0], self.spec.recovery_timeout_s)
 
     @property
     def hints(self) -> list[str]:
@@ -121,18 +137,23 @@ class Explorer:
         groups = [*self._groups] if self._space.workloads else []
         turns = self._rotation.turns
         while groups:
-            group = self._shares.due(groups)
+            group = self._due(groups)
             groups.remove(group)
             scenarios = [self._adapted(scenario) for scenario in self._groups[group].scenarios]
             if self._owes_restart():
                 scenarios.insert(0, RESTART_ALL)
             for scenario in sorted(scenarios, key=lambda scenario: turns[scenario.name]):
-                spec = self._spec(scenario, left_s if self._rotation.runs else inf)
+                spec = self._spec(scenario, left_s if any(turns.values()) else inf)
                 if spec:
                     combination = _combination(spec)
                     self._rotation.count(scenario.name, combination.spec)
                     return Choice(group, scenario.name, combination)
         return None
+
+    def _due(self, groups: list[str]) -> str:
+        if not self._space.walks:
+            return self._shares.due(groups)
+        return due([self._groups[name] for name in groups], self._progress).name
 
     def _owes_restart(self) -> bool:
         space = self._space
@@ -142,20 +163,23 @@ class Explorer:
     def begin(self, group: str, spec: RunSpec) -> None:
         """Charges a run to a group. ``spec`` has the run's seed."""
         self._shares.begin(spec.seed, group, spec.time_limit_s)
+        self._progress.running[spec.seed] = group
+        self._feedback.owes_milder_walk &= group != WALKS.name
 
     def learn(self, turn: Turn) -> bool:
         """Learns from a run. Returns False if it only showed that a choice does not fit."""
         spec = turn.spec
         is_wasted = mode_of(spec).restores_disks and turn.exit_code is ExitCode.INADEQUATE
         self._shares.end(spec.seed, turn.wall_s * LONGER_SEARCH if is_wasted else turn.wall_s)
-        if turn.exit_code is not ExitCode.VIOLATION and turn.wall_s > spec.time_limit_s:
-            self._overheads_s[spec.nodes].append(turn.wall_s - spec.time_limit_s)
-        was_slow, was_retired = self._feedback.is_slow, self._feedback.is_retired(spec)
+        self._pace.learn(turn)
+        self._progress.ended[self._progress.running.pop(spec.seed)] += 1
+        self._progress.counts.update(turn.reached)
+        has_verdict = turn.exit_code in (ExitCode.VALID, ExitCode.VIOLATION)
+        self._has_stuck_walk |= turn.group == WALKS.name and not has_verdict
+        was_slow = self._feedback.is_slow
         fits = self._feedback.learn(turn, self.usual.spec)
         if self._feedback.is_slow and not was_slow:
             self._rotation.turns[turn.theme] -= 1  # It is repeated with more time between faults.
-        if mode_of(spec).chooses_steps and self._feedback.is_retired(spec) and not was_retired:
-            self._shares.urge(turn.group)  # Milder steps show whether a failure needs the others.
         return fits
 
     def recall(self, turn: Turn) -> None:
@@ -170,9 +194,11 @@ class Explorer:
         while left_s > 0 and (choice := self.choose(left_s if is_real else inf)):
             spec = replace(choice.combination.spec, seed=seed)
             yield spec
-            wall_s = spec.time_limit_s + self._overhead_s(spec.nodes) if is_real else 0.0
+            wall_s = spec.time_limit_s + self._pace.overhead_s(spec.nodes) if is_real else 0.0
             self.begin(choice.group, spec)
-            self.learn(Turn(choice.group, choice.scenario, spec, ExitCode.VALID, wall_s))
+            reached = {row: ROWS[row].usual for row in self._groups[choice.group].rows}
+            turn = Turn(choice.group, choice.scenario, spec, ExitCode.VALID, wall_s)
+            self.learn(replace(turn, reached=reached))
             left_s, seed = left_s - wall_s, seed + 1
 
     def untested(self, suite: Suite) -> list[str]:
@@ -202,7 +228,8 @@ class Explorer:
         # In a simulation, all faults come at once. Only the swarm can leave some out.
         if scenario.faults == "all" and (space.system.simulated or self._feedback.avoided):
             return replace(scenario, faults=None)
-        if scenario.milder and self._is_given_up(scenario):
+        is_owed = scenario in WALKS.scenarios and self._feedback.owes_milder_walk
+        if scenario.milder and (is_owed or self._is_given_up(scenario)):
             milder = (replace(scenario, faults=faults, milder=()) for faults in scenario.milder)
             turns = self._rotation.turns
             return min(milder, key=lambda one: (self._is_given_up(one), turns[one.name]))
@@ -266,9 +293,8 @@ class Explorer:
         if scenario.mode.tries_many_states:
             length = max(length, LONGER_SEARCH ** self._feedback.thin_searches[nodes])
         seconds = max(self._shortest_s(scenario), round(scenario.seconds * length * self._scale))
-        if scenario.stretches and self._rotation.runs:
-            stretched_s = min(LONGEST_STRETCH_S * self._scale, STRETCH * self._overhead_s(nodes))
-            seconds = max(self._shortest_s(scenario), round(stretched_s * length))
+        if scenario.mode.chooses_steps and not space.system.simulated:
+            seconds = max(seconds, round(self._pace.walk_s(nodes, self._scale)))
         if scenario is STATES and self.spec.is_embedded and not self._rotation.runs:
             seconds = max(seconds, floor(min(FIRST_SEARCH_S, self._budget_s / 2)))
         application = space.system.application
@@ -283,17 +309,13 @@ class Explorer:
 
     def _shortest_s(self, scenario: Scenario) -> float:
         needed_s = max(SHORTEST_S, shortest_load_s(self.spec.nemeses))
+        if scenario.mode.chooses_steps:
+            needed_s = max(needed_s, self._pace.shortest_walk_s)
         return floor(max(needed_s, min(scenario.shortest_s, self._budget_s / 2)))
-
-    def _overhead_s(self, nodes: int) -> float:
-        """How much longer than its load a run takes. An untried size counts as the slowest one."""
-        known = {size: median(seconds) for size, seconds in self._overheads_s.items()}
-        slowest_s = max(known.values(), default=min(OVERHEAD_S, self._budget_s / 4))
-        return known.get(nodes, slowest_s)
 
     def _shortened(self, scenario: Scenario, spec: RunSpec, left_s: float) -> RunSpec | None:
         """Cuts the load so that the run gets its verdict in time. None if too little is left."""
-        longest_s = SAFE_PART * (left_s - self._overhead_s(spec.nodes) - AFTER_LOAD_S)
+        longest_s = SAFE_PART * (left_s - self._pace.overhead_s(spec.nodes) - AFTER_LOAD_S)
         if spec.time_limit_s <= longest_s:
             return spec
         is_enough = longest_s >= _with_filling(self._shortest_s(scenario), scenario, spec)

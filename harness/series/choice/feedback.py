@@ -9,6 +9,7 @@ from math import inf
 from typing import Any
 
 from harness.analysis.walk_remarks import missing_failover, slow_elections
+from harness.core.checklist import FAILED_IN, ROWS
 from harness.core.history.payloads import SMALL
 from harness.core.isolation import ISOLATION_LEVELS
 from harness.core.modes import mode_asked_by, mode_of
@@ -37,13 +38,15 @@ class Feedback:
         avoided: the faults that would show an accepted finding again. Only a search can tell it
             from a new one.
         spares_first_start: whether power losses must spare the first start, for the same reason.
+        owes_milder_walk: whether a walk has just failed after a fault of a disk, which may have
+            hidden other failures.
     """
 
     def __init__(self, space: SearchSpace, accepted: Sequence[Entry] = ()) -> None:
         self.failing_at_once: set[str] = set()
         self.failed_levels: set[str] = set()
         self.thin_searches: Counter[int] = Counter()
-        self.has_failed_with_faults = False
+        self.has_failed_with_faults = self.owes_milder_walk = False
         self._space = space
         self._hints = [*space.hints()]
         self.avoided = {name for entry in accepted for name in entry.avoid if space.chooses_faults}
@@ -115,6 +118,9 @@ class Feedback:
         spec = turn.spec
         is_inconclusive = turn.exit_code is ExitCode.INADEQUATE
         self._learn_disk(turn)
+        for row in (row for row in ROWS if FAILED_IN + row in turn.reached):
+            subject = f"more power losses for “{ROWS[row].words.replace(', ', ' ')}”"
+            self._of_walks[subject] = "a walk failed after one"
         for subject, remark in ("failover", missing_failover), ("more hops", slow_elections):
             if turn.tally and turn.exit_code is ExitCode.VALID:
                 self._of_walks[subject] = self._of_walks.get(subject) or remark(turn.tally)
@@ -142,10 +148,8 @@ class Feedback:
         elif spec.nemeses and not turn.faults and spec.dataset == SMALL:
             self.failing_at_once.add(spec.workload)
         self.has_failed_with_faults |= bool(spec.nemeses) and not mode_of(spec).restores_disks
-        # A walk has few runs, so it cannot wait for three of them to show the same failure.
-        if self._space.walks and mode_of(spec).chooses_steps and any(map(needs_files, turn.faults)):
-            reason = "one failed after a fault of a disk, so later walks have milder steps"
-            self._retirement.reasons.setdefault(faults_of(spec), reason)
+        if mode_of(spec).chooses_steps and any(map(needs_files, turn.faults)):
+            self.owes_milder_walk = True
 
     def _learn_syncs(self, turn: Turn) -> None:
         """One run may have met a rare missing sync, and further ones may find others."""

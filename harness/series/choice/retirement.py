@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import defaultdict, deque
 
+from harness.core.checklist import FAILED_IN
 from harness.core.modes import mode_of
 from harness.core.nemeses.names import fault_name
 from harness.core.plan import RunSpec
@@ -33,6 +34,7 @@ class Retirement:
 
     def __init__(self) -> None:
         self.reasons: dict[str, str] = {}
+        self._avoided: set[str] = set()
         self._latest = defaultdict[str, deque[Turn]](lambda: deque(maxlen=ENOUGH))
 
     def learn(self, turn: Turn) -> None:
@@ -43,6 +45,11 @@ class Retirement:
         codes = {one.exit_code for one in latest}
         if {*turn.spec.nemeses} <= {"upgrade"}:
             return
+        # Later walks avoid the power loss that has preceded a failure, so they may get further.
+        if avoided := {name for name in turn.reached if name.startswith(FAILED_IN)} - self._avoided:
+            self._avoided |= avoided
+            if len(self._avoided) < ENOUGH:
+                latest.clear()
         accepted = sum(one.is_accepted for one in [*latest][-ENOUGH_ACCEPTED:])
         if accepted == ENOUGH_ACCEPTED and not mode_of(turn.spec).restores_disks:
             self.reasons.setdefault(choice, f"{accepted} runs in a row had only accepted findings")

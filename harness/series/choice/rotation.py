@@ -74,16 +74,16 @@ class Rotation:
         """A scenario gets one of the workloads that it wants in two of three turns.
 
         A walk gets transactions last. They often run at the leader, and hide a node's own copy.
-        Its second turn has registers, because only these are overwritten and deleted.
+        Lists and registers alternate, because only registers are overwritten and deleted.
         """
         wants = scenario.wants
         if wants == LOSSES and not {*wants} & {*workloads}:
             wants = READS  # The final reads of registers still show more losses than a watch.
-        turn = self.turns[scenario.name] + (1 if scenario.mode.chooses_steps else 0)
+        turn = self.turns[scenario.name]
         wanted = [name for name in workloads if name in wants and turn % 3 < 2]
         if scenario.mode.chooses_steps:
-            is_other_turn = not wanted and turn % 6 == 2
-            wanted = [name for name in workloads if name in READS] if is_other_turn else wanted
+            wants = READS if turn % 2 and {*READS} & {*workloads} else wants
+            wanted = [name for name in workloads if name in wants and turn % 6 != 4]
             wanted = [name for name in wanted if name in PLAIN_LOSSES] or wanted
 
         def use(name: str) -> tuple[float, float, bool]:

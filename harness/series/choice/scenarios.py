@@ -1,16 +1,14 @@
-"""The table from which a suite chooses: kinds of runs, and their shares of the time.
+"""The table from which a suite chooses: kinds of runs, and their weights.
 
 ``all`` gives each fault one turn. Most real bugs need one fault many times, and a frequent bug ends
 a run before a rare one shows. So most scenarios repeat a few faults that belong together.
-
-The shares are fixed. A choice by new points, log lines and answers finds no more of the simulated
-Raft's seeded bugs, and finds some later, because a short suite has too few runs to learn from.
 """
 
 from __future__ import annotations
 
 from dataclasses import dataclass, replace
 
+from harness.core import checklist
 from harness.core.history.payloads import LARGE, SMALL
 from harness.core.modes import Mode, mode_asked_by
 from harness.core.transactions import CLOSED_PREDICATE, TRANSACTION_MODELS
@@ -44,8 +42,6 @@ class Scenario:
         shortest_s: the time that a verdict needs. If it is set, the scenario gets a shorter run
             when the budget has no room for a whole one.
         milder: these faults take turns when ``faults`` are no longer chosen.
-        stretches: whether the speed of the servers replaces ``seconds`` after the suite's first
-            run. Slow servers get longer runs, and fast ones get more workloads.
         counts_like: the run counts copies if a run with this fault would, so that its findings get
             a cause.
     """
@@ -60,7 +56,6 @@ class Scenario:
     lengths: tuple[int, ...] = (1, 1, 1, 2, 1, 4)
     shortest_s: float = 0.0
     milder: tuple[str, ...] = ()
-    stretches: bool = False
     counts_like: str = ""
 
     @property
@@ -75,19 +70,22 @@ class Scenario:
 
 @dataclass(frozen=True, slots=True)
 class Group:
-    """Scenarios that take turns within one share of the time.
+    """Scenarios that take turns.
 
     Attributes:
-        share: it counts in proportion to the shares of the other groups that have a possible run.
+        weight: its share of a cluster's runs, or of another system's time. It counts in proportion
+            to the weights of the other groups that have a possible run.
         least_budget_s: a suite with a smaller budget leaves the group out.
-        is_urgent: whether it follows the first run, however small its share is.
+        is_urgent: whether it gets one early run, however low its weight is.
+        rows: those of the checklist that its runs aim at.
     """
 
     name: str
-    share: float
+    weight: float
     scenarios: tuple[Scenario, ...]
     least_budget_s: float = 0.0
     is_urgent: bool = False
+    rows: tuple[str, ...] = ()
 
 
 ALL = Scenario("all", 20, LOSSES, shortest_s=15)
@@ -121,19 +119,17 @@ _WALK = Scenario(
     LOSSES,
     rate=100.0,
     datasets=(SMALL, SMALL, SMALL, LARGE),
-    shortest_s=25,
+    shortest_s=20,
     milder=("walk:servers", "walk:disks"),
-    stretches=True,
 )
 """Large data is rare, because its filling takes time from the hops."""
 _NETWORK_WALK = replace(
     _WALK,
     faults="walk:network",
-    seconds=40,
+    seconds=30,
     nodes=5,
     datasets=(SMALL,),
     milder=(),
-    stretches=False,
     counts_like="disk:io-error",
 )
 _SMALL_NETWORK_WALK = replace(_NETWORK_WALK, nodes=3)
@@ -161,19 +157,21 @@ _CLUSTER_SCENARIOS = (
     _SWARM,
 )
 
+_OF_HOPS = checklist.HOP, checklist.FORMER_LEADER
+WALKS = Group("walk", 6, (_WALK,), rows=(*checklist.ROWS,))
 CLUSTER = (
-    Group("walk", 33, (_WALK,)),
-    Group("copies", 1, (_COPIES,), least_budget_s=120, is_urgent=True),
-    Group("small network walk", 19, (_SMALL_NETWORK_WALK,)),
-    Group("network walk", 17, (_NETWORK_WALK,)),
-    Group("cluster states", 17, (_CLUSTER_STATES,), least_budget_s=120),
-    Group("cluster", 6, _CLUSTER_SCENARIOS),
-    Group("states", 4, (STATES,)),
-    Group("single node", 3, (_POWER, _RESTARTS, _LOST_SYNC, _SLOW_READERS, _IO_ERROR)),
+    Group("copies", 0.5, (_COPIES,), 60, is_urgent=True, rows=(checklist.ALL_LOSE_POWER,)),
+    WALKS,
+    Group("small network walk", 2.8, (_SMALL_NETWORK_WALK,), rows=_OF_HOPS),
+    Group("network walk", 1.8, (_NETWORK_WALK,), rows=_OF_HOPS),
+    Group("cluster states", 0.9, (_CLUSTER_STATES,), least_budget_s=120),
+    Group("cluster", 1.2, _CLUSTER_SCENARIOS),
+    Group("states", 0.4, (STATES,)),
+    Group("single node", 0.5, (_POWER, _RESTARTS, _LOST_SYNC, _SLOW_READERS, _IO_ERROR)),
 )
-"""For a system that can walk. A suite begins with the first group."""
-BESIDE_CLUSTER = 33
-"""The share of a cluster's other services, and that of its isolation levels."""
+"""For a system that can walk. The cheapest way to a needed row comes first."""
+BESIDE_CLUSTER, BRIEFLY = 8, 0.5
+"""The weight of a cluster's other services and of its isolation levels, and that of short runs."""
 
 SCENARIOS = (
     ALL,
@@ -228,12 +226,13 @@ def groups_for(space: SearchSpace, budget_s: float) -> list[Group]:
     has_levels = len(space.levels) > 1
     transactions = len({*space.workloads} & {*TRANSACTION_MODELS}) / len(space.workloads)
     if space.walks:
+        has_predicates = CLOSED_PREDICATE in space.workloads
         groups = [
             *CLUSTER,
             Group("services", BESIDE_CLUSTER if space.services else 0, SERVICE_SCENARIOS),
             Group("transactions", BESIDE_CLUSTER if has_levels else 0, (TRANSACTIONS,)),
-            Group("conflicts", bool(transactions), (_CONFLICTS,), is_urgent=True),
-            Group("phantoms", CLOSED_PREDICATE in space.workloads, (_PHANTOMS,), is_urgent=True),
+            Group("conflicts", BRIEFLY if transactions else 0, (_CONFLICTS,), is_urgent=True),
+            Group("phantoms", BRIEFLY if has_predicates else 0, (_PHANTOMS,), is_urgent=True),
         ]
     else:
         is_simple = space.sizes == [1] and not has_levels
@@ -245,4 +244,4 @@ def groups_for(space: SearchSpace, budget_s: float) -> list[Group]:
         ]
         if space.spec.is_embedded:  # Only a search tests causes, so even a short suite needs one.
             groups.insert(0, groups.pop())
-    return [group for group in groups if group.share and budget_s >= group.least_budget_s]
+    return [group for group in groups if group.weight and budget_s >= group.least_budget_s]

@@ -1,4 +1,4 @@
-"""The rule that shares a suite's time: the group that is furthest behind its share goes next."""
+"""Shares the time of a suite without walks: the group furthest behind its share goes next."""
 
 from __future__ import annotations
 
@@ -7,19 +7,10 @@ from collections.abc import Mapping, Sequence
 
 
 class TimeShares:
-    """Counts the time of each group. A run that has not ended counts with an estimate.
+    """Counts the time of each group. A run that has not ended counts with an estimate."""
 
-    Args:
-        horizon_s: the shares refer to at least this much time. So the large shares come first, and
-            a group whose run has ended early continues before the small shares begin.
-        urgent: these groups follow the first run.
-    """
-
-    def __init__(
-        self, shares: Mapping[str, float], horizon_s: float = 0.0, urgent: Sequence[str] = ()
-    ) -> None:
-        self._shares, self._urgent = shares, [*urgent]
-        self._horizon_s = horizon_s
+    def __init__(self, shares: Mapping[str, float]) -> None:
+        self._shares = shares
         self._used_s = defaultdict[str, float](float)
         self._running: dict[int, tuple[str, float]] = {}
         self._ended_limits_s = 0.0
@@ -27,11 +18,6 @@ class TimeShares:
     def begin(self, seed: int, group: str, time_limit_s: float) -> None:
         """Counts a run that has been chosen."""
         self._running[seed] = group, time_limit_s
-        self._urgent = [other for other in self._urgent if other != group]
-
-    def urge(self, group: str) -> None:
-        """Lets a group go next, after those that are already urgent."""
-        self._urgent.append(group)
 
     def end(self, seed: int, took_s: float) -> None:
         """Replaces the estimate for a run by the time that it took."""
@@ -48,8 +34,6 @@ class TimeShares:
             used_s[group] += pace * time_limit_s
         if not used_s:
             return groups[0]
-        if waiting := [group for group in self._urgent if group in groups]:
-            return waiting[0]
-        whole_s = max(self._horizon_s, sum(used_s[group] for group in groups))
+        whole_s = sum(used_s[group] for group in groups)
         unit_s = whole_s / sum(self._shares[group] for group in groups)
         return max(groups, key=lambda group: self._shares[group] * unit_s - used_s[group])

@@ -9,7 +9,9 @@ import msgspec
 from harness.core.values import Value, freeze, thaw
 from harness.nemesis.walk.steps.base import Step
 from harness.nemesis.walk.steps.bridge import Bridge
+from harness.nemesis.walk.steps.crashes import CrashInAction, CrashInWrites
 from harness.nemesis.walk.steps.failed_transfer import FailedTransfer
+from harness.nemesis.walk.steps.follower import CrashInStart, CutCatchUp, Miss, Return
 from harness.nemesis.walk.steps.hop import Crash, Ending, Hop, Late
 from harness.nemesis.walk.steps.operator import Act, Add, Compact, Remove, Transfer
 from harness.nemesis.walk.steps.servers import EmptyDisk, FailDisk, KillInSync, Stop
@@ -21,6 +23,10 @@ __all__ = [
     "Bridge",
     "Compact",
     "Crash",
+    "CrashInAction",
+    "CrashInStart",
+    "CrashInWrites",
+    "CutCatchUp",
     "EmptyDisk",
     "Ending",
     "FailDisk",
@@ -30,7 +36,9 @@ __all__ = [
     "Hop",
     "KillInSync",
     "Late",
+    "Miss",
     "Remove",
+    "Return",
     "Step",
     "Stop",
     "Transfer",
@@ -55,6 +63,12 @@ _Stored = (
     | Heal
     | Flood
     | Without
+    | Miss
+    | Return
+    | CutCatchUp
+    | CrashInAction
+    | CrashInStart
+    | CrashInWrites
 )
 
 

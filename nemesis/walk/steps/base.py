@@ -39,8 +39,11 @@ class Step(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True, tag_fi
         """The precondition. A walk skips the step if it does not hold."""
         return True
 
-    async def take(self, walker: Walker) -> None:
-        """Acts, waits for the step's condition, and tells what happened."""
+    async def take(self, walker: Walker) -> Self | None:
+        """Acts, waits for the step's condition, and tells what happened.
+
+        A step that has left a choice open returns the step that repeats what it did.
+        """
         raise NotImplementedError
 
     def situation(self, walker: Walker) -> str:

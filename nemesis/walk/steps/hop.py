@@ -5,13 +5,13 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Iterator, Mapping
 from functools import partial
-from typing import Literal, NamedTuple, Self, cast
+from typing import Literal, NamedTuple, Self
 
+from harness.core import checklist as rows
 from harness.core.cluster import Link
-from harness.core.cluster.disks import CountsPoints
 from harness.core.observations import is_acknowledged
+from harness.core.points import NEEDED
 from harness.core.units import MILLISECOND, SECOND
-from harness.nemesis.disk import disks_of
 from harness.nemesis.network.shapes import across, between
 from harness.nemesis.selectors import majority
 from harness.nemesis.walk.conditions import ASK_S, MOMENT_S, WAITING_S
@@ -157,6 +157,7 @@ class _Hopping:
     async def run(self) -> None:
         hop, walker, ending = self._hop, self._walker, self._ending
         walker.tally.hops += 1
+        walker.evidence.forget_changes()
         self._calls.set_quiet(is_quiet=not hop.is_busy)
         self._calls.overwrites = hop.overwrites
         async with walker.separating(self._nodes, hop.way, hop.port):
@@ -187,6 +188,7 @@ class _Hopping:
         if tail and (running := [node for node in leaders if node not in walker.stopped]):
             for node in running:
                 self._calls.write(node, tail)
+            walker.evidence.with_tail.update({walker.leader} & {*running})
             writes = "a write" if tail == 1 else f"{tail} writes"
             walker.say(f"{listed(running)} got {writes} while cut off.")
 
@@ -242,21 +244,19 @@ class _Hopping:
     async def _run_into(self, crash: Crash) -> None:
         """Connects the nodes, and writes until one of them has reached its point."""
         walker, node = self._walker, self._walker.order[crash.node]
-        disks, point = cast(CountsPoints, disks_of(walker.context)), None
-        await disks.pass_points(node, crash.points)
-        await disks.stall(node, 1)
-        try:
+        async with walker.traps.at(node) as trap:
+            await trap.arm(NEEDED, crash.points)
             await self._links.connect(self._outer_links() | self._links.inner, is_stepwise=False)
-            while not (point or walker.is_over) and walker.now() < self._links.until_ns:
+            while not (trap.point or walker.is_over) and walker.now() < self._links.until_ns:
                 self._calls.keep_calling(self._nodes, self._links.began_ns, writes=True)
                 await asyncio.sleep(2 * MOMENT_S)
-                point = await disks.stall(node, 1)
-            until = f" until {node} reached the point “{point}”" if point else ""
+                await trap.look()
+            until = f" until {node} reached the point “{trap.point}”" if trap.point else ""
             walker.say(f"{listed(self._nodes)} met{until}.")
+            if trap.point:
+                walker.evidence.note(rows.IN_ELECTION, node)
             walker.leader = ""
             await walker.stop([node], crash.way)
-        finally:
-            await disks.stall(node, 0)
         walker.leader = await self._calls.leader({*self._nodes} - {node}, ASK_S[:1])
 
     async def _first_answer(self, until_ns: int) -> str:
@@ -272,7 +272,13 @@ class _Hopping:
         if hop.writes and is_bare and walker.emptied in self._nodes:
             walker.emptied = ""
         is_elected = walker.leader not in ("", led)
-        if is_elected or (not walker.leader and waited_ns > WAITING_S * SECOND):
+        if hop.writes and not hop.port:
+            walker.note_write(self._nodes, led)
+            is_next = len(self._last_majority) == len(self._nodes)
+            if is_bare and is_next and {*self._last_majority} != {*self._nodes}:
+                walker.evidence.note(rows.HOP)
+        if is_elected:
+            walker.evidence.note_change(rows.AFTER_ELECTION, self._nodes)
             walker.tally.elections += 1
             walker.tally.elections_ns += waited_ns
         served = ("answered a read", "took a write", "took writes")[min(hop.writes, 2)]
@@ -311,6 +317,8 @@ class _Hopping:
             walker.leader = await ask(senders - {deposed})
             if walker.leader:
                 self._links.one_sided = None
+                if walker.leader != led:
+                    walker.evidence.note_change(rows.AFTER_ELECTION, self._nodes)
                 return True
             await self._links.deliver(waiting)
             if deposed and any(walker.context.seen.answers(self._links.opened_ns)):

@@ -8,6 +8,7 @@ from contextlib import suppress
 from functools import partial
 from typing import Self
 
+from harness.core import checklist as rows
 from harness.core.units import SECOND
 from harness.core.util.tasks import cancel_all
 from harness.nemesis.admin.action import ActionFault
@@ -35,7 +36,9 @@ class Compact(Step, frozen=True, kw_only=True, tag="compact"):
     async def take(self, walker: Walker) -> None:
         nodes = tuple(walker.nodes_at(self.nodes))
         words = f"{listed(nodes)} compacted {'their logs' if nodes[1:] else 'its log'}."
-        await walker.once(SnapshotFault(who="all", order=nodes), COMPACT, words)
+        if await walker.once(SnapshotFault(who="all", order=nodes), COMPACT, words):
+            walker.evidence.note_change(rows.AFTER_COMPACTION, nodes)
+            walker.far_behind |= {*walker.order} - {*walker.majority}
 
 
 class Act(NodeStep, frozen=True, kw_only=True, tag="act"):
@@ -64,7 +67,8 @@ class Transfer(NodeStep, frozen=True, kw_only=True, tag="transfer"):
     async def take(self, walker: Walker) -> None:
         node, leader = self.node(walker), walker.leader
         fault = TransferFault(order=(node, leader), moves=1)
-        await walker.once(fault, TRANSFER, f"{leader} transferred its leadership.")
+        if await walker.once(fault, TRANSFER, f"{leader} transferred its leadership."):
+            walker.evidence.note(rows.TRANSFER)
         walker.leader = await walker.conditions.leader(walker.majority)
 
 
@@ -127,10 +131,11 @@ class Remove(_Change, frozen=True, kw_only=True, tag="remove"):
     """Removes a member of a healed cluster. It stays removed until the cluster heals again.
 
     While the leader is cut off, it is also asked to remove the further ``nodes``. A correct system
-    makes only one change at a time.
+    makes only one change at a time. With ``in_turn``, they are removed one after the other instead.
     """
 
     way: str
+    in_turn: bool = False
 
     def is_possible(self, walker: Walker) -> bool:
         return walker.is_healed and not walker.emptied and bool(self.nodes)
@@ -143,12 +148,18 @@ class Remove(_Change, frozen=True, kw_only=True, tag="remove"):
         if self.hops:
             fault.also = tuple(further) if self.way != REPLACE else ()
             fault.interrupt = partial(self._interrupt, walker, (node, *fault.also))
+        elif self.in_turn and self.way != REPLACE:
+            fault.also = tuple(further)
+        removed = (node,) if self.hops else (node, *fault.also)
         part = await walker.inject(fault, self.way, limit_s=MEMBERS_S)
         walker.is_healed = False
         if part:
             walker.removal = fault, part
-            walker.say(f"{node} {WAYS[self.way].words}.")
-            others = walker.majority = [other for other in walker.order if other != node]
+            for member in removed:
+                walker.say(f"{member} {WAYS[self.way].words}.")
+            walker.evidence.note(rows.MEMBERS)
+            walker.evidence.note_change(rows.AFTER_MEMBERS, walker.order)
+            others = walker.majority = [other for other in walker.order if other not in removed]
             until_ns = walker.now() + walker.tally.patience_ns
             walker.is_serving = bool(await walker.conditions.await_write(others, "", until_ns))
             walker.leader = await walker.conditions.leader(others)
@@ -165,3 +176,4 @@ class Add(_Change, frozen=True, kw_only=True, tag="add"):
         fault, _ = walker.removal
         fault.interrupt = partial(self._interrupt, walker, fault.nodes) if self.hops else None
         await walker.heal()
+        walker.evidence.note_change(rows.AFTER_MEMBERS, walker.order)

@@ -6,6 +6,7 @@ import asyncio
 from collections.abc import Iterator
 from typing import Self
 
+from harness.core import checklist as rows
 from harness.core.cluster import DiskTrouble
 from harness.core.units import SECOND
 from harness.core.util.tasks import cancel_all
@@ -18,6 +19,7 @@ from harness.nemesis.walk.walker import Walker
 from harness.nemesis.walk.ways import EMPTY, KILL, POWER, STALL, STOP, WAYS
 
 MILDER = {POWER: KILL, KILL: STOP}
+_OF_ALL = {KILL: rows.ALL_KILLED, POWER: rows.ALL_LOSE_POWER}
 STALLED_SYNC_NS = 2 * SECOND
 
 
@@ -31,16 +33,25 @@ class Stop(Step, frozen=True, kw_only=True, tag="stop"):
     writes: int = 0
 
     def _running(self, walker: Walker) -> list[str]:
-        removed = walker.removal[0].nodes if walker.removal else ()
+        """A node that will return with an empty disk is down already."""
+        fault = walker.removal[0] if walker.removal else None
+        gone = fault.nodes if fault and fault.how == "replace" else ()
         return [
-            node for node in walker.nodes_at(self.nodes) if node not in (*walker.stopped, *removed)
+            node for node in walker.nodes_at(self.nodes) if node not in (*walker.stopped, *gone)
         ]
 
     def is_possible(self, walker: Walker) -> bool:
         return bool(self._running(walker))
 
     async def take(self, walker: Walker) -> None:
-        writer = walker.writer
+        writer, running = walker.writer, self._running(walker)
+        row = ""
+        is_whole = walker.is_healed and len(running) == len(walker.order)
+        if is_whole and self.writes and self.way in _OF_ALL:
+            walker.conditions.overwrites = False
+            until_ns = walker.now() + walker.tally.patience_ns
+            if await walker.conditions.await_write(running, writer, until_ns):
+                row = _OF_ALL[self.way]
 
         async def write() -> None:
             for _ in range(self.writes):  # One of them is likely to meet the stop.
@@ -50,9 +61,11 @@ class Stop(Step, frozen=True, kw_only=True, tag="stop"):
         writing = asyncio.create_task(write())
         try:
             await asyncio.sleep(MOMENT_S / 4 if self.writes else 0)
-            await walker.stop(self._running(walker), self.way)
+            await walker.stop(running, self.way)
         finally:
             await cancel_all([writing])
+        if row and walker.stopped:
+            walker.evidence.note(row)
 
     def simpler(self) -> Iterator[Self]:
         if self.writes:
@@ -85,9 +98,11 @@ class KillInSync(NodeStep, frozen=True, kw_only=True, tag="kill in sync"):
         await disks.trouble(node, DiskTrouble(slow_ns=STALLED_SYNC_NS))
         try:
             walker.conditions.write(walker.writer)
-            if await until(is_syncing, WAITING_S, MOMENT_S):
+            if has_begun := await until(is_syncing, WAITING_S, MOMENT_S):
                 walker.say(f"{node} began a sync.")
             await walker.stop([node], self.way)
+            if has_begun:
+                walker.evidence.killed_in_sync.add(node)
         finally:
             await disks.trouble(node, DiskTrouble())
 
@@ -105,7 +120,8 @@ class FailDisk(NodeStep, frozen=True, kw_only=True, tag="fail disk"):
         node = self.node(walker)
         fault = DiskError(node=node, way=self.way, calls=walker.conditions, writer=walker.writer)
         walker.failing, walker.is_healed, walker.is_serving = node, False, False
-        await walker.once(fault, self.way, f"{node} {WAYS[self.way].words} for a moment.")
+        if await walker.once(fault, self.way, f"{node} {WAYS[self.way].words} for a moment."):
+            walker.evidence.note(rows.DISK_ERROR, node)
 
 
 class EmptyDisk(NodeStep, frozen=True, kw_only=True, tag="empty disk"):

@@ -6,11 +6,12 @@ import asyncio
 from collections.abc import Iterator
 from typing import Self
 
+from harness.core import checklist as rows
 from harness.core.units import SECOND
-from harness.nemesis.network.shapes import between
-from harness.nemesis.walk.links import OPEN
+from harness.nemesis.walk.conditions import MANY_WRITES
 from harness.nemesis.walk.steps.base import NodeStep, Step
 from harness.nemesis.walk.walker import Walker, listed
+from harness.nemesis.walk.ways import CUT, HOLD
 
 RETRY_SHARE = 1 / 6
 """A majority that has served before gets this share of the time for a recovery at first. Then the
@@ -42,14 +43,17 @@ class Heal(Step, frozen=True, kw_only=True, tag="heal"):
 class Flood(Step, frozen=True, kw_only=True, tag="flood"):
     """Writes so much that the nodes outside the majority may need a snapshot."""
 
+    writes: int = MANY_WRITES
+
     def is_possible(self, walker: Walker) -> bool:
         return walker.is_serving
 
     async def take(self, walker: Walker) -> None:
-        writes = await walker.conditions.flood(walker.majority)
+        writes = await walker.conditions.flood(walker.majority, self.writes)
         if absent := {*walker.order} - {*walker.majority}:
             walker.say(f"{listed(absent)} missed {writes:,} more writes.")
-            walker.most_missed = max(walker.most_missed, writes)
+            walker.snapshots.note_flood(self.writes, writes)
+            walker.far_behind |= absent
         else:
             walker.say(f"The nodes took {writes:,} more writes.")
 
@@ -79,23 +83,43 @@ class Without(NodeStep, frozen=True, kw_only=True, tag="without"):
                 tally.lost, tally.lost_ns, tally.gave_up_ns = node, since_ns, until_ns
                 walker.obstacle = f"the other nodes no longer serve without {node}"
         if has_served:
-            walker.spared.add(node)
+            _spare(walker, node)
         elif not walker.is_over:
             tally.needed = sorted({*tally.needed, node})
 
 
+def _spare(walker: Walker, node: str) -> None:
+    """If the cluster has served without each node, one of these was its leader."""
+    evidence, is_new = walker.evidence, node not in walker.spared
+    walker.spared.add(node)
+    if is_new and walker.spared == {*walker.order} and walker.is_healed:
+        evidence.reached[rows.WITHOUT_EACH] = 1
+        evidence.reached.setdefault(rows.FAILOVER, 1)
+
+
 async def serves_without(walker: Walker, node: str, way: str, limit_s: float) -> bool:
-    """Separates a node from the others, and waits until these take a write."""
-    others = [other for other in walker.order if other != node]
+    """Separates a node from the others, and waits until these take a write.
+
+    Gates let handshakes and keepalives pass, and a system may detect failures only by these. So
+    the firewall takes over from the gates, and the time limit then begins again.
+    """
+    others, led, since_ns = walker.others(node), walker.leader, walker.now()
     walker.conditions.set_quiet(is_quiet=True)
-    async with walker.separating(others, way, is_thorough=node not in walker.spared):
-        await walker.gates.order(dict.fromkeys(between(others, others), OPEN))
-    since_ns = walker.now()
-    until_ns = since_ns + round(limit_s * SECOND)
-    has_served = bool(await walker.conditions.await_write(others, walker.leader, until_ns))
-    waited_s = (walker.now() - since_ns) / SECOND
-    walker.waits_s += [waited_s] * has_served
-    result = "took a write" if has_served else f"took no write within {waited_s:.1f} s"
+    walker.conditions.overwrites = False  # A refused cas is an answer, but no write.
+    held_s = min(limit_s, RETRY_SHARE * walker.parts.recovery_s)
+    turns = [(HOLD, held_s), (CUT, limit_s)] if way == HOLD else [(way, limit_s)]
+    for means, wait_s in turns:
+        await walker.leave_out(node, means, is_thorough=node not in walker.spared)
+        until_ns = walker.now() + round(wait_s * SECOND)
+        has_served = bool(await walker.conditions.await_write(others, led, until_ns))
+        if has_served or walker.is_over:
+            break
+    waited_ns = walker.now() - since_ns
+    if has_served:
+        walker.waits_s.append(waited_ns / SECOND)
+        walker.tally.failover_ns = max(walker.tally.failover_ns, waited_ns)
+        walker.note_write(others, led)
+    result = "took a write" if has_served else f"took no write within {waited_ns / SECOND:.1f} s"
     walker.say(f"{node} was taken away, and the others {result}.")
     return has_served
 

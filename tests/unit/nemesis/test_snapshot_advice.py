@@ -1,7 +1,6 @@
 """Tests the warning of a walk that may have caused no transfer of a snapshot."""
 
 import pytest
-
 from harness.nemesis.walk.snapshot_advice import snapshot_advice
 
 

@@ -1,0 +1,67 @@
+"""The rule that chooses the runs of a cluster: first the needed rows, then the least visited."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+from statistics import fmean
+
+from harness.core.checklist import ROWS
+from harness.series.choice.scenarios import Group
+from harness.suite_results.checklist import Checklist
+
+IN_VAIN = 0.5
+"""A run that reaches nothing counts as this part of a visit, because a row may be out of reach."""
+MOST_TRIES = 3
+"""A needed row gives a group the first place for at most this number of runs."""
+
+
+@dataclass(slots=True)
+class Progress:
+    """What a suite has reached.
+
+    Attributes:
+        allowed: the rows that its runs can reach.
+        ended: the number of finished runs of each group.
+        running: the group of each other run, by its seed.
+    """
+
+    allowed: Sequence[str]
+    counts: Counter[str] = field(default_factory=Counter)
+    ended: Counter[str] = field(default_factory=Counter)
+    running: dict[int, str] = field(default_factory=dict)
+
+    @property
+    def lacking(self) -> list[str]:
+        return Checklist(self.counts, self.allowed).lacking
+
+
+def due(groups: Sequence[Group], progress: Progress) -> Group:
+    """The group of the next run. Among equals it is the first, so the cheapest must come first."""
+    running, ended = Counter(progress.running.values()), progress.ended
+    under_way = {row for group in groups if running[group.name] for row in group.rows}
+    lacking = {*progress.lacking} - under_way
+    decisive = [
+        group
+        for group in groups
+        if lacking.intersection(group.rows)
+        and ended[group.name] < (1 if group.is_urgent else MOST_TRIES)
+    ]
+    untried = (group for group in groups if not (running[group.name] or ended[group.name]))
+    if first := decisive or [group for group in untried if group.is_urgent]:
+        return first[0]
+
+    def fullness(group: Group) -> float:
+        """Half of the next run counts, so that the groups with a low weight begin late."""
+        return (_visits(group, progress) + running[group.name] + 0.5) / group.weight
+
+    return min(groups, key=fullness)
+
+
+def _visits(group: Group, progress: Progress) -> float:
+    """How many usual runs the counts of a group's rows are worth."""
+    runs = progress.ended[group.name]
+    rows = [row for row in group.rows if row in progress.allowed]
+    depths = [min(runs, progress.counts[row] / ROWS[row].usual) for row in rows]
+    return max(IN_VAIN * runs, fmean(depths or [runs]))

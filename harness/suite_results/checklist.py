@@ -1,0 +1,79 @@
+"""How far a suite has got with its checklist, and what each run adds to it."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+
+from harness.core import checklist as rows
+from harness.core.modes import COPY_PROOF, mode_of_run
+from harness.core.results.crash_findings import CRASH_STATES
+from harness.core.run import RunRecord
+from harness.core.walks import Tally, tallies_of
+
+WITH_OVERWRITES = " with overwrites"
+"""After the id of a row, it counts only the runs that overwrite and delete keys."""
+MOSTLY_SHORT = 0.9
+"""If this share of the writes had too few copies, hidden copies cannot be the reason."""
+
+
+@dataclass(frozen=True, slots=True)
+class Checklist:
+    """The counts of a suite's conclusive runs.
+
+    Attributes:
+        allowed: the rows that the runtime, the client and the options allow. Empty unless the suite
+            chooses the runs of a cluster.
+        assertions: how often the servers have satisfied each of their own goals.
+        needed_budget_s: a budget for the needed rows. 0 if more time is not known to help.
+    """
+
+    counts: Mapping[str, int] = field(default_factory=dict)
+    allowed: Sequence[str] = ()
+    assertions: Mapping[str, int] = field(default_factory=dict)
+    needed_budget_s: float = 0.0
+
+    @property
+    def lacking(self) -> list[str]:
+        """The needed rows that no run has reached."""
+        needed = rows.needed_rows(self.allowed)
+        return [row for row in needed if not rows.is_settled(row, self.counts)]
+
+    @property
+    def lacks_copies(self) -> bool:
+        """Whether a cluster that fails over has acknowledged nearly all its writes too early."""
+        counts = Counter(self.counts)
+        is_short = counts[rows.SHORT_WRITES] > MOSTLY_SHORT * counts[rows.COUNTED_WRITES]
+        return bool(self.allowed and is_short and counts[rows.FAILOVER])
+
+
+def counts_of(record: RunRecord, failed_ns: int | None, *, overwrites: bool) -> Counter[str]:
+    """What a run with a verdict has reached. ``failed_ns`` is the time of its first violation."""
+    assert record.plan
+    counts: Counter[str] = Counter()
+    for tally in tallies_of(record.faults):
+        counts.update(_of_walk(tally, failed_ns))
+    for result in record.results if mode_of_run(record) is COPY_PROOF else ():
+        if result.checker == CRASH_STATES and isinstance(tried := result.figures["tried"], int):
+            counts[rows.ALL_LOSE_POWER] += tried
+    if record.unused_disks:
+        counts[rows.NO_FILES] = counts.pop(rows.ALL_LOSE_POWER, 0)
+        counts[rows.ALL_KILLED] += counts[rows.NO_FILES]
+    if overwrites:
+        counts.update({row + WITH_OVERWRITES: counts[row] for row in rows.ROWS})
+    if record.plan.counts_copies and len(record.plan.nodes) > 1 and (copies := record.copies):
+        counts[rows.COUNTED_WRITES] = len(copies.writes)
+        counts[rows.SHORT_WRITES] = len(copies.short)
+        counts[rows.UNSEEN_COPIES] = int(bool(copies.unseen))
+    return +counts
+
+
+def _of_walk(tally: Tally, failed_ns: int | None) -> Counter[str]:
+    counts = Counter(tally.reached)
+    if tally.needed and not tally.lost:
+        counts[rows.NO_FAILOVER] = 1
+        counts[rows.NEEDS_ALL] = int(not tally.failover_ns)
+    if earlier := [row for at_ns, row in tally.power_losses if at_ns <= (failed_ns or 0)]:
+        counts[rows.FAILED_IN + earlier[-1]] = 1
+    return counts

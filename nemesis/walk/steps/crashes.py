@@ -1,0 +1,122 @@
+"""The steps that crash a server in the middle of its work."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Iterator
+from contextlib import suppress
+from typing import Self
+
+from harness.core import checklist as rows
+from harness.core.operators import actions_of
+from harness.core.points import LOAD
+from harness.core.util.tasks import cancel_all
+from harness.nemesis.faults import REFUSED, until
+from harness.nemesis.walk.conditions import MOMENT_S, WAITING_S
+from harness.nemesis.walk.steps.base import NodeStep, Place
+from harness.nemesis.walk.traps import Trap, Where
+from harness.nemesis.walk.walker import OPERATOR_S, Walker
+from harness.nemesis.walk.ways import KILL, POWER, STALL
+
+HEAVY = 8
+"""This number of writers without pauses is a heavy load."""
+WORK_S = 0.6
+"""How long a step waits for its point."""
+
+
+class CrashStep(NodeStep, frozen=True, kw_only=True):
+    """Causes some work, and ends the server at ``point``. If that does not occur, at the end.
+
+    Attributes:
+        point: the taken step has the name of the point that it hit, so a replay hits the same.
+        writers: the number of clients that write without pauses meanwhile.
+    """
+
+    point: Where = ""
+    writers: Place = 0
+
+    @property
+    def ways(self) -> set[str]:
+        return super().ways | (set() if self.point == "" else {STALL})
+
+    async def cause(self, walker: Walker, trap: Trap) -> str:
+        """Arms the trap, and waits. Returns the row that a crash at a point would reach."""
+        raise NotImplementedError
+
+    async def take(self, walker: Walker) -> Self:
+        node = self.node(walker)
+        walker.conditions.set_quiet(is_quiet=True)
+        walker.evidence.forget_changes()
+        async with walker.traps.at(node) as trap:
+            row = await self.cause(walker, trap)
+            if trap.point:
+                walker.say(f"{node} reached the point “{trap.point}”.")
+                walker.evidence.note(row, node)
+            if self.way:
+                await walker.stop([node], self.way)
+                walker.majority = [other for other in walker.majority if other != node]
+        return self.but(point=trap.point) if self.point is None else self
+
+    def simpler(self) -> Iterator[Self]:
+        if self.writers > 1:
+            yield self.but(writers=1)
+        if self.way == POWER:
+            yield self.but(way=KILL)
+        if self.point != "":
+            yield self.but(point="")
+
+
+class CrashInWrites(CrashStep, frozen=True, kw_only=True, tag="crash in writes"):
+    """Crashes a node of a healed cluster while clients write, after at least ``after_ms``."""
+
+    after_ms: Place = 0
+
+    def is_possible(self, walker: Walker) -> bool:
+        return walker.is_healed
+
+    async def take(self, walker: Walker) -> Self:
+        since_ns, node = walker.now(), self.node(walker)
+        async with walker.conditions.writing(walker.order, self.writers):
+            taken = await CrashStep.take(self, walker)
+        if self.writers >= HEAVY and any(walker.context.seen.acknowledged(walker.order, since_ns)):
+            walker.evidence.note(rows.IN_LOAD, node)
+        return taken
+
+    async def cause(self, walker: Walker, trap: Trap) -> str:
+        walker.say(f"{self.writers} clients wrote." if self.writers > 1 else "A client wrote.")
+        await asyncio.sleep(self.after_ms / 1000)
+        if self.point != "":
+            await trap.arm(LOAD, self.point)
+            await until(trap.look, WORK_S, 2 * MOMENT_S)
+        return rows.IN_WRITE
+
+
+class CrashInAction(CrashStep, frozen=True, kw_only=True, tag="crash in action"):
+    """Crashes a node of a healed cluster during an operator's action, such as ``compact``."""
+
+    action: str
+
+    def is_possible(self, walker: Walker) -> bool:
+        context = walker.context
+        return walker.is_healed and self.action in actions_of(context.target, context.cluster)
+
+    async def cause(self, walker: Walker, trap: Trap) -> str:
+        action = actions_of(walker.context.target, walker.context.cluster)[self.action]
+
+        async def act() -> None:
+            with suppress(*REFUSED):
+                await action(trap.node, OPERATOR_S)
+            await asyncio.sleep(WAITING_S / 3)  # The work may continue in the background.
+
+        async def is_over() -> bool:
+            return bool(await trap.look()) or acting.done()
+
+        await trap.arm(f"{self.action}()", self.point)
+        walker.say(f"{self.action}() was called at {trap.node}.")
+        acting = asyncio.create_task(act())
+        try:
+            async with walker.conditions.writing(walker.order, self.writers):
+                await until(is_over, OPERATOR_S, 2 * MOMENT_S)
+        finally:
+            await cancel_all([acting])
+        return rows.IN_COMPACTION

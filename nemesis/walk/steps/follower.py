@@ -1,0 +1,184 @@
+"""The steps in which one node falls behind and returns. They need no election."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Iterator
+from typing import Self
+
+from harness.core import checklist as rows
+from harness.core.cluster.network import GateOrder
+from harness.core.points import RECOVERY
+from harness.core.units import MILLISECOND, SECOND
+from harness.nemesis.faults import until
+from harness.nemesis.network.shapes import across, between
+from harness.nemesis.walk.conditions import MOMENT_S, READ_S
+from harness.nemesis.walk.links import ANSWER_NS, CLOSED, LOSING, OPEN
+from harness.nemesis.walk.steps.base import NodeStep, Place
+from harness.nemesis.walk.steps.crashes import CrashStep
+from harness.nemesis.walk.traps import Trap
+from harness.nemesis.walk.walker import Walker
+from harness.nemesis.walk.ways import HOLD
+
+SETTLE_NS = 50 * MILLISECOND
+"""How long a node may still work on its files after it has answered, or opened its port."""
+UNSEEN_SETTLE_NS = 300 * MILLISECOND
+"""How long a catch-up may take after its first file operation, if followers answer no reads."""
+
+
+class Miss(NodeStep, frozen=True, kw_only=True, tag="miss"):
+    """Lets the other nodes take ``writes`` without a node. If it runs, it is cut off.
+
+    Attributes:
+        unanswered: the node first gets this number of writes. It can pass them on, but hears
+            nothing, so it may repeat them after its return.
+    """
+
+    writes: int = 1
+    overwrites: bool = False
+    unanswered: int = 0
+
+    def is_possible(self, walker: Walker) -> bool:
+        return walker.stopped.keys() <= {self.node(walker)} and not walker.removal
+
+    async def take(self, walker: Walker) -> None:
+        node, calls, led = self.node(walker), walker.conditions, walker.leader
+        others = walker.others(node)
+        calls.set_quiet(is_quiet=True)
+        calls.overwrites = self.overwrites
+        is_asked = self.unanswered and walker.gates.exist and node not in walker.stopped
+        waiting = await self._leave_unanswered(walker, node) if is_asked else []
+        await walker.leave_out(node, self.way)
+        until_ns, written = walker.now() + walker.tally.patience_ns, 0
+        writer = walker.leader
+        while written < self.writes and (
+            writer := await calls.await_write(others, writer, until_ns)
+        ):
+            written += 1
+        walker.is_serving = written == self.writes
+        if led not in others:
+            walker.leader = await calls.leader(others)
+        if written:
+            walker.note_write(others, led)
+        if not all(call.done() for call in waiting):
+            walker.evidence.note_change(rows.AFTER_REQUEST, others)
+        writes = ("no write", "a write", f"{written} writes")[min(written, 2)]
+        walker.say(f"The others took {writes} without {node}.")
+
+    async def _leave_unanswered(self, walker: Walker, node: str) -> list[asyncio.Future[None]]:
+        await walker.gates.order(dict.fromkeys(between(walker.others(node), [node]), CLOSED))
+        calls = walker.conditions.write(node, self.unanswered)
+        await asyncio.sleep(ANSWER_NS / SECOND)
+        walker.say(f"{node} got writes while it could send, but not receive.")
+        return calls
+
+    def simpler(self) -> Iterator[Self]:
+        plain = self.but(unanswered=0), self.but(writes=1), self.but(overwrites=False)
+        return (step for step in plain if step != self)
+
+
+class CutCatchUp(NodeStep, frozen=True, kw_only=True, tag="cut catch-up"):
+    """Lets a node that is behind get a number of ``messages``, and loses the next ones."""
+
+    way: str = HOLD
+    messages: Place = 0
+
+    def is_possible(self, walker: Walker) -> bool:
+        return walker.gates.exist and walker.is_only_absent(self.node(walker))
+
+    async def take(self, walker: Walker) -> None:
+        node, gates, calls = self.node(walker), walker.gates, walker.conditions
+        incoming = between(walker.others(node), [node])
+        await gates.order(dict.fromkeys(across([node], walker.others(node)), LOSING))
+        await walker.wake([node])
+        await walker.let_in()
+        await gates.order(dict.fromkeys({*gates.links} - incoming, OPEN))
+        since_ns, passed = walker.now(), 0
+        until_ns = since_ns + walker.catch_up_ns
+        while walker.now() < until_ns and not walker.is_over:
+            calls.keep_calling([node], since_ns)
+            await asyncio.sleep(2 * MOMENT_S)
+            waiting = [*await gates.look(incoming)]
+            if waiting and passed == self.messages:
+                break
+            if waiting:
+                await gates.order({waiting[passed % len(waiting)]: GateOrder(False, 1)})
+                passed += 1
+        if not calls.has_answered(node, since_ns):
+            walker.evidence.note(rows.CUT_CATCH_UP, node)
+        await gates.order(dict.fromkeys(incoming, LOSING))
+        await walker.leave_out(node, self.way)
+        messages = "1 message" if passed == 1 else f"{passed} messages"
+        walker.say(f"{node} got {messages}, lost the next ones, and was cut off again.")
+
+
+class CrashInStart(CrashStep, frozen=True, kw_only=True, tag="crash in start"):
+    """Starts a server that is down, and crashes it before it hears from the others."""
+
+    def is_possible(self, walker: Walker) -> bool:
+        return walker.is_down_alone(self.node(walker))
+
+    async def cause(self, walker: Walker, trap: Trap) -> str:
+        await trap.arm(RECOVERY, self.point)
+        await _start(walker, trap)
+        await until(trap.look, SETTLE_NS / SECOND, 2 * MOMENT_S)
+        return rows.IN_RECOVERY
+
+
+class Return(CrashStep, frozen=True, kw_only=True, tag="return"):
+    """Lets a node catch up. With a ``way``, it crashes in this.
+
+    Without one, it is read at once, before a snapshot or a later write can repair it.
+    """
+
+    def is_possible(self, walker: Walker) -> bool:
+        return walker.is_only_absent(self.node(walker))
+
+    async def cause(self, walker: Walker, trap: Trap) -> str:
+        node, calls = trap.node, walker.conditions
+        is_restarted = node in walker.stopped
+        if is_restarted:
+            if walker.sees_points:
+                await trap.arm(RECOVERY, "")
+            await _start(walker, trap)
+        if walker.sees_points:
+            await trap.arm(walker.catch_up_of(node), self.point)
+        await walker.let_in()
+        since_ns, links = walker.now(), across([node], walker.others(node))
+        calls.read([node])
+        if not is_restarted:  # Otherwise the held messages would replace the catch-up.
+            await walker.gates.order(dict.fromkeys(links, LOSING))
+        await walker.gates.order(dict.fromkeys(walker.gates.links, OPEN))
+        walker.say(f"{node} returned{' during writes' if self.writers else ''}.")
+        until_ns = since_ns + walker.catch_up_ns
+        async with calls.writing(walker.others(node), self.writers):
+            while not (await trap.look() or walker.is_over) and walker.now() < until_ns:
+                until_ns = min(until_ns, self._end_ns(walker, trap, since_ns))
+                await asyncio.sleep(2 * MOMENT_S)
+        if not self.way:
+            await walker.heal()
+            walker.catch_ups_ns.append(walker.now() - since_ns)
+            await trap.look()
+        return rows.IN_CATCH_UP
+
+    def _end_ns(self, walker: Walker, trap: Trap, since_ns: int) -> int:
+        """When the catch-up will be over, as far as is known now."""
+        calls, unknown_ns = walker.conditions, since_ns + walker.catch_up_ns
+        if not calls.followers_serve:
+            has_begun = trap.passed or not (walker.sees_points and walker.traps.can_aim)
+            return walker.now() + UNSEEN_SETTLE_NS if has_begun else unknown_ns
+        if calls.has_answered(trap.node, since_ns):
+            return walker.now() + (SETTLE_NS if self.way else 0)
+        calls.keep_calling([trap.node], since_ns)
+        return unknown_ns
+
+
+async def _start(walker: Walker, trap: Trap) -> None:
+    """Starts a server behind closed gates, and waits until it listens or stalls."""
+
+    async def is_over() -> bool:
+        return bool(await trap.look()) or await walker.conditions.is_listening(trap.node)
+
+    await walker.gates.order(dict.fromkeys(across([trap.node], walker.others(trap.node)), LOSING))
+    await walker.end_absence(walker.stopped[trap.node])
+    await until(is_over, READ_S, 4 * MOMENT_S)

@@ -1,0 +1,118 @@
+"""Stalls a server before one of its file operations, so that a step can crash it there."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+from dataclasses import dataclass, field
+from random import Random
+from typing import cast
+
+from harness.core.cluster.disks import Aim, AimsAtPoints, CountsPoints
+from harness.core.points import DURING
+from harness.core.protocols import FaultContext
+from harness.nemesis.disk import disks_of
+
+DUE_AT_ONCE = 3, 10, 1000
+"""How many of the least visited points a trap waits for. The first that occurs wins, so only a
+small number reaches the end of a sequence, and only a large one meets rare points."""
+
+Where = str | int | None
+"""The name of a point, the number of points to pass, or None for one of the least visited."""
+
+
+@dataclass(slots=True)
+class Traps:
+    """The traps of one walk.
+
+    Attributes:
+        visits: the walk's crashes at each point that it has seen.
+    """
+
+    context: FaultContext
+    rng: Random
+    visits: dict[str, int]
+
+    @property
+    def can_aim(self) -> bool:
+        """Otherwise the disks only count points."""
+        return isinstance(disks_of(self.context), AimsAtPoints)
+
+    @asynccontextmanager
+    async def at(self, node: str) -> AsyncIterator[Trap]:
+        """A trap that is removed after the block. A stalled server then continues."""
+        trap = Trap(self, node)
+        try:
+            yield trap
+        finally:
+            await trap.remove()
+
+
+@dataclass(slots=True)
+class Trap:
+    """Follows the file operations of one server.
+
+    Attributes:
+        point: where the server has stalled. Empty while it has not.
+        passed: how many points it has reached in its current activity.
+    """
+
+    traps: Traps
+    node: str
+    point: str = ""
+    passed: int = 0
+    _aim: Aim | None = None
+    _due: list[str] = field(default_factory=list)
+
+    @property
+    def _disks(self) -> CountsPoints:
+        return cast(CountsPoints, disks_of(self.traps.context))
+
+    async def arm(self, activity: str, where: Where) -> None:
+        """Waits for a point from now on. With an empty name, it only learns the points."""
+        aim = Aim(activity, None)
+        if isinstance(where, int):
+            await self._disks.pass_points(self.node, where)
+        elif not self.traps.can_aim:
+            return
+        elif where is None:
+            aim = aim._replace(spared=self._visited(activity))
+        else:
+            aim = aim._replace(points=(where,))
+        self._aim = aim
+        await self.look()
+        self.passed = 0
+
+    def _visited(self, activity: str) -> list[str]:
+        """The points whose turn it is not. A point that no run has seen is always due."""
+        known, rng = self.traps.context.seen.points, self.traps.rng
+        points = [point for point in self.traps.visits if point.partition(DURING)[2] == activity]
+        due = {*known.due(points, rng, count=rng.choice(DUE_AT_ONCE))}
+        self._due = [point for point in points if point in due]
+        earlier = (point for point in +known.visits if point.partition(DURING)[2] == activity)
+        return sorted({*points, *earlier} - due)
+
+    async def look(self) -> str:
+        """Returns :attr:`point`."""
+        if self.point or self._aim is None:
+            return self.point
+        if not self.traps.can_aim:
+            self.point = await self._disks.stall(self.node, 1) or ""
+            return self.point
+        point, reached = await cast(AimsAtPoints, self._disks).aim(self.node, self._aim)
+        self.point, self.passed = point or "", self.passed + sum(reached.values())
+        self.traps.context.seen.points.add(reached)
+        for name in reached:
+            self.traps.visits.setdefault(name, 0)
+        return self.point
+
+    async def remove(self) -> None:
+        if self._aim is None:
+            return
+        await self._disks.stall(self.node, 0)
+        known, visits = self.traps.context.seen.points, self.traps.visits
+        if not self.point:
+            known.misses.update(self._due)
+        elif self.traps.can_aim:
+            known.visits[self.point] += 1
+            visits[self.point] = visits.get(self.point, 0) + 1

@@ -1,0 +1,135 @@
+"""The checklist of a suite in words, for all its views."""
+
+from __future__ import annotations
+
+from collections import Counter
+from dataclasses import asdict, dataclass
+
+from harness.core import checklist as rows
+from harness.core.modes import COPY_PROOF, mode_of
+from harness.reports.words import budget_words, clean, count, counted
+from harness.suite_results.campaign import Suite
+from harness.suite_results.checklist import WITH_OVERWRITES
+
+
+@dataclass(frozen=True, slots=True)
+class Line:
+    """A row with its counts. ``waived`` says why the system cannot reach it."""
+
+    id: str
+    situation: str
+    count: int
+    with_overwrites: int | None = None
+    needed: bool = False
+    waived: str = ""
+
+    @property
+    def is_lacking(self) -> bool:
+        return self.needed and not (self.count or self.waived)
+
+    @property
+    def mark(self) -> str:
+        return "✓" if self.count else "▲" if self.is_lacking else "–"
+
+    @property
+    def words(self) -> str:
+        remark = self.waived or ("needed to pass" if self.needed else "")
+        return f"{self.situation} ({remark})" if remark else self.situation
+
+
+def lines(suite: Suite) -> list[Line]:
+    """The rows that were allowed or reached, the needed ones first. Then the servers' own."""
+    checklist = suite.checklist
+    counts, needed = Counter(checklist.counts), rows.needed_rows(checklist.allowed)
+    ours = [
+        Line(
+            name,
+            row.words,
+            counts[name],
+            counts[name + WITH_OVERWRITES],
+            name in needed,
+            row.waiver if counts[row.waived_by] and not counts[name] else "",
+        )
+        for name, row in rows.ROWS.items()
+        if name in checklist.allowed or counts[name]
+    ]
+    theirs = (
+        Line(clean(f"assertion: {name}"), clean(f"The server's assertion “{name}”"), number)
+        for name, number in sorted(checklist.assertions.items(), key=lambda pair: pair[::-1])
+    )
+    return [*sorted(ours, key=lambda line: not line.needed), *theirs]
+
+
+def copies_words(suite: Suite) -> str:
+    """A sentence about the copies of the writes. Empty if the suite has no reason to count them."""
+    counts = Counter(suite.checklist.counts)
+    writes = counted(counts[rows.COUNTED_WRITES], "counted write")
+    if short := counts[rows.SHORT_WRITES]:
+        return (
+            f"For {count(short)} of {writes}, no synced copy was seen on a majority before the "
+            "acknowledgement."
+        )
+    if counts[rows.COUNTED_WRITES]:
+        return f"Each of {writes} was synced on a majority before its acknowledgement."
+    if counts[rows.UNSEEN_COPIES]:
+        return "The copies of the writes could not be seen on the disks."
+    return (
+        "No run has counted the copies of writes on the disks." if suite.checklist.allowed else ""
+    )
+
+
+def left_out(suite: Suite) -> str:
+    """What a suite of a cluster leaves out, if it does not follow the checklist."""
+    specs = [made.spec for made in suite.combinations if len(made.spec.node_names) >= 3]
+    modes = [mode_of(spec) for spec in specs if not spec.services]
+    if suite.checklist.allowed or not modes:
+        return ""
+    missing = []
+    if not any(mode.chooses_steps for mode in modes):
+        missing.append("the walk, which interrupts elections, catch-ups and restarts")
+    if COPY_PROOF not in modes and not all(spec.runtime == "sim" for spec in specs):
+        missing.append("crash:copies, which cuts the power just after a write")
+    words = "This suite can pass without the checklist."
+    if missing:
+        words += f" It leaves out {', and '.join(missing)}."
+    if suite.covered:
+        return words
+    return f"{words} For the checklist, pass --budget without lists, --test-count or a nemesis."
+
+
+def shortfall(suite: Suite) -> str:
+    """Why the checklist keeps a suite from passing, after "because". Empty if it does not."""
+    checklist = suite.checklist
+    if checklist.lacking:
+        names = ", ".join(f"“{rows.ROWS[row].words}”" for row in checklist.lacking)
+        return f"no conclusive run has reached {names}"
+    if checklist.lacks_copies and not suite.accepted:
+        return (
+            "nearly all writes had too few synced copies, although no crash has proven a loss. If "
+            'your system needs no majority, set copies = "off" under [run]'
+        )
+    return ""
+
+
+def budget_advice(suite: Suite) -> str:
+    """A sentence with the budget for the needed rows. Empty if time is not known to help."""
+    checklist = suite.checklist
+    if not (checklist.lacking and checklist.needed_budget_s):
+        return ""
+    return f"Raise --budget to {budget_words(checklist.needed_budget_s)}"
+
+
+def to_data(suite: Suite) -> dict[str, object]:
+    """The checklist for ``--json``."""
+    checklist = suite.checklist
+    return {
+        "rows": [*map(asdict, lines(suite))],
+        "lacking": checklist.lacking,
+        "needed_budget_s": round(checklist.needed_budget_s) if budget_advice(suite) else None,
+        "copies": {
+            "counted": checklist.counts.get(rows.COUNTED_WRITES, 0),
+            "without_majority": checklist.counts.get(rows.SHORT_WRITES, 0),
+            "runs_unseen": checklist.counts.get(rows.UNSEEN_COPIES, 0),
+        },
+        "left_out": left_out(suite) or None,
+    }
