@@ -10,33 +10,38 @@ from typing import NamedTuple
 from harness.core import checklist as rows
 
 
-class Aim(NamedTuple):
-    """How many ``turns`` a row gets in each round, and the largest share of a walk's time."""
+class Turns(NamedTuple):
+    """How many episodes a row gets in each round, and its largest share of a walk's time."""
 
-    turns: float
+    number: float
     most_time: float
 
 
-AIMS: Mapping[str, Aim] = {
-    rows.HOP: Aim(2.5, 1),
-    rows.IN_CATCH_UP: Aim(12, 0.22),
-    rows.CUT_CATCH_UP: Aim(4, 0.07),
-    rows.IN_LOAD: Aim(5, 0.08),
-    rows.IN_WRITE: Aim(4, 0.05),
-    rows.IN_RECOVERY: Aim(2.5, 0.06),
-    rows.IN_COMPACTION: Aim(3, 0.04),
-    rows.ALL_KILLED: Aim(1.2, 0.03),
-    rows.ALL_LOSE_POWER: Aim(1.2, 0.05),
-    rows.RETURN: Aim(2, 0.03),
-    rows.AFTER_REQUEST: Aim(2, 0.03),
-    rows.FORMER_LEADER: Aim(1, 0.3),
-    rows.DISK_ERROR: Aim(0.9, 0.08),
-    rows.AFTER_MEMBERS: Aim(0.8, 0.05),
-    rows.TWO_CRASHES: Aim(0.8, 0.05),
-    rows.TRANSFER: Aim(0.8, 0.03),
-    rows.MEMBERS: Aim(0.8, 0.05),
+OF_ONE_NODE: Mapping[str, Turns] = {
+    rows.IN_CATCH_UP: Turns(8, 0.3),
+    rows.IN_LOAD: Turns(4, 0.1),
+    rows.IN_WRITE: Turns(4, 0.1),
+    rows.CUT_CATCH_UP: Turns(3, 0.08),
+    rows.IN_COMPACTION: Turns(2, 0.06),
+    rows.IN_RECOVERY: Turns(1.5, 0.08),
+    rows.AFTER_REQUEST: Turns(1.5, 0.05),
+    rows.RETURN: Turns(1, 0.03),
 }
+WITH_ELECTIONS: Mapping[str, Turns] = {
+    rows.HOP: Turns(2.5, 1),
+    rows.ALL_KILLED: Turns(1.2, 0.03),
+    rows.ALL_LOSE_POWER: Turns(1.2, 0.05),
+    rows.DISK_ERROR: Turns(1, 0.08),
+    rows.FORMER_LEADER: Turns(1, 0.3),
+    rows.TWO_CRASHES: Turns(0.8, 0.05),
+    rows.TRANSFER: Turns(0.8, 0.03),
+    rows.AFTER_MEMBERS: Turns(0.8, 0.05),
+    rows.MEMBERS: Turns(0.8, 0.05),
+}
+TURNS: Mapping[str, Turns] = {**OF_ONE_NODE, **WITH_ELECTIONS}
 """The episodes for these rows reach the other rows too."""
+HEAD_START = 0.75
+"""A row that the suite has never reached comes this part of a turn earlier."""
 
 
 @dataclass(slots=True)
@@ -54,15 +59,18 @@ class Agenda:
     def due(self, possible: Collection[str]) -> str:
         """The row with the fewest turns for its weight, among those that have time left.
 
-        A slow walk has less than one round, so it begins where the suite has been least.
+        A slow walk has less than one round, so it begins where the suite has been least. Some
+        servers start slowly, and others elect slowly. So a walk with crashes gives half of its
+        time to each of the two tables.
         """
-        whole_ns = self.spent_ns.total()
-        has_begun = any(self.earlier.get(row) for row in (rows.FAILOVER, rows.RETURN))
+        whole_ns, table = self.spent_ns.total(), TURNS
+        if rows.IN_LOAD in possible:
+            electing_ns = sum(self.spent_ns[row] for row in WITH_ELECTIONS)
+            table = OF_ONE_NODE if 2 * electing_ns >= whole_ns else WITH_ELECTIONS
 
         def rank(row: str) -> tuple[bool, float]:
-            aim, earlier = AIMS[row], self.earlier.get(row, 0)
-            lead = earlier / (earlier + rows.ROWS[row].usual) if has_begun else 0.5
-            is_costly = self.spent_ns[row] > aim.most_time * whole_ns
-            return is_costly, (self.turns[row] + lead) / aim.turns
+            earlier = self.earlier.get(row, 0) / rows.ROWS[row].usual
+            is_costly = self.spent_ns[row] > TURNS[row].most_time * whole_ns
+            return is_costly, (self.turns[row] + 1 - HEAD_START / (1 + earlier)) / TURNS[row].number
 
-        return min((row for row in AIMS if row in possible), key=rank)
+        return min((row for row in table if row in possible), key=rank)

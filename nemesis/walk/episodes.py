@@ -74,19 +74,22 @@ class Episodes:
         }
 
     def steps(self, until_ns: int) -> Iterator[Step]:
-        """Even after its time, a walk makes some hops, and tries what a suite needs to pass."""
+        """Even after its time, a walk tries what a suite needs, one catch-up and some hops."""
         walker, began_ns = self.walker, self.walker.now()
         yield from self._without_each()
         self.dealer.failover_s = max(walker.waits_s, default=0)
-        opening_ns = walker.tally.opening_ns = walker.now() - began_ns
+        opening_ns = walker.tally.opening_ns
         has_closing = not self.dealer.is_slow or opening_ns < CLOSING_SHARE * (until_ns - began_ns)
         closing_ns = min(opening_ns, (until_ns - began_ns) // 8) if has_closing else 0
         self._until_ns = until_ns - closing_ns
         while walker.now() < self._until_ns:
             yield from self._episode(self._agenda.due(self._possible()))
-        for row in *rows.needed_rows(self._possible()), rows.HOP:
-            is_done = self._agenda.turns[row] or row in walker.tally.reached
-            if row in self._episodes and not is_done:
+        possible = self._possible()
+        for row in *rows.needed_rows(possible), rows.IN_CATCH_UP, rows.HOP:
+            is_done = self._agenda.turns[row] or (
+                row == rows.RETURN and row in walker.tally.reached
+            )
+            if row in self._episodes and row in possible and not is_done:
                 yield from self._episode(row)
         if has_closing:
             yield from self._without_each()
@@ -107,7 +110,7 @@ class Episodes:
     def _episode(self, row: str) -> Iterator[Step]:
         walker, began_ns = self.walker, self.walker.now()
         walker.episode, self._triples.has_stalled = row, False
-        yield from self._episodes[row]()
+        yield from (step.but(episode=row) for step in self._episodes[row]())
         if not walker.is_healed:
             yield Heal()
         self._agenda.add(row, walker.now() - began_ns)
@@ -128,7 +131,7 @@ class Episodes:
         """Some triples. The first one gets the extra ``first``."""
         dealer, until_ns = self.dealer, self._until_ns
         extras, flooded_ns = draw_extras(dealer), dealer.spent_ns[Flood]
-        triples = 1 if first else dealer.deal("triples", TRIPLES)
+        triples = 1 if first or dealer.is_slow else dealer.deal("triples", TRIPLES)
         if first:
             extras = (extras - {"bridges"}) | {first}
         while triples and not (self._triples.has_stalled or self._triples.is_late(until_ns)):

@@ -25,7 +25,7 @@ from harness.nemesis.network.ports import used_ports
 from harness.nemesis.walk.dealer import REFUSALS, Dealer
 from harness.nemesis.walk.episodes import Episodes
 from harness.nemesis.walk.old_steps import BRIDGE, Translation, read_old_steps
-from harness.nemesis.walk.steps import Heal, Step, read_steps, stored_steps
+from harness.nemesis.walk.steps import Heal, Step, Without, read_steps, stored_steps
 from harness.nemesis.walk.walker import Walker
 from harness.nemesis.walk.ways import EMPTY, NEED_DISKS, PORT, STALL, WAYS
 
@@ -118,11 +118,13 @@ class WalkFault:
         number = step.number or max((taken.number for taken in self._taken), default=0) + 1
         self._taken.append(step.but(number=number))
         self._situations[step.situation(walker)] += 1
-        began_ns = walker.now()
+        began_ns, walker.episode = walker.now(), step.episode
         async with walker.scene(number):
             if taken := await step.take(walker):
                 self._taken[-1] = taken.but(number=number)
         self._spent_ns[type(step)] += walker.now() - began_ns
+        if [*self._spent_ns] == [Without]:
+            walker.tally.opening_ns = self._spent_ns[Without]
 
     async def prove(self, context: FaultContext) -> Proof:  # noqa: ARG002
         """Checks that enough faults took effect, and that the nodes served between them."""

@@ -6,13 +6,13 @@ After its crash, a node misses only few writes until it is read, because a snaps
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
 from harness.core.operators import actions_of
 from harness.nemesis.selectors import majority
 from harness.nemesis.walk import ways
-from harness.nemesis.walk.dealer import OFTEN, RARELY, SOMETIMES, Dealer
+from harness.nemesis.walk.dealer import OFTEN, RARELY, SLOW_FAILOVER_S, SOMETIMES, Dealer
 from harness.nemesis.walk.steps import (
     Compact,
     CrashInAction,
@@ -32,7 +32,9 @@ from harness.nemesis.walk.traps import Where
 from harness.nemesis.walk.walker import Walker
 
 MISSED_WRITES = 1, 3, 8, 16
-INTERRUPTIONS = 1, 1, 2, 3
+INTERRUPTIONS = 1, 2, 4, 6
+"""A node crashes at most this often in one return. It ends earlier if its work is done."""
+CUTS = 1, 2, 3
 CUT_AFTER = 0, 1, 1, 2, 2, 3, 3, 4, 5, 6, 7, 8, 10, 12
 """The numbers of messages after which a catch-up is cut."""
 MOST_PASSED = 4, 12
@@ -56,31 +58,33 @@ class Returns:
         yield from self._return(node)
 
     def crash_in_catch_up(self) -> Iterator[Step]:
-        dealer, node = self.dealer, self._follower()
+        dealer, node = self.dealer, self._any_node()
         yield from self._fall_behind(node)
         for turn in range(dealer.deal("interruptions", INTERRUPTIONS)):
             if turn and dealer.chance(OFTEN):
-                yield self._miss(node)
-            way, writers = dealer.crash_way(), self._writers()
+                yield self._miss(node).but(writes=2)
+            way, writers = dealer.crash_way(), 0 if turn else self._writers()
             yield Return(nodes=self._at(node), way=way, point=self._point(), writers=writers)
+            if not self.walker.has_hit_point:
+                break
             yield from self._crashes_in_start(node, RARELY)
         yield from self._return(node)
 
     def cut_catch_up(self) -> Iterator[Step]:
         dealer, node = self.dealer, self._follower()
         yield from self._fall_behind(node)
-        for _ in range(dealer.deal("cuts", INTERRUPTIONS)):
+        for _ in range(dealer.deal("cuts", CUTS)):
             yield CutCatchUp(nodes=self._at(node), messages=dealer.deal("messages", CUT_AFTER))
             if dealer.chance(RARELY) and (way := dealer.crash_way()):
                 yield Stop(nodes=self._at(node), way=way)
         yield from self._return(node)
 
     def crash_in_write(self) -> Iterator[Step]:
-        yield from self._crash_in_writes(self._any_node(RARELY), 1, self._point())
+        yield from self._crash_in_writes(self._any_node(), 1, self._point())
 
     def crash_under_load(self) -> Iterator[Step]:
         point = self._point() if self.dealer.chance(OFTEN) else ""
-        yield from self._crash_in_writes(self._any_node(RARELY), HEAVY, point)
+        yield from self._crash_in_writes(self._any_node(), HEAVY, point)
 
     def crash_in_recovery(self) -> Iterator[Step]:
         """A crash under load leaves most to recover."""
@@ -88,6 +92,8 @@ class Returns:
         yield self._in_writes(node, HEAVY, self._point())
         for _ in range(dealer.deal("starts", INTERRUPTIONS)):
             yield from self._crashes_in_start(node, 1)
+            if not self.walker.has_hit_point:
+                break
         yield from self._return(node)
 
     def crash_in_action(self) -> Iterator[Step]:
@@ -105,7 +111,10 @@ class Returns:
     def restart_after_request(self) -> Iterator[Step]:
         """A node must know a repeated request, even if only its snapshot has the first one."""
         walker, dealer, asked = self.walker, self.dealer, self._follower()
-        yield Miss(nodes=self._at(asked), way=ways.HOLD, unanswered=3)
+        least_ms = round(
+            1000 * min(dealer.failover_s, SLOW_FAILOVER_S) * dealer.rng.uniform(0.5, 1.5)
+        )
+        yield Miss(nodes=self._at(asked), way=ways.HOLD, unanswered=3, least_ms=least_ms)
         followers = [node for node in walker.others(asked) if node != walker.leader]
         node = self._at(dealer.rng.choice(followers))
         yield Compact(nodes=node) if dealer.usable([ways.COMPACT]) else Flood()
@@ -125,7 +134,7 @@ class Returns:
             way=self.dealer.crash_way(),
             point=point,
             writers=writers,
-            after_ms=self.dealer.rng.randint(*LOAD_MS) if writers > 1 else 0,
+            after_ms=self.dealer.rng.randint(*LOAD_MS) if writers > 1 else min(LOAD_MS),
         )
 
     def _crashes_in_start(self, node: str, chance: float) -> Iterator[Step]:
@@ -136,17 +145,32 @@ class Returns:
     def _fall_behind(self, node: str) -> Iterator[Step]:
         """A node that is only cut off keeps its memory, which a snapshot must then replace."""
         dealer, walker = self.dealer, self.walker
+        if node == walker.leader:
+            yield self._hop(walker.others(node)).but(tail=3)
         if dealer.uses("leaves by a stop", 1, 2) and (way := dealer.crash_way()):
             way = dealer.one_of(RARELY, [ways.STOP]) or way
             yield Stop(nodes=self._at(node), way=way, writes=dealer.rng.choice((0, 3)))
         yield self._miss(node)
         if dealer.uses("far behind", 1, 2):
-            compacts = dealer.one_of(SOMETIMES, [ways.COMPACT])
-            if not compacts or dealer.chance(SOMETIMES):
-                yield Flood(writes=walker.snapshots.flood_writes)
-            if compacts:
-                yield Compact(nodes=self._at(walker.writer))
-                yield self._miss(node)
+            yield from self._outrun(node)
+
+    def _outrun(self, node: str) -> Iterator[Step]:
+        """Tries to make the others forget the entries that a node lacks."""
+        dealer, walker = self.dealer, self.walker
+        compacts = dealer.one_of(SOMETIMES, [ways.COMPACT])
+        if not compacts or dealer.chance(SOMETIMES):
+            yield Flood(writes=walker.snapshots.flood_writes)
+            # Many servers keep old entries for slow followers, but only in their memory.
+            if walker.snapshots.is_flood_in_vain and dealer.one_of(SOMETIMES, [ways.KILL]):
+                yield Stop(nodes=walker.places_of(walker.others(node)), way=ways.KILL)
+                yield self._hop(walker.others(node))
+        if compacts:
+            yield Compact(nodes=self._at(walker.writer))
+            yield self._miss(node)
+
+    def _hop(self, nodes: Sequence[str]) -> Hop:
+        places, limit_ms = self.walker.places_of(nodes), self.dealer.hop_limit_ms
+        return Hop(nodes=places, way=self.walker.usual_way, limit_ms=limit_ms)
 
     def _miss(self, node: str) -> Miss:
         return Miss(
@@ -159,7 +183,7 @@ class Returns:
     def _return(self, node: str) -> Iterator[Step]:
         """A follower may refuse reads, or pass them on. Then only a leader shows its own data."""
         walker = self.walker
-        yield Return(nodes=self._at(node), writers=self._writers())
+        yield Return(nodes=self._at(node), writers=0 if node in walker.stopped else self._writers())
         is_due = walker.evidence.unread(node) >= MOST_UNREAD or self.dealer.uses("leads", 1, 10)
         if is_due and walker.is_healed and node != walker.leader and not walker.tally.needed:
             yield from self._make_leader(node)
@@ -169,8 +193,7 @@ class Returns:
         walker = self.walker
         others, further = walker.others(node), majority(len(walker.order)) - 1
         for nodes in others[:further], others[-further:]:
-            places = walker.places_of([node, *nodes])
-            yield Hop(nodes=places, way=walker.usual_way, limit_ms=self.dealer.hop_limit_ms)
+            yield self._hop([node, *nodes])
         yield Heal()
 
     def _point(self) -> Where:
@@ -189,8 +212,9 @@ class Returns:
         spare = [node for node in followers if node not in walker.tally.needed]
         return self.dealer.rng.choice(spare or followers)
 
-    def _any_node(self, leader_chance: float) -> str:
-        return self.walker.writer if self.dealer.chance(leader_chance) else self._follower()
+    def _any_node(self) -> str:
+        is_leader = self.dealer.chance(RARELY) and not self.walker.tally.needed
+        return self.walker.writer if is_leader else self._follower()
 
     def _at(self, node: str) -> tuple[int]:
         return (self.walker.order.index(node),)

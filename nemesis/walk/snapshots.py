@@ -29,11 +29,13 @@ class Snapshots:
         flood_writes: how many writes the next flood makes at least. The number grows until a log
             shows a transfer, or until a flood has reached its limits.
         most_missed: the most writes that a node has missed in a flood.
+        is_flood_in_vain: whether no transfer has followed the last flood.
     """
 
     homes: Sequence[Path]
     flood_writes: int = MANY_WRITES
     most_missed: int = 0
+    is_flood_in_vain: bool = False
     _missed: int = 0
     _was_seen: bool = False
     _grows: bool = True
@@ -48,6 +50,8 @@ class Snapshots:
         is_new = bool([home for home in self.homes if self._tells(home / "log.txt")])
         missed, self._missed = self._missed, 0
         self._was_seen |= is_new and bool(missed)
+        if missed and self.homes:
+            self.is_flood_in_vain = not is_new
         if missed and self.homes and not self._was_seen:
             self.flood_writes = min(MOST_WRITES, GROWTH * missed) if self._grows else MANY_WRITES
         return is_new

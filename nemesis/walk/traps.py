@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
+from math import ceil
 from random import Random
 from typing import cast
 
@@ -13,9 +14,11 @@ from harness.core.points import DURING
 from harness.core.protocols import FaultContext
 from harness.nemesis.disk import disks_of
 
-DUE_AT_ONCE = 3, 10, 1000
-"""How many of the least visited points a trap waits for. The first that occurs wins, so only a
-small number reaches the end of a sequence, and only a large one meets rare points."""
+RARE_BITS, RARE_TURNS = 2, 0.7
+"""A point is rare if the most frequent one has over 2 to this power times as many occurrences. This
+share of the traps waits only for rare points, because a frequent one would come first."""
+DUE_SHARE = 0.6
+"""The share of the least visited points that a trap waits for, so that parallel walks differ."""
 
 Where = str | int | None
 """The name of a point, the number of points to pass, or None for one of the least visited."""
@@ -76,21 +79,33 @@ class Trap:
         elif not self.traps.can_aim:
             return
         elif where is None:
-            aim = aim._replace(spared=self._visited(activity))
+            aim = self._least_visited(activity)
         else:
             aim = aim._replace(points=(where,))
         self._aim = aim
         await self.look()
         self.passed = 0
 
-    def _visited(self, activity: str) -> list[str]:
-        """The points whose turn it is not. A point that no run has seen is always due."""
+    def _least_visited(self, activity: str) -> Aim:
+        """The first due point wins, so that repeated crashes advance through a sequence.
+
+        An unknown activity is only watched, which shows its points.
+        """
         known, rng = self.traps.context.seen.points, self.traps.rng
-        points = [point for point in self.traps.visits if point.partition(DURING)[2] == activity]
-        due = {*known.due(points, rng, count=rng.choice(DUE_AT_ONCE))}
-        self._due = [point for point in points if point in due]
-        earlier = (point for point in +known.visits if point.partition(DURING)[2] == activity)
-        return sorted({*points, *earlier} - due)
+        seen = dict.fromkeys((*self.traps.visits, *known.visits))
+        points = [point for point in seen if point.partition(DURING)[2] == activity]
+        # Other visits have no activity either, but they are not to points of files.
+        occurring = [point for point in points if activity or point in self.traps.visits]
+        bits = {point: known.rank(point)[1] for point in occurring}
+        most_bits = max(bits.values(), default=0)
+        rare = [point for point in occurring if bits[point] < most_bits - RARE_BITS]
+        only_rare = bool(rare) and rng.random() < RARE_TURNS
+        wanted = rare if only_rare else occurring
+        due = [point for point in known.due(wanted, rng, count=len(wanted)) if point in wanted]
+        self._due = rng.sample(due, ceil(DUE_SHARE * len(due)))
+        if only_rare or not wanted:
+            return Aim(activity, self._due)
+        return Aim(activity, None, spared=sorted({*points} - {*self._due}))
 
     async def look(self) -> str:
         """Returns :attr:`point`."""

@@ -65,6 +65,7 @@ class Walker:
         spared: the nodes without which a healed cluster has served.
         healed_ns, waking_ns: when the cluster last healed, and how long all restarts have taken.
         far_behind: the nodes that have missed a flood or a compaction.
+        has_hit_point: whether the last crash in the middle of some work has met its point.
         episode: the row of the checklist at which the current steps aim.
         waits_s, catch_ups_ns: how long each majority took to serve, and each node to return.
         tries, failures: for each means, how often it was used, and why it had no effect.
@@ -95,7 +96,7 @@ class Walker:
         self.tally = walks.Tally(patience_ns=round(parts.recovery_s * SECOND))
         self.evidence = Evidence(self.tally.reached)
         self.traps = Traps(context, Random(seed), self.tally.crash_points)
-        self.sees_points = STALL in ways
+        self.sees_points, self.has_hit_point = STALL in ways, False
         logged = order if context.seen.sets_pace else ()
         self.snapshots = Snapshots([*map(context.cluster.home, logged)])
         self.far_behind: set[str] = set()

@@ -294,7 +294,8 @@ class Explorer:
             length = max(length, LONGER_SEARCH ** self._feedback.thin_searches[nodes])
         seconds = max(self._shortest_s(scenario), round(scenario.seconds * length * self._scale))
         if scenario.mode.chooses_steps and not space.system.simulated:
-            seconds = max(seconds, round(self._pace.walk_s(nodes, self._scale)))
+            usual_s = scenario.seconds * self._scale
+            seconds = max(seconds, round(self._pace.walk_s(nodes, usual_s)))
         if scenario is STATES and self.spec.is_embedded and not self._rotation.runs:
             seconds = max(seconds, floor(min(FIRST_SEARCH_S, self._budget_s / 2)))
         application = space.system.application

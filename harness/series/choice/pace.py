@@ -12,8 +12,8 @@ from harness.suite_results.turns import Turn
 
 OVERHEAD_S = 20.0
 """What set-up, recovery and final reads take on slow servers. It counts until a run has ended."""
-STRETCH, LONGEST_STRETCH_S = 8, 70
-"""A walk lasts this many times as long as its overhead, up to this time."""
+STRETCH, MOST_STRETCH = 6, 1.5
+"""A walk lasts this many times as long as its overhead, up to this multiple of its usual time."""
 OPENINGS, FEWEST_OPENINGS = 5, 1.5
 """A walk begins by taking each node away. It lasts this many times as long, if there is time."""
 
@@ -39,9 +39,9 @@ class Pace:
         slowest_s = max(known.values(), default=min(OVERHEAD_S, self._budget_s / 4))
         return known.get(nodes, slowest_s)
 
-    def walk_s(self, nodes: int, scale: float) -> float:
+    def walk_s(self, nodes: int, usual_s: float) -> float:
         """The least time with which a walk spends most of it on episodes. 0 if it is unknown."""
-        stretched_s = min(scale * LONGEST_STRETCH_S, STRETCH * self.overhead_s(nodes))
+        stretched_s = min(MOST_STRETCH * usual_s, STRETCH * self.overhead_s(nodes))
         return max(stretched_s, OPENINGS * median(self._openings_s)) if self._openings_s else 0
 
     @property

@@ -20,11 +20,13 @@ class Step(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True, tag_fi
         nodes: the nodes that it is about.
         way: a key of :data:`~harness.nemesis.walk.ways.WAYS`, if it injects a fault.
         number: identifies it in the story, and survives shrinking.
+        episode: the row of the checklist for which it was drawn.
     """
 
     nodes: tuple[Place, ...] = ()
     way: str = ""
     number: int = 0
+    episode: str = ""
 
     @property
     def kind(self) -> str:

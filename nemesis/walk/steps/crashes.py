@@ -49,6 +49,7 @@ class CrashStep(NodeStep, frozen=True, kw_only=True):
         walker.evidence.forget_changes()
         async with walker.traps.at(node) as trap:
             row = await self.cause(walker, trap)
+            walker.has_hit_point = bool(trap.point)
             if trap.point:
                 walker.say(f"{node} reached the point “{trap.point}”.")
                 walker.evidence.note(row, node)
@@ -84,8 +85,11 @@ class CrashInWrites(CrashStep, frozen=True, kw_only=True, tag="crash in writes")
 
     async def cause(self, walker: Walker, trap: Trap) -> str:
         walker.say(f"{self.writers} clients wrote." if self.writers > 1 else "A client wrote.")
+        if self.point != "":
+            await trap.arm(LOAD, "")
         await asyncio.sleep(self.after_ms / 1000)
         if self.point != "":
+            await trap.look()
             await trap.arm(LOAD, self.point)
             await until(trap.look, WORK_S, 2 * MOMENT_S)
         return rows.IN_WRITE

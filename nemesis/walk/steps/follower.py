@@ -32,18 +32,20 @@ class Miss(NodeStep, frozen=True, kw_only=True, tag="miss"):
     Attributes:
         unanswered: the node first gets this number of writes. It can pass them on, but hears
             nothing, so it may repeat them after its return.
+        least_ms: how long the step lasts at least, so that the node's time-outs expire.
     """
 
     writes: int = 1
     overwrites: bool = False
     unanswered: int = 0
+    least_ms: Place = 0
 
     def is_possible(self, walker: Walker) -> bool:
         return walker.stopped.keys() <= {self.node(walker)} and not walker.removal
 
     async def take(self, walker: Walker) -> None:
         node, calls, led = self.node(walker), walker.conditions, walker.leader
-        others = walker.others(node)
+        others, end_ns = walker.others(node), walker.now() + self.least_ms * MILLISECOND
         calls.set_quiet(is_quiet=True)
         calls.overwrites = self.overwrites
         is_asked = self.unanswered and walker.gates.exist and node not in walker.stopped
@@ -60,6 +62,7 @@ class Miss(NodeStep, frozen=True, kw_only=True, tag="miss"):
             walker.leader = await calls.leader(others)
         if written:
             walker.note_write(others, led)
+        await asyncio.sleep(max(0, end_ns - walker.now()) / SECOND)
         if not all(call.done() for call in waiting):
             walker.evidence.note_change(rows.AFTER_REQUEST, others)
         writes = ("no write", "a write", f"{written} writes")[min(written, 2)]
@@ -73,7 +76,7 @@ class Miss(NodeStep, frozen=True, kw_only=True, tag="miss"):
         return calls
 
     def simpler(self) -> Iterator[Self]:
-        plain = self.but(unanswered=0), self.but(writes=1), self.but(overwrites=False)
+        plain = self.but(unanswered=0, least_ms=0), self.but(writes=1), self.but(overwrites=False)
         return (step for step in plain if step != self)
 
 
