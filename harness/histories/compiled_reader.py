@@ -93,7 +93,10 @@ def read_own(file: BinaryIO, path: str) -> Recorded | None:
     if header.version != Header().version:
         return None
     found = read_plain(file, "jsonl", lambda sample: read_jsonl(first + sample, path))
-    return None if found is None else found.recorded
+    if found is None:
+        return None
+    ignored = (name for assumption in found.recorded.assumptions for name in assumption.fields)
+    return found.recorded if all(map(is_unimportant, ignored)) else None
 
 
 def read_plain(

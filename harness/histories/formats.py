@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from codecs import BOM_UTF8
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, suppress
 from dataclasses import replace
 from functools import partial
@@ -19,13 +19,15 @@ from harness.core.util.gc_control import gc_disabled
 from harness.core.util.native import COMPILED
 from harness.histories.assemble import EventError
 from harness.histories.compiled_reader import Syntax, read_own, read_plain
+from harness.histories.field_names import is_unimportant
 from harness.histories.guesses import kafka
+from harness.histories.guesses.ignored_answers import may_be_answers, other_answers
 from harness.histories.guesses.order import interpret
 from harness.histories.jsonl import Header
 from harness.histories.jsonl_reader import read_jsonl
 from harness.histories.memory_cap import within_memory
 from harness.histories.merging import MERGEABLE, JoinedText, read_parts
-from harness.histories.reading import Assumption, Doubt, Doubted, Reading, Recorded
+from harness.histories.reading import Assumption, Doubt, Doubted, IgnoredAnswers, Reading, Recorded
 from harness.histories.source import (
     Text,
     find_history,
@@ -173,16 +175,34 @@ def _read_compiled(file: BinaryIO, path: Path, format: str) -> Recorded | None:
     )
     if plain is None or _SYNTAX.get(plain.recorded.format.partition(":")[0]) != syntax:
         return None
-    # The text matters for the doubts only if lines may be recorded twice, or lists as sets.
+    # The doubts need the text only for ignored fields, repeated lines, and lists as sets.
+    names = (name for assumption in plain.recorded.assumptions for name in assumption.fields)
+    ignored = [name for name in names if not is_unimportant(name)]
     source: bytes | Path = b""
-    if plain.repeats or (syntax != "json" and "append" in plain.recorded.history.called()):
+    if (
+        ignored
+        or plain.repeats
+        or (syntax != "json" and "append" in plain.recorded.history.called())
+    ):
         large = not isinstance(file, BytesIO) and file.tell() > _KEPT_BYTES
         file.seek(0)
         source = path.resolve() if large else file.read()
-    return replace(plain.recorded, doubts=partial(_doubts, source, plain.recorded))
+    return replace(
+        plain.recorded, doubts=partial(_compiled_doubts, source, plain.recorded, ignored)
+    )
 
 
-def _doubts(source: Text | bytes | Path, recorded: Recorded) -> Iterator[Doubt]:
+def _compiled_doubts(
+    source: bytes | Path, recorded: Recorded, ignored: Sequence[str]
+) -> Iterable[Doubt]:
+    """The core keeps no values of ignored fields. If they may matter, Python reads the file."""
+    content = read_bytes(source) if isinstance(source, Path) else source
+    if may_be_answers(ignored, content):
+        return read_in_python(content, Path(), recorded.format).doubts()
+    return _doubts(content, recorded, IgnoredAnswers())
+
+
+def _doubts(source: Text | bytes, recorded: Recorded, ignored: IgnoredAnswers) -> Iterator[Doubt]:
     """The other readings of all assumptions about a file."""
 
     def read(changed: str) -> History:
@@ -190,11 +210,11 @@ def _doubts(source: Text | bytes | Path, recorded: Recorded) -> Iterator[Doubt]:
         plain = None if isinstance(source, Text) else _read_compiled(raw, Path(), recorded.format)
         return (plain or read_text(replace(text, content=changed), recorded.format)).history
 
-    content = read_bytes(source) if isinstance(source, Path) else source
-    text = content if isinstance(content, Text) else Text(as_utf8(content).decode(), "")
+    text = source if isinstance(source, Text) else Text(as_utf8(source).decode(), "")
     for assumption in recorded.assumptions:
         if assumption.other_reading is not None:
             yield from assumption.other_reading(Doubted(recorded.history, text, read))
+    yield from other_answers(recorded.history, ignored)
 
 
 def read_in_python(raw: bytes, path: Path, format: str = "auto") -> Recorded:
@@ -237,7 +257,7 @@ def read_text(text: Text, format: str) -> Recorded:
         reading = Reading(name, text, keyed=_KEYED[colon + how])
         _read(reading, partial(read_jepsen_log, cut_off=True))
     recorded = Recorded(format, Header(), reading.history).assuming(*reading.assumptions)
-    return replace(recorded, doubts=partial(_doubts, text, recorded))
+    return replace(recorded, doubts=partial(_doubts, text, recorded, reading.ignored_answers))
 
 
 def _read(reading: Reading, syntax: Callable[[Reading], None]) -> None:

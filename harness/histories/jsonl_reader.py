@@ -6,8 +6,10 @@ refused ``cas`` found another value. In other files, other spellings count too.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import suppress
+from dataclasses import replace
+from functools import partial
 from itertools import islice
 from math import inf
 from operator import attrgetter
@@ -24,10 +26,21 @@ from harness.core.util.gc_control import gc_disabled
 from harness.histories.assemble import EventError, assemble, pair
 from harness.histories.field_names import version_names
 from harness.histories.guesses.clients import numbers_with_final_reads, process_numbers
+from harness.histories.guesses.ignored_answers import other_answers
+from harness.histories.guesses.late_values import take_values
 from harness.histories.guesses.outcomes import is_refusal
 from harness.histories.guesses.times import usable_times
 from harness.histories.jsonl import FORMAT, VERSION, Header, Line, frozen
-from harness.histories.reading import CUT_OFF, Assumption, Recorded, ignored_fields
+from harness.histories.reading import (
+    CUT_OFF,
+    Assumption,
+    Doubt,
+    Doubted,
+    IgnoredAnswers,
+    Recorded,
+    ignored_fields,
+)
+from harness.histories.source import Text
 
 _DECODE_ERRORS = (msgspec.DecodeError, UnicodeDecodeError, RecursionError)
 
@@ -53,7 +66,8 @@ def read_jsonl(raw: bytes, path: str) -> Recorded:
         rest = memoryview(_converted(bytes(rest), header.version, path))
     with gc_disabled():
         lines, assumed = _decode(rest, path)
-        others = [] if isinstance(next(iter(lines), None), _KnownLine) else _other_names(rest)
+        fields = [] if isinstance(next(iter(lines), None), _KnownLine) else _other_fields(rest)
+        others = [*dict.fromkeys(name for some in fields for name in some)]
         versions = version_names(tuple(others))
         if any(versions):
             words = "versions are not judged: in this format, only `position` is"
@@ -63,7 +77,8 @@ def read_jsonl(raw: bytes, path: str) -> Recorded:
             for line in lines if _has_many_brackets(raw) else ():
                 if is_too_deep([line.key, line.value]):
                     raise EventError(line, TOO_DEEP)
-            return _recorded(header, lines).assuming(*assumed)
+            recorded = _recorded(header, lines).assuming(*assumed)
+            return replace(recorded, doubts=partial(_doubts, recorded, _ignored(lines, fields)))
         except EventError as error:
             place = next(at for at, line in enumerate(lines) if line is error.event)
             raise FormatError(f"{path}:{_line_number(rest, place)}:1: {error}") from None
@@ -122,14 +137,35 @@ def _has_many_brackets(raw: bytes) -> bool:
     return b"[" * MAX_DEPTH in raw.translate(bytes.maketrans(b"{", b"["), others)
 
 
-def _other_names(raw: memoryview) -> list[str]:
-    """The fields of the clients' events that this format does not have."""
-    names: dict[str, Any] = {}
+def _other_fields(raw: memoryview) -> list[dict[str, Any]]:
+    """For each event, the fields that this format does not have. The nemesis has none."""
+    found = []
     for row in bytes(raw).split(b"\n"):
         with suppress(*_DECODE_ERRORS):
             event = msgspec.json.decode(row, type=dict[str, Any])
-            names |= event if event.get("process") != "nemesis" else {}
-    return [name for name in names if name not in Line.__struct_fields__]
+            names = event if event.get("process") != "nemesis" else {}
+            found.append(
+                {name: event[name] for name in names if name not in Line.__struct_fields__}
+            )
+    return found
+
+
+def _ignored(lines: list[Line], fields: list[dict[str, Any]]) -> IgnoredAnswers:
+    """The other fields of the completions, except those that their calls already have."""
+    found = IgnoredAnswers()
+    of_line = {id(line): some for line, some in zip(lines, fields, strict=False) if some}
+    for call, end in pair(_of_clients(lines)[0]) if of_line else ():
+        for name, value in of_line.get(id(end), {}).items():
+            if not is_too_deep([value]) and of_line.get(id(call), {}).get(name) != value:
+                found.add(call.index, [(name, frozen(value))])
+    return found
+
+
+def _doubts(recorded: Recorded, ignored: IgnoredAnswers) -> Iterator[Doubt]:
+    file = Doubted(recorded.history, Text("", ""), lambda _: recorded.history)
+    for assumption in recorded.assumptions:
+        yield from assumption.other_reading(file) if assumption.other_reading else ()
+    yield from other_answers(recorded.history, ignored)
 
 
 def _line_number(raw: memoryview, place: int) -> int:
@@ -207,6 +243,7 @@ def _recorded(header: Header, lines: list[Line]) -> Recorded:
         processes, numbered = process_numbers(map(attrgetter("process"), lines), inf)
     else:
         processes, numbered = numbers_with_final_reads([call for call, _ in pairs])
+        ordered += take_values(pairs)
     history = History(assemble(pairs, processes), timed=timed)
     if given > len(lines):
         words = f"events of processes that never call are left out: {given - len(lines):,}"

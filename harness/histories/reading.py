@@ -7,6 +7,7 @@ from dataclasses import dataclass, field, replace
 from typing import Any, NamedTuple
 
 from harness.core.operations import History, Operation
+from harness.core.values import Value
 from harness.histories.entry import Answer, Entry, Stray
 from harness.histories.jsonl import Header
 from harness.histories.source import Text
@@ -60,6 +61,7 @@ class Assumption(NamedTuple):
         depends_only_on_forms: whether a sample with one operation of each form leads to the same
             assumption as the whole file. Then the compiled core can read the file.
         may_hide_violation: whether the other reading must also be checked after a pass.
+        fields: the names of the fields that it is about.
     """
 
     id: str
@@ -67,6 +69,26 @@ class Assumption(NamedTuple):
     other_reading: Callable[[Doubted], Iterable[Doubt]] | None = None
     depends_only_on_forms: bool = False
     may_hide_violation: bool = False
+    fields: tuple[str, ...] = ()
+
+
+@dataclass(slots=True)
+class IgnoredAnswers:
+    """The fields of answers that are not judged.
+
+    Attributes:
+        fields: the values of each one, by the index of the operation.
+        has_outcomes: whether another field states the outcomes.
+    """
+
+    fields: dict[str, dict[int, Value]] = field(default_factory=dict)
+    has_outcomes: bool = True
+
+    def add(self, index: int | None, fields: Iterable[tuple[str, Value]]) -> None:
+        """Keeps the names and values of one operation's fields."""
+        for name, value in fields:
+            if value is not None:
+                self.fields.setdefault(name, {})[index or 0] = value
 
 
 def ignored_fields(names: Iterable[str]) -> list[Assumption]:
@@ -74,7 +96,8 @@ def ignored_fields(names: Iterable[str]) -> list[Assumption]:
     names = sorted({*names})
     more = f" and {len(names) - _NAMED} more" if len(names) > _NAMED else ""
     words = f"these fields are not judged: {', '.join(names[:_NAMED])}{more}"
-    return [Assumption(UNREAD_FIELDS, words, depends_only_on_forms=True)] if names else []
+    warning = Assumption(UNREAD_FIELDS, words, depends_only_on_forms=True, fields=tuple(names))
+    return [warning] if names else []
 
 
 @dataclass(frozen=True, slots=True)
@@ -138,6 +161,7 @@ class Reading:
     strays: list[Stray] = field(default_factory=list)
     left_out: list[int] = field(default_factory=list)
     ignored: list[str] = field(default_factory=list)
+    ignored_answers: IgnoredAnswers = field(default_factory=IgnoredAnswers)
 
     @property
     def hand_made(self) -> bool:

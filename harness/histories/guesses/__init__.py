@@ -13,7 +13,9 @@ reading:
 - A set (``#{1 2}``) as the list that was read: Its order is unknown.
 - Tokens of a lock that look random, or that belong to one client each: They are no fencing tokens.
 - Unwritten values at the start of a log or a watched key: They are older than the history.
-- A field that is not judged: It is the missing key, value or result.
+- A field that is not judged: It is the missing key or value, the result or the outcome.
+- A write whose value is only in its answer: The answer means something else, or a write without an
+  answer has written what a read returned.
 - Times in a field that may be a counter: The lines are in order. A pass must hold for both too.
 - Transactions in one record each, whose reads are all nil: The answers were not recorded.
 - Increments with the values 1, 2, 3, …: These are their results.

@@ -80,6 +80,7 @@ def keys_in_other_fields(reading: Reading) -> Iterator[Assumption]:
         keyed = with_key(operations, values)
         if scope or _own_reads(keyed) >= 0.5:
             del left[name]
+            reading.ignored_answers.fields.pop(name, None)
             reading.ignored = [other for other in reading.ignored if other != name]
             if len({*values.values()}) > 1:
                 operations, part = keyed, "" if keyless else "a part of "
@@ -120,8 +121,7 @@ def _check_values(text: Text, history: History) -> None:
 def _if_they_matter(file: Doubted) -> Iterator[Doubt]:
     for name, values in file.history.unread.items():
         for meaning, operations in _meanings(file.history.operations, values):
-            usual = "value" if name == meaning else meaning
-            advice = f"If it is, name it `{usual}`. Otherwise, remove it."
+            advice = f"If it is, name it `{meaning}`. Otherwise, remove it."
             other = file.having(operations)
             yield Doubt(f"the field {name} is not the {meaning}", advice, other, unlikely=True)
 
@@ -134,11 +134,8 @@ def _meanings(
         keyed = with_key(operations, values)
         if len({*values.values()}) > 1 and _own_reads(keyed) == 1:
             yield "key", keyed
-    reads = {it.index: it for it in operations if usual_name(it.call.f) in ("read", "dequeue")}
-    in_reads, get = reads.keys() & values.keys(), values.get
-    if in_reads and all(it.result is None for it in reads.values()):
-        reads = {index: replace(it, result=get(index)) for index, it in reads.items()}
-        yield "result", [reads.get(it.index, it) for it in operations]
+    reads = {it.index for it in operations if usual_name(it.call.f) in ("read", "dequeue")}
+    in_reads, get = reads & values.keys(), values.get
     if reads and not in_reads and all(it.call.value is None for it in operations):
         valued = [replace(it, call=replace(it.call, value=get(it.index))) for it in operations]
         yield "value", valued

@@ -1,0 +1,164 @@
+"""An ignored field causes no false alarm, and a harmless one hides no violation."""
+
+from __future__ import annotations
+
+import pytest
+
+from harness.histories.guesses.ignored_answers import may_be_answers
+from tests.unit.runs.home_made import (
+    FORMATS,
+    as_csv,
+    as_edn,
+    as_json,
+    as_own_format,
+    call,
+    check,
+    timed,
+)
+
+PASSED, BROKEN, UNDECIDED = 0, 1, 3
+STALE = [("put", "a"), ("put", "b"), ("get", "a"), ("get", "b")]
+EMPTY = [("put", "a"), ("get", None), ("get", "a"), ("get", "a")]
+CODES = [
+    ("OK", "DEADLINE_EXCEEDED"),
+    ("OK", "INTERNAL"),
+    (0, 14),
+    (1, 2),
+    (200, 503),
+    ("00000", "08006"),
+    (True, False),
+    (False, True),
+    (None, "Boom"),
+    ("gut", "schlecht"),
+    ("✓", "✗"),
+    ({"n": 0}, {"n": 7}),
+]
+
+
+def records(steps, **columns):
+    return [
+        {"client": int(f == "get"), "op": f, "key": "x", "value": value}
+        | {"start": 10 * place + 1, "end": 10 * place + 2}
+        | {name: values[place] for name, values in columns.items()}
+        for place, (f, value) in enumerate(steps)
+    ]
+
+
+@pytest.fixture
+def verdict(tmp_path):
+    return lambda text: check(tmp_path, text)["exit_code"]
+
+
+@pytest.mark.parametrize(("good", "bad"), CODES, ids=str)
+def test_a_field_with_any_name_may_be_the_outcome(tmp_path, verdict, good, bad):
+    for write, steps in ((as_csv, STALE), (as_json, STALE), (as_csv, EMPTY)):
+        found = check(tmp_path, write(records(steps, zzz=[good, bad, good, good])))
+        assert found["exit_code"] == UNDECIDED
+        assert "the field zzz" in str(found) and "`status`" in str(found)
+    other_call_failed = records([*STALE, ("put", "c")], zzz=[*[good] * 4, bad])
+    assert verdict(as_csv(other_call_failed)) == BROKEN
+
+
+@pytest.mark.parametrize(
+    "values",
+    [
+        ["OK"] * 4,
+        [0, 1, 2, 3],
+        ["r7", "r8", "r9", "r2"],
+        [0.5, 0.25, 0.75, 1.5],
+        ["east", "east", "west", "west"],
+        ["leader", "leader", "follower", "follower"],
+        ["majority", "majority", None, None],
+        [1, 2, 1, 2],
+    ],
+    ids=str,
+)
+def test_ids_and_labels_hide_no_violation(verdict, values):
+    assert verdict(as_csv(records(STALE, zzz=values))) == BROKEN
+
+
+@pytest.mark.parametrize(
+    "values",
+    [[11, -1, 12, 13], [11, None, 12, 13], ["in 3ms", "broke in 9ms", "in 4ms", "in 2ms"]],
+    ids=str,
+)
+def test_each_success_may_have_another_number(verdict, values):
+    assert verdict(as_csv(records(STALE, zzz=values))) == UNDECIDED
+
+
+def test_several_fields_may_matter_together(verdict):
+    flags = {"yyy": [0, 1, 0, 0, 0], "zzz": [0, 0, 0, 0, 1]}
+    assert verdict(as_csv(records([*STALE, ("get", None)], **flags))) == UNDECIDED
+    steps = [*STALE[:2], ("get", "b"), ("get", "a")]
+    both = records(steps, yyy=[0, 4, 0, 0], zzz=[None, None, "a", "b"])
+    assert verdict(as_csv(both)) == UNDECIDED
+
+
+def test_the_outcome_may_be_within_the_result(verdict):
+    results = [{"zzz": 0}, {"zzz": 4}, {"zzz": 0, "value": "a"}, {"zzz": 0, "value": "b"}]
+    assert verdict(as_json(records(STALE, result=results))) == UNDECIDED
+
+
+@pytest.mark.parametrize("write", [*FORMATS, as_own_format])
+@pytest.mark.parametrize(
+    ("of_write", "of_read", "expected"),
+    [
+        ({"zzz": "timed-out"}, {"result": 1}, UNDECIDED),
+        ({"type": "fail", "zzz": True}, {"result": 2}, UNDECIDED),
+        ({"type": "fail", "zzz": "full"}, {"result": 2}, BROKEN),
+        ({}, {"result": 1, "zzz": 2}, UNDECIDED),
+        ({}, {"result": 1, "zzz": 1}, BROKEN),
+        ({}, {"zzz": [{"data": 2}]}, UNDECIDED),
+        ({}, {"zzz": "Mg=="}, UNDECIDED),
+    ],
+    ids=str,
+)
+def test_fields_of_events(verdict, write, of_write, of_read, expected):
+    events = call(0, "write", 1) + call(0, "write", 2, **of_write) + call(1, "read", **of_read)
+    assert verdict(write(timed(events))) == expected
+
+
+def test_a_field_of_the_call_is_no_answer(verdict):
+    final = [event | {"zzz": True} for event in call(1, "read")]
+    assert verdict(as_edn(timed(call(0, "write", 1) + final))) == BROKEN
+
+
+def test_a_cas_may_answer_with_the_value_that_it_found(verdict):
+    events = call(0, "write", 5) + call(0, "cas", [5, 6], zzz=5) + call(0, "cas", [5, 7], zzz=6)
+    assert verdict(as_edn(timed(events))) == UNDECIDED
+
+
+@pytest.mark.parametrize("outcome", ["ok", "fail", "info"])
+def test_exceptions_need_no_second_reading_of_a_long_file(outcome):
+    text = as_edn(call(0, "write", 1, type=outcome, zzz={"cause": "x"}))
+    assert may_be_answers(["zzz"], text.encode()) is (outcome == "ok")
+
+
+@pytest.mark.parametrize("write", [as_edn, as_json, as_own_format])
+@pytest.mark.parametrize(
+    ("more", "read", "expected"),
+    [
+        ([], 2, PASSED),
+        ([], 1, BROKEN),
+        ([], None, BROKEN),
+        ([], "other", UNDECIDED),
+        (call(2, "read", result=2) + call(2, "write", type="info"), 3, UNDECIDED),
+        (call(2, "write", type="info"), 1, BROKEN),
+        (call(2, "cas", result=[2, 3]), 3, PASSED),
+    ],
+)
+def test_the_value_of_a_write_may_be_only_in_its_answer(verdict, write, more, read, expected):
+    events = call(0, "write", result=1) + call(0, "write", result=2) + more
+    assert verdict(write(timed(events + call(1, "read", result=read)))) == expected
+
+
+@pytest.mark.parametrize("answers", [("OK", "OK"), (7, 8)])
+def test_a_write_of_nil_may_answer_with_a_status_or_a_version(verdict, answers):
+    events = call(0, "write", 1, result=answers[0]) + call(1, "read", result=1)
+    events += call(0, "write", result=answers[1]) + call(1, "read")
+    assert verdict(as_edn(events)) == PASSED
+
+
+@pytest.mark.parametrize(("f", "g", "result"), [("add", "read", [5]), ("enqueue", "dequeue", 5)])
+def test_an_element_may_be_only_in_its_answer(verdict, f, g, result):
+    assert verdict(as_edn(timed(call(0, f, result=5) + call(1, g, result=result)))) == PASSED
