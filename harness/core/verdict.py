@@ -155,12 +155,15 @@ it. The last four levels are the session guarantees (Terry et al. 1994). Here, e
 guarantee includes ``monotonic-writes``.
 """
 
-EVENTUAL = "eventual"
+READ_AFTER_WRITE, EVENTUAL = "read-after-write", "eventual"
 OBJECT_PROMISES: Mapping[str, str] = {
     **LEVELS,
+    READ_AFTER_WRITE: "a read reflects each write that was acknowledged before it began",
     EVENTUAL: "after the last write all replicas come to agree, and nothing is lost",
 }
-"""What a system without transactions can promise. ``eventual`` says nothing about orders."""
+"""What a system without transactions can promise. The last two promise no common order."""
+FRESH_READS = LINEARIZABLE, READ_AFTER_WRITE
+"""The promises under which no read may lack an acknowledged write."""
 
 IDLE = "idle"
 """A figure that is true if a check had nothing to judge."""

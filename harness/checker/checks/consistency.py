@@ -9,7 +9,15 @@ from harness.checker.checks.linearizability import When, check, explaining, lost
 from harness.core.isolation import describe_level
 from harness.core.protocols import Evidence, Limits
 from harness.core.values import Value
-from harness.core.verdict import EVENTUAL, LINEARIZABLE, Anomaly, CheckResult, Verdict, plain_result
+from harness.core.verdict import (
+    EVENTUAL,
+    LINEARIZABLE,
+    READ_AFTER_WRITE,
+    Anomaly,
+    CheckResult,
+    Verdict,
+    plain_result,
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,6 +51,10 @@ class LinearizabilityCheck:
             from harness.checker.checks.eventual import EventualCheck  # It loads most checks.
 
             return EventualCheck().check(evidence, limits)
+        if self.name == READ_AFTER_WRITE:
+            from harness.checker.checks.read_after_write import ReadAfterWriteCheck
+
+            return ReadAfterWriteCheck().check(evidence, limits)
         if evidence.model is None:
             return CheckResult(self.name, Verdict.UNKNOWN, "no model was named")
         if not evidence.history.operations:

@@ -59,6 +59,8 @@ class CounterCheck(KeyCheck):
     name = "counter"
     description = "A read counts all acknowledged additions, and nothing that was not added."
     functions = ADDS | {"read"}
+    compares_reads = True
+    """Whether a read must include what earlier reads have included."""
 
     def judge(self, keys: Keys, history: History, budget: Budget) -> CheckResult:
         """Runs the check, in O(n log n) for n operations."""
@@ -77,9 +79,10 @@ class CounterCheck(KeyCheck):
             found = f"{counted(acknowledged, 'acknowledged addition')}, {counted(reads, 'read')}"
             unknown = f"nothing to check: {found}"
         delays: dict[int, int] = {}
+        counters = (_Counter(*some, compares_reads=self.compares_reads) for some in keys.items())
         return result_of(
             self.name,
-            (item for some in keys.items() for item in _Counter(*some).wrong(budget, delays)),
+            (item for counter in counters for item in counter.wrong(budget, delays)),
             f"{counted(adds, 'addition')} ({acknowledged:,} acknowledged) and "
             f"{counted(reads, 'read')} of {counted(len(keys), 'counter')}",
             unknown,
@@ -177,11 +180,20 @@ def _fewest(total: int, amounts: Mapping[int, int]) -> int:
     return fewest
 
 
+def initial_count(operations: Sequence[Operation]) -> int:
+    """The lowest initial value of a counter with which no read is too high."""
+    counter = _Counter(None, operations, compares_reads=False)
+    reads = (read for read in successful(operations) if read.call.f == "read")
+    return max((_number(read) - counter.bounds(read)[1] for read in reads), default=0)
+
+
 class _Counter:
     """Compares the reads of one counter with its additions, and with earlier reads."""
 
-    def __init__(self, key: Value, operations: Sequence[Operation]) -> None:
-        self._key = key
+    def __init__(
+        self, key: Value, operations: Sequence[Operation], *, compares_reads: bool
+    ) -> None:
+        self._key, self._compares_reads = key, compares_reads
         self._adds = adds = sorted(_additions(operations), key=lambda it: it.start)
         self._growing = all(_delta(it) >= 0 for it in adds)
         self._lost = min((amount for amount, _ in _lacks(operations)), default=0)
@@ -199,6 +211,11 @@ class _Counter:
         # For each read, the highest of all reads that ended until then. No later read may be lower.
         self._highest = [*accumulate(self._reads, partial(max, key=_number))]
 
+    def bounds(self, read: Operation) -> tuple[int, int]:
+        """The lowest and the highest value that the additions allow."""
+        low = self._must_up.before(read.start) + self._may_down.until(read.end or 0)
+        return low, self._must_down.before(read.start) + self._may_up.until(read.end or 0)
+
     def wrong(self, budget: Budget, delays: dict[int, int]) -> Iterator[Anomaly]:
         """Finds impossible reads.
 
@@ -209,14 +226,13 @@ class _Counter:
         for read in self._answered:
             budget.check()
             end = read.end or 0
-            low = self._must_up.before(read.start) + self._may_down.until(end)
-            high = self._must_down.before(read.start) + self._may_up.until(end)
+            low, high = self.bounds(read)
             value = 0 if read.result is None else read.result
             if self._growing and isinstance(value, int):
                 since = self._must_up.exceeded(value + self._lost)
                 if since is not None and since < read.start:
                     delays[read.index] = read.start - since
-            if self._growing and (found := self._contradicted(read, end)):
+            if self._compares_reads and self._growing and (found := self._contradicted(read, end)):
                 yield found
                 continue
             if not isinstance(value, int):

@@ -39,6 +39,8 @@ class GrowOnlyCheck(KeyCheck):
 
     adds: str
     """The function that adds an element."""
+    compares_reads = True
+    """Whether all reads must fit one order of the additions. Otherwise each is judged alone."""
 
     @abstractmethod
     def own_rules(self, known: GrowOnly, budget: Budget) -> Iterator[Anomaly]:
@@ -92,11 +94,11 @@ class GrowOnlyCheck(KeyCheck):
         because they would report the same elements again.
         """
         found = bool(known.lost or known.missing)
-        lacking = missing(known, budget, delays, timed)
+        lacking = missing(known, budget, delays, timed, compares_reads=self.compares_reads)
         for item in chain(duplicates(known), phantoms(known), lacking):
             found = True
             yield item
-        if not found:
+        if self.compares_reads and not found:
             yield from out_of_order(known, budget)
             yield from self.own_rules(known, budget)
 
@@ -157,7 +159,12 @@ def _also(others: Sequence[object]) -> str:
 
 
 def missing(
-    growth: GrowOnly, budget: Budget, delays: dict[int, int], timed: bool
+    growth: GrowOnly,
+    budget: Budget,
+    delays: dict[int, int],
+    timed: bool,
+    *,
+    compares_reads: bool = True,
 ) -> Iterator[Anomaly]:
     """Finds reads that lack elements that were known before they began.
 
@@ -173,8 +180,10 @@ def missing(
         budget: time and memory.
         delays: filled with the index of each stale read → how long the element had been known.
         timed: whether the history has real times. If not, the sentences have no durations.
+        compares_reads: whether an earlier read makes an element known.
     """
-    known, reported = _first_known(growth), growth.lost | growth.missing
+    known = _first_known(growth, growth.reads if compares_reads else ())
+    reported = growth.lost | growth.missing
     first: dict[Value, Read] = {}
     again: set[Value] = set()
     stale: list[tuple[Read, list[Value]]] = []
@@ -219,10 +228,10 @@ def missing(
         )
 
 
-def _first_known(growth: GrowOnly) -> dict[Value, tuple[int, Operation]]:
+def _first_known(growth: GrowOnly, reads: Sequence[Read]) -> dict[Value, tuple[int, Operation]]:
     """When each element was first acknowledged or read, and by which operation."""
     known = {it.value: (it.acknowledged or 0, it.operation) for it in _acknowledged(growth)}
-    for read in growth.reads:
+    for read in reads:
         for value in read.present & growth.elements.keys():
             if value not in known or read.end < known[value][0]:
                 known[value] = (read.end, read.operation)

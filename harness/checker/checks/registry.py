@@ -21,6 +21,7 @@ from harness.checker.checks.eventual import EventualCheck
 from harness.checker.checks.isolation import IsolationCheck, level_of_transactions
 from harness.checker.checks.locks import LeaseCheck, LockCheck
 from harness.checker.checks.queues import QueueCheck
+from harness.checker.checks.read_after_write import ReadAfterWriteCheck
 from harness.checker.checks.revisions import RevisionCheck
 from harness.checker.checks.sets import SetCheck
 from harness.checker.checks.unique_ids import UniqueIdsCheck
@@ -32,7 +33,7 @@ from harness.core.errors import UsageError, unknown
 from harness.core.isolation import ISOLATION_LEVELS, STRICT_SERIALIZABLE
 from harness.core.operations import History
 from harness.core.protocols import Checker, Evidence, Limits
-from harness.core.verdict import EVENTUAL, LEVELS, LINEARIZABLE, OBJECT_PROMISES, CheckResult
+from harness.core.verdict import LEVELS, LINEARIZABLE, OBJECT_PROMISES, CheckResult
 
 
 @dataclass(frozen=True, slots=True)
@@ -58,6 +59,7 @@ class FinalReadsOnly:
 _ALL: tuple[Checker, ...] = (
     *map(LinearizabilityCheck, LEVELS),
     *map(IsolationCheck, ISOLATION_LEVELS),
+    ReadAfterWriteCheck(),
     EventualCheck(),
     SetCheck(),
     CounterCheck(),
@@ -91,7 +93,7 @@ CHECKERS: Mapping[str, Checker] = {checker.name: checker for checker in _ALL}
 """All checks by name. A workload names the checks for its histories."""
 
 _GROWING = (SetCheck.name, CounterCheck.name)
-"""The checks that :class:`EventualCheck` applies to the last reads."""
+"""The checks that the promises without a common order apply in a weaker form."""
 
 
 def checks_for_promise(promise: str, names: Iterable[str]) -> tuple[str, ...]:
@@ -121,7 +123,7 @@ def checks_for_promise(promise: str, names: Iterable[str]) -> tuple[str, ...]:
             f"--promise {promise} is about transactions. Pass --workload list-append, rw-register "
             "or closed-predicate."
         )
-    replaced = {*OBJECT_PROMISES, *(_GROWING if promise == EVENTUAL else ())}
+    replaced = {*OBJECT_PROMISES, *(() if promise in LEVELS else _GROWING)}
     held = tuple(promise if name in replaced else name for name in names)
     if promise == LINEARIZABLE:
         return held
@@ -130,7 +132,7 @@ def checks_for_promise(promise: str, names: Iterable[str]) -> tuple[str, ...]:
     other = sorted({*held} & CHECKERS.keys() - TRACED - at_any_level)
     if other or promise not in held:
         judged = listed(other) or "other checks"
-        more = "set, counter, " if promise == EVENTUAL else ""
+        more = "" if promise in LEVELS else "set, counter, "
         raise UsageError(
             f"--promise {promise} works only with --workload {more}register or cas-register, "
             f"because this workload is checked by {judged}"

@@ -33,7 +33,14 @@ from harness.core.results.outcome import RunOutcome
 from harness.core.run import Adequacy, Ending
 from harness.core.transactions import INIT, RW_REGISTER, TRANSACTION_MODELS, TXN
 from harness.core.values import Record, Value, show
-from harness.core.verdict import LINEARIZABLE, OBJECT_PROMISES, CheckResult, Verdict, gravest
+from harness.core.verdict import (
+    FRESH_READS,
+    LINEARIZABLE,
+    OBJECT_PROMISES,
+    CheckResult,
+    Verdict,
+    gravest,
+)
 from harness.histories.guesses.kafka import KAFKA
 from harness.histories.guesses.order import for_model
 from harness.histories.guesses.streams import earlier_data
@@ -482,7 +489,7 @@ def _not_judged(
         yield Assumption("sums", words)
     if promise != LINEARIZABLE and history.versions:
         yield Assumption("versions", f"versions are judged only with --promise {LINEARIZABLE}")
-    if promise != LINEARIZABLE and renumbered_clients(history.operations):
+    if promise not in FRESH_READS and renumbered_clients(history.operations):
         yield Assumption(
             "new-clients",
             "after an unknown outcome a process counts as a new client, because it may have "

@@ -19,7 +19,7 @@ from harness.core.protocols import Client, Evidence, Limits
 from harness.core.transactions import TXN
 from harness.core.util.tasks import cancel_all
 from harness.core.values import show
-from harness.core.verdict import EVENTUAL, LINEARIZABLE, CheckResult, Verdict
+from harness.core.verdict import EVENTUAL, FRESH_READS, CheckResult, Verdict
 from harness.engine.clients.scripts import Scripted
 from harness.engine.clients.worker import perform
 from harness.engine.final_reads.reader import FinalReads
@@ -108,7 +108,7 @@ class CheckedCalls:
 
     async def _read(self, script: Script) -> None:
         spec = self._spec
-        may_lag = spec.promise != LINEARIZABLE or TXN in self._workload.functions
+        may_lag = spec.promise not in FRESH_READS or TXN in self._workload.functions
         await FinalReads(
             self._cluster,
             self._system.target,
