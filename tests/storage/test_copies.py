@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 
 import harness
+from harness.core import findings
 from harness.core.results.outcome import RunOutcome
 from harness.core.run import RunRecord
 from harness.runs.copies.trial import CHANGED, REFUSED, UNTRIED
@@ -51,6 +52,36 @@ def test_a_log_that_is_never_synced_is_proven(tmp_path) -> None:
     assert record.crash.diagnosis == UNSYNCED_ANSWER
     assert record.copies.short == [*record.copies.writes.values()] != []
     assert "written but not synced on" in record.ending.cause.words
+
+
+def kinds(record: RunRecord) -> set[str]:
+    return {anomaly.kind for result in record.results for anomaly in result.anomalies}
+
+
+def test_a_write_that_the_last_node_brings_back_is_not_lost(tmp_path) -> None:
+    record = run_sets(tmp_path, "first-syncs", nemesis="crash:copies")
+    assert kinds(record) == {findings.STALE_READ}
+    assert record.crash.diagnosis == UNSYNCED_ANSWER
+
+
+@pytest.mark.soak
+def test_an_unsynced_commit_record_is_named(tmp_path) -> None:
+    record = run_sets(tmp_path, "late-commit", nemesis="crash:copies")
+    assert findings.LOST_ELEMENT in kinds(record)
+    assert not record.copies.short
+    assert record.crash.diagnosis.is_tested
+    assert "write length (20 bytes at 0)" in record.crash.diagnosis.words
+
+
+@pytest.mark.soak
+@pytest.mark.parametrize(
+    ("trait", "crash"), [("late-index", "power loss"), ("starts-once", "kill")]
+)
+def test_a_node_that_does_not_start_is_a_violation(trait, crash, tmp_path) -> None:
+    record = run_sets(tmp_path, trait, nemesis="crash:copies", recovery_timeout=3)
+    assert record.ending.outcome is RunOutcome.BROKEN
+    assert kinds(record) == {findings.DOES_NOT_START_AGAIN}
+    assert crash in record.crash.diagnosis.title
 
 
 @pytest.mark.soak  # The answer must overtake a slow sync.

@@ -21,7 +21,7 @@ from harness.checker.causes.skipped_writes import Aftermath
 from harness.checker.checks.endings import losses_of_run
 from harness.core import findings
 from harness.core.capabilities.marks import STORING, label_of
-from harness.core.effects import DATA_LOSS
+from harness.core.effects import DATA_LOSS, Effect
 from harness.core.findings import Severity, finding
 from harness.core.operations import Operation, Outcome
 from harness.core.results import causes
@@ -240,6 +240,7 @@ def _missed(record: RunRecord, write: WriteCopies, copies: Copies, at_ns: int) -
         words = (
             f"The write was still in the files of {_names(holders)}, but a read lacked it. "
             "It was not applied, or a later record has replaced it."
+            f"{_lost_commit(record, holders, acknowledged_ns, at_ns)}"
         )
         return Cause(causes.NOT_RETURNED, None, at_ns, (words,))
     for copy in (cuts or removed)[:1]:
@@ -247,6 +248,19 @@ def _missed(record: RunRecord, write: WriteCopies, copies: Copies, at_ns: int) -
         if copy.durable_ns is not None:
             return Cause(causes.REMOVED, copy.node, copy.removed_ns, (words,))
     return None
+
+
+def _lost_commit(record: RunRecord, holders: set[str], since_ns: int, until_ns: int) -> str:
+    """A sentence about the first power loss that may have left a synced value uncommitted."""
+    for fault in record.faults:
+        for span in fault.spans(Effect.POWER_LOST):
+            nodes = holders.intersection(span.nodes)
+            if nodes and span.detail and since_ns < span.start_ns < until_ns:
+                return (
+                    " Or the record that commits it was not synced, because the power loss of "
+                    f"{_names(nodes)} ({fault.id}) undid {span.detail}."
+                )
+    return ""
 
 
 def _too_early(write: WriteCopies, copies: Copies, removed: Sequence[Copy]) -> Cause | None:

@@ -6,7 +6,7 @@ from itertools import pairwise
 
 from harness.agent.disk.points import pattern_of
 from harness.core.capabilities.crash_states import CUT_WRITE, KILL, NAMES, UNSYNCED
-from harness.core.findings import finding
+from harness.core.findings import Severity, finding
 from harness.core.results.causes import NEVER_SYNCS
 from harness.core.results.crash_findings import Diagnosis
 from harness.core.verdict import CheckResult, Verdict, gravity
@@ -33,6 +33,18 @@ def is_violation(timeline: Timeline) -> bool:
         return False
     result, is_certain, _ = timeline.failure
     return result.verdict is Verdict.INVALID or not (is_certain or result.checker == LIVENESS)
+
+
+def has_wrong_data(life: Timeline) -> bool:
+    """Whether a life has failed because of its answers, and not for a lack of them."""
+    result = life.failure.result if life.failure else None
+    return bool(result and result.verdict is Verdict.INVALID and result.checker != LIVENESS)
+
+
+def has_severity(life: Timeline, *severities: Severity) -> bool:
+    """Whether a life has failed with an anomaly of one of these severities."""
+    anomalies = life.failure.result.anomalies if life.failure else ()
+    return any(finding(anomaly.kind).severity in severities for anomaly in anomalies)
 
 
 def is_of_new_node(last: Timeline) -> bool:

@@ -13,6 +13,7 @@ from collections import Counter
 from collections.abc import Callable
 from copy import copy
 from dataclasses import replace
+from itertools import pairwise
 
 from harness.core import findings
 from harness.core.capabilities.crash_states import CrashState
@@ -27,6 +28,7 @@ from harness.runs.crashes.search import DATA_OUTSIDE, Search
 from harness.runs.crashes.servers import Servers
 from harness.runs.crashes.timeline import (
     ALONE,
+    ASK_ALL,
     JOIN,
     LONG_CATCH_UP,
     READ,
@@ -68,7 +70,8 @@ class ClusterSearch(Search):
                 await self._keep(tour, self._guess(tour))
             else:
                 self.tally.obstacle = failure.result.reason
-            until_ns = max((at_ns for at_ns, step in tour.steps[:-1] if step == READ), default=0)
+            passed = (step for step, (_, following) in pairwise(tour.steps) if following != ASK_ALL)
+            until_ns = max((at_ns for at_ns, step in passed if step == READ), default=0)
         if self.servers.stale_read and not is_violation(tour):
             await self._keep_stale_read(tour, self.servers.stale_read)
         if not changes:

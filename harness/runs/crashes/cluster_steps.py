@@ -16,9 +16,19 @@ from harness.core.operations import is_answer
 from harness.core.verdict import CheckResult, gravest
 from harness.engine.clients.worker import FAILURE_PAUSE_S
 from harness.runs.crashes import fault_records
+from harness.runs.crashes.causes import has_severity, has_wrong_data
 from harness.runs.crashes.servers import Servers
-from harness.runs.crashes.steps import Steps
-from harness.runs.crashes.timeline import ALONE, JOIN, READ, RESTART, START, Failure, Timeline
+from harness.runs.crashes.steps import Ended, Steps
+from harness.runs.crashes.timeline import (
+    ALONE,
+    ASK_ALL,
+    JOIN,
+    READ,
+    RESTART,
+    START,
+    Failure,
+    Timeline,
+)
 
 READING_S = 0.1
 """The least time that a server gets for its files after it has opened a port."""
@@ -77,6 +87,29 @@ class ClusterSteps(Steps):
             await self._read()
             await self._await_readers()
             await self._blame_crashes()
+
+    async def _read(self) -> None:
+        """Data counts as lost only if the absent nodes do not bring it back."""
+        try:
+            await super()._read()
+        except Ended:
+            if not (self.away and has_severity(self.timeline, findings.Severity.LOST)):
+                raise
+            await self._ask_all()
+
+    async def _ask_all(self) -> None:
+        timeline = self.timeline
+        timeline.failure = None
+        try:
+            self._begin(ASK_ALL)
+            await self._start_all()
+            self._begin(ASK_ALL)  # The reads have their own time limit.
+            await self._read()
+        except Ended:
+            if not has_wrong_data(timeline):  # The earlier reads were wrong in any case.
+                timeline.end_final_reads()
+                self._check()
+            raise
 
     async def _await_readers(self) -> None:
         """If all nodes run, as many must answer reads as at the start of the tour."""

@@ -6,6 +6,11 @@ write starts first. Only the usual checks decide, so a wrong count causes no fal
 The recording suggests the cause, if no node of that majority had synced the write. A repair tests
 it: the same crash must do no harm when all written data is kept, or else a moment later. The repair
 alone proves too little, because it also hides a wrong election, and a try can pass by chance.
+
+If a node of that majority had synced the value, the repair syncs one kind of its later changes.
+
+A cluster that does not start or serve is a violation too, if the same repair helps. A plain restart
+comes before all returns, because only then does its failure not depend on files outside the disks.
 """
 
 from __future__ import annotations
@@ -16,7 +21,7 @@ from pathlib import Path
 from typing import cast
 
 from harness.analysis.copies import copies_on_disks
-from harness.core.capabilities.crash_states import KILL, UNSYNCED, CrashState
+from harness.core.capabilities.crash_states import KILL, UNSYNCED, CrashState, FileOperation
 from harness.core.capabilities.marks import DiskMarks, SeenMarks, Sighting
 from harness.core.findings import Severity, finding
 from harness.core.results import causes
@@ -24,25 +29,30 @@ from harness.core.results.copies import DISKS, POWER_LOSS, Copies, WriteCopies
 from harness.core.results.crash_findings import Diagnosis
 from harness.core.run import RunRecord
 from harness.core.units import SECOND
-from harness.core.verdict import Verdict
-from harness.engine.liveness.recovery import LIVENESS, exited_nodes
+from harness.core.verdict import Verdict, gravest
+from harness.engine.liveness.recovery import exited_nodes
 from harness.runs.copies.counting import MarksRefused
 from harness.runs.copies.values import MarkTable
 from harness.runs.crashes.cases import Case
-from harness.runs.crashes.causes import guess
+from harness.runs.crashes.causes import guess, has_severity, has_wrong_data
 from harness.runs.crashes.cluster_search import NO_RETURN
+from harness.runs.crashes.description import change_words
 from harness.runs.crashes.diagnoses import KILLS, POWER
 from harness.runs.crashes.lives import save_logs
 from harness.runs.crashes.search import DATA_OUTSIDE, Search
 from harness.runs.crashes.servers import Servers
 from harness.runs.crashes.slow_majority import SLOW_SYNC_NS, Round, SlowMajority
-from harness.runs.crashes.timeline import JOIN, READ, START, WRITE, Life, Moment, Timeline
+from harness.runs.crashes.timeline import END, JOIN, READ, START, WRITE, Life, Moment, Timeline
 from harness.runs.plan.prepare import SystemRun
 from harness.store.copies import load_marks, save_marks
 
-MOST_SUSPECTS = 3
+MOST_SUSPECTS = MOST_REPAIRS = 3
 LEAST_START_S = 3.0
 """A bare majority may need several elections, however fast the first start was."""
+NO_RESTART = (
+    "No file was changed. Check that the servers store all that a restart needs, such as the "
+    "addresses of their peers, and that the start command works on existing data."
+)
 
 UNSYNCED_ANSWER = Diagnosis(
     "writes are acknowledged before a majority has synced them",
@@ -98,10 +108,13 @@ class CopySearch(Search):
 
     async def explore(self, is_over: Callable[[], bool]) -> None:
         """Tries the suspects until one is lost. The time limit never prevents the first."""
+        if self._suspects and not await self._survives_restart():
+            self.tally.states = self.tally.tried = 1
+            return
         for suspect in self._suspects:
             crash = self._crash(suspect, UNSYNCED, (suspect.write.end or 0) + 1)
             last = await self._try(crash, patient=True)
-            if last.failure and not _has_wrong_data(last):
+            if last.failure and not _is_broken(last):
                 self.tally.undecided.append(last.failure.result.reason)
             else:
                 self.tally.tried += 1
@@ -114,8 +127,24 @@ class CopySearch(Search):
             tally.remarks.append("To try further suspected writes, raise --time-limit.")
         tally.states = tally.tried + len(tally.undecided)
 
+    async def _survives_restart(self) -> bool:
+        """Keeps a finding if the cluster does not even come back with all its files."""
+        case = Case(self.recording[0], (Life(CrashState(END), (JOIN,)),))
+        if _is_broken(last := await self._try(case, patient=True)):
+            found = _guess("a kill of all nodes", last)
+            await self._keep(last, replace(found, words=f"{found.words} {NO_RESTART}"))
+        return not _is_broken(last)
+
+    def _holders(self, suspect: Round) -> list[str]:
+        """The nodes that start first, although they had synced the value."""
+        write = self._copies.writes.get(suspect.write.index)
+        return [node for node in suspect.slow if write and node in write.durable]
+
     def _crash(self, suspect: Round, kind: str, at_ns: int) -> Case:
-        victim, *peers = dict.fromkeys((*suspect.slow, *self.servers.nodes))
+        """The report shows the files of the victim, so a node that had the value comes first."""
+        victim, *peers = dict.fromkeys(
+            (*self._holders(suspect), *suspect.slow, *self.servers.nodes)
+        )
         view = self.recording[0].of(victim)
         state, steps = CrashState(view.position_at(at_ns), kind), (START, READ, WRITE, JOIN, READ)
         return Case(view, (Life(state, steps, moment=Moment(at_ns, tuple(peers))),))
@@ -133,9 +162,29 @@ class CopySearch(Search):
                 return
         repaired = UNREPLICATED_ANSWER if kept.failure else UNSYNCED_ANSWER
         is_loss = _lacks_data(last) and (not kept.failure or _lacks_data(kept))
-        is_tested = is_loss and repaired in shown_causes(suspect, self._copies)
-        await self._keep(last, repaired if is_tested else guess("a power loss of all nodes"))
+        tested = repaired if is_loss and repaired in shown_causes(suspect, self._copies) else None
+        if is_loss and not kept.failure and self._holders(suspect):
+            tested = await self._unsynced_commit(suspect, last)
+        await self._keep(last, tested or _guess("a power loss of all nodes", last))
         self._save(after_power_loss(self._seen, last.origin_ns + last.cut_ns))
+
+    async def _unsynced_commit(self, suspect: Round, last: Timeline) -> Diagnosis | None:
+        """Looks for a lost change of the victim without which its synced value does not count."""
+        assert last.parent
+        view, life = last.parent, last.life
+        fates = await self.servers.disk.fates(view.node, view.log, view.in_log(life.state))
+        since = view.position_at(suspect.write.start)
+        lost: dict[str, FileOperation] = {}
+        for index, change in enumerate(view.files[since:], view.offset + since):
+            if fates.get(index, "kept") != "kept":
+                lost.setdefault(change.name, change)
+        for name in [*lost][:MOST_REPAIRS]:
+            repaired = Case(view, (replace(life, synced=frozenset({name})),))
+            if not (await self._try(repaired, last, patient=True)).failure:
+                # If an election decides about the loss, the repair may have passed by chance.
+                is_repeated = _lacks_data(await self._confirm(last))
+                return unsynced_commit(lost[name]) if is_repeated else None
+        return None
 
     def use_marks_of(self, then: RunRecord) -> None:
         """Prepares the replay of a finding, whose stored files have marks."""
@@ -214,12 +263,30 @@ def after_power_loss(seen: SeenMarks, at_ns: int) -> SeenMarks:
     return replace(seen, disks=disks)
 
 
-def _has_wrong_data(life: Timeline) -> bool:
-    """Whether servers start and serve after a crash is the question of ``crash:every``."""
-    result = life.failure.result if life.failure else None
-    return bool(result and result.verdict is Verdict.INVALID and result.checker != LIVENESS)
+def unsynced_commit(change: FileOperation) -> Diagnosis:
+    """The cause if a synced value is lost unless a later change is synced too."""
+    return Diagnosis(
+        "writes are acknowledged before their commit record is synced",
+        "sync the commit record before the answer",
+        "The value of a write was synced before its acknowledgement, but the record that commits "
+        f"it was not. The power loss undid “{change_words(change)}”. With such changes synced, the "
+        "same crash does no harm. Sync them before the answer.",
+        POWER,
+    )
+
+
+def _guess(crash: str, last: Timeline) -> Diagnosis:
+    """An untested cause, which also names the harm."""
+    assert last.failure
+    worst = gravest([last.failure.result])
+    harm = f"“{finding(worst[1].kind)}”" if worst else "a violation"
+    cause = crash if has_wrong_data(last) else f"a failed recovery from {crash}"
+    return replace(guess(cause), words=f"{crash.capitalize()} led to {harm}.")
+
+
+def _is_broken(life: Timeline) -> bool:
+    return life.failure is not None and life.failure.result.verdict is Verdict.INVALID
 
 
 def _lacks_data(life: Timeline) -> bool:
-    anomalies = life.failure.result.anomalies if life.failure else ()
-    return any(finding(one.kind).severity in (Severity.LOST, Severity.OLD) for one in anomalies)
+    return has_severity(life, Severity.LOST, Severity.DIFFERENT, Severity.OLD)

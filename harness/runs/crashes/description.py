@@ -164,7 +164,7 @@ def _crash(
     sentence = f"{life.node} {did} {when}."
     harmed = [index for index, fate in sorted(fates.items()) if fate != "kept"]
     for fate in ("lost", "partly kept", "kept") if harmed else ():
-        hit = [_words(files[index]) for index in sorted(fates) if fates[index] == fate]
+        hit = [change_words(files[index]) for index in sorted(fates) if fates[index] == fate]
         more = f", and {counted(len(hit) - 1, 'more change')}" if hit[1:] else ""
         sentence += f" The disk {fate}: {hit[0]}{more}." if hit else ""
     if life.life.moment:
@@ -228,7 +228,8 @@ def _line(change: FileOperation, fate: str) -> Line:
     return Line(_text(f"{change.verb} {change.detail}"), _text(change.path) or ".", fate)
 
 
-def _words(change: FileOperation) -> str:
+def change_words(change: FileOperation) -> str:
+    """A file operation for a sentence."""
     return _text(f"{change.verb} {change.path}" + (f" ({change.detail})" if change.detail else ""))
 
 

@@ -23,7 +23,7 @@ from harness.core.traits import TargetTraits, WorkloadTraits
 from harness.core.transactions import TXN
 from harness.core.units import SECOND
 from harness.core.util.tasks import task_group
-from harness.core.verdict import EVENTUAL, LINEARIZABLE, Anomaly, CheckResult, Verdict, gravest
+from harness.core.verdict import EVENTUAL, FRESH_READS, Anomaly, CheckResult, Verdict, gravest
 from harness.engine.clients.fresh_clients import QUESTION_S
 from harness.engine.clients.worker import FAILURE_PAUSE_S, perform
 from harness.engine.final_reads.outdated_reads import outdated_reads
@@ -61,7 +61,7 @@ TURN, DRAWS = 4, 1000
 """After ``TURN`` calls without a change, the next thread tries. ``DRAWS`` limits all calls."""
 
 
-class _Ended(Exception):
+class Ended(Exception):
     """The life cannot continue."""
 
 
@@ -85,7 +85,7 @@ class Steps:
         self.workload = make_workload(spec, self.target)
         traits = WorkloadTraits.of(self.workload)
         self.application, self.catches_up = traits.application, bool(traits.catch_up)
-        self.may_lag = spec.promise != LINEARIZABLE or TXN in self.workload.functions
+        self.may_lag = spec.promise not in FRESH_READS or TXN in self.workload.functions
         self.clients: dict[tuple[int, str], tuple[int, Client]] = {}
         self.wait_s = spec.recovery_timeout_s
         self.short_wait_s = self.wait_s
@@ -100,7 +100,7 @@ class Steps:
     async def run(self) -> None:
         timeline, planned = self.timeline, self.timeline.life.steps
         try:
-            with suppress(_Ended):
+            with suppress(Ended):
                 if not (timeline.life.is_alone or timeline.advance(self.workload)):
                     self._end("", "the workload does not repeat its calls with the same seed")
                 for number, step in enumerate(planned):
@@ -112,7 +112,7 @@ class Steps:
         self._keep_output()
         if timeline.life.error and not timeline.failure:
             timeline.end_final_reads()
-            with suppress(_Ended):
+            with suppress(Ended):
                 self._check()
 
     async def _follow(self, step: str, *, is_near_end: bool) -> None:
@@ -365,7 +365,7 @@ class Steps:
             result.limit or gave_up or outdated_reads(timeline.operations)
         ):
             timeline.failure = Failure(result, self.is_patient or bool(result.limit))
-            raise _Ended
+            raise Ended
 
     def _errors_of_reads(self) -> list[str | None]:
         """The errors of the final reads whose last attempt has failed at every node."""
@@ -390,7 +390,7 @@ class Steps:
         worst, _ = gravest(results) or (max(results, key=lambda result: result.verdict), None)
         if worst.verdict is Verdict.INVALID and self._ends_life(worst):
             self.timeline.failure = Failure(worst, self.is_patient or not may_lag)
-            raise _Ended
+            raise Ended
         return worst
 
     def _ends_life(self, violation: CheckResult) -> bool:  # noqa: ARG002
@@ -438,7 +438,7 @@ class Steps:
     def _end(self, kind: str, words: str, exited: str = "") -> NoReturn:
         """Ends a life in which the server does not serve. A disk error allows that."""
         if self.timeline.life.error:
-            raise _Ended
+            raise Ended
         self._fail(kind, words, exited)
 
     def _fail(self, kind: str, words: str, exited: str) -> NoReturn:
@@ -449,4 +449,4 @@ class Steps:
             anomaly = Anomaly(kind, f"{words}.", at_ns=self.timeline.now(), nodes=nodes)
             result = CheckResult(LIVENESS, Verdict.INVALID, words, (anomaly,))
         self.timeline.failure = Failure(result, self.is_patient, exited)
-        raise _Ended
+        raise Ended

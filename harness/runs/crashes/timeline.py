@@ -40,6 +40,8 @@ FILL = "fill"
 """Stands for as many steps ``WRITE`` as it takes until no new file operations appear."""
 TOUR, ALONE, JOIN, RESTART = "tour", "start alone", "start all", "restart"
 """Further steps of a cluster. Its ``START`` starts a bare majority."""
+ASK_ALL = "ask all"
+"""The step that starts the absent nodes and reads, after the others have lacked data."""
 CATCH_UPS = SHORT_CATCH_UP, LONG_CATCH_UP, FORMER_LEADER, NEEDED = (
     "a short catch-up",
     "a long catch-up",
@@ -51,7 +53,7 @@ BESIDE = "writes beside "
 """The prefix of a step in which clients keep writing during an action."""
 FIRST_START, RECOVERY = "the first start", "the recovery"
 _ACTIVITIES = {
-    **dict.fromkeys((START, LISTEN, ALONE, JOIN, RESTART), RECOVERY),
+    **dict.fromkeys((START, LISTEN, ALONE, JOIN, RESTART, ASK_ALL), RECOVERY),
     **{step: step for step in CATCH_UPS},
     STOP: "the shutdown",
 }

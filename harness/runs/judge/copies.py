@@ -23,6 +23,8 @@ def copies_remark(record: RunRecord, *, broken: bool) -> str:
     words = f"{_shortage(copies)} {_proof(plan)}" if copies.short else _majority(copies)
     if copies.uncounted:
         words += f" {counted(copies.uncounted, 'further write')} could not be counted."
+    if not copies.short:
+        words += " The count sees values, but not the records that commit them."
     return words
 
 
