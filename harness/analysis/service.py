@@ -157,6 +157,32 @@ def services(operations: Sequence[Operation]) -> list[Service]:
     return [it for it in found if it.served(it.calls)]
 
 
+def longest_wait(
+    operations: Sequence[Operation], recovery_ns: tuple[int, int], timeout_ns: int
+) -> tuple[int, int]:
+    """The longest period without a successful call, of those that end after the load.
+
+    During ``recovery_ns``, the harness has waited for the cluster with calls that it does not
+    record. A time without any call is no part of a period.
+    """
+    answers = sorted(call.end or 0 for call in operations if call.outcome is Outcome.OK)
+    answers = answers[max(0, bisect_right(answers, recovery_ns[0]) - 1) :]
+    calls = ((call.start, call.end or call.start + timeout_ns) for call in operations)
+    busy: list[tuple[int, int]] = []
+    for start, end in sorted((recovery_ns, *calls)):
+        if busy and start <= busy[-1][1] + PAUSE_NS:
+            busy[-1] = busy[-1][0], max(end, busy[-1][1])
+        else:
+            busy.append((start, end))
+    periods = (
+        (max(since, start), min(until, end))
+        for start, end in busy
+        if end >= recovery_ns[0]
+        for since, until in pairwise(answers)
+    )
+    return max(periods, key=lambda period: period[1] - period[0], default=(0, 0))
+
+
 def owed_reads(operations: Sequence[Operation], spec: RunSpec) -> list[Operation]:
     """The first final read of each key that no node returned, although its data was readable.
 

@@ -12,6 +12,7 @@ from harness.analysis.operation_context import (
 )
 from harness.checker.anomalies.results import listed
 from harness.checker.causes.durability import DAMAGE, crashes_of_all
+from harness.checker.causes.stalls import last_crash
 from harness.core import findings
 from harness.core.faults import Effect, FaultRecord
 from harness.core.results import causes
@@ -67,14 +68,16 @@ def exits(_record: RunRecord, anomaly: Anomaly) -> Cause | None:
 
 
 def logged_error(record: RunRecord, anomaly: Anomaly) -> Cause | None:
-    """Rule: the system does not serve, and a server has logged a fatal error."""
+    """Rule: the system does not serve, after a fatal error in a log or after a crash."""
     found = {}
     for node, log in record.logs.items() if anomaly.kind in STALLS else ():
         lines = log.splitlines()
         if (place := fatal_line(lines)) is not None:
             found[node] = f"{node} logged “{quoted_at(lines, place)}”."
     words = " ".join([*found.values()][:3])
-    return Cause(node=next(iter(found)), evidence=(words,)) if found else None
+    if not found and anomaly.kind == findings.NO_PROGRESS_AFTER_THE_HEAL:
+        words = last_crash(record)
+    return Cause(node=next(iter(found), None), evidence=(words,)) if words else None
 
 
 def counter_in_memory(record: RunRecord, anomaly: Anomaly) -> Cause | None:

@@ -44,6 +44,8 @@ TAIL_NS = SECOND
 FAILOVER, HELD = "failover_ms", "held_ns"
 """Keys in ``FaultRecord.resolved``: the time until a write was acknowledged again, and the time for
 which the fault was held instead of its planned duration."""
+WAITED_IN_VAIN = "no_failover_ms"
+"""The key for the time after which a fault no longer waited for a failover."""
 
 Hold = Callable[[FaultRecord], Awaitable[FaultRecord]]
 """Waits until a fault is to end. Returns its record with what was seen meanwhile."""
@@ -140,9 +142,11 @@ class AdaptiveSchedule:
         Periods that would begin after the load are left out, unless a nemesis, a variant or an aim
         that the user has named had no fault yet. A useless period gives its time to the next ones.
         """
-        self.patience_ns = round(min(spec.recovery_timeout_s, spec.time_limit_s) * SECOND)
+        is_given = "recovery_timeout_s" in spec.given
+        default_s = min(spec.recovery_timeout_s, spec.time_limit_s)
+        self.patience_ns = round((spec.recovery_timeout_s if is_given else default_s) * SECOND)
         self._failover_ns = self.patience_ns
-        if spec.optional and "recovery_timeout_s" not in spec.given:
+        if spec.optional and not is_given:
             self._failover_ns = OPTIONAL_S * SECOND
         load_ns = round(spec.time_limit_s * SECOND)
         self.end_ns = load_ns
@@ -212,10 +216,13 @@ class AdaptiveSchedule:
         async def hold(fault: FaultRecord) -> FaultRecord:
             began_ns = self.journal.now()
             await self._until(began_ns + alone_ns)
+            figures, was_expected = {}, self.seen.fails_over
             served_ns = await self._failover(fault, first.duration_ns)
+            if was_expected and not self.seen.fails_over:
+                waited_ns = self.journal.now() - (fault.began_ns or 0)
+                figures[WAITED_IN_VAIN] = waited_ns // MILLISECOND
             begin_others()
             await self._until(self.journal.now() + first.duration_ns - alone_ns)
-            figures = {}
             if served_ns is not None:
                 await self._until(served_ns + HOLD_NS)
                 figures[FAILOVER] = (served_ns - (fault.began_ns or 0)) // MILLISECOND

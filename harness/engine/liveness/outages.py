@@ -4,21 +4,22 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
-from harness.analysis.service import Outage, Service, called_node
+from harness.analysis.service import PAUSE_NS, Outage, Service, called_node, longest_wait
 from harness.core import findings
 from harness.core.faults import FaultRecord
 from harness.core.history.columns import FOREVER
 from harness.core.nemeses.names import fault_name
-from harness.core.operations import OR_PEER, Outcome
+from harness.core.operations import OR_PEER, Operation, Outcome
 from harness.core.plan import Plan
 from harness.core.transactions import TXN
-from harness.core.units import MILLISECOND, SECOND
+from harness.core.units import MILLISECOND, SECOND, show_ms
 from harness.core.values import Value
 from harness.core.verdict import IDLE, REMARK, UNJUDGED, Anomaly, CheckResult, Verdict
 from harness.core.walks import ordinary_faults
 from harness.engine.clients.client_evidence import ClientEvidence
+from harness.engine.faults.failovers import WAITED_IN_VAIN
 from harness.engine.liveness.overload import OVERLOADED, Starvation
 
 OUTAGES = "outages"
@@ -77,6 +78,35 @@ class Outages:
         words = f"{longest}{self._circumstances(longest)}"
         figures[REMARK] = f"The longest outage: {words}."
         return CheckResult(OUTAGES, Verdict.VALID, f"within the limits; {words}", figures=figures)
+
+    def with_waits(
+        self, result: CheckResult, operations: Sequence[Operation], recovery_ns: tuple[int, int]
+    ) -> CheckResult:
+        """Names a longer outage after the load, and a failover that a fault did not see.
+
+        Neither changes the verdict, because ``liveness`` judges the recovery.
+        """
+        timeout_ns = round(self.plan.spec.operation_timeout_s * SECOND)
+        since, until = longest_wait(operations, recovery_ns, timeout_ns)
+        remark, longest_ms = result.figures.get(REMARK, ""), result.figures.get("longest_ms")
+        # The harness itself needs a moment between the load and the final reads.
+        least_ns = PAUSE_NS + longest_ms * MILLISECOND if isinstance(longest_ms, int) else FOREVER
+        if until - since > least_ns:
+            remark = (
+                f"The longest outage: no call succeeded for {show_ms(until - since)}, from "
+                f"{show_ms(since)} into the run. It ended after the load."
+            )
+        words = " ".join((str(remark), *self._missed_failovers())).strip()
+        return replace(result, figures={**result.figures, REMARK: words}) if words else result
+
+    def _missed_failovers(self) -> Iterator[str]:
+        for fault in self.faults:
+            if isinstance(waited_ms := fault.resolved.get(WAITED_IN_VAIN), int):
+                yield (
+                    f"The harness gave up waiting for a failover after "
+                    f"{show_ms(waited_ms * MILLISECOND)} of {fault_name(fault.kind)} {fault.id}. "
+                    "If the system needs longer, pass --recovery-timeout with that time."
+                )
 
     def _calm_parts(self, outage: Outage) -> Iterator[tuple[int, int, bool]]:
         """The parts of an outage without a fault, and whether each one follows a fault."""

@@ -1,0 +1,60 @@
+"""What preceded the end of the service, if a cluster does not recover."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+
+from harness.analysis.crash_log import quoted
+from harness.analysis.log_entries import Level, level_of
+from harness.analysis.operation_context import how_ended
+from harness.checker.anomalies.results import listed
+from harness.core.cluster.node_logs import ESCAPE
+from harness.core.faults import Effect, FaultRecord
+from harness.core.history.steps import only_reads
+from harness.core.operations import Outcome
+from harness.core.run import RunRecord
+
+
+def last_crash(record: RunRecord) -> str:
+    """Sentences about the last fault that ended servers. Empty if a write succeeded after it."""
+    done = (call for call in record.history.operations if call.outcome is Outcome.OK)
+    served_ns = max((call.start for call in done if not only_reads(call.call)), default=0)
+    crashes = [
+        fault
+        for fault in record.faults
+        if any(span.end_ns and served_ns < span.end_ns for span in fault.spans(Effect.DOWN))
+    ]
+    if not crashes:
+        return ""
+    ends = [_end_words(fault) for fault in crashes]
+    words = f"No write succeeded after {ends[0]}."
+    words += f" In the last such fault, {ends[-1]}." if ends[1:] else ""
+    return " ".join((words, *_changed_files(record, crashes)))
+
+
+def _end_words(fault: FaultRecord) -> str:
+    nodes = sorted(fault.nodes_with(Effect.DOWN))
+    return f"{listed(nodes)} {'were' if nodes[1:] else 'was'} {how_ended(fault)} ({fault.id})"
+
+
+def _changed_files(record: RunRecord, crashes: list[FaultRecord]) -> Iterator[str]:
+    """What a power loss undid, at best on a node that complains about one of these files."""
+    spans = [span for fault in crashes for span in fault.spans(Effect.POWER_LOST)]
+    losses = [(node, span.detail) for span in spans if span.detail for node in span.nodes]
+    if not losses:
+        return
+    logged = ((*loss, _complaint(record.logs.get(loss[0], ""), loss[1])) for loss in losses)
+    node, detail, line = max(logged, key=lambda loss: bool(loss[2]))
+    yield f"On {node}, the power loss undid {detail}."
+    if line:
+        yield f"{node} logged “{quoted(line)}”."
+
+
+def _complaint(log: str, detail: str) -> str:
+    """The last warning or error that has one of the paths in a text."""
+    paths = re.findall(r"[\w-]+(?:[./_][\w-]+)+", detail)
+    names = {name for path in paths if re.search("[A-Za-z]", name := path.rpartition("/")[2])}
+    lines = reversed(ESCAPE.sub("", log).splitlines())
+    named = (line for line in lines if any(name in line for name in names))
+    return next((line for line in named if level_of(line) >= Level.WARNING), "")
