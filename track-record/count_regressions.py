@@ -1,0 +1,82 @@
+"""Counts the regressions of ovsdb-server in regressions/ that a suite of five minutes finds.
+
+    python track-record/count_regressions.py         # all regressions and the server without one
+    python track-record/count_regressions.py none    # the server without a regression
+
+A violation is a find only if the regression acted during the suite. Only a count of all
+regressions is stored in ``results/``.
+"""
+
+from __future__ import annotations
+
+import argparse
+import os
+import subprocess
+import sys
+import time
+from concurrent.futures import ThreadPoolExecutor
+from functools import partial
+from pathlib import Path
+from tempfile import mkdtemp
+
+import measurement
+from count_seeded import Found, violation
+from measurement import FOUND, INCONCLUSIVE, MISSED, NOT_RUN, UNEXPLAINED, Case, without_a_find
+
+SET_UP = Path(__file__).absolute().with_name("regressions")
+DEFECTS = ["none", *(f"r{number:02}" for number in range(1, 13))]
+CONTROL = {
+    MISSED: "The server passed without a regression.",
+    UNEXPLAINED: "**The server also failed without a regression, so finds may have other causes.**",
+    INCONCLUSIVE: "The suite without a regression was inconclusive.",
+    NOT_RUN: "The suite without a regression could not run.",
+}
+
+
+def judge(defect: str, found: Found | None, has_acted: bool, code: int, seconds: int) -> Case:
+    remark = "acted" if has_acted else "did not act"
+    if not found:
+        return Case(defect, without_a_find(code), remark=remark)
+    remark += f"; {found.symptom or found.sentence}"
+    return Case(defect, FOUND if has_acted else UNEXPLAINED, seconds=seconds, remark=remark)
+
+
+def search(out: Path, work: str, seed: int, defect: str) -> Case:
+    folder = Path(mkdtemp(prefix=f"{defect}.", dir=out)).absolute()
+    acts = folder / "acts.txt"
+    environment = os.environ | {"WORK": work, "DEFECT": defect, "DEFECT_LOG": str(acts)}
+    command = [sys.executable, "-m", "harness", "suite", "--budget", "5m", "--fail-fast"]
+    command += ["--runtime", "netns", "--seed", str(seed), "--out", str(folder / "runs")]
+    began = time.monotonic()
+    with (folder / "output.txt").open("w") as output:
+        code = subprocess.call(command, cwd=SET_UP, env=environment, stdout=output, stderr=output)
+    seconds = round(time.monotonic() - began)
+    case = judge(defect, violation(folder), acts.exists(), code, seconds)
+    result = CONTROL[case.outcome] if defect == "none" else case.outcome
+    print(f"{folder.name:16} {seconds:4} s  {result} ({case.remark})", flush=True)
+    return case
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("defects", nargs="*")
+    parser.add_argument("--seed", type=int, default=1)
+    parser.add_argument("--jobs", type=int, default=3, help="How many suites run at a time.")
+    parser.add_argument("--out", type=Path, default=Path("runs/regressions"))
+    given = parser.parse_args()
+    if unknown := set(given.defects) - set(DEFECTS):
+        parser.error(f"There is no regression {min(unknown)}. Choose from {', '.join(DEFECTS)}.")
+    work = subprocess.check_output(["sh", SET_UP / "build.sh"], text=True).strip()
+    given.out.mkdir(parents=True, exist_ok=True)
+    begun = measurement.begin(__file__, f"--jobs {given.jobs} --seed {given.seed}")
+    with ThreadPoolExecutor(given.jobs) as pool:
+        run_suite = partial(search, given.out, work, given.seed)
+        cases = list(pool.map(run_suite, given.defects or DEFECTS))
+    regressions = [case for case in cases if case.name != "none"]
+    if not given.defects:
+        measurement.store("regressions", begun, regressions, [CONTROL[cases[0].outcome]])
+    print(f"{sum(case.outcome == FOUND for case in regressions)} of {len(regressions)} found")
+
+
+if __name__ == "__main__":
+    main()
