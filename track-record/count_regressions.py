@@ -21,6 +21,7 @@ from tempfile import mkdtemp
 
 import measurement
 from count_seeded import Found, violation
+from harness.core.verdict import ExitCode
 from measurement import FOUND, INCONCLUSIVE, MISSED, NOT_RUN, UNEXPLAINED, Case, without_a_find
 
 SET_UP = Path(__file__).absolute().with_name("regressions")
@@ -35,6 +36,8 @@ CONTROL = {
 
 def judge(defect: str, found: Found | None, has_acted: bool, code: int, seconds: int) -> Case:
     remark = "acted" if has_acted else "did not act"
+    if not found and code == ExitCode.VIOLATION:
+        return Case(defect, INCONCLUSIVE, remark=f"{remark}; failed without a stored verdict")
     if not found:
         return Case(defect, without_a_find(code), remark=remark)
     remark += f"; {found.symptom or found.sentence}"
