@@ -183,7 +183,7 @@ class _Register:
             writes.written_value(write): write for write in reversed(changes)
         }
         self._done = sorted(successful(changes), key=_end)
-        self._last = [*accumulate(self._done, lambda one, two: max(one, two, key=_start))]
+        self._last = [*accumulate(self._done, _later)]
         self._sources: dict[Value, list[Operation]] = {}
         for write in (write for write in changes if write.outcome is not Outcome.FAIL):
             same = self._sources.setdefault(writes.written_value(write), [])
@@ -192,7 +192,7 @@ class _Register:
 
     def last(self, read: Operation) -> Operation | None:
         """Of the writes that were acknowledged before a read, the one that began last."""
-        count = bisect_left(self._done, read.start, key=_end)
+        count = bisect_left(self._done, read.start, key=lambda write: write.end or 0)
         return self._last[count - 1] if count else None
 
     def source(self, read: Operation) -> Operation | None:
@@ -200,6 +200,10 @@ class _Register:
         same = self._sources.get(writes.read_value(read), [])
         count = bisect_right(same, _end(read), key=_start)
         return same[count - 1] if count else None
+
+
+def _later(one: Operation, other: Operation) -> Operation:
+    return max(one, other, key=_start)
 
 
 def _start(operation: Operation) -> int:

@@ -93,8 +93,9 @@ class Outages:
         least_ns = PAUSE_NS + longest_ms * MILLISECOND if isinstance(longest_ms, int) else FOREVER
         if until - since > least_ns:
             remark = (
-                f"The longest outage: no call succeeded for {show_ms(until - since)}, from "
-                f"{show_ms(since)} into the run. It ended after the load."
+                "The longest outage: the cluster did not serve as before for "
+                f"{show_ms(until - since)}, from {show_ms(since)} into the run. "
+                "It ended after the load."
             )
         words = " ".join((str(remark), *self._missed_failovers())).strip()
         return replace(result, figures={**result.figures, REMARK: words}) if words else result
