@@ -11,17 +11,21 @@ from harness.core.cluster import LinkBehaviour, Provision, ServerSpec
 from harness.core.cluster.network import GateOrder
 from harness.core.effects import Effect
 from harness.core.verdict import ExitCode
-from harness.core.walks import story_of
+from harness.core.walks import story_of, tallies_of
 from harness.nemesis.faults import until
 from harness.nemesis.walk.steps import (
     Add,
     Crash,
+    CrashInWrites,
+    CutCatchUp,
     EmptyDisk,
     Ending,
     FailDisk,
     Heal,
     Late,
+    Miss,
     Remove,
+    Return,
     Stop,
     Without,
 )
@@ -54,12 +58,18 @@ def test_the_reference_raft_passes_a_step_of_each_way(tmp_path):
         FailDisk(nodes=(1,), way="io-error"),
         Stop(nodes=(0, 1, 2), way="power"),
         Heal(),
+        CrashInWrites(nodes=(1,), way="kill", point=None, writers=1, after_ms=30),
+        Miss(nodes=(1,), way="hold"),
+        CutCatchUp(nodes=(1,), messages=1),
+        Return(nodes=(1,), way="power", point=None),
+        Return(nodes=(1,)),
     ]
     record = walked(tmp_path, steps, runtime="netns", min_operations=1, recovery_timeout=120)
     assert record.ending.exit_code is ExitCode.VALID, record.ending.sentence
     assert all(fault.undone for fault in record.faults)
     assert [scene.step for scene in story_of(record.faults)] == [*range(1, len(steps) + 1)]
     assert "reached the point" in story_of(record.faults)[6].words
+    assert any(tallies_of(record.faults)[0].crash_points.values())
     (at_port,) = [fault for fault in record.faults if fault.resolved.get("port") == PEER_PORT]
     assert at_port.proven and at_port.took_effect.figures["at_port"] > 0
 

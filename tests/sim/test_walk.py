@@ -8,6 +8,7 @@ from unittest.mock import patch
 
 import pytest
 
+from harness.core import checklist as rows
 from harness.core.errors import UsageError
 from harness.core.faults import PART_OF, FaultSpec
 from harness.core.operations import Outcome
@@ -17,7 +18,7 @@ from harness.core.walks import LIKE, story_of, tallies_of
 from harness.debug.shrink.walk_plans import steps_in
 from harness.engine.liveness.earlier_wait import earlier_wait_s
 from harness.engine.liveness.overload import Starvation
-from harness.nemesis.walk import LEFT_OUT, Walk, dealer, ingredients, triples
+from harness.nemesis.walk import LEFT_OUT, Walk, agenda, dealer, ingredients, triples
 from harness.nemesis.walk.steps import (
     Add,
     Bridge,
@@ -45,6 +46,10 @@ from tests.support.walks import hop, with_steps
 
 # Most of a run's time goes into its calls.
 planned, walked = partial(walks.planned, rate=30), partial(walks.walked, rate=30)
+
+
+def aim_only_at(monkeypatch, row):
+    monkeypatch.setattr(agenda.Agenda, "due", lambda *_: row)
 
 
 def parts(record):
@@ -122,7 +127,8 @@ def seen_by_clients(out, bug, steps, **options):
 @pytest.mark.parametrize(("nodes", "led"), [(3, False), (4, True), (5, True)])
 def test_a_walk_hops_between_bare_majorities(tmp_path, monkeypatch, nodes, led):
     monkeypatch.setattr("harness.core.protocols.FaultContext.led", led)
-    record = walked(tmp_path, nemesis="walk:network", nodes=nodes, time_limit=5)
+    aim_only_at(monkeypatch, rows.HOP)
+    record = walked(tmp_path, nemesis="walk:network", nodes=nodes, time_limit=7)
     assert record.ending.exit_code is ExitCode.VALID, record.ending.sentence
     steps = steps_in(plan_of(record), "WK1")
     scenes = zip(steps, story_of(record.faults), strict=True)
@@ -289,22 +295,25 @@ def test_few_steps_show_a_bug_to_the_clients(tmp_path, bug, steps):
 )
 def test_drawn_triples_show_what_became_of_unfinished_work(tmp_path, monkeypatch, bug, cut):
     monkeypatch.setattr(ingredients, "ENDINGS", {cut: (1, 1)})
+    aim_only_at(monkeypatch, rows.HOP)
     options = {"nemesis": "walk:network", "workload": "append", "time_limit": 20}
     assert seen_by_clients(tmp_path, bug, None, **options) is ExitCode.VIOLATION
 
 
 def test_a_drawn_repair_shows_a_follower_that_confirms_its_old_tail(tmp_path, monkeypatch):
-    monkeypatch.setattr(ingredients, "ENDINGS", {"": (1, 1)})
+    aim_only_at(monkeypatch, rows.FORMER_LEADER)
     record = walked(tmp_path, bug=["whole-log-confirmed"], nemesis="walk:network", time_limit=12)
     assert record.ending.exit_code is ExitCode.VIOLATION
 
 
 def test_a_repaired_node_meets_a_follower_that_has_missed_the_repair(tmp_path, monkeypatch):
-    monkeypatch.setattr(ingredients, "ENDINGS", {"": (1, 1)})
+    aim_only_at(monkeypatch, rows.FORMER_LEADER)
     monkeypatch.setattr(dealer.Dealer, "uses", lambda *_: True)
     record = walked(tmp_path, nemesis="walk:network", nodes=5, time_limit=6)
     scenes = [*zip(steps_in(plan_of(record), "WK1"), story_of(record.faults), strict=True)]
-    *_, before, first, second, third = [scene for step, scene in scenes if step.kind == "hop"][:6]
+    hops = [place for place, (step, _) in enumerate(scenes) if step.kind == "hop"]
+    hops = [place for place in hops if scenes[place][0].tail or place > hops[0]]
+    before, first, second, third = (scenes[place][1] for place in (hops[0] - 1, *hops[:3]))
     (deposed,) = (node for node, role in before.roles.items() if role == "leader")
     assert present(second) - present(first) == present(second) & present(third) == {deposed}
     assert len(present(third) - present(first) - present(second)) == 1

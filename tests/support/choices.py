@@ -6,6 +6,8 @@ from itertools import count, islice
 from math import inf
 from typing import Any
 
+from harness.core.checklist import ALL_LOSE_POWER, FAILOVER, FORMER_LEADER, HOP, RETURN, ROWS
+from harness.core.modes import mode_of
 from harness.core.plan import RunSpec
 from harness.core.verdict import ExitCode
 from harness.series.choice.explorer import Explorer
@@ -13,6 +15,14 @@ from harness.suite_results.turns import Turn
 
 Result = Callable[[RunSpec], dict[str, Any]]
 """Gives the fields of a :class:`Turn` in which a run differs from one that passed."""
+
+
+def usual_rows(spec: RunSpec) -> dict[str, int]:
+    """What a run adds to the checklist if all goes well."""
+    names = {("crash:copies",): [ALL_LOSE_POWER], ("walk",): [*ROWS]}.get(spec.nemeses, [])
+    if mode_of(spec).chooses_steps:
+        names += FAILOVER, RETURN, HOP, FORMER_LEADER
+    return {name: ROWS[name].usual for name in names}
 
 
 def turns(
@@ -23,7 +33,14 @@ def turns(
         if not (choice := explorer.choose(budget_s)):
             return
         spec = replace(choice.combination.spec, seed=seed)
-        passed = Turn(choice.group, choice.scenario, spec, ExitCode.VALID, operations=9)
+        passed = Turn(
+            choice.group,
+            choice.scenario,
+            spec,
+            ExitCode.VALID,
+            operations=9,
+            reached=usual_rows(spec),
+        )
         turn = replace(passed, **{"wall_s": spec.time_limit_s + overhead_s, **result(spec)})
         explorer.begin(choice.group, spec)
         explorer.learn(turn)

@@ -7,11 +7,12 @@ from itertools import pairwise
 from harness.agent.disk.points import pattern_of
 from harness.core.capabilities.crash_states import CUT_WRITE, KILL, NAMES, UNSYNCED
 from harness.core.findings import Severity, finding
+from harness.core.points import CATCH_UPS
 from harness.core.results.causes import NEVER_SYNCS
 from harness.core.results.crash_findings import Diagnosis
 from harness.core.verdict import CheckResult, Verdict, gravity
 from harness.engine.liveness.recovery import LIVENESS
-from harness.runs.crashes.timeline import BESIDE, CATCH_UPS, END, Timeline
+from harness.runs.crashes.timeline import BESIDE, END, Timeline
 
 UNFINISHED = "a fault before the first write"
 

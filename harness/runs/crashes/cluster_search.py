@@ -17,6 +17,7 @@ from itertools import pairwise
 
 from harness.core import findings
 from harness.core.capabilities.crash_states import CrashState
+from harness.core.points import LONG_CATCH_UP
 from harness.core.verdict import Verdict
 from harness.runs.crashes import cluster_cases, spans
 from harness.runs.crashes.cases import LAST_LIFE, Case, Group
@@ -26,17 +27,7 @@ from harness.runs.crashes.lives import carry_out
 from harness.runs.crashes.risks import Risks
 from harness.runs.crashes.search import DATA_OUTSIDE, Search
 from harness.runs.crashes.servers import Servers
-from harness.runs.crashes.timeline import (
-    ALONE,
-    ASK_ALL,
-    JOIN,
-    LONG_CATCH_UP,
-    READ,
-    WRITE,
-    Failure,
-    Life,
-    Timeline,
-)
+from harness.runs.crashes.timeline import ALONE, ASK_ALL, JOIN, READ, WRITE, Failure, Life, Timeline
 
 MOST_FALSE_EXITS = 2
 """After this many exits in a row that its peers have cured, a server is not started alone again."""
@@ -113,6 +104,8 @@ class ClusterSearch(Search):
 
     def _next(self) -> tuple[Group, Case]:
         group, case = super()._next()
+        if group.is_alone:
+            self.tally.lone_starts[group.point] += 1
         if not (group.is_alone or group.interruptions) and len(case.lives) == 1:
             self._with_peers += 1
             if self._with_peers % SECOND_CRASH_EVERY == 0:

@@ -11,6 +11,7 @@ from pathlib import Path
 
 from harness.core.cluster.node_logs import save_times
 from harness.core.events import FaultChanged, LoadBegan, PhaseBegan
+from harness.core.points import LONE_STARTS
 from harness.core.results.crash_findings import CRASH_FILE, CRASH_STATES, START_FILE
 from harness.core.run import RunRecord
 from harness.core.util.files import replace_file
@@ -164,6 +165,7 @@ def _summary(
         "states": tally.states,
         "errors": tally.errors,
         **({"alone": tally.alone} if is_cluster else {}),
+        **({LONE_STARTS: freeze(dict(tally.lone_starts))} if tally.lone_starts else {}),
         "undecided": undecided,
         "points": freeze(dict(tally.points)),
         "findings": listed,

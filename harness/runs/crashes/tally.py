@@ -26,6 +26,7 @@ class Tally:
         obstacle: why no state could be tried.
         only_kills: whether the search has given up power losses.
         alone: the tried cases in which a node of a cluster started without its peers.
+        lone_starts: the visits of such cases to each point.
         rare: the points that only the catch-ups of a cluster have.
         remarks: sentences about what the recording has not reached.
         unexamined: a confirmed violation whose cause is still being tested. If the search is
@@ -43,6 +44,7 @@ class Tally:
     obstacle: str = ""
     only_kills: bool = False
     alone: int = 0
+    lone_starts: Counter[str] = field(default_factory=Counter)
     rare: set[str] = field(default_factory=set)
     remarks: list[str] = field(default_factory=list)
     unexamined: Outline | None = None
@@ -62,6 +64,7 @@ class Tally:
         self.errors, self.skipped = self.errors + other.errors, self.skipped + other.skipped
         self.only_kills |= other.only_kills
         self.alone += other.alone
+        self.lone_starts.update(other.lone_starts)
         self.rare |= other.rare
         self.unexamined_of_others += other.all_unexamined
         self.undecided += other.undecided

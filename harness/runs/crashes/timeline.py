@@ -27,6 +27,7 @@ from harness.core.operations import (
     Outcome,
     operation,
 )
+from harness.core.points import CATCH_UPS, RECOVERY
 from harness.core.protocols import Workload
 from harness.core.results.crash_findings import DiskError
 from harness.core.verdict import CheckResult
@@ -42,16 +43,9 @@ TOUR, ALONE, JOIN, RESTART = "tour", "start alone", "start all", "restart"
 """Further steps of a cluster. Its ``START`` starts a bare majority."""
 ASK_ALL = "ask all"
 """The step that starts the absent nodes and reads, after the others have lacked data."""
-CATCH_UPS = SHORT_CATCH_UP, LONG_CATCH_UP, FORMER_LEADER, NEEDED = (
-    "a short catch-up",
-    "a long catch-up",
-    "a former leader's return",
-    "a return that the majority needs",
-)
-"""The steps of a tour in which a node returns."""
 BESIDE = "writes beside "
 """The prefix of a step in which clients keep writing during an action."""
-FIRST_START, RECOVERY = "the first start", "the recovery"
+FIRST_START = "the first start"
 _ACTIVITIES = {
     **dict.fromkeys((START, LISTEN, ALONE, JOIN, RESTART, ASK_ALL), RECOVERY),
     **{step: step for step in CATCH_UPS},

@@ -13,26 +13,14 @@ from harness.analysis.needed_followers import lag_words
 from harness.core.history.steps import only_reads
 from harness.core.operations import is_answer
 from harness.core.operators import COMPACT, leader_of
+from harness.core.points import FORMER_LEADER, LONG_CATCH_UP, NEEDED, SHORT_CATCH_UP
 from harness.core.protocols import HasLeader
 from harness.core.util.rng import derive
 from harness.core.util.tasks import task_group
 from harness.runs.crashes.cluster_steps import ClusterSteps, Stalled
 from harness.runs.crashes.servers import Servers
 from harness.runs.crashes.steps import DRAWS, TURN
-from harness.runs.crashes.timeline import (
-    BESIDE,
-    FORMER_LEADER,
-    JOIN,
-    LONG_CATCH_UP,
-    NEEDED,
-    READ,
-    SHORT_CATCH_UP,
-    START,
-    STOP,
-    TOGETHER,
-    WRITE,
-    Timeline,
-)
+from harness.runs.crashes.timeline import BESIDE, JOIN, READ, START, STOP, TOGETHER, WRITE, Timeline
 
 FEW = 3
 """The number of writes between two events."""

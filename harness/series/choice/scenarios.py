@@ -166,8 +166,8 @@ CLUSTER = (
     Group("network walk", 1.8, (_NETWORK_WALK,), rows=_OF_HOPS),
     Group("cluster states", 0.9, (_CLUSTER_STATES,), least_budget_s=120),
     Group("cluster", 1.2, _CLUSTER_SCENARIOS),
-    Group("states", 0.4, (STATES,)),
-    Group("single node", 0.5, (_POWER, _RESTARTS, _LOST_SYNC, _SLOW_READERS, _IO_ERROR)),
+    Group("states", 0.6, (STATES,)),
+    Group("single node", 0.6, (_POWER, _RESTARTS, _LOST_SYNC, _SLOW_READERS, _IO_ERROR)),
 )
 """For a system that can walk. The cheapest way to a needed row comes first."""
 BESIDE_CLUSTER, BRIEFLY = 8, 0.5

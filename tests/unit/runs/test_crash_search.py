@@ -24,6 +24,7 @@ from harness.core.operations import (
     operation,
 )
 from harness.core.plan import RunSpec
+from harness.core.points import LONG_CATCH_UP
 from harness.core.results.crash_findings import Diagnosis
 from harness.core.verdict import Anomaly, CheckResult, Verdict
 from harness.runs.crashes import cluster_cases, spans
@@ -34,15 +35,7 @@ from harness.runs.crashes.random_names import renamed, templates_of
 from harness.runs.crashes.results import _summary
 from harness.runs.crashes.risks import Risks
 from harness.runs.crashes.tally import Tally
-from harness.runs.crashes.timeline import (
-    LONG_CATCH_UP,
-    STOP,
-    WRITE,
-    DiskLog,
-    Failure,
-    Life,
-    Timeline,
-)
+from harness.runs.crashes.timeline import STOP, WRITE, DiskLog, Failure, Life, Timeline
 from harness.runs.plan import plugins
 from harness.runs.plan.workload import make_workload
 from harness.workloads.definitions import define_functions

@@ -1,6 +1,8 @@
 """Tests which runs a suite chooses, and what it makes of their results."""
 
+import json
 import re
+import xml.etree.ElementTree as ET
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -9,6 +11,8 @@ from unittest.mock import Mock
 import pytest
 
 from harness.cli import main
+from harness.core import checklist as rows
+from harness.core.checklist import CHECKLIST
 from harness.core.modes import mode_of
 from harness.core.results import causes
 from harness.core.results.outcome import RunOutcome
@@ -19,7 +23,7 @@ from harness.series.choice.search_space import SearchSpace
 from harness.series.job import SuiteJob
 from harness.sql.variety import GROUPS, OF_FORMS
 from harness.suite_results.campaign import RunSummary
-from tests.support.choices import specs_of, teach
+from tests.support.choices import specs_of, teach, usual_rows
 
 # Runs are only planned, but that asks the machine.
 pytestmark = [pytest.mark.netns, pytest.mark.usefixtures("shared_plans")]
@@ -58,7 +62,7 @@ def test_no_workload_demands_more_than_the_methods_promise(client, methods, work
 )
 def test_a_client_gets_predicates_early_if_it_has_their_step(client, code, has_predicates):
     file = client("read append", f"    def transaction(self, ops):\n        return {code}\n")
-    workloads = [spec.workload for spec in chosen(4, server=CLUSTER, client=file)]
+    workloads = [spec.workload for spec in chosen(5, server=CLUSTER, client=file)]
     assert ("closed-predicate" in workloads) == has_predicates
 
 
@@ -185,7 +189,7 @@ def suite(client, tmp_path, monkeypatch, capsys):
     now = [0.0]
     monkeypatch.setattr("time.time", lambda: now[0])
 
-    def run(outcome, *more, diskless=False, budget_s=600):
+    def run(outcome, *more, diskless=False, budget_s=600, reaches=usual_rows):
         specs, began = [], now[0]
 
         def job(_, spec):
@@ -198,6 +202,7 @@ def suite(client, tmp_path, monkeypatch, capsys):
             ran["diskless"] = diskless and "power:all" in ",".join(spec.nemeses)
             if code == 4 and spec.services:
                 ran["faults"] = ()
+            ran["points"] = {CHECKLIST: reaches(spec)} if code in (0, 1) else {}
             wall_s = spec.time_limit_s + 20
             return RunSummary(spec, word, code, "Why.", wall_s=wall_s, **ran, **failed)
 
@@ -289,7 +294,7 @@ def test_a_rare_failure_is_counted_among_all_runs_with_its_faults(suite):
 
 
 def test_a_size_that_does_not_start_is_left_out_and_a_suite_continues(suite):
-    code, specs, text = suite(lambda it: 5 * (it.nodes == 1))
+    code, specs, text = suite(lambda it: 5 * (it.nodes == 1), budget_s=1000)
     assert code == 0 and [it.nodes for it in specs].count(1) == 1 and "--nodes 1: Why." in text
     _, later, _ = suite(lambda _: 0, "--resume")
     assert later[0].seed == max(it.seed for it in specs if it.nodes > 1) + 1
@@ -317,6 +322,47 @@ def test_most_runs_need_a_verdict(suite):
     assert code == 0 and "inconclusive" in text
     code, _, text = suite(lambda it: 0 if it.seed == 102 else 4, "--seed=101")
     assert code == 4 and "The suite is inconclusive" in text and "kill (1)" in text
+
+
+def without(row, **more):
+    return lambda spec: {name: n for name, n in usual_rows(spec).items() if name != row} | more
+
+
+@pytest.mark.parametrize("row", [rows.FAILOVER, rows.ALL_LOSE_POWER, rows.RETURN])
+def test_a_suite_passes_only_with_each_needed_row_and_keeps_the_others(suite, row):
+    code, _, text = suite(lambda _: 0, "--json", budget_s=50, reaches=without(row))
+    data = json.loads(text.splitlines()[-1])["checklist"]
+    assert (code, data["lacking"]) == (4, [row]) and data["needed_budget_s"] >= 100
+    assert "Raise --budget to" in Path("runs/index.html").read_text()
+    cases = ET.parse("runs/junit.xml").findall(".//*[@classname='harness.checklist'][error]")
+    assert [case.get("name") for case in cases] == [row]
+    assert suite(lambda _: 0, "--resume", budget_s=50, reaches=lambda _: {row: 1})[0] == 0
+
+
+def test_a_cluster_without_failover_can_pass(suite):
+    reaches = without(rows.FAILOVER, **{rows.NO_FAILOVER: 1})
+    code, _, text = suite(lambda _: 0, budget_s=50, reaches=reaches)
+    assert code == 0 and "did not fail over" in text
+
+
+@pytest.mark.parametrize(("short", "code"), [(261, 4), (20, 0)])
+def test_a_cluster_whose_writes_all_lack_copies_does_not_pass(suite, short, code):
+    reaches = without("", **{rows.COUNTED_WRITES: 261, rows.SHORT_WRITES: short})
+    ended, _, text = suite(lambda _: 0, budget_s=50, reaches=reaches)
+    assert ended == code and f"{short} of 261" in text
+
+
+def test_a_broken_suite_is_not_called_inconclusive(suite):
+    code, _, text = suite(lambda _: 1, budget_s=50, reaches=lambda _: {})
+    assert code == 1 and "inconclusive" not in text
+    assert not ET.parse("runs/junit.xml").findall(".//error")
+
+
+def test_a_listed_suite_takes_limits_and_says_what_it_leaves_out(suite):
+    limits = "--ready-timeout=70", "--recovery-timeout=80", "--rate=9"
+    code, (spec,), text = suite(lambda _: 0, "--seeds=1", *limits)
+    assert (spec.ready_timeout_s, spec.recovery_timeout_s, spec.rate) == (70, 80, 9)
+    assert code == 0 and "leaves out the walk" in text and "crash:copies" in text
 
 
 def test_no_listed_run_starts_that_would_end_after_the_budget(suite):

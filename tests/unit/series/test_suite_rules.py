@@ -20,22 +20,22 @@ SHARES = st.dictionaries(st.sampled_from("abcdef"), st.integers(1, 50), min_size
 DURATIONS = st.lists(st.integers(1, LONGEST_S), min_size=1, max_size=200)
 
 
-@given(SHARES, DURATIONS, st.sampled_from((0, 300)))
-def test_no_group_gets_more_than_one_run_ahead_of_its_share(shares, durations_s, horizon_s):
-    rule = TimeShares(shares, horizon_s)
+@given(SHARES, DURATIONS)
+def test_no_group_gets_more_than_one_run_ahead_of_its_share(shares, durations_s):
+    rule = TimeShares(shares)
     used_s: Counter[str] = Counter()
     for seed, took_s in enumerate(durations_s):
         group = rule.due([*shares])
         rule.begin(seed, group, 10)
         rule.end(seed, took_s)
         used_s[group] += took_s
-        unit_s = max(horizon_s, used_s.total()) / sum(shares.values())
+        unit_s = used_s.total() / sum(shares.values())
         assert all(used_s[name] <= share * unit_s + LONGEST_S for name, share in shares.items())
 
 
 @given(SHARES)
 def test_the_first_group_begins(shares):
-    assert TimeShares(shares, 300).due([*shares]) == next(iter(shares))
+    assert TimeShares(shares).due([*shares]) == next(iter(shares))
 
 
 def test_a_run_counts_with_its_limit_until_its_time_is_known():
