@@ -7,6 +7,8 @@ from __future__ import annotations
 
 import ctypes
 import os
+import socket
+import struct
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
@@ -32,6 +34,9 @@ _PR_CAPBSET_DROP = 24
 _PTRACE_SEIZE = 0x4206
 _MFD_CLOEXEC = 1
 _SYS_PIDFD_OPEN = 434
+_AT_FDCWD, _STATX_BTIME = -100, 0x800
+_HOST_NAME_MAX = 64
+_SYS_STATX = {"x86_64": 332, "aarch64": 291}
 _SYS_BPF = {"x86_64": 321, "aarch64": 280}
 
 _libc = ctypes.CDLL(None, use_errno=True)
@@ -91,6 +96,29 @@ def bpf(command: int, request: bytes) -> int:
     result: int = _libc.syscall(number, command, request, len(request))
     _check("bpf", min(result, 0))
     return result
+
+
+def birth_time(path: Path) -> float:
+    """statx(2): when a file was created. Infinite if its file system does not know."""
+    number, status = _SYS_STATX.get(os.uname().machine, -1), ctypes.create_string_buffer(256)
+    _check("statx", _libc.syscall(number, _AT_FDCWD, bytes(path), 0, _STATX_BTIME, status))
+    known, seconds, nanoseconds = struct.unpack_from("=I76xqI", status)
+    return float(seconds + nanoseconds / 1e9 if known & _STATX_BTIME else "inf")
+
+
+@contextmanager
+def with_host_name(name: str) -> Iterator[None]:
+    """Gives the processes that the block starts a host name. The block must not await anything.
+
+    A child that changed its own name would need a fork, which is much slower than a vfork.
+    """
+    with Path("/proc/thread-self/ns/uts").open("rb", buffering=0) as original:
+        unshare(CLONE_NEWUTS)
+        try:
+            socket.sethostname(name[:_HOST_NAME_MAX])
+            yield
+        finally:
+            setns(original.fileno(), CLONE_NEWUTS)
 
 
 def in_mount_namespace(pid: int | None, act: Callable[[], None]) -> None:

@@ -14,14 +14,17 @@ from pathlib import Path
 
 from harness.agent import linux
 
-_NEW_NAMESPACES = linux.CLONE_NEWPID | linux.CLONE_NEWNET | linux.CLONE_NEWNS
+_NEW_NAMESPACES = linux.CLONE_NEWPID | linux.CLONE_NEWNET | linux.CLONE_NEWNS | linux.CLONE_NEWUTS
 
 _AS_OUR_CONTAINER = "as root, with the options in docs/container.md"
 _APPARMOR = "kernel.apparmor_restrict_unprivileged_userns"
 _SETTINGS = {
     _APPARMOR: ("1", "0"),
     "kernel.unprivileged_userns_clone": ("0", "1"),
-    **{f"user.max_{kind}_namespaces": ("0", "10000") for kind in ("user", "net", "mnt", "pid")},
+    **{
+        f"user.max_{kind}_namespaces": ("0", "10000")
+        for kind in ("user", "net", "mnt", "pid", "uts")
+    },
 }
 """Settings of the kernel, each with the value that forbids namespaces and one that allows them."""
 

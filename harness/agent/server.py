@@ -11,8 +11,9 @@ import signal
 import socket
 import subprocess
 import sys
+import time
 from collections.abc import Sequence
-from contextlib import suppress
+from contextlib import AbstractContextManager, nullcontext, suppress
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
@@ -23,14 +24,16 @@ from harness.agent.clock import containers
 from harness.agent.clock.clocks import NodeTracer
 from harness.agent.disk import copies, disks, temporary
 from harness.agent.machines import CLIENTS, Behaviour, Link, Machine
-from harness.agent.network import host_names, localhost, rules
+from harness.agent.network import host_names, localhost, old_sockets, rules
 from harness.agent.network.bridge import MAX_NODES, Bridge, address
 from harness.agent.network.client_network import ClientNetwork
 from harness.agent.network.links import OBSERVERS, Links
+from harness.agent.network.meetings import Meetings
 from harness.agent.network.probes import Probes
 from harness.agent.network.sockets import ServerSockets
 from harness.agent.servers import forks, limits, processes
 from harness.agent.servers.cgroups import PREFIX
+from harness.agent.servers.old_files import old_files
 from harness.agent.tools import NotRunning, Refused, ToolFailed, log
 
 Answer = dict[str, Any]
@@ -82,6 +85,9 @@ class Agent:
         self._localhost: dict[Machine, list[int]] = {}
         """The ports of 127.0.0.1 that lead to each node."""
         self._renewing: asyncio.Task[None] | None = None
+        self._started = time.time()
+        self._meetings: Meetings | None = None
+        self._old_files: dict[str, list[str]] = {}
 
     async def serve(self) -> None:
         """Serves until standard input ends or a signal comes, then cleans up."""
@@ -224,7 +230,30 @@ class Agent:
         self._localhost = {self._machine(node): own for node, own in (ports or {}).items()}
         # The links have no IPv6, so a shared localhost must not mean ::1.
         host_names.show_names(addresses | ({"localhost": localhost.LOOPBACK} if ports else {}))
+        host_names.show_own_name()
         return {"addresses": addresses, "hub": self._bridge.join(subnet)}
+
+    def _do_link_homes(self, folder: str) -> None:
+        """Gives the folder with the homes of a netns cluster a short path."""
+        if self._bridge is None:
+            raise Refused("only an agent that was started with 'cluster' has its own files")
+        temporary.link_homes(folder)
+
+    def _do_watch_set_up(self) -> None:
+        """Begins to collect the ``set_up_signs``. No server may have started yet."""
+        # With a shared localhost, each packet seems to come from its receiver.
+        watched = () if self._localhost else self._machines.values()
+        self._meetings = Meetings(watched, self._probes.port)
+
+    def _do_set_up_signs(self) -> Answer:
+        """Returns the fields of :class:`~harness.core.cluster.set_up_signs.SetUpSigns`."""
+        groups = self._meetings.groups() if self._meetings else []
+        ports = (ServerSockets(machine).ports for machine in self._machines.values())
+        return {
+            "groups": groups,
+            "all_listen": bool(groups) and all(ports),
+            "old_files": [path for paths in self._old_files.values() for path in paths[:1]],
+        }
 
     def _do_register(self, node: str, init: int, address: str, home: str) -> None:
         """Adds a container that the harness started.
@@ -461,14 +490,19 @@ class Agent:
         skew = self._tracer(node).before_exec()
         if env.get(forks.VARIABLE) == "1" and node in self._first and skew is None:
             if node not in self._fork_servers:
-                self._fork_servers[node] = forks.ForkServer(self._machine(node), argv, env)
+                with self._host_name(node):
+                    self._fork_servers[node] = forks.ForkServer(self._machine(node), argv, env)
             if fork := await self._fork_servers[node].fork():
                 self._forked[node] = fork
                 return {"pid": fork.pid}
         self._forked.pop(node, None)
-        pid = processes.spawn(self._machine(node), argv, env, skew)
+        with self._host_name(node):
+            pid = processes.spawn(self._machine(node), argv, env, skew)
         self._first[node] = processes.child_of(pid)
         return {"pid": pid}
+
+    def _host_name(self, node: str) -> AbstractContextManager[None]:
+        return nullcontext() if self._bridge is None else linux.with_host_name(node)
 
     async def _do_kill(self, node: str) -> None:
         """Sends SIGKILL until no process of the server is left."""
@@ -476,6 +510,8 @@ class Agent:
 
     async def _do_stop(self, node: str, timeout_s: float) -> Answer:
         """Sends SIGTERM, then SIGKILL. Returns ``ended``: whether SIGTERM was enough."""
+        if self._meetings and self._bridge and node not in self._old_files:
+            self._old_files[node] = old_files(self._machine(node), self._started)
         has_disk = self._disks is not None and node in self._disks.mount_points
         is_stuck = partial(self._ask_disk, node, "stalls_shutdown") if has_disk else bool
         return {"ended": await processes.stop(self._server(node), timeout_s, is_stuck)}
@@ -582,6 +618,7 @@ class Agent:
         if self._disks is not None:
             raise Refused("the disks exist already")
         self._disks = disks.Disks(list(self._machines.values()), inside)
+        old_sockets.prepare(self._machines.values())
 
     def _ask_disk(self, node: str, method: str, **arguments: Any) -> Any:
         if self._disks is None:
@@ -661,8 +698,14 @@ class Agent:
         # A process that waits for its disk cannot die before the disk has answered.
         self._ask_disk(node, "fail_syncs")
         await killing
-        await asyncio.sleep(0.02)  # The disk may learn of a last sync(2) late.
+        settled = time.monotonic() + 0.02  # The disk may learn of a last sync(2) late.
+        self._forget_sockets(node)
+        await asyncio.sleep(settled - time.monotonic())
         return {"lost": self._ask_disk(node, "lose_power")}
+
+    def _forget_sockets(self, node: str) -> None:
+        old_sockets.remove(self._machine(node))
+        temporary.remove_sockets(node)
 
     def _do_last_loss(self, node: str) -> Answer:
         """Returns ``words`` about what the last power loss has undone.
@@ -681,6 +724,8 @@ class Agent:
         """Takes a part of a request about a disk's log, and returns a ``part`` of the answer."""
         if self._disks is None:
             raise Refused("there are no disks yet: send the request 'disks' first")
+        if method == "return_to":  # The sockets are from a later time than the files.
+            self._forget_sockets(node)
         return {"part": self._disks.ask_in_parts(node, at, part, method)}
 
     def _do_listing(self) -> Answer:

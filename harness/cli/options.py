@@ -45,7 +45,7 @@ GROUPS = {
     "Most used": tuple(CORE),
     "System under test": (
         *("localhost", "containers", "maelstrom", "upgrade", "runtime", "vm_memory_mb", "vm_env"),
-        *("ready_timeout_s", "election_timeout_ms", "options", "bugs", "plugins"),
+        *("ready_timeout_s", "election_timeout_ms", "options", "server_flags", "bugs", "plugins"),
     ),
     "Other machines": (
         *("hosts", "unit", "pid_file", "start_command", "ssh", "kubernetes", "namespace"),

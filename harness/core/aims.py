@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from itertools import chain
+from itertools import chain, permutations
 
 from harness.core.cluster.services import Service, data_services
 from harness.core.errors import UsageError, unknown
@@ -62,6 +62,15 @@ def names_in(aim: str) -> list[str]:
     return aim.replace("+", "/").split("/") if aim else []
 
 
+def means_node(service: Service, aim: str) -> bool:
+    """Whether the name of a service stands for its node with the same name, as in ``db/db2``.
+
+    That is the only possible meaning if the aim also names another node of the service.
+    """
+    others = {*service.nodes} - {service.name}
+    return service.name in service.nodes and not others.isdisjoint(names_in(aim))
+
+
 def hits_clients(fault: FaultSpec, nemesis: Nemesis) -> bool:
     """Whether a planned fault hits the links between the clients and its nodes."""
     variant = NemesisTraits.of(nemesis).client_variant
@@ -82,7 +91,9 @@ def sides_of(aim: str, nemesis: Nemesis, spec: RunSpec, *, of_clients: bool = Fa
         UsageError: a name is unknown, or the aim is not well formed.
     """
     traits = NemesisTraits.of(nemesis)
-    known = {service.name: service.nodes for service in spec.services}
+    known = {
+        service.name: service.nodes for service in spec.services if not means_node(service, aim)
+    }
     known |= {node: (node,) for node in spec.node_names if node not in known}
     for name in names_in(aim):
         if name not in known:
@@ -96,6 +107,12 @@ def sides_of(aim: str, nemesis: Nemesis, spec: RunSpec, *, of_clients: bool = Fa
         tuple(node for name in side.split("+") for node in known[name])
         for side in (aim.split("/") if aim else ())
     )
+    for name, node in permutations(dict.fromkeys(names_in(aim)), 2):
+        if node in known[name]:
+            raise UsageError(
+                f"@{aim} names {node} twice, because {name} is the service of "
+                f"{', '.join(known[name])}. Name single nodes."
+            )
     if len(sides) > 2 or len({*chain(*sides)}) < sum(map(len, sides)):
         raise UsageError(f"@{aim} is no link. Name two different services or nodes.")
     if of_clients and sides[1:]:

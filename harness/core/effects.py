@@ -81,6 +81,9 @@ class Effect(StrEnum):
 DATA_LOSS = (Effect.DISK_DAMAGED, Effect.TAIL_LOST, Effect.DISK_EMPTIED)
 """Effects that destroy synced data. They outlast their fault."""
 
+DESTROYED_ANSWERS = "destroyed_answers"
+"""For ``ANSWERS_LOST``, the figure at a fault's end that counts answers which never arrived."""
+
 UNTIL_UNDONE = (Effect.CONFINED, Effect.MEMBERS_CHANGED, Effect.INTERRUPTED, Effect.RESTARTED)
 """Effects that continue while their fault is being undone."""
 

@@ -152,6 +152,12 @@ class RunSpec:
         "A command that starts one node. It may contain {node}, {address}, {peers:PORT}, {data}. "
         "No shell runs it.",
     )
+    server_flags: str = _named(
+        "",
+        "--server-flags",
+        "Further arguments for the servers of a known system, such as '--snapshot-count 100'. "
+        "They may contain the placeholders of --server.",
+    )
     maelstrom: str = _field(
         "", "--maelstrom", "A program that speaks Maelstrom's protocol, such as ./node.py."
     )

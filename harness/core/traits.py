@@ -183,7 +183,9 @@ class TargetTraits(_Traits):
     value_type: type = int
     """The type of the values that clients take. With str or bytes, values can be large."""
     inherits_environment = False
-    """Whether the servers are the user's programs, and inherit the harness's variables."""
+    """Whether the servers are the user's programs. Known programs inherit variables too."""
+    takes_flags = False
+    """Whether the command of its servers gets the arguments of ``--server-flags``."""
     operator_actions: Operator | None = None
     """Changes members and leaders, unless the target implements these protocols itself."""
     upgraded_server: Callable[[Place], ServerSpec] | None = None
@@ -223,7 +225,10 @@ class RuntimeTraits(_Traits):
     def places(self, request: Provision) -> Sequence[Place]:
         """The places that the nodes would get. Texts in angle brackets stand for unknown values."""
         addresses = {node: f"<{node}>" for node in request.nodes}
-        return [Place(node, addresses, "<python>", "<code>", "<home>") for node in request.nodes]
+        return [
+            Place(node, addresses, "<python>", "<code>", "<home>", shared="<shared>")
+            for node in request.nodes
+        ]
 
     def launches(self, containers: Containers, nodes: tuple[str, ...]) -> Mapping[str, Launch]:  # noqa: ARG002
         """How the user's containers would start, as far as this is known."""

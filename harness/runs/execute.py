@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import asyncio
 import secrets
-import shutil
 import threading
 from collections.abc import Awaitable, Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
@@ -49,7 +48,7 @@ from harness.reports.terminal.console import Console
 from harness.reports.words import folder_command
 from harness.runs.copies.counting import MarksRefused
 from harness.runs.deadline import Deadline
-from harness.runs.homes import tidy_homes
+from harness.runs.homes import remove, tidy_homes
 from harness.runs.judge.descriptions import described
 from harness.runs.judge.full_disk import keep_sound, with_full_disk
 from harness.runs.judge.live_check import InlineLiveChecker, live_checker
@@ -234,7 +233,7 @@ def _conduct(
             await run_phases(prepared, folder.nodes, secrets.token_hex(4), subscribers, done, watch)
         except MarksRefused as refusal:
             for home in folder.nodes.iterdir():
-                shutil.rmtree(home, ignore_errors=True)
+                remove(home)
             again = without_marks(prepared, str(refusal))
             await run_phases(again, folder.nodes, secrets.token_hex(4), subscribers, done, watch)
 

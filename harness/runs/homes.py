@@ -1,11 +1,14 @@
 """What stays in the homes of the nodes after a run."""
 
+import os
 import shutil
 from contextlib import suppress
 from pathlib import Path
 
 from harness.core.cluster.machine_clocks import READINGS, REMOTE_TRACE
 from harness.core.cluster.node_logs import LOG_TIMES
+from harness.core.cluster.nodes import SHARED
+from harness.core.cluster.set_up_signs import SIGNS
 from harness.runtime.disks import LISTING
 from harness.target.adapters.custom.client_errors import CLIENT_LOG
 
@@ -14,20 +17,39 @@ KEEP = ("log.txt", "trace.jsonl", REMOTE_TRACE, READINGS, CLIENT_LOG)
 
 
 def tidy_homes(nodes: Path) -> None:
-    """Keeps the logs and traces of each node. Lists and removes all other files."""
-    for home in sorted(nodes.iterdir()):
-        on_disk = home / LISTING
-        listing = on_disk.read_text("utf-8", "replace").splitlines() if on_disk.is_file() else []
-        for path in sorted(home.rglob("*")):
+    """Keeps the logs and traces of each node. Lists and removes all other files.
+
+    A server may have left anything here. Links are never followed, and no file causes an error.
+    """
+    for entry in sorted(nodes.iterdir()):
+        with suppress(OSError):  # A full disk must not keep the other homes from being emptied.
+            if entry.name != SHARED and _is_folder(entry):
+                _tidy(entry)
+            elif entry.name != SIGNS:
+                remove(entry)
+
+
+def _tidy(home: Path) -> None:
+    on_disk = home / LISTING
+    listing = on_disk.read_text("utf-8", "replace").splitlines() if on_disk.is_file() else []
+    for path in sorted(Path(folder, name) for folder, _, names in os.walk(home) for name in names):
+        with suppress(OSError):
             if path.is_file() and path not in (on_disk, home / LOG_TIMES):
                 listing.append(f"{path.stat().st_size:>12}  {path.relative_to(home)}")
-        for path in home.iterdir():
-            if path.name in (*KEEP, LOG_TIMES, "files.txt"):
-                continue
-            with suppress(OSError):
-                if path.is_dir() and not path.is_symlink():
-                    shutil.rmtree(path)
-                else:
-                    path.unlink()
-        with suppress(OSError):  # A full disk must not keep the other homes from being emptied.
-            (home / "files.txt").write_text("\n".join(listing) + "\n", "utf-8", "surrogateescape")
+    for path in home.iterdir():
+        if not (path.name in (*KEEP, LOG_TIMES) and path.is_file()):
+            remove(path)
+    (home / "files.txt").write_text("\n".join(listing) + "\n", "utf-8", "surrogateescape")
+
+
+def remove(path: Path) -> None:
+    """Removes a file, a link or a folder, as far as that is possible."""
+    with suppress(OSError):
+        if _is_folder(path):
+            shutil.rmtree(path, ignore_errors=True)
+        else:
+            path.unlink()
+
+
+def _is_folder(path: Path) -> bool:
+    return not path.is_symlink() and path.is_dir()

@@ -19,6 +19,7 @@ from typing import Annotated, Literal
 import msgspec
 
 from harness.core.cluster import CLIENTS, LinkBehaviour
+from harness.core.effects import DESTROYED_ANSWERS
 from harness.core.faults import Effect, Proof
 from harness.core.nemeses.values import FaultValue, milliseconds
 from harness.core.protocols import Fault, FaultContext, Resolved, Target, Variant
@@ -101,7 +102,8 @@ class AnswersFault:
         await asyncio.sleep(OFF_S)
         if await self._hits(context) > hits:
             return Proof(False, f"answers are still {self.what}")
-        return Proof(True, "no more answers are hit")
+        destroyed = 0 if self.how == "late" else hits
+        return Proof(True, "no more answers are hit", {DESTROYED_ANSWERS: destroyed})
 
 
 class Answers(Family):

@@ -16,7 +16,10 @@ from harness.agent import linux
 
 _MEMORY = "/dev/shm"
 HOMES = Path(_MEMORY, "quorum-nodes")
-"""A second path of the folder with the nodes' homes, after :func:`show_homes`."""
+"""A second path of the folder with the nodes' homes, after :func:`show_homes` or a link."""
+LONGEST_HOME = 50
+"""The path of a Unix socket has at most 107 bytes. A longer home leaves too few of them."""
+_folders: dict[str, Path] = {}
 
 
 def show_homes(folder: str) -> None:
@@ -26,6 +29,23 @@ def show_homes(folder: str) -> None:
     linux.mount(folder, str(HOMES), "none", linux.MS_BIND | linux.MS_REC)
 
 
+def link_homes(folder: str) -> None:
+    """Gives the homes a short path.
+
+    Unlike a mount, a link keeps the folders above a home, in which tools look for their project.
+    """
+    _mount()
+    HOMES.symlink_to(folder)
+
+
+def remove_sockets(node: str) -> None:
+    """Removes the Unix sockets among a node's temporary files, as the start of a machine does."""
+    with suppress(OSError):
+        for path in _folders[node].rglob("*") if node in _folders else ():
+            if not path.is_symlink() and path.is_socket():
+                path.unlink()
+
+
 @functools.cache
 def variables(node: str) -> dict[str, str]:
     """The environment that names a node's folder. The agent must have its own mount namespace."""
@@ -33,7 +53,8 @@ def variables(node: str) -> dict[str, str]:
         return {}
     _mount()
     folder = tempfile.mkdtemp(prefix=f"{node}-", dir=_MEMORY)
-    Path(folder).chmod(0o1777)  # A server may change its user.
+    _folders[node] = Path(folder)
+    _folders[node].chmod(0o1777)  # A server may change its user.
     return {"TMPDIR": folder}
 
 

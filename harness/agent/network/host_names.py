@@ -35,6 +35,12 @@ def show_names(addresses: Mapping[str, str]) -> None:
             _cover(_SOURCES, changed)
 
 
+def show_own_name() -> None:
+    """Lets ``/etc/hostname`` have the host name of the process that reads it."""
+    with suppress(OSError):  # Some hosts do not have this file.
+        linux.mount("/proc/sys/kernel/hostname", "/etc/hostname", "none", linux.MS_BIND)
+
+
 async def show_unknown_names(addresses: Mapping[str, str]) -> None:
     """Adds the names that a machine does not know, only for the agent and its later children.
 

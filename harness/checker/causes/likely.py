@@ -53,6 +53,7 @@ def likely_cause(record: RunRecord, anomaly: Anomaly | None = None) -> Cause:
         or races.race(record, anomaly)
         or with_copies(record, anomaly, _seen_from_outside(record, anomaly))
     )
+    cause = requests.with_retries(record, anomaly, cause)
     return holds.with_holds(record, anomaly, replace(cause, evidence=(*empty, *cause.evidence)))
 
 

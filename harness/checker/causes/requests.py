@@ -2,25 +2,31 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
+from dataclasses import replace
 from math import inf
 
 from harness.analysis.operation_context import (
     acknowledged_changes,
+    end_of,
     named_by,
     role_at,
 )
-from harness.checker.anomalies.results import listed
+from harness.checker.anomalies.results import counted, listed
 from harness.checker.causes.losses import (
     ACCIDENT,
 )
 from harness.checker.checks.locks import LeaseCheck
 from harness.core import findings
-from harness.core.operations import Operation, Outcome
+from harness.core.effects import DESTROYED_ANSWERS, Effect
+from harness.core.faults import FaultRecord
+from harness.core.history.steps import only_reads
+from harness.core.operations import MISMATCH, Operation, Outcome
 from harness.core.protocols import Evidence, Limits
 from harness.core.results import causes
 from harness.core.results.causes import Cause
 from harness.core.run import RunRecord
-from harness.core.units import show_ms
+from harness.core.units import SECOND, show_ms
 from harness.core.values import Value
 from harness.core.verdict import REPEATED, Anomaly, Verdict
 
@@ -35,6 +41,12 @@ EXPIRED = (
 
 RETRY_NS = 100_000_000
 """Clients hardly ever send a request again after a shorter wait for the answer."""
+
+_SUMS = (findings.SURPLUS, findings.TOO_MANY_INCREMENTS)
+_ADVICE = (
+    "Switch off the driver's retries. If the system promises to recognise repeated requests, this "
+    "is its bug."
+)
 
 
 def applied_twice(record: RunRecord, anomaly: Anomaly) -> Cause | None:
@@ -82,9 +94,82 @@ def sent_again(record: RunRecord, anomaly: Anomaly) -> Cause | None:
     )
     words = (
         f"What took effect twice are requests that {how}. The client, its library or a node "
-        "probably sent them again."
+        f"probably sent them again. {_ADVICE}"
     )
     return Cause(causes.APPLIED_TWICE, None, anomaly.at_ns, (words,))
+
+
+def with_retries(record: RunRecord, anomaly: Anomaly, cause: Cause) -> Cause:
+    """Rule: a fault destroyed more answers than calls failed, so the clients repeat requests.
+
+    This is the cause if something took effect twice, and each such violation has a change that ran
+    during such a fault. A repeated change can also look like old data, or like a refusal
+    that took effect. There it is only added as a possibility.
+    """
+    hidden = [(fault, words) for fault in record.faults if (words := _hidden(record, fault))]
+
+    def evidence(violation: Anomaly) -> str:
+        changes = _changes_behind(record, violation)
+        return next((words for fault, words in hidden if _during(fault, changes)), "")
+
+    if not (hidden and (words := evidence(anomaly))):
+        return cause
+    every = (other for result in record.results for other in result.anomalies)
+    is_twice = anomaly.kind in (*TWICE, *_SUMS, findings.DUPLICATE_ELEMENTS)
+    if not all(evidence(other) for other in every if other.kind == anomaly.kind):
+        return cause
+    if is_twice and cause.id in ("", causes.APPLIED_TWICE):
+        details = (text for text in cause.evidence if not text.endswith(_ADVICE))
+        return replace(cause, id=causes.APPLIED_TWICE, evidence=(f"{words} {_ADVICE}", *details))
+    if cause.id or anomaly.kind in (findings.LOST_ELEMENT, findings.LOST_ADDITION):
+        return cause
+    words += " A change in this violation may have been repeated. Run again without retries."
+    return replace(cause, evidence=(*cause.evidence, words))
+
+
+def _hidden(record: RunRecord, fault: FaultRecord) -> str:
+    """A sentence if the clients have hidden the loss of answers."""
+    destroyed = fault.healed.figures.get(DESTROYED_ANSWERS)
+    if not (destroyed and isinstance(destroyed, int)):
+        return ""
+    # A call without an end has failed within its time-out.
+    timeout_ns = record.plan.spec.operation_timeout_s * SECOND if record.plan else inf
+    failed = sum(
+        not _is_answered(call)
+        for call in record.history.operations
+        if call.start <= (fault.ended_ns or inf)
+        and fault.asked_ns <= (call.end or call.start + timeout_ns)
+    )
+    if failed >= destroyed:
+        return ""
+    return (
+        f"The client or its driver seems to retry: {fault.id} destroyed "
+        f"{counted(destroyed, 'answer')}, but {counted(failed, 'call')} failed."
+    )
+
+
+def _is_answered(call: Operation) -> bool:
+    return call.outcome is Outcome.OK or call.error == MISMATCH
+
+
+def _during(fault: FaultRecord, calls: Iterable[Operation]) -> list[Operation]:
+    spans = fault.spans(Effect.ANSWERS_LOST)
+    return [
+        call for call in calls if any(span.overlaps(call.start, call.end or inf) for span in spans)
+    ]
+
+
+def _changes_behind(record: RunRecord, anomaly: Anomaly) -> list[Operation]:
+    """The changes of a proof, and equal ones. Any earlier addition is part of a wrong sum."""
+    named = named_by(record, anomaly)
+    until_ns, asked = max(map(end_of, named), default=0), {call.call for call in named}
+    return [
+        call
+        for call in record.history.operations
+        if call.start <= until_ns
+        and (call.call.key == anomaly.key if anomaly.kind in _SUMS else call.call in asked)
+        and not only_reads(call.call)
+    ]
 
 
 def expired_lock(record: RunRecord, anomaly: Anomaly) -> Cause | None:

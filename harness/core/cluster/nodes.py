@@ -16,6 +16,9 @@ from harness.core.cluster.processes import ClockControl, ProcessControl
 if TYPE_CHECKING:
     import asyncio  # It loads slowly, and checking a file does not need it.
 
+SHARED = ".shared"
+"""The folder beside the nodes' homes that all nodes can use. No node can have this name."""
+
 
 @dataclass(frozen=True, slots=True)
 class Place:
@@ -24,7 +27,8 @@ class Place:
     ``home`` is a directory of the node that survives restarts. A server must store its data in the
     folder ``data`` of this directory, because disk and power faults apply only to that folder.
     ``code`` holds the Python packages of the project. ``home`` and ``code`` are paths as the node
-    sees them. ``homes`` has the home of each node, if their paths differ.
+    sees them. ``homes`` has the home of each node, if their paths differ. ``shared`` is a folder
+    that all nodes can use, and is empty if the runtime has none.
     """
 
     node: str
@@ -33,6 +37,7 @@ class Place:
     code: str
     home: str
     homes: Mapping[str, str] = field(default_factory=dict, kw_only=True)
+    shared: str = field(default="", kw_only=True)
 
 
 def _silently(words: str) -> None:

@@ -51,6 +51,7 @@ class TargetOptions:
         host: gives the command of the server, if the system is an embedded library.
         shared_program: gives a client of a node the process that it shares with others, if any.
         restores_disks: whether the data of another run with the same plan may be put on the disks.
+        server_flags: further arguments of the servers, for a target that sets ``takes_flags``.
     """
 
     bugs: tuple[str, ...] = ()
@@ -83,6 +84,7 @@ class TargetOptions:
     restores_disks: bool = False
     entry: tuple[str, ...] = ()
     dataset: str = SMALL
+    server_flags: str = ""
 
 
 @dataclass(frozen=True, slots=True)

@@ -65,6 +65,8 @@ COMPACTED_TOO_MUCH = "compacted too much"
 HELD = "a thread is held at a function"
 RACE = "a race between concurrent calls"
 UNPROTECTED_UPSERT = "unprotected read by an upsert"
+SEPARATE_NODES = "separate nodes"
+LEFTOVER_DATA = "leftover data"
 
 OF_TRACES = dict.fromkeys(
     (
@@ -104,6 +106,8 @@ TITLES = {
     STUCK_FOLLOWER: "a follower never catches up",
     COMPACTED_TOO_MUCH: "a compaction removes more events than it reports",
     UNPROTECTED_UPSERT: "a published bug of INSERT … ON CONFLICT",
+    SEPARATE_NODES: "the nodes never formed one cluster",
+    LEFTOVER_DATA: "the data of an earlier run is still there",
 }
 """The names of the causes for people. Other causes have the name of their finding."""
 

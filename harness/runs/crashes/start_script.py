@@ -14,7 +14,8 @@ _HOME = "/QUORUM-HOME"
 
 def start_script(target: Target, place: Place) -> str:
     """The server gets a copy of the files, because its recovery changes them."""
-    server = target.server(replace(place, addresses={place.node: "127.0.0.1"}, home=_HOME))
+    alone = replace(place, addresses={place.node: "127.0.0.1"}, home=_HOME, shared=_HOME)
+    server = target.server(alone)
     words = ("env", *(f"{name}={value}" for name, value in server.env.items()), *server.argv)
     quoted = (
         '"$home"'.join(part and shlex.quote(part) for part in word.split(_HOME)) or "''"

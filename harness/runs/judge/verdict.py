@@ -17,7 +17,7 @@ from harness.checker.anomalies.results import capitalized, counted
 from harness.checker.checks.queues import HIDDEN, hidden_words
 from harness.checker.explain.headline import headline, restarted_all
 from harness.core.application import INVARIANTS, MODEL
-from harness.core.errors import HarnessError, named_in
+from harness.core.errors import HarnessError, NodeFailure, named_in
 from harness.core.faults import PART_OF, FaultRecord
 from harness.core.history.columns import samples
 from harness.core.isolation import ISOLATION_LEVELS
@@ -125,7 +125,13 @@ def _obstacle(
     """What keeps a run from passing, other than a violation."""
     if trouble is not None:
         nodes = named_in(str(trouble).partition("\n")[0], record.logs)
-        return replace(_ended_early(trouble, found), nodes=nodes)
+        ended = replace(_ended_early(trouble, found), nodes=nodes)
+        if isinstance(trouble, NodeFailure) and not record.history.operations:
+            from harness.runs.judge.start_advice import start_advice  # It loads the store.
+
+            if advice := start_advice(record, nodes):
+                return replace(ended, sentence=f"{ended.sentence} {advice}")
+        return ended
     for fault in filter(_in_force, map(as_ordinary, record.faults)):
         words = f"{fault.id} {fault.kind} ({fault.words}) could not be undone: {fault.healed.words}"
         return replace(Ending.of(RunOutcome.COULD_NOT_RUN, words, found), nodes=fault.hit)

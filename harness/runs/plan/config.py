@@ -39,6 +39,7 @@ _OF_TARGET = (
     *chain(*DETAILS.values()),
     *("upgrade", "rejoin", "data", "maelstrom", "nodes", "entry", "trusted", "ready_timeout"),
     "localhost",
+    "server_flags",
 )
 PLACES = {
     **{name: (f"target.{name}",) for name in (it.replace("_", "-") for it in _OF_TARGET)},
@@ -175,7 +176,7 @@ def with_file(options: Mapping[str, Any]) -> dict[str, Any]:
             return own
         unused = chain(*(details for name, details in DETAILS.items() if not own.get(name)))
         dropped = (*STARTS, "upgrade", "rejoin", "data", "entry", "trusted", "yes", *unused)
-        dropped += ("localhost",)
+        dropped += ("localhost", "server_flags")
         file = {name: it for name, it in file.items() if name not in dropped}
     return overridden(file, own)
 

@@ -37,6 +37,11 @@ ONE_OF = (
     (("hosts", "kubernetes", "compose", "maelstrom"), "both say where the nodes run"),
     (("hosts", "nodes"), "both name the nodes"),
     (("compose", "containers", "unit", "pid_file", "server", "maelstrom"), "both give the servers"),
+    (
+        ("compose", "containers", "unit", "pid_file", "server", "server_flags"),
+        "both say how the servers start",
+    ),
+    (("kubernetes", "server_flags"), "both say how the servers start"),
     (("client", "sql", "maelstrom"), "both give the client"),
     (("client", "sql", "maelstrom", "bugs"), "mean different systems"),
     (("hosts", "kubernetes", "upgrade"), "do not work together"),

@@ -6,7 +6,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
-from harness.core.aims import in_turn, names_in
+from harness.core.aims import in_turn, means_node, names_in
 from harness.core.cluster.service_commands import as_server
 from harness.core.cluster.services import Service, data_services, service_names
 from harness.core.errors import UsageError, unknown
@@ -133,8 +133,12 @@ def service_notes(spec: RunSpec, nodes: Sequence[str]) -> Iterator[str]:
     )
     if len(in_turn(spec)) > 1 and not all(name.aim for name in named):
         yield "a named fault hits each service in turn (narrow it with FAULT@SERVICE or --trusted)"
-    aims = {name for fault in spec.asked_nemeses for name in names_in(parse_fault(fault).aim)}
+    asked = [parse_fault(fault).aim for fault in spec.asked_nemeses]
     for service in (service for service in services if spec.compose and service.nodes[1:]):
+        for aim in dict.fromkeys(asked):
+            if service.name in names_in(aim) and means_node(service, aim):
+                yield f"in @{aim}, {service.name} is one node, not its whole service"
+        aims = {name for aim in asked if not means_node(service, aim) for name in names_in(aim)}
         if service.name in aims and service.name in service.nodes:
             yield (
                 f"@{service.name} is the whole service (to hit only the node with this name, "

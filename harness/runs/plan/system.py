@@ -48,7 +48,7 @@ from harness.core.protocols import (
     capability_of,
 )
 from harness.core.simulation import OwnsEventLoop, Simulable
-from harness.core.traits import NemesisTraits, RuntimeTraits, WorkloadTraits
+from harness.core.traits import NemesisTraits, RuntimeTraits, TargetTraits, WorkloadTraits
 from harness.core.verdict import LINEARIZABLE
 from harness.engine.clients.fresh_keys import with_fresh_keys
 from harness.engine.clients.moving_nodes import FollowingClient
@@ -64,6 +64,7 @@ from harness.runs.plan.transaction_options import check_isolation, isolation_not
 from harness.runs.plan.workload import make_workload
 from harness.runtime.unmanaged import NEEDS_NODES, Unmanaged
 from harness.target.adapters.custom.application import client_class
+from harness.target.adapters.custom.command_line import ANY_PLACE, expand_flags
 from harness.target.adapters.custom.program_rules import with_rules
 from harness.target.adapters.custom.target import CustomTarget
 from harness.target.adapters.custom.user_client import is_sql_client
@@ -197,6 +198,7 @@ class System(Hosting):
             entry=spec.entry,
             dataset=spec.dataset,
             restores_disks=self._restores_disks,
+            server_flags=spec.server_flags,
         )
         if spec.is_embedded:
             options = embedded(options, self._own_caller, is_sql=self.client is ClientKind.SQL)
@@ -205,6 +207,12 @@ class System(Hosting):
         if spec.services:
             cast(CustomTarget, target).node_services = spec.services
         check_isolation(spec, target, model)
+        takes_flags = TargetTraits.of(target).takes_flags and self.servers is Servers.BUILT_IN
+        if expand_flags(spec.server_flags, ANY_PLACE) and not takes_flags:
+            raise UsageError(
+                f"The servers of {target.name} take no --server-flags. Set environment variables, "
+                "or pass the whole command as --server."
+            )
         if (spec.actions or spec.rejoin) and not operator_of(target):
             flag = "--actions" if spec.actions else "--rejoin"
             raise UsageError(f"Target {name} does not use {flag}. Remove it, or pass --client.")

@@ -39,6 +39,10 @@ def cause_of(record: RunRecord, anomaly: Anomaly, context: Context) -> Cause:
         from harness.checker.raft.rules.survey import cause_of_loss  # It loads slowly.
 
         cause = cause_of_loss(record, cause)
+    if record.plan and not record.plan.simulated:
+        from harness.runs.triage.set_up_causes import with_set_up  # It loads the store.
+
+        cause = with_set_up(record, anomaly, cause)
     earlier = context.original.ending.defects if context.original and not cause.id else ()
     for defect in (one for one in earlier if one.symptom == anomaly.kind and not one.folder):
         if defect.cause_id:

@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import asyncio
 import os
+import re
 import zlib
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
 from harness.agent.network import tcp_proxy
 from harness.core.cluster import Place, ServerSpec
+from harness.core.cluster.nodes import SHARED
 from harness.core.errors import EnvironmentFailure, UsageError
 from harness.core.traits import TargetTraits
 from harness.core.util.tasks import together
@@ -23,14 +25,17 @@ from harness.runtime.docker.provisioner import Provisioner
 from harness.runtime.host_python import interpreter
 from harness.runtime.netns import environment, groups
 from harness.runtime.port_forwarder import LOOPBACK
+from harness.runtime.set_up_signs import save_signs
 from harness.runtime.transport import HARNESS
 
 HOME = "/node"
 """The path of a node's home inside the node's container."""
+_SHARED = "/node-shared"
 
 _PROXY = (PYTHON, "-I", "-S", f"{images.CODE}/harness/agent/network/tcp_proxy.py")
 _START = 'ulimit -Sn "$(ulimit -Hn)" 2>/dev/null; exec "$@" >>log.txt 2>&1 </dev/null'
 """Since version 29, the engine gives containers a low soft limit of open files."""
+_PATHS = re.compile(r"(^|:)/(?!/)")
 _EXIT_POLLS, _EXIT_POLL_S = 20, 0.05
 _PORT_S = 10.0
 _SUBNET_IN_USE = 403
@@ -54,8 +59,8 @@ class DockerCluster(AgentCluster):
 
     def place(self, node: str) -> Place:
         if self.host_programs:
-            return Place(node, self.addresses, str(interpreter()), HARNESS, HOME)
-        return Place(node, self.addresses, PYTHON, images.CODE, HOME)
+            return Place(node, self.addresses, str(interpreter()), HARNESS, HOME, shared=_SHARED)
+        return Place(node, self.addresses, PYTHON, images.CODE, HOME, shared=_SHARED)
 
     def address(self, node: str, port: int) -> tuple[str, int]:
         if node in self.published:
@@ -109,6 +114,7 @@ class NodeProvisioner(Provisioner):
         request = self.request
         for node in request.nodes:
             (request.folder / node / disks.DATA).mkdir(parents=True, exist_ok=True)
+        (request.folder / SHARED).mkdir(exist_ok=True)
         homes = [(str(request.folder.resolve()), HOMES)]
         await together(self.start_agent(mounts=homes, disks=request.disks), self._start_nodes())
         agent = self.agent
@@ -119,6 +125,8 @@ class NodeProvisioner(Provisioner):
         network = await prepare_network(
             agent, request, self.client_addresses([self.gateway]), self.say
         )
+        if self._runs_own_server:
+            await agent.request("watch_set_up")
         if request.disks:
             inside = dict.fromkeys(request.nodes, f"{HOME}/{disks.DATA}")
             self.say(await disks.mount(agent, inside))
@@ -137,6 +145,8 @@ class NodeProvisioner(Provisioner):
     async def save(self) -> None:
         if self.agent is not None and self.request.disks:
             await disks.save_listing(self.agent, self.request.folder)
+        if self.agent is not None and self._runs_own_server:
+            await save_signs(self.agent, self.request.folder)
 
     async def _start_nodes(self) -> None:
         addresses = await self._create_network()
@@ -185,7 +195,10 @@ class NodeProvisioner(Provisioner):
             hostname=node,
             hosts=addresses,
             user=self.user,
-            mounts=((str((self.request.folder / node).resolve()), HOME),),
+            mounts=(
+                (str((self.request.folder / node).resolve()), HOME),
+                (str((self.request.folder / SHARED).resolve()), _SHARED),
+            ),
             readable=tuple((it, it) for it in self.folders),
             network=self.name("net"),
             address=address,
@@ -211,7 +224,10 @@ class NodeProvisioner(Provisioner):
     async def _spawn(self, node: str, spec: ServerSpec) -> None:
         # Programs of this host are found through this host's PATH.
         path = {"PATH": os.environ.get("PATH", os.defpath)} if self.folders else {}
-        inherited = environment.inherited(node) if self._runs_own_server else {}
+        is_inherited = environment.is_inherited(self.request.target)
+        inherited = environment.inherited(node) if is_inherited else {}
+        if not self.folders:  # The paths of this host mean nothing in an image.
+            inherited = {name: text for name, text in inherited.items() if not _PATHS.search(text)}
         self.executions[node] = await self.calls(
             self.engine.execute,
             self.containers[node],

@@ -7,6 +7,8 @@ nodes see the host's folders under the same paths. So a program finds its librar
 
 from __future__ import annotations
 
+import shutil
+import sys
 from collections.abc import Callable, Sequence
 from pathlib import Path
 
@@ -24,6 +26,7 @@ _NODE_FOLDERS = frozenset({"dev", "proc", "run", "sys", "tmp", "var"})
 """Top-level folders that nodes do not share with the host, because every node has its own."""
 _OTHER_FOLDERS = frozenset({"boot", "lost+found", "media", "mnt"})
 """Top-level folders in which no programs are installed."""
+_OF_THE_DISTRIBUTION = frozenset(map(Path, ("/bin", "/sbin", "/usr/bin", "/usr/sbin")))
 
 _INSTALL = """\
 RUN timeout 60 apt-get -qq update && \
@@ -43,7 +46,7 @@ def version(engine: Engine, program: Program) -> str | None:
     It is unknown if nodes get the program as a Debian package, because the package is only
     installed later, when the image is built.
     """
-    return None if _has_package_manager(engine) and program.package else host.version(program)
+    return None if _has_package_manager(engine) and _is_packaged(program) else host.version(program)
 
 
 def provide(
@@ -61,13 +64,27 @@ def provide(
     files = target.folders if isinstance(target, HasFolders) else ()
     if not programs and not files:
         return node, ()
-    if files or images.is_on_host_base(node) or not all(item.package for item in programs):
+    if files or images.is_on_host_base(node) or not all(map(_is_packaged, programs)):
         for item in programs:
             if missing := host.missing(item):
                 raise EnvironmentFailure(missing)
         say("nodes see this host's folders and run its programs")
-        return node, tuple(sorted({*_host_folders(), *files, HARNESS}))
+        builds = (str(path.parent) for item in programs for path in _own_build(item))
+        return node, tuple(sorted({*_host_folders(), *files, *builds, HARNESS}))
     return _image_with(engine, node, programs, say), ()
+
+
+def _is_packaged(program: Program) -> bool:
+    """Whether Debian's package may stand for a program."""
+    return bool(program.package) and not _own_build(program)
+
+
+def _own_build(program: Program) -> set[Path]:
+    """Where the PATH has a program that is not the distribution's, and the target of its link."""
+    found = shutil.which(program.name) if program.package and sys.platform == "linux" else None
+    if found is None or "/" in program.name or Path(found).parent in _OF_THE_DISTRIBUTION:
+        return set()
+    return {Path(found).absolute(), Path(found).resolve()}
 
 
 def _host_folders() -> list[str]:

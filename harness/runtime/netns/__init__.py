@@ -19,10 +19,12 @@ import sys
 from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from dataclasses import dataclass, replace
+from pathlib import Path
 
-from harness.agent.disk.temporary import HOMES
+from harness.agent.disk.temporary import HOMES, LONGEST_HOME
 from harness.agent.network import bridge
 from harness.core.cluster import Cluster, Place, Provision, ServerSpec
+from harness.core.cluster.nodes import SHARED
 from harness.core.errors import EnvironmentFailure
 from harness.core.platforms import needs_linux
 from harness.core.programs import programs_of
@@ -40,6 +42,7 @@ from harness.runtime.controls import (
 from harness.runtime.netns import environment, groups
 from harness.runtime.port_forwarder import PortForwarder
 from harness.runtime.programs import run
+from harness.runtime.set_up_signs import save_signs
 from harness.runtime.transport import HARNESS, Agent, SubprocessTransport, agent_command
 
 _PROBE_S = 20.0
@@ -140,7 +143,12 @@ class NetnsRuntime(ChoosesShaper):
             if request.disks:
                 stack.push_async_callback(disks.save_listing, agent, request.folder)
             await self._start_agent(agent, request)
-            cluster = await _build(agent, request, homes)
+            if self._is_linked(request):
+                await agent.request("link_homes", folder=str(request.folder))
+            cluster = await _build(agent, request, homes, self._short_homes(request))
+            if TargetTraits.of(request.target).inherits_environment:
+                await agent.request("watch_set_up")
+                stack.push_async_callback(save_signs, agent, request.folder)
             if client_network.is_wanted(request):
                 await agent.request("clients", channel=inherited[1])
                 names = {node: [address] for node, address in cluster.addresses.items()}
@@ -162,9 +170,21 @@ class NetnsRuntime(ChoosesShaper):
         folder = HOMES if self._is_private(request) else request.folder
         return [(node, str(folder / node)) for node in request.nodes]
 
+    def _is_linked(self, request: Provision) -> bool:
+        is_long = any(len(os.fsencode(home)) > LONGEST_HOME for _, home in self._homes(request))
+        can_link = self._agent_mode == "cluster" and HOMES.parent.is_dir()
+        is_foreign = environment.is_inherited(request.target)
+        return is_long and can_link and is_foreign and not self._is_private(request)
+
+    def _short_homes(self, request: Provision) -> dict[str, str]:
+        """The paths that the servers get."""
+        if self._is_linked(request):
+            return {node: str(HOMES / node) for node in request.nodes}
+        return dict(self._homes(request))
+
     def places(self, request: Provision) -> Sequence[Place]:
         """See :class:`~harness.core.traits.RuntimeTraits`."""
-        homes = dict(self._homes(replace(request, folder=request.folder.resolve())))
+        homes = self._short_homes(replace(request, folder=request.folder.resolve()))
         numbered = enumerate(request.nodes, start=1)
         addresses = {node: bridge.address(number, _free_subnet()) for number, node in numbered}
         return [_place(node, addresses, homes) for node in request.nodes]
@@ -185,7 +205,8 @@ class NetnsRuntime(ChoosesShaper):
 
 
 def _place(node: str, addresses: Mapping[str, str], homes: Mapping[str, str]) -> Place:
-    return Place(node, addresses, sys.executable, HARNESS, homes[node], homes=homes)
+    shared = str(Path(homes[node]).with_name(SHARED))
+    return Place(node, addresses, sys.executable, HARNESS, homes[node], homes=homes, shared=shared)
 
 
 def _free_subnet() -> int:
@@ -195,7 +216,7 @@ def _free_subnet() -> int:
 
 
 async def _build(
-    agent: Agent, request: Provision, homes: Sequence[tuple[str, str]]
+    agent: Agent, request: Provision, homes: Sequence[tuple[str, str]], short: Mapping[str, str]
 ) -> NetnsCluster:
     ports = request.localhost.ports
     built = await agent.request("build", nodes=homes, subnet=_free_subnet(), ports=ports)
@@ -204,10 +225,10 @@ async def _build(
         inside = {node: f"{home}/{disks.DATA}" for node, home in homes}
         request.say(await disks.mount(agent, inside))
 
-    inherits = TargetTraits.of(request.target).inherits_environment
+    inherits = environment.is_inherited(request.target)
 
     async def spawn(node: str, spec: ServerSpec) -> None:
-        variables = environment.inherited(node) if inherits else {}
+        variables = environment.inherited(node) | {"HOME": short[node]} if inherits else {}
         await agent.request("spawn", node=node, argv=spec.argv, env={**variables, **spec.env})
 
     forwarder = PortForwarder(agent, [port for own in ports.values() for port in own])
@@ -219,7 +240,7 @@ async def _build(
         processes=Processes(agent, spawn, forwarder.update),
         resources=Resources(agent, groups.owner_name()),
         forwarder=forwarder,
-        homes=dict(homes),
+        homes=short,
     )
 
 
@@ -233,10 +254,11 @@ def _needs_second_path(request: Provision) -> bool:
 
 def _make_homes(request: Provision) -> None:
     try:
+        (shared := request.folder / SHARED).mkdir(parents=True, exist_ok=True)
         for node in request.nodes:
             (data := request.folder / node / disks.DATA).mkdir(parents=True, exist_ok=True)
             # After a strict umask, the folder of the run still keeps the host's users out.
-            for folder in (request.folder, data.parent, data) if not os.geteuid() else ():
+            for folder in (request.folder, shared, data.parent, data) if not os.geteuid() else ():
                 with suppress(PermissionError):  # Some file systems have no modes.
                     folder.chmod(folder.stat().st_mode | 0o055)
     except OSError as error:

@@ -10,6 +10,7 @@ from weakref import WeakKeyDictionary
 
 from harness.core.cluster import Cluster, client_loop
 from harness.core.cluster.localhost import localhost_of
+from harness.core.cluster.nodes import SHARED
 from harness.core.cluster.services import called_nodes, entry_nodes, service_names, services_of
 from harness.core.errors import UsageError, unknown
 from harness.core.operations import OR_PEER
@@ -91,6 +92,11 @@ class Node:
         addresses = self._cluster.addresses
         found = (node for node, address in addresses.items() if host in (node, address))
         return next(found, self.name + OR_PEER)
+
+    @property
+    def shared(self) -> str:
+        """The folder that the servers know as ``{shared}``, for example for a key."""
+        return str(self._cluster.home(self.name).absolute().with_name(SHARED))
 
     @property
     def data(self) -> str:

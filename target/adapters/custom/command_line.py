@@ -22,9 +22,10 @@ from harness.target.adapters.custom.placeholders import fill
 
 _PLACE = re.compile(r"\{(?:(?:peers|nodes)(?:\.\.\.)?:|(?:node|index0?)\})")
 _PORT = re.compile(r"\{(address|nodes):(\d+)\}")
+_SHARED = re.compile(r"(?<!\$)\{shared\}")
 _VARIABLE = re.compile(r"[A-Za-z_]\w*=")
 
-ANY_PLACE = Place("n1", {"n1": "127.0.0.1"}, "", "", "")
+ANY_PLACE = Place("n1", {"n1": "127.0.0.1"}, "", "", "", shared="<shared>")
 """A place with which a command can be checked before there are nodes."""
 
 
@@ -106,6 +107,11 @@ def expand(command: str, place: Place) -> tuple[str, ...]:
     return fill(words_of(next(own, command)), place, commands)
 
 
+def expand_flags(flags: str, place: Place) -> tuple[str, ...]:
+    """The arguments of ``--server-flags``. Raises UsageError if they are wrong."""
+    return fill(words_of(flags), place) if flags.strip() else ()
+
+
 def check_placeholders(command: str) -> None:
     """Raises UsageError for an unknown placeholder, before there are nodes."""
     nodes = service_names(service_commands(command)) or ANY_PLACE.addresses
@@ -135,7 +141,8 @@ def expand_client(command: str, cluster: Cluster, node: str) -> list[str]:
     """The command that starts a client.
 
     ``{node}`` is the node's name, and ``{address:PORT}`` becomes ``host:port``. ``{nodes:PORT}`` is
-    such an address for each node, with the client's own node first.
+    such an address for each node, with the client's own node first. ``{shared}`` is the folder
+    that the nodes share.
     """
     own = Node(node, cluster)
 
@@ -143,7 +150,8 @@ def expand_client(command: str, cluster: Cluster, node: str) -> list[str]:
         port = int(match[2])
         return ",".join(map(str, own.seeds(port) if match[1] == "nodes" else [own.address(port)]))
 
-    return [_PORT.sub(reached, word).replace("{node}", node) for word in words_of(command)]
+    words = (_PORT.sub(reached, word).replace("{node}", node) for word in words_of(command))
+    return [_SHARED.sub(lambda _: own.shared, word) for word in words]
 
 
 def client_ports(command: str) -> list[int]:

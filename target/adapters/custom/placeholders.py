@@ -2,7 +2,7 @@
 
 ``{node}`` is the node's name, and ``{address}`` its address. ``{index}`` is its number from 1, and
 ``{index0}`` from 0. ``{home}`` is the node's own folder, and ``{data}`` a folder in it for data
-that must not be lost.
+that must not be lost. ``{shared}`` is one folder for all nodes.
 
 ``{peers:7000}`` lists the other nodes as ``address:7000,address:7000``, and ``{nodes:7000}`` lists
 all nodes. Instead of the port, you can give the text for each node. For example,
@@ -23,7 +23,7 @@ from harness.core.cluster import Place
 from harness.core.cluster.services import Service
 from harness.core.errors import UsageError
 
-OF_A_NODE = ("node", "index", "index0", "address", "home", "data")
+OF_A_NODE = ("node", "index", "index0", "address", "home", "data", "shared")
 LISTS = ("peers", "nodes")
 SPREAD = "..."
 _GAP = "\0"
@@ -77,10 +77,17 @@ def fill(words: Sequence[str], place: Place, services: Collection[Service] = ())
 def _values(place: Place, node: str, number: int) -> dict[str, str]:
     home = place.home if node == place.node else place.homes.get(node, place.home)
     values = node, str(number + 1), str(number), place.addresses[node], home, f"{home}/data"
-    return dict(zip(OF_A_NODE, values, strict=True))
+    return dict(zip(OF_A_NODE, (*values, place.shared), strict=True))
 
 
 def _value(match: re.Match[str], values: Mapping[str, str]) -> str:
+    if match["name"] == "shared":
+        if match.string.endswith("$", 0, match.start()):  # It is a variable of a script.
+            return match[0]
+        if not values["shared"]:
+            raise UsageError(
+                "These nodes have no {shared}. It needs --runtime netns, docker or vm."
+            )
     if match["name"] in values:
         return values[match["name"]]
     if re.compile(_UNKNOWN).match(match.string, match.start()):

@@ -44,6 +44,7 @@ from harness.target.adapters.custom.client_variables import (
 from harness.target.adapters.custom.command_line import (
     check_placeholders,
     expand,
+    expand_flags,
     needs_of,
     offer_other_commands,
 )
@@ -147,6 +148,8 @@ class CustomTarget:
     """The Python package that the client needs, if any."""
     takes_isolation = True
     """The client learns the level that ``--isolation`` asks for."""
+    takes_flags = True
+    """The arguments of ``--server-flags`` follow those of ``command``."""
     learned: Any = None
     """What a copy of this target in another process needs besides the options."""
     node_services: tuple[Service, ...] = ()
@@ -220,10 +223,15 @@ class CustomTarget:
         if self._options.host:
             return self._options.host(place)
         argv = expand(self._server, place) if self._server else ()
+        if flags := expand_flags(self._options.server_flags, place):
+            argv = self._with_flags(argv, flags)
         files = self.files(place) if self._server == self.command else {}
         if not files:
             return ServerSpec(argv)
         return ServerSpec(("sh", "-c", WITH_FILES, "sh", *chain(*files.items()), "--", *argv))
+
+    def _with_flags(self, argv: tuple[str, ...], flags: tuple[str, ...]) -> tuple[str, ...]:
+        return (*argv, *flags)
 
     def files(self, place: Place) -> Mapping[str, str]:  # noqa: ARG002
         """The files that a node needs in its home before ``command`` starts for the first time.

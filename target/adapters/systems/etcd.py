@@ -19,7 +19,12 @@ from harness.core.operators import asked_among
 from harness.core.programs import Program
 from harness.core.protocols import Client, NodeStatus, TargetOptions
 from harness.core.transactions import TXN
-from harness.target.adapters.custom.command_line import expand, needs_of, offer_other_commands
+from harness.target.adapters.custom.command_line import (
+    expand,
+    expand_flags,
+    needs_of,
+    offer_other_commands,
+)
 from harness.target.adapters.http import HttpClient, query
 from harness.target.adapters.readiness import await_leader
 from harness.target.adapters.systems.builds import installed_or
@@ -50,6 +55,7 @@ class EtcdTarget:
     )
     programs: tuple[Program, ...] = (Program("etcd", "etcd-server"),)
     gives_positions = True
+    takes_flags = True
     value_type = str
     choices: Mapping[str, tuple[str, ...]] = {
         "reads": ("linearizable", "serializable"),
@@ -62,6 +68,7 @@ class EtcdTarget:
         if options.choices.get("version") == "3.5":
             self.programs = (installed_or(ETCD_3_5, r"3\.5"),)
         self._server = options.server
+        self._flags = options.server_flags
         if self._server:
             self.programs, self.folders = needs_of(self._server)
         self._election_ms = min(options.election_timeout_ms, default=ELECTION_TIMEOUT_MS)
@@ -91,7 +98,8 @@ class EtcdTarget:
         argv += ["--listen-client-urls", client, "--advertise-client-urls", client]
         argv += ["--initial-cluster", ",".join(f"{node}={url}" for node, url in peers.items())]
         argv += ["--heartbeat-interval", str(max(1, self._election_ms // 10))]
-        return ServerSpec((*argv, "--election-timeout", str(self._election_ms)))
+        argv += ["--election-timeout", str(self._election_ms)]
+        return ServerSpec((*argv, *expand_flags(self._flags, place)))
 
     async def await_ready(self, cluster: Cluster, timeout_s: float) -> None:
         """Returns when all running nodes know the same leader, and each has served a linearizable

@@ -186,6 +186,7 @@ class Nacos(CustomTarget):
     promise = "that acknowledged writes are kept, and can be read at every node"
     choices: Mapping[str, tuple[str, ...]] = {"reads": ("any", "leader")}
     programs = (RNACOS,)
+    takes_flags = False
     command = f"sh -c 'while [ ! -e begin ]; do sleep 0.05; done; exec {RNACOS.path}'"
 
     def __init__(self, options: TargetOptions) -> None:

@@ -132,6 +132,7 @@ class PostgreSQL(CustomTarget):
     library = "psycopg"
     # PostgreSQL refuses to run as root. So it runs as another user in a user namespace of its own.
     # This is not possible in Docker's containers.
+    takes_flags = False
     command = (
         "sh -c 'unshare --user true || exit; "
         "sh etcd.sh & exec unshare --user --map-user=1000 patroni patroni.yml'"

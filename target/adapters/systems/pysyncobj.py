@@ -81,6 +81,7 @@ class PySyncObj(CustomTarget):
         "version": ("0.3.17", "0.3.15"),
     }
     programs = (Program("pysyncobj/syncobj.py", origin="pypi:pysyncobj@0.3.17"),)
+    takes_flags = False
     command = "python3 -m harness.target.adapters.systems.pysyncobj_node"
 
     def __init__(self, options: TargetOptions) -> None:

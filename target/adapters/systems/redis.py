@@ -100,7 +100,9 @@ class Redis(CustomTarget):
     caller = Store
     programs = (Program("redis-server", "redis-server"),)
     library = "redis"
-    command = "sh -c 'redis-server sentinel.conf --sentinel & exec redis-server redis.conf'"
+    command = (
+        "sh -c 'redis-server sentinel.conf --sentinel & exec redis-server redis.conf \"$@\"' sh"
+    )
 
     def files(self, place: Place) -> Mapping[str, str]:
         """The configurations of Redis and Sentinel.

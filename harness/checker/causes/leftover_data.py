@@ -1,0 +1,123 @@
+"""The rule for data that an earlier run has left.
+
+It needs two signs, because a defect can invent values too. The first answer about a key has values
+that no client had sent yet. And an earlier run ended with these values in this key, or a server has
+read and changed a file that is older than the run.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+from typing import NamedTuple
+
+from harness.analysis.operation_context import end_of, named_by
+from harness.core.findings import Severity
+from harness.core.history.steps import as_steps, steps_of
+from harness.core.operations import Operation, Outcome
+from harness.core.results.causes import LEFTOVER_DATA, Cause
+from harness.core.run import RunRecord
+from harness.core.transactions import READ, TXN
+from harness.core.values import Value
+from harness.core.verdict import Anomaly, gravity
+
+_ADVICE = "Let the servers keep all data in {data}, which is empty at the start of each run."
+_COUNTER = "counter"
+
+
+class Unsent(NamedTuple):
+    """The first answer about a key, and its values that no client had sent to this key."""
+
+    read: Operation
+    key: Value
+    values: set[Value]
+
+
+def leftover_data(
+    record: RunRecord, anomaly: Anomaly, old_files: Sequence[str], earlier: Iterable[RunRecord]
+) -> Cause | None:
+    """``earlier`` yields previous runs of the same servers. It is read only if necessary."""
+    if gravity(anomaly.kind) < Severity.WRONG:  # Further data explains no loss.
+        return None
+    named = named_by(record, anomaly)
+    keys = [anomaly.key, *(key for call in named for key, _ in _returned(call))]
+    found = filter(None, (_unsent(record, key) for key in dict.fromkeys(keys)))
+    unsent = next((one for one in found if _explains(record, one, named)), None)
+    if unsent is None:
+        return None
+    if old_files:
+        source = f"A server uses {old_files[0]}, which is older than this run."
+    elif other := next((run for run in earlier if _has_left(run, unsent, record)), None):
+        source = f"The run {other.folder.name} ended with this data."
+    else:
+        return None
+    words = (
+        f"The data of an earlier run was still there: the first answer about key {unsent.key} had "
+        f"data that no client had sent yet. {source} {_ADVICE}"
+    )
+    return Cause(LEFTOVER_DATA, unsent.read.node, unsent.read.start, (words,))
+
+
+def _unsent(record: RunRecord, key: Value) -> Unsent | None:
+    calls = record.history.operations
+    read = next((call for call in calls if any(key == own for own, _ in _returned(call))), None)
+    if read is None:
+        return None
+    values = _of_key(_returned(read), key)
+    before = (call for call in calls if call.start <= end_of(read))
+    sent = [value for call in before for own, value in _sent(call) if own == key]
+    if record.model == _COUNTER:
+        most = sum(max(0, value) if isinstance(value, int) else 1 for value in sent)
+        values = {value for value in values if isinstance(value, int) and value > most}
+    else:
+        values -= {*_atoms(tuple(sent))}
+    return Unsent(read, key, values) if values else None
+
+
+def _explains(record: RunRecord, unsent: Unsent, named: Iterable[Operation]) -> bool:
+    """Whether the proof of a violation has the old data. Each sum of a counter includes it."""
+    seen = {value for call in named for value in _of_key(_returned(call), unsent.key)}
+    return bool(seen if record.model == _COUNTER else seen & unsent.values)
+
+
+def _has_left(other: RunRecord, unsent: Unsent, record: RunRecord) -> bool:
+    """Whether the values are what the clients of another run had made of the key."""
+    calls = other.history.operations
+    final = _of_key((pair for call in calls if call.final for pair in _returned(call)), unsent.key)
+    if record.model == _COUNTER:
+        return any(
+            isinstance(old, int) and isinstance(new, int) and 0 < old <= new
+            for old in final
+            for new in unsent.values
+        )
+    # A defect would show the same values in both runs, but not as the last write of the other one.
+    sent = _of_key((pair for call in calls for pair in _sent(call)), unsent.key)
+    before = (call for call in record.history.operations if call.start <= end_of(unsent.read))
+    of_any_key = {*_atoms(tuple(value for call in before for _, value in _sent(call)))}
+    return unsent.values <= final and bool((unsent.values & sent) - of_any_key)
+
+
+def _sent(call: Operation) -> list[tuple[Value, Value]]:
+    if call.call.f == TXN:
+        return [(key, value) for f, key, value in steps_of(call.call) if f != READ]
+    return [(call.call.key, call.call.value)] if call.call.function.changes else []
+
+
+def _returned(call: Operation) -> list[tuple[Value, Value]]:
+    """What a call has read. The results of other calls, such as tokens, come from the system."""
+    if call.outcome is not Outcome.OK:
+        return []
+    if call.call.f == TXN:
+        return [(key, value) for f, key, value in as_steps(call.result) if f == READ]
+    return [(call.call.key, call.result)] if call.call.f in ("read", "dequeue") else []
+
+
+def _of_key(pairs: Iterable[tuple[Value, Value]], key: Value) -> set[Value]:
+    return {*_atoms(tuple(value for own, value in pairs if own == key))}
+
+
+def _atoms(value: Value) -> Iterator[Value]:
+    if isinstance(value, tuple):
+        for item in value:
+            yield from _atoms(item)
+    elif value is not None:
+        yield value

@@ -1,0 +1,105 @@
+"""The rule for nodes that never formed one cluster.
+
+It needs two signs. The servers of some groups never sent data to each other, and the calls of each
+group pass the failed checks alone. The first sign also fits a system whose clients replicate, and
+the second one fits a broken replication.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Sequence
+from dataclasses import replace
+
+from harness.checker.checks.registry import CHECKERS
+from harness.core.cluster.set_up_signs import SetUpSigns
+from harness.core.errors import UsageError
+from harness.core.history.columns import FOREVER
+from harness.core.operations import History, Operation, Outcome
+from harness.core.protocols import Evidence, Limits
+from harness.core.results.causes import SEPARATE_NODES, Cause
+from harness.core.run import RunRecord
+from harness.core.verdict import Anomaly, Verdict
+
+EARLY_CALLS = 200
+"""The rule tries this many calls first, so that it costs little in a real cluster."""
+LEAST_CALLS = 20
+_LIMITS = Limits(time_s=2)
+_ADVICE = "Check the addresses and ports in each server's list of members."
+
+
+def with_separate_nodes(
+    record: RunRecord, anomaly: Anomaly, cause: Cause, signs: SetUpSigns
+) -> Cause:
+    """Replaces a cause if the set-up explains all wrong answers. Weaker evidence is only added."""
+    groups = signs.groups or [(node,) for node in (record.plan.nodes if record.plan else ())]
+    failed = [
+        result for result in record.results if result.anomalies and result.checker in CHECKERS
+    ]
+    if len(groups) < 2 or not any(anomaly in result.anomalies for result in failed):
+        return cause
+    checks, early = [result.checker for result in failed], _early_calls(record)
+    if not _pass_alone(record, checks, early, groups):
+        return cause
+    is_broken_early = Verdict.INVALID in _verdicts(record, checks, early)
+    if not (signs.groups or (is_broken_early and len(early) >= LEAST_CALLS)):
+        return cause
+    explains_all = _pass_alone(record, checks, record.history.operations, groups)
+    if signs.groups and explains_all:
+        words = (
+            f"The nodes never formed one cluster: {signs.silence}, and the answers of each part "
+            f"are correct on their own. {_ADVICE}"
+        )
+        return Cause(SEPARATE_NODES, evidence=(words,))
+    if signs.groups and is_broken_early:
+        words = (
+            f"The nodes never formed one cluster: {signs.silence}. {_ADVICE} This may not explain "
+            "every violation of the run."
+        )
+    elif explains_all:
+        words = (
+            "From the start, each node answered as if it were alone. Either the replication does "
+            "not work, or the nodes have not joined."
+        )
+    else:
+        return cause
+    return replace(cause, evidence=(*cause.evidence, words))
+
+
+def _early_calls(record: RunRecord) -> list[Operation]:
+    """The history as it was at a moment before the first fault."""
+    calls = record.history.operations[: EARLY_CALLS + 1]
+    starts = [call.start for call in calls[EARLY_CALLS:]]
+    until_ns = min([FOREVER, *starts, *(fault.asked_ns for fault in record.faults)])
+    return [
+        call
+        if call.end is not None and call.end < until_ns
+        else replace(call, outcome=Outcome.INFO, end=None, result=None, position=None)
+        for call in calls
+        if call.start < until_ns
+    ]
+
+
+def _pass_alone(
+    record: RunRecord,
+    checks: Collection[str],
+    calls: Sequence[Operation],
+    groups: Collection[Collection[str]],
+) -> bool:
+    nodes = {node for group in groups for node in group}
+    if any(call.outcome is Outcome.OK and call.node not in nodes for call in calls):
+        return False  # It is unknown which node has answered.
+    # A call without an answer and without a node may have reached any group.
+    parts = (
+        [call for call in calls if call.node in group or call.node not in nodes] for group in groups
+    )
+    return all(_verdicts(record, checks, part) == {Verdict.VALID} for part in parts if part)
+
+
+def _verdicts(
+    record: RunRecord, checks: Collection[str], calls: Sequence[Operation]
+) -> set[Verdict]:
+    evidence = Evidence(History(calls), model=record.model)
+    try:
+        return {CHECKERS[name].check(evidence, _LIMITS.from_now()).verdict for name in checks}
+    except UsageError:
+        return {Verdict.UNKNOWN}

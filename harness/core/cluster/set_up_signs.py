@@ -1,0 +1,43 @@
+"""What the agent has seen of mistakes in the user's set-up. A sign alone is no cause."""
+
+from __future__ import annotations
+
+import json
+from dataclasses import dataclass
+from pathlib import Path
+
+SIGNS = ".set-up-signs.json"
+"""The file beside the nodes' homes. It exists only if there is a sign."""
+
+
+@dataclass(frozen=True, slots=True)
+class SetUpSigns:
+    """The signs of one run.
+
+    Attributes:
+        groups: the groups of nodes between which the servers never sent data.
+        all_listen: whether each server had an open port at the end of the run.
+        old_files: files from before the run that the servers have read and changed.
+    """
+
+    groups: tuple[tuple[str, ...], ...] = ()
+    all_listen: bool = False
+    old_files: tuple[str, ...] = ()
+
+    @classmethod
+    def read(cls, homes: Path) -> SetUpSigns:
+        """There are no signs if the file is missing or damaged."""
+        try:
+            found = json.loads((homes / SIGNS).read_bytes())
+            groups = tuple(tuple(map(str, group)) for group in found["groups"])
+            return cls(groups, bool(found["all_listen"]), tuple(map(str, found["old_files"])))
+        except (OSError, ValueError, KeyError, TypeError, RecursionError):
+            return cls()
+
+    @property
+    def silence(self) -> str:
+        """A clause about the groups."""
+        if all(len(group) == 1 for group in self.groups):
+            return "the servers never sent data to each other"
+        sides = " and ".join("+".join(group) for group in self.groups)
+        return f"{sides} never sent data to each other"
