@@ -5,16 +5,21 @@ import os
 import secrets
 import shlex
 import shutil
+import socket
+import tempfile
+from pathlib import Path
 
 import pytest
 
 from harness.core.cluster import Provision
+from harness.core.cluster.nodes import SHARED
 from harness.core.plan import RunSpec
-from harness.core.traits import TargetTraits
 from harness.runs.plan.system import System
+from harness.runtime.netns import environment
 from tests.cli.commands import need
 
 pytestmark = pytest.mark.netns
+IN_DOCKER = pytest.param("docker", marks=[pytest.mark.soak, pytest.mark.docker])
 
 
 def output_of(script, folder, *, disks=False, runtime="netns", target="custom"):
@@ -50,10 +55,41 @@ def test_variables_reach_the_server_unless_they_describe_the_host(target, tmp_pa
     "target",
     ["etcd", "etcd-lock", "nacos", "nats", "postgresql", "pysyncobj", "redis", "zookeeper"],
 )
-def test_a_known_system_inherits_variables_only_with_the_users_command(target):
-    for server in ("", "sh"):
-        system = System(RunSpec(target=target, server=server, runtime="netns"))
-        assert TargetTraits.of(system.target).inherits_environment == bool(server)
+def test_a_known_system_inherits_variables(target):
+    assert environment.is_inherited(System(RunSpec(target=target, runtime="netns")).target)
+
+
+@pytest.mark.parametrize("runtime", ["netns", IN_DOCKER])
+def test_a_node_has_its_own_host_name_and_a_shared_folder(tmp_path, runtime):
+    before = socket.gethostname()
+    script = "uname -n; shared=key; echo ${shared} >{shared}/file"
+    assert output_of(script, tmp_path, runtime=runtime) == ["n1"]
+    assert (tmp_path / SHARED / "file").read_text() == "key\n"
+    assert socket.gethostname() == before
+
+
+@pytest.mark.parametrize("disks", [False, True])
+def test_a_deep_folder_gets_a_short_path_and_keeps_its_parents(disks):
+    with tempfile.TemporaryDirectory() as top:
+        Path(top).chmod(0o755)
+        folder = Path(top, "deep" * 30, "nodes")
+        script = (
+            "echo {data}; echo 1 >data/file; cat {data}/../../n1/data/file; "
+            "touch {data}/../../../one ../../two"
+        )
+        data, content = output_of(script, folder, disks=disks)
+        assert (len(data) < 40, content) == (True, "1")
+        # Below a private folder, root's nodes have a mount in place of the link.
+        if os.geteuid() or all(parent.stat().st_mode & 1 for parent in folder.parents):
+            assert {path.name for path in folder.parent.iterdir()} == {"nodes", "one", "two"}
+
+
+def test_tools_find_what_is_installed_in_the_users_home(tmp_path, monkeypatch):
+    for folder in (".local", ".cargo"):
+        (tmp_path / folder).mkdir()
+    monkeypatch.setattr(os, "environ", {"HOME": str(tmp_path), "CARGO_HOME": "/own"})
+    expected = {"PYTHONUSERBASE": f"{tmp_path}/.local", "CARGO_HOME": "/own", "HOSTNAME": "n1"}
+    assert environment.inherited("n1") == expected
 
 
 @pytest.mark.soak

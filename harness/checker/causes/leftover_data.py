@@ -1,8 +1,8 @@
 """The rule for data that an earlier run has left.
 
 It needs two signs, because a defect can invent values too. The first answer about a key has values
-that no client had sent yet. And an earlier run ended with these values in this key, or a server has
-read and changed a file that is older than the run.
+that no client had sent yet. And an earlier run ended with the data that this one began with,
+or a server has read and changed a file that is older than the run.
 """
 
 from __future__ import annotations
@@ -22,6 +22,7 @@ from harness.core.verdict import Anomaly, gravity
 
 _ADVICE = "Let the servers keep all data in {data}, which is empty at the start of each run."
 _COUNTER = "counter"
+_COMPARED_KEYS = 20
 
 
 class Unsent(NamedTuple):
@@ -40,14 +41,14 @@ def leftover_data(
         return None
     named = named_by(record, anomaly)
     keys = [anomaly.key, *(key for call in named for key, _ in _returned(call))]
-    found = filter(None, (_unsent(record, key) for key in dict.fromkeys(keys)))
+    found = filter(None, (_first_answer(record, key) for key in dict.fromkeys(keys)))
     unsent = next((one for one in found if _explains(record, one, named)), None)
     if unsent is None:
         return None
     if old_files:
         source = f"A server uses {old_files[0]}, which is older than this run."
-    elif other := next((run for run in earlier if _has_left(run, unsent, record)), None):
-        source = f"The run {other.folder.name} ended with this data."
+    elif other := next((run for run in earlier if _has_left(run, record)), None):
+        source = f"The run {other.folder.name} has left such data."
     else:
         return None
     words = (
@@ -57,7 +58,7 @@ def leftover_data(
     return Cause(LEFTOVER_DATA, unsent.read.node, unsent.read.start, (words,))
 
 
-def _unsent(record: RunRecord, key: Value) -> Unsent | None:
+def _first_answer(record: RunRecord, key: Value) -> Unsent | None:
     calls = record.history.operations
     read = next((call for call in calls if any(key == own for own, _ in _returned(call))), None)
     if read is None:
@@ -70,30 +71,41 @@ def _unsent(record: RunRecord, key: Value) -> Unsent | None:
         values = {value for value in values if isinstance(value, int) and value > most}
     else:
         values -= {*_atoms(tuple(sent))}
-    return Unsent(read, key, values) if values else None
+    return Unsent(read, key, values)
 
 
 def _explains(record: RunRecord, unsent: Unsent, named: Iterable[Operation]) -> bool:
     """Whether the proof of a violation has the old data. Each sum of a counter includes it."""
     seen = {value for call in named for value in _of_key(_returned(call), unsent.key)}
-    return bool(seen if record.model == _COUNTER else seen & unsent.values)
+    return bool(seen and unsent.values if record.model == _COUNTER else seen & unsent.values)
 
 
-def _has_left(other: RunRecord, unsent: Unsent, record: RunRecord) -> bool:
-    """Whether the values are what the clients of another run had made of the key."""
-    calls = other.history.operations
-    final = _of_key((pair for call in calls if call.final for pair in _returned(call)), unsent.key)
-    if record.model == _COUNTER:
-        return any(
-            isinstance(old, int) and isinstance(new, int) and 0 < old <= new
-            for old in final
-            for new in unsent.values
-        )
-    # A defect would show the same values in both runs, but not as the last write of the other one.
-    sent = _of_key((pair for call in calls for pair in _sent(call)), unsent.key)
-    before = (call for call in record.history.operations if call.start <= end_of(unsent.read))
-    of_any_key = {*_atoms(tuple(value for call in before for _, value in _sent(call)))}
-    return unsent.values <= final and bool((unsent.values & sent) - of_any_key)
+def _has_left(other: RunRecord, record: RunRecord) -> bool:
+    """Whether a key began as the clients of another run had left it, and no key refutes this.
+
+    Values repeat in each run, so a defect could fit one key by chance.
+    """
+    calls, is_found = other.history.operations, False
+    finals = [pair for call in calls if call.final for pair in _returned(call)]
+    sent = [pair for call in calls for pair in _sent(call)]
+    for key in [*dict(finals)][:_COMPARED_KEYS]:
+        final, first = _of_key(finals, key), _first_answer(record, key)
+        if not (final and first):
+            continue
+        seen = _of_key(_returned(first.read), key)
+        if record.model == _COUNTER:
+            fits, is_written = _largest(final) <= _largest(seen), _largest(final) > 0
+        else:
+            fits = bool(seen) and (not first.values or first.values <= final <= seen)
+            is_written = bool(final & _of_key(sent, key))
+        if not fits:
+            return False
+        is_found |= is_written and bool(first.values)
+    return is_found
+
+
+def _largest(values: Iterable[Value]) -> int:
+    return max((value for value in values if isinstance(value, int)), default=0)
 
 
 def _sent(call: Operation) -> list[tuple[Value, Value]]:
