@@ -21,6 +21,7 @@ def causes_of(out, arguments, options, client="Client"):
         f"--client={lone_store.__file__}:{client}",
         f"--out={out}",
         *f"--runtime netns --rate 60 {options}".split(),
+        cwd=out,
     )
     return {defect.cause_id for defect in load_run(out / "latest").ending.defects}
 
