@@ -724,8 +724,10 @@ class Agent:
         """Takes a part of a request about a disk's log, and returns a ``part`` of the answer."""
         if self._disks is None:
             raise Refused("there are no disks yet: send the request 'disks' first")
-        if method == "return_to":  # The sockets are from a later time than the files.
-            self._forget_sockets(node)
+        if method == "return_to":
+            # The sockets are from a later time than the files. They go while the answer is on its
+            # way, and so before the next start.
+            asyncio.get_running_loop().call_soon(self._forget_sockets, node)
         return {"part": self._disks.ask_in_parts(node, at, part, method)}
 
     def _do_listing(self) -> Answer:

@@ -35,6 +35,7 @@ def output_of(script, folder, *, disks=False, runtime="netns", target="custom"):
             secrets.token_hex(4), ("n1",), folder, target=system.target, disks=disks
         )
         async with system.runtime.provision(request) as cluster, asyncio.timeout(60):
+            (folder / "n1/log.txt").touch()  # Docker creates it only after the launch.
             await cluster.processes.launch("n1", system.target.server(cluster.place("n1")))
             while "ended" not in (log := (folder / "n1/log.txt").read_text()):  # noqa: ASYNC110
                 await asyncio.sleep(0.01)
