@@ -13,13 +13,13 @@ from contextlib import closing, suppress
 from pathlib import Path
 
 from harness.agent import linux
-from harness.agent.machines import Machine, dump_sockets
+from harness.agent.machines import LISTEN, Machine, dump_sockets
 from harness.agent.netlink import REQUEST, Message, Netlink, encode
 
-# Constants of linux/netlink.h, linux/sock_diag.h and net/tcp_states.h.
+# Constants of linux/netlink.h and linux/sock_diag.h.
 _SOCK_DIAG, _DESTROY = 4, 21
-_FIN_WAIT1, _FIN_WAIT2, _TIME_WAIT, _LAST_ACK, _CLOSING = 4, 5, 6, 9, 11
-_CLOSED = sum(1 << state for state in (_FIN_WAIT1, _FIN_WAIT2, _TIME_WAIT, _LAST_ACK, _CLOSING))
+_CONNECTIONS = 0xFFF & ~(1 << LISTEN)
+"""Open ones are included, because the last thread of a killed server may close them late."""
 _IDENTITY = slice(4, 52)
 _BATCH = 500
 _MOST_WAITING = Path("/proc/sys/net/ipv4/tcp_max_tw_buckets")
@@ -35,20 +35,20 @@ def prepare(machines: Iterable[Machine]) -> None:
 
 
 def remove(machine: Machine) -> None:
-    """Removes the closed connections of a node. An external container gets a new network anyway."""
+    """Removes the connections of a node. An external container gets a new network anyway."""
     if machine.external:
         return
     with suppress(OSError), linux.in_netns(machine.netns), closing(Netlink(_SOCK_DIAG)) as netlink:
         requests = [
             _request(family, body[_IDENTITY])
-            for family, body in dump_sockets(socket.IPPROTO_TCP, _CLOSED)
+            for family, body in dump_sockets(socket.IPPROTO_TCP, _CONNECTIONS)
         ]
         for start in range(0, len(requests), _BATCH):  # The kernel acts before send returns.
             netlink.socket.send(b"".join(requests[start : start + _BATCH]))
 
 
 def _request(family: int, identity: bytes) -> bytes:
-    body = struct.pack("=BBxxI", family, socket.IPPROTO_TCP, _CLOSED) + identity
+    body = struct.pack("=BBxxI", family, socket.IPPROTO_TCP, _CONNECTIONS) + identity
     return encode(Message(_DESTROY, REQUEST, 0, body))
 
 

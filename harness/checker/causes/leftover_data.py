@@ -21,7 +21,6 @@ from harness.core.values import Value
 from harness.core.verdict import Anomaly, gravity
 
 _ADVICE = "Let the servers keep all data in {data}, which is empty at the start of each run."
-_COUNTER = "counter"
 _COMPARED_KEYS = 20
 
 
@@ -66,7 +65,7 @@ def _first_answer(record: RunRecord, key: Value) -> Unsent | None:
     values = _of_key(_returned(read), key)
     before = (call for call in calls if call.start <= end_of(read))
     sent = [value for call in before for own, value in _sent(call) if own == key]
-    if record.model == _COUNTER:
+    if _has_sums(record):
         most = sum(max(0, value) if isinstance(value, int) else 1 for value in sent)
         values = {value for value in values if isinstance(value, int) and value > most}
     else:
@@ -77,7 +76,7 @@ def _first_answer(record: RunRecord, key: Value) -> Unsent | None:
 def _explains(record: RunRecord, unsent: Unsent, named: Iterable[Operation]) -> bool:
     """Whether the proof of a violation has the old data. Each sum of a counter includes it."""
     seen = {value for call in named for value in _of_key(_returned(call), unsent.key)}
-    return bool(seen and unsent.values if record.model == _COUNTER else seen & unsent.values)
+    return bool(seen and unsent.values if _has_sums(record) else seen & unsent.values)
 
 
 def _has_left(other: RunRecord, record: RunRecord) -> bool:
@@ -93,7 +92,7 @@ def _has_left(other: RunRecord, record: RunRecord) -> bool:
         if not (final and first):
             continue
         seen = _of_key(_returned(first.read), key)
-        if record.model == _COUNTER:
+        if _has_sums(record):
             fits, is_written = _largest(final) <= _largest(seen), _largest(final) > 0
         else:
             fits = bool(seen) and (not first.values or first.values <= final <= seen)
@@ -102,6 +101,10 @@ def _has_left(other: RunRecord, record: RunRecord) -> bool:
             return False
         is_found |= is_written and bool(first.values)
     return is_found
+
+
+def _has_sums(record: RunRecord) -> bool:
+    return "increment" in record.history.called()
 
 
 def _largest(values: Iterable[Value]) -> int:

@@ -20,7 +20,7 @@ _MISSING = re.compile(
 """How interpreters and their launchers report that something is not installed."""
 _LONG_SOCKET = re.compile(r"(?i)(unix|sock).*(too long|invalid argument)|sun_(len|path)")
 _OWN_HOME = "Each node has its own HOME"
-_PASS_HOME = 'begin the command with env HOME="$HOME"'
+_PASS_HOME = 'pass --server "env HOME=$HOME …"'
 
 
 def start_advice(record: RunRecord, nodes: Iterable[str]) -> str:

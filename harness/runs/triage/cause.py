@@ -6,7 +6,7 @@ from dataclasses import replace
 from typing import TypeVar
 
 from harness.checker.causes.likely import likely_cause
-from harness.core.results.causes import Cause
+from harness.core.results.causes import SEPARATE_NODES, Cause
 from harness.core.results.crash_findings import Diagnosis, listed_findings
 from harness.core.results.defects import Harm
 from harness.core.run import RunRecord
@@ -26,6 +26,7 @@ def name_cause(record: RunRecord, context: Context) -> RunRecord:
     cause = record.ending.cause or record.extras.attempt(
         "likely cause", lambda: cause_of(record, worst[1], context), None
     )
+    record = replace(record, ending=replace(record.ending, cause=cause))
     if diagnosis := own_diagnosis(record):
         details = cause.evidence[1:] if cause and record.crash else ()
         cause = Cause(diagnosis.title, evidence=(diagnosis.words, *details))
@@ -54,6 +55,8 @@ def cause_of(record: RunRecord, anomaly: Anomaly, context: Context) -> Cause:
 
 def own_diagnosis(record: RunRecord) -> Diagnosis | None:
     """What a search has found out about the violation of this run."""
+    if record.ending.cause and record.ending.cause.id == SEPARATE_NODES:
+        return None  # The search has assumed that the nodes are one cluster.
     own = (found.diagnosis for found in listed_findings(record.results) if not found.folder)
     return next(own, None) or (record.crash.diagnosis if record.crash else None)
 

@@ -86,6 +86,13 @@ def test_leftover_data(rows, files, earlier, is_named):
     assert bool(leftover_data(record, first(record), files, map(run, earlier))) is is_named
 
 
+@pytest.mark.parametrize(("start", "is_named"), [(5, True), (3, False)])
+def test_a_counter_continues_at_its_old_sum(start, is_named):
+    earlier = run([("increment", 5), ("final", 5)], None, "counter")
+    record = run([("increment", 1), ("read", start + 1)], None, "counter")
+    assert bool(leftover_data(record, first(record), [], [earlier])) is is_named
+
+
 def test_leftover_data_explains_no_loss():
     record = run([("read", (7,)), ("add", 1), ("final", (7,))], "set", "set")
     anomalies = record.results[0].anomalies
