@@ -277,6 +277,11 @@ class ZooKeeper(CustomTarget):
         self._settings = f"{SETTINGS}tickTime={options.choices['tick']}"
         super().__init__(options)
 
+    def _with_flags(self, argv: tuple[str, ...], flags: tuple[str, ...]) -> tuple[str, ...]:
+        """Java gets them. With an argument after its file, ZooKeeper would run alone."""
+        *java, main_class, file = argv
+        return (*java, *flags, main_class, file)
+
     def settings(self) -> Mapping[str, object]:
         """The unit of the servers' time-outs."""
         return self._of_own_servers({"tickTime": f"{self._options.choices['tick']} ms"})

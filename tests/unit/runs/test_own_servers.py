@@ -31,6 +31,11 @@ def test_flags_follow_the_command(target):
     assert system.target.server(PLACE).argv[-2:] == ("--log", "/home/data/a b")
 
 
+def test_the_flags_of_zookeeper_precede_its_class():
+    system = System(RunSpec(target="zookeeper", server_flags="-Dzookeeper.snapCount=9"))
+    assert system.target.server(PLACE).argv[-3] == "-Dzookeeper.snapCount=9"
+
+
 @pytest.mark.parametrize(
     "options",
     [
