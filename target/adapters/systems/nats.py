@@ -401,6 +401,6 @@ class Nats(CustomTarget):
         settings = f"""\
 server_name: {place.node}
 listen: {mine}:4222
-jetstream {{ store_dir: data, max_mem: 64MB, max_file: 256MB, {self._sync} }}
+jetstream {{ store_dir: data, max_mem: 64MB, {self._sync} }}
 cluster {{ name: store, listen: {mine}:6222, routes: [{routes}] }}"""
         return {"nats.conf": settings}

@@ -32,10 +32,15 @@ REFUSED = (
 class Registers(SyncObj):  # type: ignore[misc]  # it has no types
     """The replicated registers and lists."""
 
+    held: dict[str, Any]
+
     def __init__(self, me: str, others: list[str], journal: str | None) -> None:
         often = {"connectionRetryTime": 0.3, "raftMinTimeout": 0.4, "raftMaxTimeout": 1.0}
-        super().__init__(me, others, SyncObjConf(journalFile=journal, **often))
-        self.held: dict[str, Any] = {}
+        # The library shortens its journal after a snapshot, even if that is only in memory.
+        files = {"journalFile": journal, "fullDumpFile": journal and f"{journal}.dump"}
+        super().__init__(me, others, SyncObjConf(**files, **often))
+        # Snapshots have only later attributes. The library's thread may have loaded one already.
+        self.__dict__.setdefault("held", {})
 
     @replicated  # type: ignore[untyped-decorator]
     def write(self, key: str, value: Any) -> None:

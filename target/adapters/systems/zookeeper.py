@@ -266,6 +266,8 @@ class ZooKeeper(CustomTarget):
     command = (
         "java -Xmx160m -XX:+UseSerialGC -XX:TieredStopAtLevel=1 "
         "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn "
+        # A follower logs here whether it gets a snapshot or only the missing writes.
+        "-Dorg.slf4j.simpleLogger.log.org.apache.zookeeper.server.quorum.Learner=info "
         "-Dorg.slf4j.simpleLogger.showDateTime=true "
         "-Dorg.slf4j.simpleLogger.dateTimeFormat=HH:mm:ss.SSSZ "
         f"-cp {JARS}/zookeeper.jar:{JARS}/slf4j-simple.jar "
