@@ -20,6 +20,12 @@ from harness.agent.network.nfqueue import Packet, verdict
 from harness.agent.network.packet_corruption import ip_header
 from harness.agent.network.segments import FIN, RST, SYN, Segment, as_reset, segment_of
 
+_OWN_RESET = 0x7168
+"""The window that marks the resets of gates. TCP ignores the window of a reset.
+
+They pass the opposite gate, which may be on another machine, even if it holds their connection.
+"""
+
 
 class _Held(NamedTuple):
     """A packet that waits. ``segment`` is None for a datagram."""
@@ -83,11 +89,16 @@ class Gate:
             self._held.append(_Held(packet, None, forward))
 
     def _arrive_segment(self, segment: Segment, forward: Action) -> None:
+        if segment.flags & RST and segment.window == _OWN_RESET:
+            forward()
+            return
         held, connection = _Held(segment.packet, segment, forward), None
         if segment.flags & SYN:  # A new connection may have the ports of an earlier one.
             self._connections.pop(segment.ends, None)
         elif (connection := self._connections.get(segment.ends)) and not segment.flags & RST:
             connection.newest = segment
+            if connection.is_overtaken:  # The sender got more data, so it has ignored the reset.
+                self._reset_sender(segment)
         if connection is None and segment.data and not self.is_open:
             self._connections[segment.ends] = _Connection(segment, segment)
             self._held.append(held)
@@ -120,6 +131,10 @@ class Gate:
         if connection and connection.last is held.segment:
             del self._connections[connection.last.ends]
 
+    def _reset_sender(self, segment: Segment) -> None:
+        """TCP accepts only a reset with exactly the next number (RFC 5961, section 3.2)."""
+        self.inject(segment.packet.family, segment.reset_for_sender(_OWN_RESET))
+
     def _break_connections(self, *, loses: bool) -> None:
         """Resets the senders of all held data. Unless it is lost, the receivers get it later."""
         while self._held:
@@ -132,7 +147,7 @@ class Gate:
                 self.send(verdict(held.packet, accept=False))
         for ends, connection in tuple(self._connections.items()):
             if not connection.is_overtaken:
-                self.inject(connection.newest.packet.family, connection.newest.reset_for_sender())
+                self._reset_sender(connection.newest)
                 connection.is_overtaken = True
                 if loses:
                     del self._connections[ends]

@@ -20,7 +20,7 @@ _SUBSYSTEM_QUEUE = 3 << 8
 _PACKET, _VERDICT, _CONFIG = 0, 1, 2
 _CFG_COMMAND, _CFG_PARAMS, _CFG_MAX_LENGTH, _CFG_MASK, _CFG_FLAGS = 1, 2, 3, 4, 5
 _BIND, _COPY_PACKET = 1, 2
-_FAIL_OPEN, _GSO = 1, 4
+_GSO = 4
 _PACKET_HEADER, _VERDICT_HEADER, _PAYLOAD, _INFO = 1, 2, 10, 14
 _CHECKSUM_NOT_READY = 1
 _SOURCE: dict[int, tuple[int, int]] = {socket.AF_INET: (12, 4), socket.AF_INET6: (8, 16)}
@@ -107,9 +107,9 @@ def verdict(packet: Packet, accept: bool, payload: bytes | None = None) -> bytes
 class Queue(Netlink):
     """A packet queue. It belongs to the network namespace in which it is created.
 
-    If the queue is full, further packets pass without a verdict. The queue exists until the last
-    file descriptor of its socket is closed. After that, packets pass if the firewall rule that
-    sends them to the queue has the option ``bypass``.
+    If the queue or its socket is full, the kernel drops further packets, so that none escapes a
+    fault. The queue exists until the last file descriptor of its socket is closed. After that,
+    packets pass if the firewall rule that sends them to the queue has the option ``bypass``.
     """
 
     def __init__(self) -> None:
@@ -119,7 +119,7 @@ class Queue(Netlink):
             OSError: the kernel does not support NFQUEUE, or another program uses this queue.
         """
         super().__init__(_NETLINK_NETFILTER)
-        flags = struct.pack(">I", _FAIL_OPEN | _GSO)
+        flags = struct.pack(">I", _GSO)
         try:
             self._configure(attribute(_CFG_COMMAND, struct.pack(">BBH", _BIND, 0, 0)))
             copy = struct.pack(">IB", _COPIED_BYTES, _COPY_PACKET)

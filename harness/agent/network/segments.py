@@ -29,12 +29,12 @@ class Segment:
         struct.pack_into(">BH", head, 13, flags, window)
         return with_segment(self.packet, bytes(head) + self.data[skipped : skipped + size])
 
-    def reset_for_sender(self) -> bytes:
+    def reset_for_sender(self, window: int = 0) -> bytes:
         size, head = len(self._addresses) // 2, self.head
         ip = self.packet.payload[: self._at]
         ip = ip.replace(self._addresses, self._addresses[size:] + self._addresses[:size])
         tcp = head[2:4] + head[:2] + head[8:12] + head[4:8]
-        return as_reset(replace(self.packet, payload=ip + tcp))
+        return as_reset(replace(self.packet, payload=ip + tcp), window)
 
 
 def segment_of(packet: Packet) -> Segment | None:
@@ -44,10 +44,10 @@ def segment_of(packet: Packet) -> Segment | None:
     return Segment(packet, at, addresses) if is_tcp else None
 
 
-def as_reset(packet: Packet) -> bytes:
+def as_reset(packet: Packet, window: int = 0) -> bytes:
     """A reset with the sequence number of a segment, which the receiver therefore accepts."""
     at, _, _ = ip_header(packet)
-    tcp = packet.payload[at : at + 12] + struct.pack(">BB6x", _TCP.size << 2, RST | _ACK)
+    tcp = packet.payload[at : at + 12] + struct.pack(">BBH4x", _TCP.size << 2, RST | _ACK, window)
     return with_segment(packet, tcp)
 
 
