@@ -56,13 +56,20 @@ jobs:
   publish:
     needs: [tests, harness, native]
     runs-on: ubuntu-latest
-    environment: pypi
+    # PyPI accepts only one new project from each environment of a workflow.
+    strategy:
+      fail-fast: false
+      matrix:
+        include:
+          - { environment: pypi, artifacts: dist-harness }
+          - { environment: pypi-native, artifacts: dist-native-* }
+    environment: ${{ matrix.environment }}
     permissions:
       id-token: write
     steps:
       - uses: actions/download-artifact@v8
         with:
-          pattern: dist-*
+          pattern: ${{ matrix.artifacts }}
           path: dist
           merge-multiple: true
       - uses: pypa/gh-action-pypi-publish@release/v1

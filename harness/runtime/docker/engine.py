@@ -299,6 +299,7 @@ class Engine:
             self._api.post(
                 f"{self.address}/v{self._api.api_version}/images/create",
                 params={"fromImage": repository, "tag": tag},
+                headers=self._login_for(repository),
                 stream=True,
                 timeout=timeout_s,
             ) as response,
@@ -309,6 +310,16 @@ class Engine:
                 if reason := _error_in(event) or event.get("message"):
                     raise EngineFailure(f"{action}: {reason}", response.status_code)
                 yield event
+
+    def _login_for(self, repository: str) -> dict[str, bytes]:
+        """The header with the user's ``docker login`` at the registry of a repository, if any."""
+        from docker import auth, errors
+
+        with suppress(errors.DockerException):  # A public image needs no working keychain.
+            registry, _ = auth.resolve_repository_name(repository)
+            if login := auth.get_config_header(self._api, registry):
+                return {"X-Registry-Auth": login}
+        return {}
 
     def import_image(self, archive: str, repository: str, tag: str, changes: list[str]) -> None:
         """Creates an image from the tar archive at the path ``archive``."""

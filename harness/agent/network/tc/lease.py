@@ -7,6 +7,7 @@ filters. After its deadline, it lets all packets skip them.
 from __future__ import annotations
 
 import ctypes
+import errno
 import os
 import struct
 import time
@@ -29,7 +30,7 @@ def new_lease() -> Iterator[bytes]:
     """Provides the options of a filter for a lease that begins now.
 
     Raises:
-        ToolFailed: the agent may not load programs.
+        ToolFailed: the agent may not load programs, or the kernel is too old.
     """
     high, low = divmod(time.monotonic_ns() + rules.LEASE_S * 10**9, 2**32)
     instructions = [
@@ -48,8 +49,10 @@ def new_lease() -> Iterator[bytes]:
     try:
         descriptor = linux.bpf(_LOAD_PROGRAM, request)
     except OSError as error:
+        # Older kernels let only programs under the GPL read the clock.
+        needed = "Linux 5.8" if error.errno == errno.EINVAL else "CAP_BPF"
         raise ToolFailed(
-            f"tc needs CAP_BPF here, so that faults end if the agent is killed ({error.strerror})"
+            f"tc needs {needed} here, so that faults end if the agent is killed ({error.strerror})"
         ) from error
     try:
         yield filters.deciding(descriptor)
