@@ -142,3 +142,12 @@ def quoted_at(lines: Sequence[str], place: int) -> str:
 def is_by_design(line: str) -> bool:
     """Whether a server's last message gives a reason for which some systems exit on purpose."""
     return bool(_BY_DESIGN.search(line))
+
+
+def is_crash_by_design(line: str) -> bool:
+    """Whether a panic or an exception has such a reason as its whole message.
+
+    The messages of broken invariants have the same words, but say more.
+    """
+    kind, _, message = line.partition(": ")
+    return "assert" not in kind.lower() and bool(_BY_DESIGN.fullmatch(message.rstrip(".!")))

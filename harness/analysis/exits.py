@@ -15,10 +15,13 @@ from harness.analysis.crash_log import (
     crash_line,
     exit_line,
     is_by_design,
+    is_crash_by_design,
     quoted,
     quoted_at,
     telling_line,
 )
+from harness.analysis.detectors import ends_with_report, is_report
+from harness.analysis.log_entries import is_panic
 from harness.analysis.signals import fatal_signal, is_deliberate, may_be_on_purpose
 from harness.core.cluster import Cluster
 from harness.core.cluster.node_logs import lines_since
@@ -28,6 +31,8 @@ CRASH = "crash"
 EXPECTED = "expected"
 """An exit with a known, harmless reason."""
 UNEXPLAINED = "unexplained"
+HALTED = (1, 66, 77)
+"""The exit codes with which sanitizers and race detectors end a program."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -52,12 +57,19 @@ class Exited:
     @property
     def line(self) -> str:
         """The line that says most about the reason. Empty if the server has logged nothing."""
+        if self.was_halted:
+            return quoted(next(filter(is_report, reversed(self.lines))))
         return quoted_at(self.lines, telling_line(self.lines)) if self.lines else ""
 
     @property
     def message(self) -> str:
         """The end of a sentence such as "n1 exited …"."""
         return f"with “{self.line}”" if self.lines else "without a message"
+
+    @property
+    def was_halted(self) -> bool:
+        """Whether a sanitizer or a race detector has ended the server."""
+        return self.exit_code in HALTED and ends_with_report(self.lines)
 
     @property
     def is_bug(self) -> bool:
@@ -68,7 +80,7 @@ class Exited:
     @property
     def has_crashed(self) -> bool:
         """Whether this was a bug, an uncaught exception, a panic or a failed assertion."""
-        return self.is_bug or crash_line(self.lines) is not None
+        return self.is_bug or self.was_halted or crash_line(self.lines) is not None
 
     @property
     def gave_up(self) -> bool:
@@ -79,10 +91,12 @@ class Exited:
         signal = self.signal
         if not self.lines or (signal and not may_be_on_purpose(signal, self.lines)):
             return False
+        if (crash := crash_line(self.lines)) is not None:
+            return is_crash_by_design(quoted_at(self.lines, crash))
         reason = quoted(self.lines[exit_line(self.lines)])
-        if crash_line(self.lines) is None:
-            reason += f" {self.lines[-1]}"
-        return is_by_design(reason)
+        if signal and is_panic(reason):  # A logging library has aborted after a failed check.
+            return is_crash_by_design(reason)
+        return is_by_design(f"{reason} {self.lines[-1]}")
 
 
 @dataclass(frozen=True, slots=True)

@@ -3,14 +3,16 @@
 from __future__ import annotations
 
 import re
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence
 from math import inf
 
 from harness.analysis.crash_log import panics
+from harness.analysis.detectors import is_report, reports
 from harness.analysis.quorum_watch import watch_words
 from harness.analysis.replicas import difference_words, final_differences
 from harness.analysis.walk_remarks import slow_elections
+from harness.checker.anomalies.results import listed
 from harness.core import findings
 from harness.core.application import INVARIANTS, MODEL
 from harness.core.isolation import READ_COMMITTED, REPEATABLE_READ, SNAPSHOT_ISOLATION
@@ -41,7 +43,7 @@ def remarks(record: RunRecord, results: Sequence[CheckResult]) -> tuple[str, ...
     found += _documented_weakness(record, results)
     for tally in tallies_of(record.faults) if not anomalies else ():
         found += [f"In the walk, {words}."] if (words := slow_elections(tally)) else []
-    logged = [*_panics(record)]
+    logged = [*_alarms(record)]
     if len(logged) > MOST_PANICS:
         logged[MOST_PANICS:] = [f"The logs have {len(logged) - MOST_PANICS:,} more such lines."]
     watched = watch_words(record.faults, broken=bool(anomalies))
@@ -92,9 +94,22 @@ def _early_exception(record: RunRecord) -> Iterator[str]:
         yield f"Before any fault, {counted(count, 'call')} had an error like “{example:.120}”."
 
 
-def _panics(record: RunRecord) -> Iterator[str]:
+def _alarms(record: RunRecord) -> Iterator[str]:
+    """The reports of sanitizers and race detectors in the logs, and then the panics."""
     from harness.store.layout import LOG, NODES  # Checking a file does not need the store.
 
-    for node in record.logs:
-        for line, count in panics(record.folder / NODES / node / LOG).items():
-            yield f"{node} logged “{line}”{f' ({count:,} times)' if count > 1 else ''}."
+    logs = {node: record.folder / NODES / node / LOG for node in record.logs}
+    reported = defaultdict[str, Counter[str]](Counter)
+    for node, log in logs.items():
+        for words, count in reports(log).items():
+            reported[words][node] = count
+    for words, counts in reported.items():
+        yield f"{listed([*counts])} logged {words}{_times(counts.total())}."
+    for node, log in logs.items():
+        for line, count in panics(log).items():
+            if not is_report(line):
+                yield f"{node} logged “{line}”{_times(count)}."
+
+
+def _times(count: int) -> str:
+    return f" ({count:,} times)" if count > 1 else ""

@@ -67,6 +67,10 @@ def test_refused_writes_excuse_no_crash_by_a_signal(tmp_path, effects, code, log
         (-6, "lost leadership", "expected"),
         (1, "lost leadership", "expected"),
         (2, "panic: lost leadership", "expected"),
+        (2, "panic: entry 7 was committed without a majority", "crash"),
+        (2, "panic: served a read although the lease has expired", "crash"),
+        (101, "thread 'main' panicked at a.rs:1:1:\nleader without a quorum", "crash"),
+        (1, '  File "a.py", line 1\n    assert votes\nAssertionError: no quorum', "crash"),
     ],
 )
 def test_no_log_line_excuses_a_crash_by_a_signal(tmp_path, code, log, kind):
