@@ -26,6 +26,7 @@ nav:
       - your-system.md
       - clients.md
       - verdicts.md
+      - assertions.md
       - ci.md
       - debugging.md
       - troubleshooting.md

@@ -216,6 +216,11 @@ NO_PROGRESS_AFTER_THE_HEAL, DOES_NOT_START_AGAIN = _group(
     "lost a server",
     ("server crashed", "A server ended, and no fault had ended it or given it a reason to exit."),
 )
+(FAILED_ASSERTION,) = _group(
+    Severity.OTHER,
+    "broke its own assertion",
+    ("failed assertion", "A server reported a false invariant, or reached unreachable code."),
+)
 NO_SERVICE, NO_SERVICE_AT_A_NODE = _group(
     Severity.OTHER,
     "stopped serving",

@@ -6,8 +6,8 @@ However the run ends, its faults are undone first, and then the cluster is remov
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Sequence
-from contextlib import AsyncExitStack, aclosing, suppress
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import AsyncExitStack, aclosing, contextmanager, nullcontext, suppress
 from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
@@ -37,6 +37,7 @@ from harness.core.units import SECOND
 from harness.core.util.reference_counts import NO_SAMPLES
 from harness.core.util.tasks import shielded, task_group
 from harness.core.verdict import EVENTUAL, LINEARIZABLE, UNJUDGED, CheckResult, Verdict
+from harness.engine.assertions.check import Assertions
 from harness.engine.clients.backlog import BacklogWatch
 from harness.engine.clients.fresh_clients import FreshClients
 from harness.engine.clients.routes import Route
@@ -105,7 +106,7 @@ class Recording:
         interrupted: whether the user ended the run.
         crashes: the result of the check for servers that exit. None if none has exited.
         outages: the result of the check for outages. None in a simulation.
-        data_folders, delays: the results of these checks, if they have something to say.
+        assertions, data_folders, delays: the results of these checks, if they have any.
         rehearsal: the calls of the :class:`SingleClient`.
         unused_disks: whether no tested service has written to its data folder.
     """
@@ -121,6 +122,7 @@ class Recording:
     rehearsal: Sequence[Sequence[Operation]] = ()
     data_folders: CheckResult | None = field(default=None, kw_only=True)
     delays: CheckResult | None = field(default=None, kw_only=True)
+    assertions: CheckResult | None = field(default=None, kw_only=True)
     unused_disks: bool = field(default=False, kw_only=True)
 
     @property
@@ -129,7 +131,8 @@ class Recording:
         found = [it for it in (self.crashes, self.liveness) if it is not None]
         kinds = [anomaly.kind for it in found for anomaly in it.anomalies]
         found = found[::-1] if findings.DOES_NOT_START_AGAIN in kinds else found
-        return [*found, *filter(None, (self.outages, self.data_folders, self.delays))]
+        ordered = self.assertions, *found, self.outages, self.data_folders, self.delays
+        return [*filter(None, ordered)]
 
 
 async def run_phases(
@@ -165,6 +168,7 @@ async def run_phases(
     ):
         if plan.runtime in LOCAL_LOGS and not isinstance(target, ExternalContainers):
             held.enter_context(timing_logs([*map(cluster.home, cluster.nodes)]))
+        held.enter_context(_checking_assertions(plan.runtime, cluster, recording))
         ready = await set_up(run, cluster, journal)
         run = ready.run
         plan = run.plan
@@ -256,6 +260,16 @@ async def run_phases(
             journal.phase("tear-down")
             await stop_servers(cluster, target, style.stop_s)
     return recording
+
+
+@contextmanager
+def _checking_assertions(runtime: str, cluster: Cluster, recording: Recording) -> Iterator[None]:
+    assertions = Assertions()
+    try:
+        with assertions.collecting(cluster) if runtime in LOCAL_LOGS else nullcontext():
+            yield
+    finally:
+        recording.assertions = assertions.result(recording.origin_ns)
 
 
 async def _cancel_all(tasks: Sequence[asyncio.Task[None]]) -> None:

@@ -38,6 +38,7 @@ from harness.core.cluster import (
     ServerSpec,
 )
 from harness.core.cluster.network import CLIENT_DELAY, PORTS, GateOrder, node_of
+from harness.core.cluster.processes import BeforeStart, announced
 from harness.core.errors import EnvironmentFailure
 from harness.core.operators import COMMAND, extended
 from harness.runtime.client_network import ClientNetwork
@@ -336,13 +337,18 @@ class Processes:
 
     Implements :class:`~harness.core.cluster.ProcessControl`. ``spawn`` starts the servers. The
     agent does everything else. ``ended`` is called after a server was killed, before :meth:`kill`
-    returns. ``exit_code`` is needed for servers that the agent has not started.
+    returns. ``exit_code`` is needed for servers that the agent has not started. ``ended_code`` is
+    the same, but does not wait for the exit.
     """
 
     agent: Requests
     spawn: Spawn
     ended: Callable[[], Awaitable[None]] | None = None
     exit_code: Callable[[str], Awaitable[int | None]] | None = field(default=None, kw_only=True)
+    ended_code: Callable[[str], Awaitable[int | None]] | None = field(default=None, kw_only=True)
+    before_start: BeforeStart | None = field(default=None, kw_only=True)
+    _with_leftovers: set[str] = field(default_factory=set, kw_only=True)
+    """The nodes whose server is gone, while other processes of its start script still run."""
     _specs: dict[str, ServerSpec] = field(default_factory=dict)
     _extensions: dict[str, ServerSpec] = field(default_factory=dict)
     _starts: Counter[str] = field(default_factory=Counter)
@@ -366,9 +372,16 @@ class Processes:
             raise EnvironmentFailure(f"{node} was never launched, so it cannot be started again")
         async with self._locks[node]:
             if (await self.state(node)).state == "gone":
+                await self._kill_leftovers(node)
                 spec, extension = self._specs[node], self._extensions.get(node)
-                await self.spawn(node, extended(spec, extension) if extension else spec)
+                spec = extended(spec, extension) if extension else spec
+                await self.spawn(node, announced(spec, node, self.before_start))
                 self._starts[node] += 1
+
+    async def _kill_leftovers(self, node: str) -> None:
+        if node in self._with_leftovers:
+            await self.agent.request("kill", node=node)
+            await self.state(node)  # The agent must see the empty node, to forget the exit.
 
     async def kill(self, node: str) -> None:
         async with self._locks[node]:
@@ -403,15 +416,29 @@ class Processes:
 
     async def wipe(self, node: str, keep: Collection[str]) -> int:
         async with self._locks[node]:
+            await self._kill_leftovers(node)
             answer = await self.agent.request("wipe", node=node, keep=sorted(keep))
         return int(answer["bytes"])
 
     async def state(self, node: str) -> ProcessState:
+        starts, was_busy = self._starts[node], self._locks[node].locked()
         answer = await self.agent.request("state", node=node)
-        code = answer.get("exit_code")
-        if self.exit_code and answer["state"] == "gone":
+        state, pid, code = answer["state"], answer["pid"], answer.get("exit_code")
+        inner = tuple(answer.get("inner_exits", ()))
+        if self.exit_code and state == "gone" and not pid:
             code = await self.exit_code(node)
-        return ProcessState(answer["state"], answer["pid"], self._starts[node], code)
+        elif self.ended_code and answer.get("lacks_first"):
+            # During a start, the exit code may still be that of the previous server.
+            is_current = not was_busy or node in self._with_leftovers
+            code = await self.ended_code(node) if is_current else None
+            code = code if starts == self._starts[node] else None
+        state = "gone" if code else state
+        self._with_leftovers.discard(node)
+        if state == "gone" and pid:
+            self._with_leftovers.add(node)
+        if state == "gone":  # A script or a pipe may hide the server's exit code.
+            pid, code = None, code or next(reversed(inner), None) or code
+        return ProcessState(state, pid, self._starts[node], code, inner_exits=inner)
 
 
 class Clocks:

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
-from dataclasses import dataclass, field
+from collections.abc import Callable, Collection, Mapping
+from dataclasses import dataclass, field, replace
 from typing import Protocol, runtime_checkable
 
 
@@ -22,12 +22,15 @@ class ProcessState:
     ``state`` is ``running``, ``stopped`` (by SIGSTOP) or ``gone`` (there is no process). ``pid`` is
     None if the server is gone. ``starts`` is the number of times that the server was started.
     ``exit_code`` is that of a server that is gone, if it is known. It can be a negated signal.
+    ``inner_exits`` has the exit codes of the serving processes that have ended since the last
+    start. Their start script may still run, and may have started them again.
     """
 
     state: str
     pid: int | None
     starts: int
     exit_code: int | None = field(default=None, compare=False)
+    inner_exits: tuple[int | None, ...] = field(default=(), compare=False, kw_only=True)
 
 
 class ProcessControl(Protocol):
@@ -56,6 +59,22 @@ class ProcessControl(Protocol):
 
     async def state(self, node: str) -> ProcessState:
         """The state of the server, read from /proc."""
+
+
+BeforeStart = Callable[[str], Mapping[str, str]]
+"""Gets a node whose server is about to start, and returns further environment variables."""
+
+
+@runtime_checkable
+class AnnouncesStarts(Protocol):
+    """A :class:`ProcessControl` that calls a function before each start of a server."""
+
+    before_start: BeforeStart | None
+
+
+def announced(spec: ServerSpec, node: str, before_start: BeforeStart | None) -> ServerSpec:
+    """Calls ``before_start``, and returns the command with its variables."""
+    return replace(spec, env={**spec.env, **before_start(node)}) if before_start else spec
 
 
 @runtime_checkable

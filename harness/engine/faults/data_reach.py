@@ -33,6 +33,7 @@ from harness.core.nemesis_values import parse_values
 from harness.core.operations import Outcome
 from harness.core.plan import RunSpec
 from harness.core.protocols import capability_of
+from harness.core.server_assertions import ASSERTIONS_FILE
 from harness.core.units import SECOND
 from harness.core.verdict import IDLE, REMARK, UNJUDGED, CheckResult, Verdict
 from harness.engine.faults.injection import Injector
@@ -46,6 +47,7 @@ OF_THE_HARNESS = (
     "client-log.txt",
     "trace.jsonl",
     "clock.json",
+    ASSERTIONS_FILE,
     LOG_TIMES,
     READINGS,
     REMOTE_TRACE,

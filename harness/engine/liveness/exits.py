@@ -94,7 +94,7 @@ class Exits:
         *,
         restarted: bool = False,
         exit_code: int | None = None,
-    ) -> None:
+    ) -> Exit:
         """Records an exit. The server's output begins at ``log_offset`` in the log of its node.
 
         ``restarted`` means that something other than the harness has already started a new server.
@@ -125,6 +125,7 @@ class Exits:
         elif is_news:
             journal.note(f"{found}.")
         self.found.append(found)
+        return found
 
     async def _explain(self, index: int, supervisor: ExplainsExits) -> None:
         """Runs in the background, because a supervisor reports an exit only seconds later."""

@@ -19,12 +19,13 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
+from harness.analysis.exits import Exited
 from harness.core.cluster import Cluster, ProcessState, Supervised
 from harness.core.cluster.node_logs import log_size, save_times
 from harness.core.cluster.views import view_of
 from harness.core.errors import HarnessError
 from harness.core.util.tasks import shielded
-from harness.engine.liveness.exits import Exits
+from harness.engine.liveness.exits import Exit, Exits
 
 POLL_S = 0.25
 LOG_POLL_S = 0.02
@@ -38,6 +39,9 @@ FRESH_S = 0.02
 RESTART_S = 0.2
 """The pause before a program is started again."""
 
+STOPPED = (0, -1, -2, -9, -15, 130, 143)
+"""The exit codes of a server that another process has stopped."""
+
 ENDS = ("kill", "stop", "power_off")
 STARTS = ("start", "change_version")
 
@@ -50,6 +54,10 @@ class _Life:
     pid: int | None = None
     pid_since_s: float = 0.0
     seen_s: float = 0.0
+    inner_exits: int = 0
+    """How many of the state's ``inner_exits`` were looked at."""
+    recorded: Exit | None = None
+    """The last of them, if it was recorded."""
 
 
 class ProcessWatch:
@@ -114,16 +122,32 @@ class ProcessWatch:
         now_s = life.seen_s = asyncio.get_running_loop().time()
         if state.state == "gone":
             del self._lives[node]
-            self._exits.add(node, life.log_offset, exit_code=state.exit_code)
-            if self._exits.found[-1].follows and not isinstance(self._real.processes, Supervised):
+            ended = life.recorded if len(state.inner_exits) <= life.inner_exits else None
+            ended = ended or self._exits.add(node, life.log_offset, exit_code=state.exit_code)
+            if ended.follows and not isinstance(self._real.processes, Supervised):
                 await shielded(self._restart(node))
                 return replace(state, state="running", starts=state.starts + 1)
+        elif len(state.inner_exits) > life.inner_exits:
+            for code in state.inner_exits[life.inner_exits :]:
+                self._record_if_crashed(node, life, code)
+            life.inner_exits, life.pid = len(state.inner_exits), state.pid
         elif state.pid != life.pid:
+            life.inner_exits, life.recorded = len(state.inner_exits), None
             if life.pid and state.pid and now_s - life.pid_since_s > SETTLED_S:
                 self._exits.add(node, life.log_offset, restarted=True)
                 life.log_offset = self._log_size(node)
             life.pid, life.pid_since_s = state.pid, now_s
         return state
+
+    def _record_if_crashed(self, node: str, life: _Life, exit_code: int | None) -> None:
+        """Looks at the end of a server whose script still runs, and may have stopped it."""
+        life.recorded = None
+        exited = Exited.at(self._real, node, life.log_offset, exit_code)
+        if exit_code not in STOPPED and exited.has_crashed:
+            life.recorded = self._exits.add(
+                node, life.log_offset, restarted=True, exit_code=exit_code
+            )
+            life.log_offset = self._log_size(node)
 
     async def _order(self, name: str, node: str, *arguments: Any, **named: Any) -> Any:
         """Starts or ends a server with the method ``name`` of the real cluster."""
@@ -142,7 +166,9 @@ class ProcessWatch:
         result = await act(node, *arguments, **named)
         # Another fault may have killed the server meanwhile.
         if self._orders[node] == number:
-            self._lives[node] = _Life(life.log_offset if life and name == "start" else offset)
+            self._lives[node] = (
+                replace(life, pid=None) if life and name == "start" else _Life(offset)
+            )
         return result
 
     def _log_size(self, node: str) -> int:

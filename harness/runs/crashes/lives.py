@@ -4,11 +4,12 @@ from __future__ import annotations
 
 from harness.core.capabilities.crash_states import KILL, CrashState, SavedLog
 from harness.core.errors import EnvironmentFailure
+from harness.core.verdict import Verdict
 from harness.runs.crashes.cluster_steps import ClusterSteps
 from harness.runs.crashes.random_names import renamed
 from harness.runs.crashes.servers import Servers
 from harness.runs.crashes.steps import Steps
-from harness.runs.crashes.timeline import DiskLog, Life, Timeline
+from harness.runs.crashes.timeline import DiskLog, Failure, Life, Timeline
 from harness.runs.crashes.tour import Tour
 
 
@@ -40,6 +41,10 @@ async def carry_out(servers: Servers, timeline: Timeline, *, patient: bool) -> S
     if servers.are_cluster:
         kind = Tour if timeline.life.is_tour else ClusterSteps
     await kind(servers, timeline, patient=patient).run()
+    violation = servers.assertions.take_violation(timeline.origin_ns)
+    failure = timeline.failure
+    if violation and not (failure and failure.result.verdict is Verdict.INVALID):
+        timeline.failure = Failure(violation, is_certain=True)
     return await save_logs(servers, timeline)
 
 

@@ -14,6 +14,7 @@ from harness.core.events import FaultChanged, LoadBegan, PhaseBegan
 from harness.core.points import LONE_STARTS
 from harness.core.results.crash_findings import CRASH_FILE, CRASH_STATES, START_FILE
 from harness.core.run import RunRecord
+from harness.core.server_assertions import ASSERTIONS
 from harness.core.util.files import replace_file
 from harness.core.values import Value, freeze
 from harness.core.verdict import REMARK, UNJUDGED, CheckResult, Verdict, gravest
@@ -75,6 +76,8 @@ def store(
         )
     with folder.until_full():
         _write(runner, findings[0][0] if findings else runner.recording(), folder, done)
+    if runner.search and done.assertions is None:
+        done.assertions = runner.search.servers.assertions.result(done.origin_ns)
     plan = runner.run.plan
     done.crashes = _summary(
         tally, freeze(listed), is_named="nemeses" in plan.spec.given, is_cluster=len(plan.nodes) > 1
@@ -104,6 +107,8 @@ def _write(runner: Runner, timeline: Outline, folder: RunFolder, done: Recording
     done.rehearsal = runner.search.servers.rehearsal if runner.search else ()
     if timeline.failure and timeline.failure.checker == LIVENESS:
         done.liveness = timeline.failure
+    if timeline.failure and timeline.failure.checker == ASSERTIONS:
+        done.assertions = timeline.failure
 
 
 def _write_log(home: Path, output: Sequence[Output], origin_ns: int) -> None:

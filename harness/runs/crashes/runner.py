@@ -7,7 +7,7 @@ import os
 import secrets
 import time
 from collections.abc import AsyncIterator, Callable
-from contextlib import aclosing, asynccontextmanager, suppress
+from contextlib import AsyncExitStack, aclosing, asynccontextmanager, suppress
 from dataclasses import dataclass, field, replace
 from functools import partial
 from multiprocessing import Pipe
@@ -104,8 +104,10 @@ class Runner:
             watching_clients(run, journal),
             provisioned(run, self.folder, secrets.token_hex(4), journal) as cluster,
             aclosing(fresh_clients(run, cluster, Journal())) as fresh,
+            AsyncExitStack() as held,
         ):
             servers = Servers(run, cluster, fresh)
+            held.enter_context(servers.assertions.collecting(cluster))
             await self._set_up(servers)
             rng = derive(spec.seed, "recording")
             steps, *later = recorded_lives(rng, servers.actions(), spec.min_operations)

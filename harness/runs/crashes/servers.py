@@ -18,6 +18,7 @@ from harness.core.operators import actions_of
 from harness.core.units import MILLISECOND
 from harness.core.util.rng import derive
 from harness.engine import PreparedRun
+from harness.engine.assertions.check import Assertions
 from harness.engine.clients.fresh_clients import FreshClients
 from harness.engine.liveness.overload import Starvation
 from harness.runs.crashes.timeline import READ, START, WRITE, Failure, Timeline
@@ -57,6 +58,7 @@ class Servers:
         self.rehearsal: Sequence[Sequence[Operation]] = ()
         self.first_position = 0
         self.templates: Collection[str] = ()
+        self.assertions = Assertions()
         self.starvation = Starvation()
         self.times_s = {step: deque[float](maxlen=9) for step in (START, READ, WRITE)}
         self.actions_s: dict[str, float] = {}

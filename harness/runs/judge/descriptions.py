@@ -6,6 +6,7 @@ from collections.abc import Iterable
 from dataclasses import replace
 
 from harness.checker.checks.registry import CHECKERS
+from harness.core.server_assertions import ASSERTIONS
 from harness.core.traits import CheckerTraits
 from harness.core.verdict import CRASHES, CheckResult
 from harness.engine.lasting_delays import DELAYS
@@ -13,6 +14,7 @@ from harness.engine.liveness.outages import OUTAGES
 from harness.engine.liveness.recovery import LIVENESS
 
 _OF_ENGINE = {
+    ASSERTIONS: "No server reports a false `always` or a reached `unreachable`.",
     CRASHES: "A server ends only if a fault ends it or gives it a reason to exit.",
     DELAYS: "Each delay with for=run was measured, and has hit packets of the system.",
     LIVENESS: "Reads and writes that worked before the faults work again after them.",

@@ -36,6 +36,7 @@ from harness.agent.disk.copies import with_moved_addresses
 from harness.core.cluster import ServerSpec
 from harness.core.cluster.compose_paths import first_path
 from harness.core.errors import UsageError, unknown
+from harness.core.server_assertions import ASSERTIONS_FILE, VARIABLE
 from harness.core.util.children import Child
 from harness.core.util.dry_run import skips
 from harness.runtime.docker import subnets
@@ -156,6 +157,19 @@ def for_run(
     }
     others = {key: value for key, value in file.items() if key != "name"}
     return others | {"services": services, "networks": networks, "volumes": volumes}
+
+
+def with_assertions(service: File, source: Path) -> File:
+    """A copy of a service whose SDKs report their assertions to a file of this host.
+
+    The file is in /dev, because that is neither a data folder nor part of the container's files.
+    """
+    volumes, target = service.get("volumes") or [], f"/dev/{ASSERTIONS_FILE}"
+    if any(re.search(r"['\":]/dev/?['\":]", repr(volume)) for volume in volumes):
+        return service  # The engine would create the mount point in the user's folder.
+    mount = {"type": "bind", "source": str(source).replace("$", "$$"), "target": target}
+    environment = _merged(service.get("environment"), {VARIABLE: target})
+    return service | {"volumes": [*volumes, mount], "environment": environment}
 
 
 def with_command(service: File, spec: ServerSpec, of_image: Sequence[str]) -> File:

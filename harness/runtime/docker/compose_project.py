@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
@@ -18,6 +19,7 @@ from harness.core.cluster.compose_paths import first_path
 from harness.core.cluster.services import service_names, tested_disks
 from harness.core.errors import EnvironmentFailure, NodeFailure
 from harness.core.protocols import Containers
+from harness.core.server_assertions import ASSERTIONS_FILE
 from harness.runtime import disks
 from harness.runtime.docker import (
     bind_mounts,
@@ -95,6 +97,7 @@ class ComposeProvisioner(ExternalProvisioner):
         self.file = compose.for_run(file, unpublished, labels, free, self.publish, used)
         try:
             done = await self._provide_data(choice, copies, data) if choice else ()
+            await self.calls(self._share_assertions)
             await self._up("-d", *(it for it in active if it not in done))
         except EnvironmentFailure as error:
             # Compose names a container that is not healthy only by its id.
@@ -107,6 +110,19 @@ class ComposeProvisioner(ExternalProvisioner):
             if node not in services:
                 raise NodeFailure(f"Compose did not start {node}")
         return services
+
+    def _share_assertions(self) -> None:
+        """Gives each node a file for its assertions, if the engine sees the folder of the run."""
+        folder, services = self.request.folder.resolve(), self.file["services"]
+        files = {node: folder / node / ASSERTIONS_FILE for node in self.request.nodes}
+        for path in files.values():
+            path.parent.mkdir(parents=True, exist_ok=True)
+            path.touch()
+            with suppress(OSError):  # Some file systems have no modes.
+                path.chmod(0o666)  # Many images have a user of their own.
+        if self.engine.has_path(str(folder), self.image, self.labels("probe")):
+            for node in files.keys() & services.keys():
+                services[node] = compose.with_assertions(services[node], files[node])
 
     async def _provide_images(self, file: File, names: Sequence[str]) -> None:
         has_image = self.engine.has_image

@@ -21,6 +21,7 @@ from typing import TypeAlias
 
 from harness.core.cluster import NetworkControl, ProcessState, ResourceControl, ServerSpec
 from harness.core.cluster.node_logs import save_times
+from harness.core.cluster.processes import BeforeStart
 from harness.core.cluster.services import HasServices, Service
 from harness.core.errors import EnvironmentFailure, NodeFailure, UsageError
 from harness.core.protocols import Containers
@@ -115,6 +116,9 @@ class ExternalProcesses:
     setting_up: Sequence[Service] = ()
     """The services, until they are ready. Meanwhile, jobs may end, and servers may be restarted."""
     ended_jobs: set[str] = field(default_factory=set)
+    before_start: BeforeStart | None = field(default=None, kw_only=True)
+    """Its variables are ignored, because those of a container cannot change."""
+    _inner_exits: dict[str, tuple[int | None, ...]] = field(default_factory=dict, kw_only=True)
 
     async def launch(self, node: str, spec: ServerSpec) -> None:  # noqa: ARG002
         """Waits until the container is healthy, if it has a health check.
@@ -192,10 +196,13 @@ class ExternalProcesses:
                 await self.calls(self.engine.stop, self.containers[node], 1)
             if not (await self.inspect(node)).pid:
                 async with self.starting:
+                    if self.before_start:
+                        self.before_start(node)
                     await self.agent.request("starting")
                     await self.calls(self.engine.start, self.containers[node])
                     self.starts[node] += 1
                     await self.inspect(node)
+                await self._exits_inside(node)  # The agent begins to look for the new server.
 
     async def kill(self, node: str) -> None:
         """Kills the container. The engine does not restart a container that is killed this way."""
@@ -227,7 +234,20 @@ class ExternalProcesses:
                 status = await self.inspect(node)
         state = _STATES.get(status.state, "gone")
         code = status.exit_code if state == "gone" else None
-        return ProcessState(state, status.pid or None, self.starts.get(node, 1), code)
+        inner = await self._exits_inside(node) if state == "running" else ()
+        starts = self.starts.get(node, 1)
+        return ProcessState(state, status.pid or None, starts, code, inner_exits=inner)
+
+    async def _exits_inside(self, node: str) -> tuple[int | None, ...]:
+        """The exit codes of servers that have ended while their container runs."""
+        if node not in self.registered:
+            return ()
+        answer = await self.agent.request("state", node=node)
+        codes = tuple(answer.get("inner_exits", ()) if answer["pid"] else ())
+        if codes and codes != self._inner_exits.get(node):
+            await self.save_log(node, timed=False)
+        self._inner_exits[node] = codes
+        return codes
 
     async def change_version(self, node: str, *, new: bool) -> str:
         async with self.locks[node], self.starting:

@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import Any, NoReturn
 
 from harness.core.cluster import CLIENTS, Place, ProcessState, ServerSpec
+from harness.core.cluster.processes import BeforeStart, announced
 from harness.core.errors import EnvironmentFailure
 from harness.core.util.tasks import cancel_all
 from harness.runtime.controls import BaseCluster
@@ -199,6 +200,7 @@ class Processes:
     def __init__(self, members: Mapping[str, Member], dispatcher: Dispatcher) -> None:
         self._members = members
         self._dispatcher = dispatcher
+        self.before_start: BeforeStart | None = None
 
     async def launch(self, node: str, spec: ServerSpec) -> None:
         self._members[node].spec = spec
@@ -216,7 +218,8 @@ class Processes:
             if member.spec is None:
                 raise EnvironmentFailure(f"{node} was never launched, so it cannot start again")
             if member.program is None:
-                program = Program.start(member.home, member.spec)
+                spec = announced(member.spec, node, self.before_start)
+                program = Program.start(member.home, spec)
                 member.program, member.initialized = program, False
                 member.starts += 1
                 member.task = asyncio.create_task(self._run(member, program))

@@ -1,0 +1,1 @@
+"""Collects and judges the assertions of servers."""

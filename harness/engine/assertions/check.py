@@ -1,0 +1,208 @@
+"""The check ``assertions``: a false ``always`` or a reached ``unreachable`` is a violation."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import math
+import time
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager, suppress
+from dataclasses import dataclass, field
+from pathlib import Path
+
+from harness.analysis.crash_log import quoted
+from harness.core import findings
+from harness.core.cluster import Cluster
+from harness.core.cluster.processes import AnnouncesStarts
+from harness.core.server_assertions import ASSERTIONS, ASSERTIONS_FILE, SATISFIED, VARIABLE
+from harness.core.values import Value, freeze
+from harness.core.verdict import IDLE, UNJUDGED, Anomaly, CheckResult, Verdict
+from harness.engine.assertions.reports import CHUNK_BYTES, KEY, Report, ReportFile
+
+POLL_S = 0.05
+MOST_KEPT_BYTES = 1 << 20
+"""The limit of a node's file after the run. Half of it is reserved for failures."""
+MOST_ASSERTIONS = 10_000
+MOST_FAILURES = 20
+"""These limits are for messages with a changing part, each of which is a new assertion."""
+
+
+@dataclass(slots=True)
+class _Failure:
+    """The first failure of an assertion, and all nodes at which it has failed."""
+
+    report: Report
+    monotonic_ns: int
+    nodes: list[str] = field(default_factory=list)
+
+
+@dataclass(slots=True)
+class _Node:
+    """``kept`` has the first report of each assertion and outcome, which are in ``seen``."""
+
+    file: ReportFile
+    kept: bytearray = field(default_factory=bytearray)
+    seen: set[tuple[str, bool, bool]] = field(default_factory=set)
+
+
+class Assertions:
+    """Collects the reports of all nodes, across their restarts."""
+
+    def __init__(self) -> None:
+        self._nodes: dict[str, _Node] = {}
+        self._failures: dict[str, _Failure] = {}
+        self._satisfied: dict[str, int] = {}
+        self._invariants: dict[str, int] = {}
+        """The message of each ``always`` and ``unreachable`` → how often it was evaluated."""
+        self._skipped_bytes = 0
+        self._taken = ""
+        """The first violation that a search has taken."""
+
+    @contextmanager
+    def collecting(self, cluster: Cluster) -> Iterator[None]:
+        """Reads the reports of the servers, if their files can be on this machine."""
+        processes = cluster.processes
+        if not isinstance(processes, AnnouncesStarts):
+            yield
+            return
+
+        def before_start(node: str) -> Mapping[str, str]:
+            if node not in self._nodes:
+                return {}
+            with suppress(OSError):
+                self._read_all(node)
+                self._nodes[node].file.empty()
+            return {VARIABLE: f"{cluster.place(node).home}/{ASSERTIONS_FILE}"}
+
+        timer: asyncio.TimerHandle
+
+        def poll() -> None:
+            nonlocal timer
+            timer = asyncio.get_running_loop().call_later(POLL_S, poll)
+            for node in self._nodes:
+                self._read(node)
+
+        for node in cluster.nodes:
+            self._nodes[node] = _Node(ReportFile(cluster.home(node) / ASSERTIONS_FILE))
+        processes.before_start = before_start
+        timer = asyncio.get_running_loop().call_later(POLL_S, poll)
+        try:
+            yield
+        finally:
+            timer.cancel()
+            for node in [*self._nodes]:
+                self._read_all(node)
+                ended = self._nodes.pop(node)
+                ended.file.close()
+                self._skipped_bytes += ended.file.skipped_bytes
+                _replace(ended.file.path, bytes(ended.kept))
+
+    def _read_all(self, node: str) -> None:
+        for _ in range(math.ceil(self._nodes[node].file.unread_bytes / CHUNK_BYTES)):
+            self._read(node)
+
+    def _read(self, node: str) -> None:
+        for report in self._nodes[node].file.read():
+            self._add(node, report)
+
+    def _add(self, node: str, report: Report) -> None:
+        message = _text(report.get("message") or report.get("id") or "")
+        is_hit, is_true = report.get("hit") is True, report.get("condition") is True
+        match report.get("assert_type"), report.get("must_hit"):
+            case "always", _:
+                counts, does_count = self._invariants, is_hit
+                has_failed = is_hit and report.get("condition") is False
+            case "reachability", False:
+                counts, does_count, has_failed = self._invariants, is_hit, is_hit
+            case "reachability", True:
+                counts, does_count, has_failed = self._satisfied, is_hit, False
+            case "sometimes", _:
+                counts, does_count, has_failed = self._satisfied, is_hit and is_true, False
+            case _:
+                return
+        if message in counts or len(counts) < MOST_ASSERTIONS:
+            counts[message] = counts.get(message, 0) + does_count
+        if has_failed and (message in self._failures or len(self._failures) < MOST_FAILURES):
+            failure = self._failures.setdefault(message, _Failure(report, time.monotonic_ns()))
+            if node not in failure.nodes:
+                failure.nodes.append(node)
+        own, outcome = self._nodes[node], (message, is_hit, is_true)
+        if outcome not in own.seen:
+            line = f"{json.dumps({KEY: report})}\n".encode()
+            if len(own.kept) + len(line) <= MOST_KEPT_BYTES // (1 if has_failed else 2):
+                own.seen.add(outcome)
+                own.kept += line
+
+    def take_violation(self, origin_ns: int) -> CheckResult | None:
+        """The result, if an assertion has failed since the last call."""
+        for node in self._nodes:
+            self._read_all(node)
+        result = self.result(origin_ns) if self._failures else None
+        self._failures.clear()
+        self._taken = self._taken or (result.reason if result else "")
+        return result
+
+    def result(self, origin_ns: int | None) -> CheckResult | None:
+        """None if the servers have no assertions. ``origin_ns`` is the start of the load."""
+        if not (self._invariants or self._satisfied or self._skipped_bytes):
+            return None
+        figures: dict[str, Value] = {SATISFIED: freeze(self._satisfied)}
+        if self._failures:
+            anomalies = tuple(_anomaly(*item, origin_ns) for item in self._failures.items())
+            reason = anomalies[0].sentence.removesuffix(".")
+            return CheckResult(ASSERTIONS, Verdict.INVALID, reason, anomalies, figures)
+        if self._taken:  # The search reports it with its crash state, if it can repeat it.
+            reason = f"in another crash state, {self._taken}"
+            return CheckResult(ASSERTIONS, Verdict.UNKNOWN, reason, figures=figures)
+        if self._skipped_bytes:
+            figures[UNJUDGED] = (
+                f"the servers wrote too much to {VARIABLE}, so {self._skipped_bytes:,} bytes were "
+                "not checked. Send fewer events, or smaller details"
+            )
+        held = sum(map(bool, self._invariants.values()))
+        reason = f"no assertion of the servers failed; always: {held:,} held"
+        if self._satisfied:
+            reached = sum(map(bool, self._satisfied.values()))
+            reason += f"; sometimes, reachable: {reached:,} of {len(self._satisfied):,} satisfied"
+        figures[IDLE] = not self._invariants
+        return CheckResult(ASSERTIONS, Verdict.VALID, reason, figures=figures)
+
+
+def _replace(path: Path, content: bytes) -> None:
+    """Makes a new file, because a container may still write to the old one."""
+    with suppress(OSError):  # The verdict does not need the file.
+        path.unlink(missing_ok=True)
+        if content:
+            path.write_bytes(content)
+
+
+def _text(value: object) -> str:
+    """One short line that can be printed."""
+    return "".join(char if char.isprintable() else " " for char in quoted(str(value)))
+
+
+def _place(location: object) -> str:
+    if not isinstance(location, dict) or not location.get("file"):
+        return ""
+    parts: Sequence[object] = location["file"], location.get("begin_line")
+    return f" at {':'.join(_text(part) for part in parts if part)}"
+
+
+def _anomaly(message: str, failure: _Failure, origin_ns: int | None) -> Anomaly:
+    report, (first, *others) = failure.report, failure.nodes
+    what = f"“{message}” was false on {first}"
+    if report["assert_type"] == "reachability":
+        what = f"{first} reached the unreachable “{message}”"
+    sentence = what + _place(report.get("location"))
+    if details := report.get("details"):
+        sentence += f", with {_text(json.dumps(details, ensure_ascii=False))}"
+    if others:
+        sentence += f" (also on {', '.join(others)})"
+    return Anomaly(
+        findings.FAILED_ASSERTION,
+        f"{sentence}.",
+        at_ns=0 if origin_ns is None else max(0, failure.monotonic_ns - origin_ns),
+        nodes=tuple(failure.nodes),
+        detail=message,
+    )
