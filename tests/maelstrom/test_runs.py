@@ -130,7 +130,7 @@ def test_a_program_that_cannot_be_started(tmp_path: Path) -> None:
 
 def test_a_node_that_prints_a_greeting_fails_at_once(tmp_path: Path) -> None:
     program = tmp_path / "node.sh"
-    program.write_text("echo ready\ncat\n")
+    program.write_text("echo writes to $ANTITHESIS_SDK_LOCAL_OUTPUT\necho ready\ncat\n")
     found, output = run(tmp_path, f"sh {program}", "echo", "none", 60)
     assert found == "environment"
     assert "that is not a message: 'ready'. Standard output is only for messages" in " ".join(

@@ -15,6 +15,7 @@ from typing import Any, NoReturn
 from harness.core.cluster import CLIENTS, Place, ProcessState, ServerSpec
 from harness.core.cluster.processes import BeforeStart, announced
 from harness.core.errors import EnvironmentFailure
+from harness.core.server_assertions import ASSERTIONS_FILE
 from harness.core.util.tasks import cancel_all
 from harness.runtime.controls import BaseCluster
 from harness.runtime.maelstrom.programs import Program
@@ -77,6 +78,8 @@ class Dispatcher:
             valid = isinstance(body["type"], str) and isinstance(to, str)
         except (ValueError, KeyError, TypeError):
             valid = False
+        if not valid and ASSERTIONS_FILE.encode() in line:
+            return  # An SDK announces the file that the harness has given it.
         if not valid:
             text = line.decode(errors="replace").strip()[:MAX_QUOTE]
             member.fail(
