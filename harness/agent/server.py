@@ -34,6 +34,7 @@ from harness.agent.network.sockets import ServerSockets
 from harness.agent.servers import forks, limits, processes
 from harness.agent.servers.cgroups import PREFIX
 from harness.agent.servers.old_files import old_files
+from harness.agent.servers.serving import Serving
 from harness.agent.tools import NotRunning, Refused, ToolFailed, log
 
 Answer = dict[str, Any]
@@ -74,6 +75,7 @@ class Agent:
         self._fork_servers: dict[str, forks.ForkServer] = {}
         self._first: dict[str, subprocess.Popen[bytes]] = {}
         """The first process of each server that the agent has started."""
+        self._serving: dict[str, Serving] = {}
         self._probes = Probes()
         self._links: Links | None = None
         self._clients: ClientNetwork | None = None
@@ -528,13 +530,19 @@ class Agent:
         """Returns the ``state`` and the oldest process's ``pid``.
 
         The state is ``running``, ``stopped`` or ``gone``. The last may come with an ``exit_code``.
+        :meth:`Serving.state` has the fields for a server that is not alone in its node.
         """
-        state, pid = processes.state(self._server(node)())
-        if state == "gone" and node in self._first:
+        machine, found = self._machine(node), self._server(node)()
+        first = self._forked.get(node) or self._first.get(node)
+        state, pid = processes.state(found)
+        answer: Answer = {"state": state, "pid": pid}
+        if machine.find is None:
+            serving = self._serving.setdefault(node, Serving(machine))
+            answer |= serving.state(machine, found, first.pid if first else None)
+        if first and (not found or answer.get("lacks_first")):
             with suppress(subprocess.TimeoutExpired):  # A tracer gets the exit code first.
-                first = self._forked.get(node) or self._first[node]
-                return {"state": state, "pid": pid, "exit_code": first.wait(0.1)}
-        return {"state": state, "pid": pid}
+                answer["exit_code"] = first.wait(0 if found else 0.1)
+        return answer
 
     def _do_wipe(self, node: str, keep: list[str]) -> Answer:
         """Empties the node's home, except ``log.txt`` and ``keep``.

@@ -36,7 +36,7 @@ from harness.core.transactions import TXN
 from harness.core.units import SECOND
 from harness.core.util.reference_counts import NO_SAMPLES
 from harness.core.util.tasks import shielded, task_group
-from harness.core.verdict import EVENTUAL, LINEARIZABLE, UNJUDGED, CheckResult, Verdict
+from harness.core.verdict import EVENTUAL, FRESH_READS, UNJUDGED, CheckResult, Verdict
 from harness.engine.assertions.check import Assertions
 from harness.engine.clients.backlog import BacklogWatch
 from harness.engine.clients.fresh_clients import FreshClients
@@ -222,7 +222,8 @@ async def run_phases(
                 waited_s = 0
             limit_s = time_left_s(plan.spec.recovery_timeout_s, waited_s)
             recovered = await recover(injector, limit_s, exits.expected(), fresh)
-            recording.liveness = starvation.unless_starved(recovered, since_ns, journal.now())
+            recovery_ns = since_ns, journal.now()
+            recording.liveness = starvation.unless_starved(recovered, *recovery_ns)
             if await _can_be_read(injector, recovered, style):
                 reads_ns = unfinished_ns = journal.now()
                 gave_up = await _final_reads(run, cluster, fresh, recovered)
@@ -243,6 +244,10 @@ async def run_phases(
             recording.liveness = with_earlier_wait(recording.liveness, waited_s)
             if style.checks_service and fresh.evidence.taken_over_ns:
                 recording.outages = await style.compute(outages.result, expected)
+            if recording.outages:
+                recording.outages = await style.compute(
+                    outages.with_waits, recording.outages, journal.operations, recovery_ns
+                )
             if processes is not None:
                 await processes.look()
                 await exits.await_reasons()
@@ -298,7 +303,7 @@ async def _final_reads(
     journal.phase("final reads")
     if plan.spec.promise == EVENTUAL:
         await asyncio.sleep(SETTLED_NS / SECOND)
-    weaker = plan.spec.promise != LINEARIZABLE
+    weaker = plan.spec.promise not in FRESH_READS
     # Whatever was promised, a stale read of a transaction must not look like a loss.
     lags = weaker or TXN in run.workload.functions
     # Outdated lists are not recognised, so a loss at one node would look like a total one.
@@ -350,7 +355,7 @@ async def _load(
     transacts = TXN in workload.functions
     reads_back = any(function(f).read_by in workload.functions for f in workload.functions)
     if probes and (spec.txn_reads if transacts else reads_back):
-        pairs = ReadAfterWrite(own=spec.promise != LINEARIZABLE)
+        pairs = ReadAfterWrite(own=spec.promise not in FRESH_READS)
     load = Load(injector, pace, asyncio.Event(), cluster)
     injector.end_load = load.end
     restart = restart_or_give_up if spec.optional else restart_if_all_exited

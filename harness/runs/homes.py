@@ -9,10 +9,11 @@ from harness.core.cluster.machine_clocks import READINGS, REMOTE_TRACE
 from harness.core.cluster.node_logs import LOG_TIMES
 from harness.core.cluster.nodes import SHARED
 from harness.core.cluster.set_up_signs import SIGNS
+from harness.core.server_assertions import ASSERTIONS_FILE
 from harness.runtime.disks import LISTING
 from harness.target.adapters.custom.client_errors import CLIENT_LOG
 
-KEEP = ("log.txt", "trace.jsonl", REMOTE_TRACE, READINGS, CLIENT_LOG)
+KEEP = ("log.txt", "trace.jsonl", REMOTE_TRACE, READINGS, CLIENT_LOG, ASSERTIONS_FILE)
 """Files of a node that are kept. The others are listed in files.txt and removed."""
 
 

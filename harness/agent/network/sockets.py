@@ -45,6 +45,8 @@ class ServerSockets:
 
     Attributes:
         listening: the addresses at which they accept connections.
+        listeners: the inode of each listening socket in the node's network → its port.
+        receivers: the inodes of the unconnected UDP sockets in this network.
         receiving: the addresses at which they accept datagrams from any sender.
         ports, udp_ports: the ports on which they accept connections, and datagrams.
         tcp: their other TCP sockets.
@@ -72,6 +74,8 @@ class ServerSockets:
             own = {it.inode for it in tcp + udp if it.inode and it.local[0] != _DOCKER_DNS}
             own -= socket_inodes([os.getpid()] if own else [])
         self.listening = {it.local for it in tcp if it.inode in own and it.state == LISTEN}
+        self.listeners = {it.inode: it.local[1] for it in tcp if it.state == LISTEN}
+        self.receivers = {it.inode for it in udp if not it.remote[1]}
         self.ports = {port for _, port in self.listening}
         self.receiving = {it.local for it in udp if it.inode in own and not it.remote[1]}
         self.udp_ports = {it.local[1] for it in udp if it.inode in own}

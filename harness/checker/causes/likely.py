@@ -15,6 +15,7 @@ from dataclasses import replace
 
 from harness.analysis.operation_context import culprit_of, in_traces
 from harness.checker.causes import calls, holds, losses, old_data, races, requests, servers, watches
+from harness.checker.causes.assertions import failed_assertion
 from harness.checker.causes.copies import with_copies
 from harness.checker.causes.transactions import in_single_steps, published, weaker_than_promised
 from harness.checker.explain.doubts import doubts
@@ -44,7 +45,8 @@ def likely_cause(record: RunRecord, anomaly: Anomaly | None = None) -> Cause:
         evidence = f"{crash.cause}.", *sentences, *empty, *crash.advice
         return with_copies(record, anomaly, Cause(crash.cause, evidence=evidence))
     cause = (
-        weaker_than_promised(record, anomaly)
+        failed_assertion(anomaly)
+        or weaker_than_promised(record, anomaly)
         or published(record, anomaly)
         or _first_breach(record, anomaly)
         or servers.lost_disk(record, anomaly)

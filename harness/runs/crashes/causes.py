@@ -5,6 +5,7 @@ from __future__ import annotations
 from itertools import pairwise
 
 from harness.agent.disk.points import pattern_of
+from harness.checker.causes.assertions import failed_assertion
 from harness.core.capabilities.crash_states import CUT_WRITE, KILL, NAMES, UNSYNCED
 from harness.core.findings import Severity, finding
 from harness.core.points import CATCH_UPS
@@ -68,7 +69,14 @@ def severity(failure: CheckResult | None) -> tuple[bool, int]:
 
 def symptom(failure: CheckResult) -> str:
     """How a failure shows, without its numbers."""
+    if asserted := _asserted(failure):
+        return asserted
     return pattern_of(failure.reason) if failure.checker == LIVENESS else failure.checker
+
+
+def _asserted(failure: CheckResult) -> str:
+    """The cause that all runs give to a failed assertion. Empty for other failures."""
+    return next((cause.id for cause in map(failed_assertion, failure.anomalies) if cause), "")
 
 
 def signature(last: Timeline) -> object:
@@ -95,6 +103,8 @@ def guess(cause: str) -> Diagnosis:
 def cause_of(last: Timeline, *, syncs: bool) -> str:
     """Names what the mildest failing case needs. ``syncs`` is whether the load had any sync."""
     assert last.failure
+    if asserted := _asserted(last.failure.result):
+        return asserted
     lives = last.lineage()[1:]
     if not syncs and any(timeline.life.loses_power for timeline in lives):
         return NEVER_SYNCS

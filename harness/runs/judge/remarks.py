@@ -24,6 +24,7 @@ from harness.core.walks import tallies_of
 from harness.reports.words import counted
 from harness.runs.judge.copies import copies_remark
 from harness.runs.judge.lost_files import lost_files
+from harness.runs.judge.quorums import quorum_remarks
 
 MOST_PANICS = 10
 _EXCEPTION = re.compile(r"\w*(Error|Exception): ")
@@ -41,6 +42,7 @@ def remarks(record: RunRecord, results: Sequence[CheckResult]) -> tuple[str, ...
     elif record.plan and record.plan.spec.client + record.plan.spec.embedded:
         found += _early_exception(record)
     found += _documented_weakness(record, results)
+    found += quorum_remarks(record, results)
     for tally in tallies_of(record.faults) if not anomalies else ():
         found += [f"In the walk, {words}."] if (words := slow_elections(tally)) else []
     logged = [*_alarms(record)]

@@ -135,7 +135,9 @@ class NodeProvisioner(Provisioner):
             request=request,
             addresses={node: self.inits[node][0] for node in request.nodes},
             network=network,
-            processes=Processes(agent, self._spawn, exit_code=self._exit_code),
+            processes=Processes(
+                agent, self._spawn, exit_code=self._exit_code, ended_code=self._ended_code
+            ),
             resources=Resources(agent, groups.owner_name()),
             published=self.published,
             host_programs=bool(self.folders),
@@ -240,11 +242,13 @@ class NodeProvisioner(Provisioner):
     async def _exit_code(self, node: str) -> int | None:
         """Asks several times, because the engine learns of an exit later than the agent."""
         for _ in range(_EXIT_POLLS if node in self.executions else 0):
-            code = await self.calls(self.engine.exit_code_of, self.executions[node])
-            if code is not None:
+            if (code := await self._ended_code(node)) is not None:
                 return code
             await asyncio.sleep(_EXIT_POLL_S)
         return None
+
+    async def _ended_code(self, node: str) -> int | None:
+        return await self.calls(self.engine.exit_code_of, self.executions[node])
 
 
 def node_user() -> str:
