@@ -10,8 +10,8 @@ from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
 CHECKLIST = "checklist"
-ASSERTION = "assertion"
-"""The kind of the further rows that a server states in its own code."""
+OF_SERVERS = ASSERTION, ALARM = "assertion", "alarm"
+"""The kinds of further counts: a server's own goals, and the reports of its sanitizers."""
 
 FAILOVER, RETURN = "failover", "follower-returns"
 ALL_LOSE_POWER, ALL_KILLED = "all-lose-power", "all-killed"

@@ -61,7 +61,7 @@ class Points:
         """Counts occurrences."""
         self.occurrences.update(reached)
         for point, count in reached.items():
-            self._events.update(dict.fromkeys(_events_of(point), count))
+            self._events.update(dict.fromkeys(events_of(point), count))
 
     def rank(self, point: str, more_visits: int = 0) -> tuple[int, int]:
         """The least visited points come first, and among them the rarest, by powers of two.
@@ -72,7 +72,7 @@ class Points:
         visits = self.visits[point] + more_visits
         if point in self.weak:
             visits = 2 * visits + 2
-        frequency = min(self._events[event] for event in _events_of(point))
+        frequency = min(self._events[event] for event in events_of(point))
         return visits, frequency.bit_length()
 
     def turn(self, point: str, planned: int = 0) -> tuple[int, int]:
@@ -105,7 +105,8 @@ class Points:
 
 
 @lru_cache(maxsize=1 << 16)
-def _events_of(point: str) -> tuple[str, ...]:
+def events_of(point: str) -> tuple[str, ...]:
+    """The event at which a server stops, and the one before it."""
     return tuple(point.partition(DURING)[0].split(", after "))
 
 

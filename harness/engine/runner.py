@@ -244,10 +244,9 @@ async def run_phases(
             recording.liveness = with_earlier_wait(recording.liveness, waited_s)
             if style.checks_service and fresh.evidence.taken_over_ns:
                 recording.outages = await style.compute(outages.result, expected)
-            if recording.outages:
-                recording.outages = await style.compute(
-                    outages.with_waits, recording.outages, journal.operations, recovery_ns
-                )
+            recording.outages = recording.outages and await style.compute(
+                outages.with_waits, recording.outages, journal.operations, recovery_ns
+            )
             if processes is not None:
                 await processes.look()
                 await exits.await_reasons()

@@ -13,9 +13,10 @@ from multiprocessing.connection import Connection
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
+from harness.analysis.detectors import reports
 from harness.checker.checks.registry import TRACED
 from harness.checker.explain.headline import NO_LOSS
-from harness.core.checklist import CHECKLIST
+from harness.core.checklist import ALARM, ASSERTION, CHECKLIST
 from harness.core.clients.user_code import blamed
 from harness.core.errors import DiskFull, HarnessError
 from harness.core.faults import FaultRecord
@@ -31,6 +32,7 @@ from harness.core.results.crash_findings import listed_findings
 from harness.core.results.defects import leading_violation
 from harness.core.results.extras import FULL_DISK
 from harness.core.run import RunRecord
+from harness.core.server_assertions import satisfied
 from harness.core.traits import WorkloadTraits
 from harness.core.verdict import ExitCode, Verdict, gravest
 from harness.core.walks import LIKE, STORY, tallies_of
@@ -53,6 +55,7 @@ from harness.runs.plan.workload import workload_kind
 from harness.runs.triage.steps import SERIES, triage
 from harness.store import load_run
 from harness.store.full_disk import reporting_full_disk
+from harness.store.layout import LOG, NODES
 from harness.store.results import pack
 from harness.suite_results.accepted import NOTHING, Accepted
 from harness.suite_results.campaign import RunSummary
@@ -152,6 +155,9 @@ def _visits(record: RunRecord, run: RunSummary) -> dict[str, Counter[str]]:
         visits.setdefault(CRASH_POINT, Counter()).update(tally.crash_points)
     overwrites = bool(WorkloadTraits.of(workload_kind(record.plan.spec)).overwrite)
     visits[CHECKLIST] = counts_of(record, run.found_ns, overwrites=overwrites)
+    visits[ASSERTION], visits[ALARM] = Counter(satisfied(record.results)), Counter()
+    for node in record.logs:
+        visits[ALARM].update(reports(record.folder / NODES / node / LOG))
     return {kind: counts for kind, counts in visits.items() if counts}
 
 

@@ -11,7 +11,7 @@ from statistics import median
 from typing import Protocol
 
 from harness import reports
-from harness.core.checklist import ASSERTION
+from harness.core.checklist import OF_SERVERS
 from harness.core.errors import DiskFull
 from harness.core.plan import RunSpec
 from harness.core.results.extras import FULL_DISK
@@ -138,7 +138,7 @@ class SuiteLog:
         except DiskFull as error:
             self.note_full_disk(error.path)
             self._waiting.append((run, number))
-        for kind in run.points.keys() - {ASSERTION}:
+        for kind in run.points.keys() - {*OF_SERVERS}:
             self._count(run.spec, run.points[kind])
         self.shrunk[run.kind] += bool(run.shape)
         is_new = False

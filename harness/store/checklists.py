@@ -5,7 +5,7 @@ from __future__ import annotations
 import sqlite3
 from collections.abc import Sequence
 
-from harness.core.checklist import ASSERTION, CHECKLIST, ROWS
+from harness.core.checklist import ALARM, ASSERTION, CHECKLIST, ROWS
 from harness.suite_results.checklist import Checklist
 
 CHECKLISTS = """
@@ -32,6 +32,8 @@ def checklist(db: sqlite3.Connection, suite: int) -> Checklist:
         "select name, sum(visits) from points join combinations on number = combination "
         "where suite = ? and kind = ? group by name"
     )
-    counts, assertions = (dict(db.execute(query, (suite, kind))) for kind in (CHECKLIST, ASSERTION))
+    counts, assertions, alarms = (
+        dict(db.execute(query, (suite, kind))) for kind in (CHECKLIST, ASSERTION, ALARM)
+    )
     known = tuple(row for row in allowed.split() if row in ROWS)
-    return Checklist(counts, known, assertions, needed_budget_s)
+    return Checklist(counts, known, assertions, alarms, needed_budget_s)

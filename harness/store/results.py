@@ -29,7 +29,7 @@ from functools import wraps
 from pathlib import Path
 from typing import Concatenate, ParamSpec, TypeVar
 
-from harness.core.checklist import ASSERTION, CHECKLIST
+from harness.core.checklist import CHECKLIST, OF_SERVERS
 from harness.core.errors import DiskFull, EnvironmentFailure, FormatError, UsageError
 from harness.core.modes import mode_of
 from harness.core.plan import RunSpec
@@ -97,7 +97,7 @@ _SUMMARY = ("word", "sentence", "kind", "symptom", "cause", "shape", "wall_s", "
 Column and field have the same name.
 """
 
-_NO_PLACES = CHECKLIST, ASSERTION, LONE_START
+_NO_PLACES = CHECKLIST, LONE_START, *OF_SERVERS
 """The kinds in the table ``points`` that have no share of visited points."""
 
 AGAIN = 20
@@ -459,9 +459,10 @@ class Results:
     def visits(self, combination: int) -> dict[str, int]:
         """How often the runs of a combination have visited each fault point that they have seen."""
         query = (
-            "select name, sum(visits) from points where combination = ? and kind != ? group by 1"
+            "select name, sum(visits) from points where combination = ? "
+            "and kind not in (?, ?) group by name"
         )
-        return dict(self._db.execute(query, (combination, ASSERTION)))
+        return dict(self._db.execute(query, (combination, *OF_SERVERS)))
 
     def suite(self, number: int) -> Suite:
         """The complete result of a suite.

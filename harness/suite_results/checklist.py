@@ -26,12 +26,14 @@ class Checklist:
         allowed: the rows that the runtime, the client and the options allow. Empty unless the suite
             chooses the runs of a cluster.
         assertions: how often the servers have satisfied each of their own goals.
+        alarms: the reports of race detectors and sanitizers. A run that passed keeps no logs.
         needed_budget_s: a budget for the needed rows. 0 if more time is not known to help.
     """
 
     counts: Mapping[str, int] = field(default_factory=dict)
     allowed: Sequence[str] = ()
     assertions: Mapping[str, int] = field(default_factory=dict)
+    alarms: Mapping[str, int] = field(default_factory=dict)
     needed_budget_s: float = 0.0
 
     @property

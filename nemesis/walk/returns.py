@@ -67,7 +67,7 @@ class Returns:
             yield Return(nodes=self._at(node), way=way, point=self._point(), writers=writers)
             if not self.walker.has_hit_point:
                 break
-            yield from self._crashes_in_start(node, RARELY)
+            yield from self._crashes_in_start(node, SOMETIMES)
         yield from self._return(node)
 
     def cut_catch_up(self) -> Iterator[Step]:

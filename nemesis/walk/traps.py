@@ -10,7 +10,7 @@ from random import Random
 from typing import cast
 
 from harness.core.cluster.disks import Aim, AimsAtPoints, CountsPoints
-from harness.core.points import DURING
+from harness.core.points import DURING, events_of
 from harness.core.protocols import FaultContext
 from harness.nemesis.disk import disks_of
 
@@ -22,6 +22,10 @@ DUE_SHARE = 0.6
 
 Where = str | int | None
 """The name of a point, the number of points to pass, or None for one of the least visited."""
+
+
+def _operation(point: str) -> str:
+    return events_of(point)[0]
 
 
 @dataclass(slots=True)
@@ -102,6 +106,9 @@ class Trap:
         only_rare = bool(rare) and rng.random() < RARE_TURNS
         wanted = rare if only_rare else occurring
         due = [point for point in known.due(wanted, rng, count=len(wanted)) if point in wanted]
+        if only_rare:  # Threads mix one operation with others in many orders, each a point.
+            tried = {_operation(point) for point in points if known.turn(point)[0]}
+            due = [point for point in due if _operation(point) not in tried] or due
         self._due = rng.sample(due, ceil(DUE_SHARE * len(due)))
         if only_rare or not wanted:
             return Aim(activity, self._due)

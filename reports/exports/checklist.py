@@ -11,6 +11,8 @@ from harness.reports.words import budget_words, clean, count, counted
 from harness.suite_results.campaign import Suite
 from harness.suite_results.checklist import WITH_OVERWRITES
 
+MOST_ALARMS = 10
+
 
 @dataclass(frozen=True, slots=True)
 class Line:
@@ -78,6 +80,12 @@ def copies_words(suite: Suite) -> str:
     )
 
 
+def alarm_words(suite: Suite) -> list[str]:
+    """Sentences about the most frequent reports of race detectors and sanitizers."""
+    alarms = Counter(suite.checklist.alarms).most_common(MOST_ALARMS)
+    return [clean(f"The servers logged {words} ({counted(n, 'time')}).") for words, n in alarms]
+
+
 def left_out(suite: Suite) -> str:
     """What a suite of a cluster leaves out, if it does not follow the checklist."""
     specs = [made.spec for made in suite.combinations if len(made.spec.node_names) >= 3]
@@ -131,5 +139,6 @@ def to_data(suite: Suite) -> dict[str, object]:
             "without_majority": checklist.counts.get(rows.SHORT_WRITES, 0),
             "runs_unseen": checklist.counts.get(rows.UNSEEN_COPIES, 0),
         },
+        "alarms": dict(checklist.alarms),
         "left_out": left_out(suite) or None,
     }

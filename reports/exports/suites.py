@@ -154,7 +154,8 @@ def has_violation(suite: Suite) -> bool:
 
 def checklist_remarks(suite: Suite) -> list[str]:
     """The sentences that follow the rows of the checklist."""
-    return [*filter(None, (checklist.copies_words(suite), checklist.left_out(suite)))]
+    remarks = checklist.copies_words(suite), checklist.left_out(suite)
+    return [*filter(None, remarks), *checklist.alarm_words(suite)]
 
 
 def coverage(suite: Suite) -> dict[str, str]:

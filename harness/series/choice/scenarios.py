@@ -119,6 +119,7 @@ _WALK = Scenario(
     LOSSES,
     rate=100.0,
     datasets=(SMALL, SMALL, SMALL, LARGE),
+    lengths=(1, 1, 1, 1, 1, 1, 2, 1, 4),
     shortest_s=20,
     milder=("walk:servers", "walk:disks"),
 )

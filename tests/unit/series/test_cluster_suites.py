@@ -1,6 +1,7 @@
 """Tests which runs a suite chooses for a cluster. The results are made up."""
 
 from contextlib import closing
+from dataclasses import replace
 from itertools import islice
 
 import pytest
@@ -8,14 +9,19 @@ import pytest
 from harness.core.checklist import CHECKLIST, FAILED_IN, HOP, RETURN
 from harness.core.points import CRASH_POINT
 from harness.core.results import causes
+from harness.core.server_assertions import ASSERTIONS, SATISFIED
 from harness.core.units import SECOND
-from harness.core.verdict import ExitCode
+from harness.core.values import freeze
+from harness.core.verdict import CheckResult, ExitCode, Verdict
 from harness.core.walks import SITUATION, Tally
+from harness.reports.exports import checklist
 from harness.reports.exports.suites import coverage
+from harness.runs.execute import run_quietly
 from harness.runs.plan.options import spec_from
+from harness.runs.plan.prepare import prepare
 from harness.series.choice.explorer import Explorer
 from harness.series.choice.scenarios import CLUSTER, SCENARIOS, SERVICE_SCENARIOS
-from harness.series.job import SuiteJob
+from harness.series.job import SuiteJob, summary_of
 from harness.store.results import Results
 from harness.suite_results.campaign import Combination, RunSummary
 from tests.support.choices import specs_of, teach, turns
@@ -187,6 +193,22 @@ def test_the_steps_of_a_walk_count_as_ordinary_faults_and_as_situations(tmp_path
     run = SuiteJob(tmp_path)(spec_from(options))
     assert "partition" in run.faults and "walk" not in run.faults
     assert any(run.points[SITUATION].values()) and run.points[CHECKLIST][RETURN]
+
+
+def test_a_suite_keeps_the_alarms_and_goals_of_a_run_that_passed(tmp_path):
+    spec = spec_from({"runtime": "sim", "nemesis": "none", "time_limit": 2, "seed": 1})
+    record = run_quietly(prepare(spec), tmp_path)
+    (record.folder / "nodes/n1/log.txt").write_text("WARNING: DATA RACE\n  log.go:7 +0x1\n")
+    goals = CheckResult(ASSERTIONS, Verdict.VALID, "", figures={SATISFIED: freeze({"cut": 0})})
+    record = replace(record, results=(*record.results, goals), logs={"n1": ""})
+    run = SuiteJob(tmp_path).complete(record, summary_of(record, spec, 1))
+    with closing(Results(tmp_path, make=True)) as results:
+        number = results.begin((), 1, 1)
+        results.add(results.add_combination(number, Combination(spec)), run)
+        suite = results.suite(number)
+    assert [(line.id, line.count) for line in checklist.lines(suite)] == [("assertion: cut", 0)]
+    assert "log.go:7" in checklist.alarm_words(suite)[0]
+    assert suite.is_conclusive and not suite.points
 
 
 def test_the_summary_counts_situations_and_crash_states(explorer, tmp_path):
