@@ -60,7 +60,9 @@ class Returns:
     def crash_in_catch_up(self) -> Iterator[Step]:
         dealer, node = self.dealer, self._any_node()
         yield from self._fall_behind(node)
-        for turn in range(dealer.deal("interruptions", INTERRUPTIONS)):
+        # A snapshot is expensive to cause, and has many points.
+        most = dealer.deal("interruptions", INTERRUPTIONS)
+        for turn in range(max(INTERRUPTIONS) if node in self.walker.far_behind else most):
             if turn and dealer.chance(OFTEN):
                 yield self._miss(node).but(writes=2)
             way, writers = dealer.crash_way(), 0 if turn else self._writers()
@@ -161,7 +163,7 @@ class Returns:
         if not compacts or dealer.chance(SOMETIMES):
             yield Flood(writes=walker.snapshots.flood_writes)
             # Many servers keep old entries for slow followers, but only in their memory.
-            if walker.snapshots.is_flood_in_vain and dealer.one_of(SOMETIMES, [ways.KILL]):
+            if walker.snapshots.is_flood_in_vain and dealer.one_of(OFTEN, [ways.KILL]):
                 yield Stop(nodes=walker.places_of(walker.others(node)), way=ways.KILL)
                 yield self._hop(walker.others(node))
         if compacts:

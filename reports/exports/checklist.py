@@ -124,7 +124,7 @@ def budget_advice(suite: Suite) -> str:
     checklist = suite.checklist
     if not (checklist.lacking and checklist.needed_budget_s):
         return ""
-    return f"Raise --budget to {budget_words(checklist.needed_budget_s)}"
+    return f"The budget was too short. Raise --budget to {budget_words(checklist.needed_budget_s)}"
 
 
 def to_data(suite: Suite) -> dict[str, object]:

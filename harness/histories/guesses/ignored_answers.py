@@ -31,6 +31,7 @@ FEW = 3
 MOST_CODES = 8
 """A field with more values is an outcome only if most changes have succeeded."""
 _WORD = re.compile(r"\w[\w.-]*")
+_RESULT_ADVICE = "If it is, name it `value`, and record only the data in it. Otherwise, remove it."
 _NO_ERROR = ("", "0", "false", "true")
 
 _Values: TypeAlias = Mapping[int, Value]
@@ -86,18 +87,18 @@ def other_answers(history: History, ignored: IgnoredAnswers) -> Iterator[Doubt]:
     """The readings for each field, and for several fields together."""
     if not (fields := _flattened(ignored.fields)):
         return
+    # If a field is all that the reads have, it is rather their result than their outcome.
+    for name in (name for name in fields if _is_only_answer(history.operations, fields[name])):
+        yield Doubt(f"the field {name} is not the result", _RESULT_ADVICE, None)
     yield from _other_outcomes(history, fields, ignored)
     for name, values in fields.items():
         assumption = f"the field {name} is not the result"
-        advice = "If it is, name it `value`, and record only the data in it. Otherwise, remove it."
         for operations in _with_results(history.operations, values):
             other = replace(history, operations=operations)
-            yield Doubt(assumption, advice, other, unlikely=True)
+            yield Doubt(assumption, _RESULT_ADVICE, other, unlikely=True)
             rest = {field: found for field, found in fields.items() if field != name}
             for doubt in _other_outcomes(other, rest, ignored):
-                yield Doubt(assumption, advice, doubt.otherwise, unlikely=True)
-        if _is_only_answer(history.operations, values):
-            yield Doubt(assumption, advice, None)
+                yield Doubt(assumption, _RESULT_ADVICE, doubt.otherwise, unlikely=True)
 
 
 def _flattened(fields: Mapping[str, _Values]) -> dict[str, dict[int, Value]]:
@@ -205,7 +206,8 @@ class _Successes:
         of_changes = Counter(codes[op.index] for op in self._changes)
         usual = (*_NO_ERROR, "1") if counts.keys() <= {"", "0", "1"} else _NO_ERROR
         choices = [*sorted(named)[:1]] or [code for code in usual if code in counts]
-        if not (named or self._is_stated or len(counts) == len(codes)):
+        is_of_requests = len(of_changes) == 1 and (counts - of_changes).keys() == {""}
+        if not (named or self._is_stated or is_of_requests or len(counts) == len(codes)):
             least = 1 if len(of_changes) <= 2 else len(self._changes) / 2
             common = [code for code, count in of_changes.items() if count >= least]
             choices += sorted(proven & of_changes.keys())[:1] or common

@@ -22,6 +22,7 @@ from harness.nemesis.walk.ways import HOLD
 
 SETTLE_NS = 50 * MILLISECOND
 """How long a node may still work on its files after it has answered, or opened its port."""
+MOST_SETTLES = 8
 UNSEEN_SETTLE_NS = 300 * MILLISECOND
 """How long a catch-up may take after its first file operation, if followers answer no reads."""
 
@@ -124,7 +125,6 @@ class CrashInStart(CrashStep, frozen=True, kw_only=True, tag="crash in start"):
     async def cause(self, walker: Walker, trap: Trap) -> str:
         await trap.arm(RECOVERY, self.point)
         await _start(walker, trap)
-        await until(trap.look, SETTLE_NS / SECOND, 2 * MOMENT_S)
         return rows.IN_RECOVERY
 
 
@@ -177,7 +177,10 @@ class Return(CrashStep, frozen=True, kw_only=True, tag="return"):
 
 
 async def _start(walker: Walker, trap: Trap) -> None:
-    """Starts a server behind closed gates, and waits until it listens or stalls."""
+    """Starts a server behind closed gates, and waits until it stalls or has recovered.
+
+    Some servers open their ports first. So a recovery lasts until its file operations pause.
+    """
 
     async def is_over() -> bool:
         return bool(await trap.look()) or await walker.conditions.is_listening(trap.node)
@@ -185,3 +188,7 @@ async def _start(walker: Walker, trap: Trap) -> None:
     await walker.gates.order(dict.fromkeys(across([trap.node], walker.others(trap.node)), LOSING))
     await walker.end_absence(walker.stopped[trap.node])
     await until(is_over, READ_S, 4 * MOMENT_S)
+    for _ in range(MOST_SETTLES):
+        passed = trap.passed
+        if await until(trap.look, SETTLE_NS / SECOND, 4 * MOMENT_S) or trap.passed == passed:
+            break

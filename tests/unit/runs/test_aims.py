@@ -74,7 +74,7 @@ def test_each_aim_has_a_turn_on_its_own_nodes():
     [
         ("kill@cache", "s, w, db, s1"),
         ("kill@s/db", "cannot hit a link"),
-        ("partition@s/s1", "no link"),
+        ("partition@s/s1", "names s1 twice"),
         ("partition:bridge@s/db", "only the variants"),
         ("crash@db", "trusted"),
         ("disk:flip@s1", "majority"),
