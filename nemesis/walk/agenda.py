@@ -29,10 +29,12 @@ OF_ONE_NODE: Mapping[str, Turns] = {
 }
 WITH_ELECTIONS: Mapping[str, Turns] = {
     rows.HOP: Turns(2.5, 1),
+    rows.AFTER_ELECTION: Turns(2, 0.15),
+    rows.IN_ELECTION: Turns(1.2, 0.1),
     rows.ALL_KILLED: Turns(1.2, 0.03),
     rows.ALL_LOSE_POWER: Turns(1.2, 0.05),
-    rows.DISK_ERROR: Turns(1, 0.08),
-    rows.FORMER_LEADER: Turns(1, 0.3),
+    rows.DISK_ERROR: Turns(0.9, 0.05),
+    rows.FORMER_LEADER: Turns(0.9, 0.3),
     rows.TWO_CRASHES: Turns(0.8, 0.05),
     rows.TRANSFER: Turns(0.8, 0.03),
     rows.AFTER_MEMBERS: Turns(0.8, 0.05),

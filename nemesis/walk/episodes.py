@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping
+from dataclasses import replace
 from functools import partial
 
 from harness.core import checklist as rows
@@ -13,6 +14,7 @@ from harness.nemesis.walk import ways
 from harness.nemesis.walk.agenda import Agenda
 from harness.nemesis.walk.dealer import RARELY, SOMETIMES, Dealer
 from harness.nemesis.walk.ingredients import (
+    EndsAfter,
     Extra,
     draw_extras,
     draw_ingredients,
@@ -57,6 +59,8 @@ class Episodes:
             rows.HOP: self._hops,
             rows.FORMER_LEADER: partial(self._hops, "repair"),
             rows.DISK_ERROR: partial(self._hops, "disk errors"),
+            rows.AFTER_ELECTION: partial(self._restart_in_hop, "election"),
+            rows.IN_ELECTION: partial(self._restart_in_hop, "crash"),
             rows.TWO_CRASHES: self._two_crashes,
             rows.ALL_KILLED: partial(self._restart_all, ways.KILL),
             rows.ALL_LOSE_POWER: partial(self._restart_all, ways.POWER),
@@ -140,6 +144,14 @@ class Episodes:
             extras -= {"disk errors", "bridges", "repair"}  # They need whole hops.
             triples -= not using.repairs  # The repaired node may lead now, and is tested next.
         yield Heal(floods=dealer.spent_ns[Flood] > flooded_ns and dealer.has_time_for(Flood))
+
+    def _restart_in_hop(self, ends_after: EndsAfter) -> Iterator[Step]:
+        """A node ends in or just after an election, and the next majority depends on it."""
+        if ends_after == "election" and not self.walker.context.led:
+            ends_after = "opening"
+        using = draw_ingredients(self.dealer, ())
+        using = replace(using, stop=self.dealer.crash_way(), ends_after=ends_after)
+        return self._triples.steps(using, self._until_ns)
 
     def _two_crashes(self) -> Iterator[Step]:
         return self._triples.two_crashes(draw_ingredients(self.dealer, ()))

@@ -25,12 +25,12 @@ STOPS = ways.STOP, ways.KILL, ways.KILL, *[ways.POWER] * 5
 
 EndsAfter = Literal["", "opening", "election", "write", "serving", "crash"]
 ENDINGS: Mapping[EndsAfter, tuple[int, int]] = {
-    "": (4, 2),
+    "": (4, 1),
     "opening": (1, 0),
-    "election": (4, 3),
+    "election": (4, 1),
     "write": (1, 2),
     "serving": (3, 0),
-    "crash": (0, 3),
+    "crash": (0, 1),
 }
 """The cards for a triple's first hop, without restarts and with them."""
 Extra = Literal["restarts", "pauses", "bridges", "floods", "disk errors", "load", "repair"]

@@ -58,7 +58,7 @@ class Returns:
         yield from self._return(node)
 
     def crash_in_catch_up(self) -> Iterator[Step]:
-        dealer, node = self.dealer, self._any_node()
+        dealer, node = self.dealer, self._any_node(RARELY)
         yield from self._fall_behind(node)
         # A snapshot is expensive to cause, and has many points.
         most = dealer.deal("interruptions", INTERRUPTIONS)
@@ -82,11 +82,11 @@ class Returns:
         yield from self._return(node)
 
     def crash_in_write(self) -> Iterator[Step]:
-        yield from self._crash_in_writes(self._any_node(), 1, self._point())
+        yield from self._crash_in_writes(self._any_node(SOMETIMES), 1, self._point())
 
     def crash_under_load(self) -> Iterator[Step]:
         point = self._point() if self.dealer.chance(OFTEN) else ""
-        yield from self._crash_in_writes(self._any_node(), HEAVY, point)
+        yield from self._crash_in_writes(self._any_node(SOMETIMES), HEAVY, point)
 
     def crash_in_recovery(self) -> Iterator[Step]:
         """A crash under load leaves most to recover."""
@@ -214,8 +214,8 @@ class Returns:
         spare = [node for node in followers if node not in walker.tally.needed]
         return self.dealer.rng.choice(spare or followers)
 
-    def _any_node(self) -> str:
-        is_leader = self.dealer.chance(RARELY) and not self.walker.tally.needed
+    def _any_node(self, leader_chance: float) -> str:
+        is_leader = self.dealer.chance(leader_chance) and not self.walker.tally.needed
         return self.walker.writer if is_leader else self._follower()
 
     def _at(self, node: str) -> tuple[int]:
