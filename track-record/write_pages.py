@@ -105,6 +105,15 @@ def viewstamped() -> Iterator[str]:
     yield table(("defect", "blind", "no longer blind"), rows)
 
 
+def regressions() -> Iterator[str]:
+    yield from both_scores("regressions")
+    rows = (
+        (f"`{case.name}`", outcomes("regressions-first", case.name), case.remark)
+        for case in cases_of("regressions-first")
+    )
+    yield table(("regression", "blind", "remarks"), rows)
+
+
 def blind_list() -> Iterator[str]:
     yield from both_scores("blind-3")
     rows = []
@@ -184,6 +193,7 @@ def speeds() -> Iterator[str]:
 
 def headline() -> Iterator[str]:
     tests = {
+        "regressions": "regressions that a language model wrote into a real server, OVSDB",
         "viewstamped": "textbook defects in a replicated store that a language model wrote",
         "blind-3": "published bugs of real clusters, chosen by their reports (model-labelled)",
     }
@@ -203,6 +213,7 @@ def headline() -> Iterator[str]:
 
 PARTS: dict[str, Callable[[], Iterator[str]]] = {
     "headline": headline,
+    "regressions": regressions,
     "viewstamped": viewstamped,
     "blind-3": blind_list,
     "tuned": tuned,

@@ -8,6 +8,7 @@ from functools import partial
 
 from harness.core import checklist as rows
 from harness.core.operators import MEMBERS
+from harness.core.units import SECOND
 from harness.nemesis.admin.rejoin import member_operator
 from harness.nemesis.selectors import majority
 from harness.nemesis.walk import ways
@@ -40,6 +41,8 @@ TRIPLES = 1, 1, 2, 3
 """The numbers of triples in an episode."""
 LAST_WRITES = 6
 """The number of writes that are under way when all nodes stop."""
+SHORTEST_NS = SECOND // 10
+"""An episode counts with at least this time. Otherwise one without steps would stay due."""
 CLOSING_SHARE = 0.2
 """A slow walk takes each node away again only if this share of its time is enough."""
 CHANGE_HOP_MS = 3000
@@ -117,7 +120,7 @@ class Episodes:
         yield from (step.but(episode=row) for step in self._episodes[row]())
         if not walker.is_healed:
             yield Heal()
-        self._agenda.add(row, walker.now() - began_ns)
+        self._agenda.add(row, max(SHORTEST_NS, walker.now() - began_ns))
         if self._triples.has_stalled and self.dealer.has_time_for(Without):
             yield from self._without_each()
 
