@@ -6,7 +6,7 @@ However the run ends, its faults are undone first, and then the cluster is remov
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import AsyncExitStack, aclosing, contextmanager, nullcontext, suppress
 from dataclasses import dataclass, field, replace
 from functools import partial
@@ -22,6 +22,7 @@ from harness.core.cluster import Cluster
 from harness.core.cluster.services import tested_disks
 from harness.core.errors import EnvironmentFailure
 from harness.core.events import Subscriber
+from harness.core.faults import FaultRecord
 from harness.core.history.columns import FOREVER
 from harness.core.operations import Operation, function
 from harness.core.protocols import (
@@ -161,6 +162,7 @@ async def run_phases(
     recording = recording if recording is not None else Recording()
     journal = Journal(*subscribers)
     journal.phase("set-up")
+    faults: dict[str, FaultRecord] = {}
     async with (
         watching_clients(run, journal),
         provisioned(run, folder, run_id, journal) as cluster,
@@ -168,7 +170,7 @@ async def run_phases(
     ):
         if plan.runtime in LOCAL_LOGS and not isinstance(target, ExternalContainers):
             held.enter_context(timing_logs([*map(cluster.home, cluster.nodes)]))
-        held.enter_context(_checking_assertions(plan.runtime, cluster, recording))
+        held.enter_context(_checking_assertions(plan.runtime, cluster, recording, faults.values()))
         ready = await set_up(run, cluster, journal)
         run = ready.run
         plan = run.plan
@@ -180,7 +182,13 @@ async def run_phases(
         await during_load.enter_async_context(delays.in_force(journal))
         doubt = delay_doubt(plan, is_promised="max_outage_s" in plan.spec.given)
         injector = Injector(
-            delays.cluster, delays.target, run.nemeses, journal, style.paced, visits=run.visits
+            delays.cluster,
+            delays.target,
+            run.nemeses,
+            journal,
+            style.paced,
+            faults,
+            visits=run.visits,
         )
         injector.is_delayed = bool(delay_doubt(plan) or plan.lasting.client_trip_ms)
         journal.begin_load(run.workload.model, run.checkers, ready.settings, ready.new_plan)
@@ -267,13 +275,15 @@ async def run_phases(
 
 
 @contextmanager
-def _checking_assertions(runtime: str, cluster: Cluster, recording: Recording) -> Iterator[None]:
+def _checking_assertions(
+    runtime: str, cluster: Cluster, recording: Recording, faults: Collection[FaultRecord]
+) -> Iterator[None]:
     assertions = Assertions()
     try:
         with assertions.collecting(cluster) if runtime in LOCAL_LOGS else nullcontext():
             yield
     finally:
-        recording.assertions = assertions.result(recording.origin_ns)
+        recording.assertions = assertions.result(recording.origin_ns, faults)
 
 
 async def _cancel_all(tasks: Sequence[asyncio.Task[None]]) -> None:

@@ -98,8 +98,7 @@ class Trap:
         known, rng = self.traps.context.seen.points, self.traps.rng
         seen = dict.fromkeys((*self.traps.visits, *known.visits))
         points = [point for point in seen if point.partition(DURING)[2] == activity]
-        # Other visits have no activity either, but they are not to points of files.
-        occurring = [point for point in points if activity or point in self.traps.visits]
+        occurring = [point for point in points if point in self.traps.visits]
         bits = {point: known.rank(point)[1] for point in occurring}
         most_bits = max(bits.values(), default=0)
         rare = [point for point in occurring if bits[point] < most_bits - RARE_BITS]
@@ -110,9 +109,12 @@ class Trap:
             tried = {_operation(point) for point in points if known.turn(point)[0]}
             due = [point for point in due if _operation(point) not in tried] or due
         self._due = rng.sample(due, ceil(DUE_SHARE * len(due)))
+        # The points of earlier runs only come on top, because their names may be random.
+        untried = [point for point in points if not (point in bits or known.visits[point])]
+        aimed = [*self._due, *rng.sample(untried, ceil(DUE_SHARE * len(untried)))]
         if only_rare or not wanted:
-            return Aim(activity, self._due)
-        return Aim(activity, None, spared=sorted({*points} - {*self._due}))
+            return Aim(activity, aimed)
+        return Aim(activity, None, spared=sorted({*points} - {*aimed}))
 
     async def look(self) -> str:
         """Returns :attr:`point`."""

@@ -1,4 +1,8 @@
-"""The check ``assertions``: a false ``always`` or a reached ``unreachable`` is a violation."""
+"""The check ``assertions``: a false ``always`` or a reached ``unreachable`` is a violation.
+
+Servers also assert that their disk works. So a failure is only mentioned if the harness had just
+made the disk of this node fail.
+"""
 
 from __future__ import annotations
 
@@ -6,7 +10,7 @@ import asyncio
 import json
 import math
 import time
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -15,14 +19,18 @@ from harness.analysis.crash_log import quoted
 from harness.core import findings
 from harness.core.cluster import Cluster
 from harness.core.cluster.processes import AnnouncesStarts
+from harness.core.faults import Effect, FaultRecord
 from harness.core.server_assertions import ASSERTIONS, ASSERTIONS_FILE, SATISFIED, VARIABLE
 from harness.core.values import Value, freeze
-from harness.core.verdict import IDLE, UNJUDGED, Anomaly, CheckResult, Verdict
+from harness.core.verdict import IDLE, REMARK, UNJUDGED, Anomaly, CheckResult, Verdict
 from harness.engine.assertions.reports import CHUNK_BYTES, KEY, Report, ReportFile
+from harness.engine.liveness.exits import LATE_EXIT_NS
 
 POLL_S = 0.05
 MOST_KEPT_BYTES = 1 << 20
 """The limit of a node's file after the run. Half of it is reserved for failures."""
+REPEAT_NS = 10**9
+"""Reports of one failure at one node count once within this time."""
 MOST_ASSERTIONS = 10_000
 MOST_FAILURES = 20
 """These limits are for messages with a changing part, each of which is a new assertion."""
@@ -30,11 +38,11 @@ MOST_FAILURES = 20
 
 @dataclass(slots=True)
 class _Failure:
-    """The first failure of an assertion, and all nodes at which it has failed."""
+    """One report of a failed assertion."""
 
     report: Report
     monotonic_ns: int
-    nodes: list[str] = field(default_factory=list)
+    node: str
 
 
 @dataclass(slots=True)
@@ -51,7 +59,7 @@ class Assertions:
 
     def __init__(self) -> None:
         self._nodes: dict[str, _Node] = {}
-        self._failures: dict[str, _Failure] = {}
+        self._failures: dict[str, list[_Failure]] = {}
         self._satisfied: dict[str, int] = {}
         self._invariants: dict[str, int] = {}
         """The message of each ``always`` and ``unreachable`` → how often it was evaluated."""
@@ -124,9 +132,10 @@ class Assertions:
         if message in counts or len(counts) < MOST_ASSERTIONS:
             counts[message] = counts.get(message, 0) + does_count
         if has_failed and (message in self._failures or len(self._failures) < MOST_FAILURES):
-            failure = self._failures.setdefault(message, _Failure(report, time.monotonic_ns()))
-            if node not in failure.nodes:
-                failure.nodes.append(node)
+            failures, now_ns = self._failures.setdefault(message, []), time.monotonic_ns()
+            last = next((one for one in reversed(failures) if one.node == node), None)
+            if last is None or now_ns > last.monotonic_ns + REPEAT_NS:
+                failures.append(_Failure(report, now_ns, node))
         own, outcome = self._nodes[node], (message, is_hit, is_true)
         if outcome not in own.seen:
             line = f"{json.dumps({KEY: report})}\n".encode()
@@ -134,22 +143,32 @@ class Assertions:
                 own.seen.add(outcome)
                 own.kept += line
 
-    def take_violation(self, origin_ns: int) -> CheckResult | None:
+    def take_violation(self, origin_ns: int, *, had_disk_error: bool = False) -> CheckResult | None:
         """The result, if an assertion has failed since the last call."""
         for node in self._nodes:
             self._read_all(node)
-        result = self.result(origin_ns) if self._failures else None
+        result = self.result(origin_ns) if self._failures and not had_disk_error else None
         self._failures.clear()
         self._taken = self._taken or (result.reason if result else "")
         return result
 
-    def result(self, origin_ns: int | None) -> CheckResult | None:
+    def result(
+        self, origin_ns: int | None, faults: Collection[FaultRecord] = ()
+    ) -> CheckResult | None:
         """None if the servers have no assertions. ``origin_ns`` is the start of the load."""
         if not (self._invariants or self._satisfied or self._skipped_bytes):
             return None
         figures: dict[str, Value] = {SATISFIED: freeze(self._satisfied)}
-        if self._failures:
-            anomalies = tuple(_anomaly(*item, origin_ns) for item in self._failures.items())
+        unexcused = {
+            message: [one for one in failures if not _had_bad_disk(one, origin_ns or 0, faults)]
+            for message, failures in self._failures.items()
+        }
+        if excused := [f"“{message}”" for message, left in unexcused.items() if not left]:
+            figures[REMARK] = (
+                "These assertions of the servers failed only during faults of their disks, and do "
+                f"not count: {', '.join(excused)}."
+            )
+        if anomalies := tuple(_anomaly(*item, origin_ns) for item in unexcused.items() if item[1]):
             reason = anomalies[0].sentence.removesuffix(".")
             return CheckResult(ASSERTIONS, Verdict.INVALID, reason, anomalies, figures)
         if self._taken:  # The search reports it with its crash state, if it can repeat it.
@@ -161,7 +180,7 @@ class Assertions:
                 "not checked. Send fewer events, or smaller details"
             )
         held = sum(map(bool, self._invariants.values()))
-        reason = f"no assertion of the servers failed; always: {held:,} held"
+        reason = f"no assertion of the servers failed on a healthy disk; always: {held:,} held"
         if self._satisfied:
             reached = sum(map(bool, self._satisfied.values()))
             reason += f"; sometimes, reachable: {reached:,} of {len(self._satisfied):,} satisfied"
@@ -189,8 +208,19 @@ def _place(location: object) -> str:
     return f" at {':'.join(_text(part) for part in parts if part)}"
 
 
-def _anomaly(message: str, failure: _Failure, origin_ns: int | None) -> Anomaly:
-    report, (first, *others) = failure.report, failure.nodes
+def _had_bad_disk(failure: _Failure, origin_ns: int, faults: Collection[FaultRecord]) -> bool:
+    at_ns = failure.monotonic_ns - origin_ns
+    return any(
+        fault.asked_ns <= at_ns <= (span.end_ns or at_ns) + LATE_EXIT_NS
+        for fault in faults
+        for span in fault.spans(node=failure.node)
+        if span.kind in (Effect.DISK_FAILING, Effect.DISK_DAMAGED)
+    )
+
+
+def _anomaly(message: str, failures: Sequence[_Failure], origin_ns: int | None) -> Anomaly:
+    failure, nodes = failures[0], tuple(dict.fromkeys(one.node for one in failures))
+    report, (first, *others) = failure.report, nodes
     what = f"“{message}” was false on {first}"
     if report["assert_type"] == "reachability":
         what = f"{first} reached the unreachable “{message}”"
@@ -203,6 +233,6 @@ def _anomaly(message: str, failure: _Failure, origin_ns: int | None) -> Anomaly:
         findings.FAILED_ASSERTION,
         f"{sentence}.",
         at_ns=0 if origin_ns is None else max(0, failure.monotonic_ns - origin_ns),
-        nodes=tuple(failure.nodes),
+        nodes=nodes,
         detail=message,
     )

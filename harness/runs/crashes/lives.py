@@ -41,7 +41,9 @@ async def carry_out(servers: Servers, timeline: Timeline, *, patient: bool) -> S
     if servers.are_cluster:
         kind = Tour if timeline.life.is_tour else ClusterSteps
     await kind(servers, timeline, patient=patient).run()
-    violation = servers.assertions.take_violation(timeline.origin_ns)
+    violation = servers.assertions.take_violation(
+        timeline.origin_ns, had_disk_error=bool(timeline.life.error)
+    )
     failure = timeline.failure
     if violation and not (failure and failure.result.verdict is Verdict.INVALID):
         timeline.failure = Failure(violation, is_certain=True)

@@ -8,8 +8,10 @@ from types import SimpleNamespace
 import pytest
 
 from harness.checker.causes.assertions import failed_assertion
+from harness.core.effects import Effect, EffectSpan
+from harness.core.faults import FaultRecord, Proof
 from harness.core.server_assertions import ASSERTIONS_FILE, satisfied
-from harness.core.verdict import UNJUDGED, Verdict
+from harness.core.verdict import REMARK, UNJUDGED, Verdict
 from harness.engine.assertions import check, reports
 
 
@@ -18,7 +20,7 @@ def line(kind="always", message="m", **fields):
     return f"{json.dumps({reports.KEY: report | {'condition': False} | fields})}\n"
 
 
-def judged(home, *lives):
+def judged(home, *lives, faults=()):
     """The result for a server that writes each text in a life of its own, and loses its files."""
     assertions, processes = check.Assertions(), SimpleNamespace(before_start=None)
     place = SimpleNamespace(home=home)
@@ -34,7 +36,7 @@ def judged(home, *lives):
                 (home / ASSERTIONS_FILE).unlink()
 
     asyncio.run(live())
-    return assertions.result(0)
+    return assertions.result(0, faults)
 
 
 @pytest.mark.parametrize(
@@ -58,6 +60,23 @@ def test_the_meaning_of_a_report(tmp_path, text, verdict, counts):
     result = judged(tmp_path, text, text, "")
     assert (result.verdict, satisfied([result])) == (verdict, counts)
     assert result.reason.isprintable()
+
+
+@pytest.mark.parametrize(
+    ("effect", "node", "end_ns", "is_excused"),
+    [
+        (Effect.DISK_FAILING, "n1", None, True),
+        (Effect.DISK_FAILING, "n2", None, False),
+        (Effect.DISK_FAILING, "n1", 1, False),
+        (Effect.POWER_LOST, "n1", None, False),
+    ],
+)
+def test_only_a_failing_disk_excuses_an_assertion(tmp_path, effect, node, end_ns, is_excused):
+    span = EffectSpan(kind=effect, nodes=(node,), start_ns=0, end_ns=end_ns)
+    proof = Proof(True, "")
+    fault = FaultRecord("D1", "disk", 0, 0, end_ns, "", {}, proof, proof, effects=(span,))
+    result = judged(tmp_path, line(), faults=[fault])
+    assert (result.verdict is Verdict.VALID) == (REMARK in result.figures) == is_excused
 
 
 def test_other_output_gives_no_result_and_no_file(tmp_path):
