@@ -165,8 +165,8 @@ CLUSTER = (
     WALKS,
     Group("small network walk", 2.8, (_SMALL_NETWORK_WALK,), rows=_OF_HOPS),
     Group("network walk", 1.8, (_NETWORK_WALK,), rows=_OF_HOPS),
-    Group("cluster states", 0.9, (_CLUSTER_STATES,), least_budget_s=120),
-    Group("cluster", 1.2, _CLUSTER_SCENARIOS),
+    Group("cluster states", 1.15, (_CLUSTER_STATES,), least_budget_s=120),
+    Group("cluster", 1.1, _CLUSTER_SCENARIOS),
     Group("states", 0.6, (STATES,)),
     Group("single node", 0.6, (_POWER, _RESTARTS, _LOST_SYNC, _SLOW_READERS, _IO_ERROR)),
 )

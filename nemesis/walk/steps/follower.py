@@ -171,6 +171,10 @@ class Return(CrashStep, frozen=True, kw_only=True, tag="return"):
             has_begun = trap.passed or not (walker.sees_points and walker.traps.can_aim)
             return walker.now() + UNSEEN_SETTLE_NS if has_begun else unknown_ns
         if calls.has_answered(trap.node, since_ns):
+            # A driver or the node itself may have passed the read on, long before the catch-up.
+            is_early = walker.now() < since_ns + walker.tally.failover_ns // 4
+            if self.point is None and is_early and not trap.passed:
+                return unknown_ns
             return walker.now() + (SETTLE_NS if self.way else 0)
         calls.keep_calling([trap.node], since_ns)
         return unknown_ns

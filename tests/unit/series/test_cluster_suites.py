@@ -64,7 +64,7 @@ def fails(faults, *steps):
 def test_the_main_scenarios_come_first_and_all_runs_end_in_time(explorer, budget_s, overhead_s):
     made = [*turns(explorer(budget_s), budget_s=budget_s, overhead_s=overhead_s)]
     kinds = kinds_of(turn.spec for turn in made)
-    assert kinds[:3] == MAIN[:3] and (MAIN[3] in kinds or budget_s < 600)
+    assert kinds[:3] == MAIN[:3] and (MAIN[3] in kinds or budget_s < 100 * overhead_s)
     assert {"set", "register"} <= {turn.spec.workload for turn in made if turn.group == "walk"}
     assert 0.75 * budget_s <= sum(turn.wall_s for turn in made if turn.spec.nodes > 1)
     assert sum(turn.wall_s for turn in made) <= budget_s
