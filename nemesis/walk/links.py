@@ -15,7 +15,7 @@ from harness.core.units import MILLISECOND, SECOND
 from harness.nemesis.faults import until
 from harness.nemesis.network.links import if_used
 from harness.nemesis.network.shapes import Cut, across, between
-from harness.nemesis.walk.ways import HOLD, RESET
+from harness.nemesis.walk.ways import CUT, HOLD, RESET
 
 CLOSED, OPEN = GateOrder(is_open=False), GateOrder(is_open=True)
 LOSING = GateOrder(False, 0, "lost")
@@ -144,6 +144,8 @@ class Separation:
 
     async def prove(self, context: FaultContext) -> Proof:
         network, is_first = context.cluster.network, self.way not in self.proven
+        if self.way == CUT and HOLD in self.proven:
+            is_first = False  # The gates are closed too, and the nodes may have given up sending.
         stopped = await until(lambda: self._stopped(context), FIRST_PACKET_S if is_first else 0)
         words = f"messages held: {stopped}" if self.way == HOLD else f"packets dropped: {stopped}"
         proof = Proof(True, words, {"dropped": stopped})
