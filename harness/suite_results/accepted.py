@@ -20,23 +20,17 @@ import json
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, fields, replace
 
-from harness.core import findings
 from harness.core.nemeses.names import fault_name
 from harness.core.plan import RunSpec
-from harness.core.results.causes import LOSE_DATA, RACE
+from harness.core.results.causes import RACE
 from harness.core.results.defects import Absent, Defect, Harm, Sighting
-from harness.suite_results.grouping import DIFFERENT, Group, Signs
+from harness.suite_results.grouping import OF_APPLICATIONS, stands_for
 
 FILE = "harness-accepted.toml"
 ANY = "any"
 """Among the faults of a scope, it says that the finding needs no fault."""
 SCOPE = ("symptoms", "rules", "faults", "nemeses", "workloads", "nodes", "isolation")
 """The fields of an entry that limit it. An empty one sets no limit."""
-
-_OF_APPLICATIONS = (
-    *(findings.BROKEN_INVARIANT, findings.UNLIKE_THE_MODEL),
-    *(findings.WRONG_ALONE, findings.BROKEN_RULE),
-)
 
 
 @dataclass(frozen=True, slots=True)
@@ -177,31 +171,6 @@ def _in_order(nemeses: str) -> str:
     return ",".join(sorted(fault_name(name.strip()) for name in nemeses.split(",") if name))
 
 
-def explains(symptom: str, other: str, cause: str = "") -> bool:
-    """Whether a defect with one symptom can have the other one as well, or instead.
-
-    Lost data explains old answers, but no symptom explains a worse harm. Each exit, each outage and
-    each broken rule of an application stands for itself. Nodes that differ need the same cause.
-    """
-    if not {symptom, other} <= {*findings.BUILT_IN} - {*_OF_APPLICATIONS}:
-        return False
-    if Harm.NO_SERVICE in (Harm.of(symptom), Harm.of(other)):
-        return False
-    if Harm.of(other).rank < Harm.of(symptom).rank:
-        return False
-    known, new = (Signs("", "", "", kind, "") for kind in (symptom, other))
-    if cause and new.harm == DIFFERENT:
-        return True
-    return Group("", cause if cause in LOSE_DATA else "", [known]).explains(new)
-
-
-def stands_for(symptom: str, seen: Sighting) -> bool:
-    """Whether a symptom in a scope covers a sighting. Another one needs a known cause."""
-    return symptom == seen.symptom or bool(
-        seen.cause and explains(symptom, seen.symptom, seen.cause)
-    )
-
-
 def entries_for(
     system: str, finding: Defect, shown: Sequence[Defect], reason: str, faults: Sequence[str] = ()
 ) -> list[Entry]:
@@ -230,7 +199,7 @@ _MERGED = ("found_with", "symptoms", "rules", "faults", "workloads", "nodes")
 def _with_scope(entry: Entry, seen: Sighting, faults: Sequence[str]) -> Entry:
     """A likely cause is part of the id. Without one, only the options of the run are known."""
     kind = seen.symptom.partition(": ")[0]
-    needs_workload = kind in _OF_APPLICATIONS or not (
+    needs_workload = kind in OF_APPLICATIONS or not (
         seen.cause or faults or Harm.of(kind) is Harm.NO_SERVICE
     )
     entry = replace(

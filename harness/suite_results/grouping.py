@@ -12,7 +12,7 @@ from dataclasses import dataclass, field, replace
 from harness.core import findings
 from harness.core.findings import Severity, finding
 from harness.core.results import causes
-from harness.core.results.defects import UNSERVED, Defect, Harm, id_of
+from harness.core.results.defects import UNSERVED, Defect, Harm, Sighting, id_of
 
 LOST, EXTRA, INCONSISTENT, NO_SERVICE = "lost", "extra", "inconsistent", "no service"
 """The harms: data is gone, data should not exist, answers disagree, or there are no answers."""
@@ -37,6 +37,10 @@ _EXTRA = (
     *(findings.GARBAGE_READ, findings.DUPLICATE_ELEMENTS, findings.G1A, findings.DIRTY_UPDATE),
 )
 """Findings that a lost write cannot explain. A lost dequeue does explain a second delivery."""
+OF_APPLICATIONS = (
+    *(findings.BROKEN_INVARIANT, findings.UNLIKE_THE_MODEL),
+    *(findings.WRONG_ALONE, findings.BROKEN_RULE),
+)
 _NOT_RECOVERED = (findings.DOES_NOT_START_AGAIN, findings.NO_PROGRESS_AFTER_THE_HEAL)
 _OF_ANY_FILE = (causes.NOT_ON_DISK, causes.EXITS)
 """Guesses that fit any mistake with files."""
@@ -232,6 +236,31 @@ def each_id_once(groups: Iterable[Group]) -> list[Group]:
         key = (one.system, one.defect.id) if any(signs.defect for signs in one.signs) else number
         joined.setdefault(key, Group(one.system, one.cause)).signs.extend(one.signs)
     return [*joined.values()]
+
+
+def explains(symptom: str, other: str, cause: str = "") -> bool:
+    """Whether a defect with one symptom can have the other one as well, or instead.
+
+    Lost data explains old answers, but no symptom explains a worse harm. Each exit, each outage and
+    each broken rule of an application stands for itself. Nodes that differ need the same cause.
+    """
+    if not {symptom, other} <= {*findings.BUILT_IN} - {*OF_APPLICATIONS}:
+        return False
+    if Harm.NO_SERVICE in (Harm.of(symptom), Harm.of(other)):
+        return False
+    if Harm.of(other).rank < Harm.of(symptom).rank:
+        return False
+    known, new = (Signs("", "", "", kind, "") for kind in (symptom, other))
+    if cause and new.harm == DIFFERENT:
+        return True
+    return Group("", cause if cause in causes.LOSE_DATA else "", [known]).explains(new)
+
+
+def stands_for(symptom: str, seen: Sighting) -> bool:
+    """Whether a symptom in a scope covers a sighting. Another one needs a known cause."""
+    return symptom == seen.symptom or bool(
+        seen.cause and explains(symptom, seen.symptom, seen.cause)
+    )
 
 
 def _rank(signs: Signs) -> tuple[int, Severity, str, str, bool, int, list[str]]:

@@ -22,7 +22,7 @@ from harness.core.verdict import Anomaly, Verdict, gravity
 from harness.runs.triage.cause import cause_of
 from harness.runs.triage.context import Context
 from harness.runs.triage.sightings import sighting_of, symptom_of
-from harness.suite_results.accepted import explains
+from harness.suite_results.grouping import explains
 
 if TYPE_CHECKING:
     from harness.checker.raft.rules.survey import Mistake
