@@ -71,6 +71,16 @@ class Sighting:
     faults: tuple[str, ...] = ()
     rule: str = ""
 
+    @property
+    def kind(self) -> str:
+        """The kind of the violation."""
+        return self.symptom.partition(": ")[0]
+
+    @property
+    def detail(self) -> str:
+        """The exit message of a server, or the rule of an application. Empty for other kinds."""
+        return self.symptom.partition(": ")[2]
+
 
 @dataclass(frozen=True, slots=True)
 class Defect:
