@@ -728,6 +728,12 @@ class Agent:
             for node in self._disks.mount_points:
                 self._disks.ask(node, "end_set_up", settled=settled)
 
+    def _do_add_syncs(self, names: list[str]) -> None:
+        """Lets all disks make these syncs, which the servers omit."""
+        if self._disks is not None:
+            for node in self._disks.mount_points:
+                self._disks.ask(node, "add_syncs", names=names)
+
     def _do_recording(self, node: str, at: int = 0, part: str = "", method: str = "") -> Answer:
         """Takes a part of a request about a disk's log, and returns a ``part`` of the answer."""
         if self._disks is None:

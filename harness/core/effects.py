@@ -89,6 +89,19 @@ UNTIL_UNDONE = (Effect.CONFINED, Effect.MEMBERS_CHANGED, Effect.INTERRUPTED, Eff
 
 
 @dataclass(frozen=True, slots=True)
+class Undone:
+    """A kind of file operation that a power loss has undone.
+
+    ``file`` is the pattern of its path. ``folder`` is that of the folder whose entries it has
+    changed, and is empty if it has changed the content of the file.
+    """
+
+    verb: str
+    file: str
+    folder: str = ""
+
+
+@dataclass(frozen=True, slots=True)
 class EffectSpan:
     """An effect on nodes or directed links. Times are in nanoseconds since the start of the load.
 
@@ -97,6 +110,8 @@ class EffectSpan:
         end_ns: when the harness began to undo the effect. None if it has not.
         detail: a text for reports, such as the damaged place.
         skew: for ``CLOCK_SKEWED``, the skew, if it also applies to the times in the server's log.
+        undone: for ``POWER_LOST`` on real nodes, the lost operations, the oldest first.
+        has_synced: for the same, whether the server had made any sync since the load began.
     """
 
     kind: Effect
@@ -106,6 +121,8 @@ class EffectSpan:
     end_ns: int | None = None
     detail: str = ""
     skew: ClockSkew | None = None
+    undone: tuple[Undone, ...] = field(default=(), kw_only=True, repr=False)
+    has_synced: bool = field(default=True, kw_only=True, repr=False)
 
     def overlaps(self, since_ns: float, until_ns: float) -> bool:
         """Whether the effect was in force at some time between these two."""

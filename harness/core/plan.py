@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, fields, replace
 from pathlib import PurePath
 from typing import Any
@@ -583,6 +583,8 @@ class Plan:
         searches_crashes: whether the run tries the crash states of a recording, without a schedule.
         counts_copies: whether the nodes get the harness's disks, which look for marked values.
         lasting: the delays that are in force beneath the faults of ``schedule``.
+        added_syncs: the disks make these syncs, to simulate the fix of known defects. A search of
+            all crash states runs without them, but tries them first on each failure.
     """
 
     spec: RunSpec
@@ -600,6 +602,7 @@ class Plan:
     searches_crashes: bool = False
     counts_copies: bool = field(default=False, kw_only=True)
     lasting: Lasting = field(default=Lasting(), kw_only=True, repr=False)
+    added_syncs: tuple[str, ...] = field(default=(), kw_only=True, repr=False)
 
     def __post_init__(self) -> None:
         if self.runtime == "sim":  # Plans of older versions have only the runtime's name.
@@ -622,6 +625,10 @@ class Plan:
     def follows(self) -> bool:
         """Whether the plan follows from ``spec``, so that ``harness run`` would make it again."""
         return self.script is None and not self.shrunk_from
+
+    def with_syncs(self, names: Iterable[str]) -> Plan:
+        """This plan with further :attr:`added_syncs`."""
+        return replace(self, added_syncs=tuple(sorted({*self.added_syncs, *names})))
 
     def allowed(self, yes: bool) -> Plan:
         """This plan with or without the permission to change other machines."""

@@ -12,10 +12,11 @@ from typing import NamedTuple
 
 from harness.core.aims import NEEDS_DISKS
 from harness.core.capabilities.calls import CALLS, TrapsCalls
-from harness.core.capabilities.power import tracker_of
+from harness.core.capabilities.power import AddsSyncs, tracker_of
 from harness.core.clients.client_watch import ClientWatch, Stuck
 from harness.core.cluster import Cluster, Provision, SeesConnections
 from harness.core.errors import HarnessError, NodeFailure, UsageError
+from harness.core.modes import mode_of
 from harness.core.nemeses.names import parse_fault
 from harness.core.nemesis_values import needed_by_values
 from harness.core.operations import Operation
@@ -71,6 +72,7 @@ async def set_up(run: PreparedRun, cluster: Cluster, journal: Journal) -> SetUp:
         NodeFailure: a server exited, or not all servers serve in time.
     """
     plan, target = run.plan, run.target
+    await _add_syncs(plan, cluster, journal.note)
     began_ns = journal.now()
     await start(cluster, target, plan.spec.ready_timeout_s, journal.note, settled=plan.spec.settled)
     start_s = (journal.now() - began_ns) / SECOND
@@ -85,6 +87,14 @@ async def set_up(run: PreparedRun, cluster: Cluster, journal: Journal) -> SetUp:
         run = run.when_ready()
     run = with_time_to_recover(run, start_s, journal.note)
     return SetUp(run, new_plan, single_client, rehearsal, settings)
+
+
+async def _add_syncs(plan: Plan, cluster: Cluster, note: Callable[[str], None]) -> None:
+    disks = getattr(cluster, "disks", None)
+    is_wanted = plan.added_syncs and not mode_of(plan.spec).tries_many_states
+    if is_wanted and isinstance(disks, AddsSyncs):
+        await disks.add_syncs(plan.added_syncs)
+        note(f"The disks simulate a fix that the system lacks: {'; '.join(plan.added_syncs)}.")
 
 
 def with_time_to_recover(

@@ -18,6 +18,7 @@ from harness.core.capabilities.marks import DiskMarks, Sighting
 from harness.core.capabilities.power import LostFiles
 from harness.core.cluster import DiskCounts, DiskTrouble
 from harness.core.cluster.disks import Aim
+from harness.core.effects import Undone
 from harness.core.errors import EnvironmentFailure
 from harness.runtime.transport import ANSWER_S, Agent
 
@@ -86,7 +87,11 @@ class Disks:
 
     async def last_loss(self, node: str) -> LostFiles:
         answer = await self._agent.request("last_loss", node=node)
-        return LostFiles(*(answer[it] for it in LostFiles._fields))
+        lost = LostFiles(*(answer[it] for it in LostFiles._fields))
+        return lost._replace(operations=tuple(Undone(*kind) for kind in answer["operations"]))
+
+    async def add_syncs(self, names: Collection[str]) -> None:
+        await self._agent.request("add_syncs", names=[*names])
 
     async def record(self, node: str, archive: bytes | None = None) -> None:
         text = None if archive is None else base64.b64encode(archive).decode()

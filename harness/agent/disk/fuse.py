@@ -53,16 +53,18 @@ _REPLY_HEADER = struct.Struct("=IiQ")
 class Sync(NamedTuple):
     """A sync in progress. ``began`` is a moment of the tree.
 
-    ``delayed_ns`` is the time of its start if a fault delays it, and otherwise 0.
+    ``delayed_ns`` is the time of its start if a fault delays it, and otherwise 0. An added sync
+    has the ``answer`` to the request that has changed its inode.
     """
 
     inode: Inode
     began: int
     thread: int
     is_data_only: bool
-    only: range | None
-    look: MsyncLook | None
-    delayed_ns: int
+    only: range | None = None
+    look: MsyncLook | None = None
+    delayed_ns: int = 0
+    answer: bytes | None = None
 
 
 class Mount:
@@ -146,8 +148,27 @@ class Mount:
                 disk.tree.sync_all()
         if request.opcode in (Op.FSYNC, Op.FSYNCDIR):
             self._begin_sync(request)
+        elif disk.tree.moment != moment and (inode := disk.needing_sync()):
+            self._add_sync(request, inode, answer)
         else:
             self._reply(request.unique, answer)
+
+    def _add_sync(self, request: Request, inode: Inode, answer: bytes) -> None:
+        """Syncs before the answer. As after a real fix, a crash can come between the two."""
+        tree = self._disk.tree
+        if request.is_mapped_write:  # A process cannot die before it has this answer.
+            tree.sync(inode, tree.moment, data_only=True)
+            self._reply(request.unique, answer)
+            return
+        sync = Sync(inode, tree.moment, request.thread, is_data_only=True, answer=answer)
+        self._syncs[request.unique] = sync
+        self._held += self._holds
+        self._finish(request.unique)
+
+    def _abandon(self, unique: int, error: int) -> None:
+        """Ends the sync of a dying server. The change before an added sync has succeeded."""
+        answer = self._syncs.pop(unique).answer
+        self._reply(unique, answer or b"", error if answer is None else 0)
 
     def _distrust_cache(self, request: Request) -> None:
         """After a failed write or sync, the kernel may not know the file's size and pages."""
@@ -186,8 +207,7 @@ class Mount:
             # Other signals do not interrupt a real sync. The kernel reports only the first signal.
             pending = int(status_of(self._syncs[unique].thread).get("SigPnd", "0"), 16)
             if pending >> (signal.SIGKILL - 1) & 1:
-                del self._syncs[unique]
-                self._reply(unique, error=errno.EINTR)
+                self._abandon(unique, errno.EINTR)
             else:
                 self._timers.add(time.monotonic_ns() + _POLL_NS, partial(self._interrupt, unique))
 
@@ -227,7 +247,7 @@ class Mount:
             self._disk.sync_count += 1
             if sync.delayed_ns:
                 self._disk.time_sync(time.monotonic_ns() - sync.delayed_ns)
-            self._reply(unique)
+            self._reply(unique, sync.answer or b"")
 
     def _reply(self, unique: int, body: bytes = b"", error: int = 0) -> None:
         with suppress(OSError):
@@ -353,8 +373,8 @@ class Mount:
     def fail_syncs(self) -> None:
         """Ends the syncs that a power loss has interrupted. Later syncs work again."""
         self._loses_power = False
-        while self._syncs:
-            self._reply(self._syncs.popitem()[0], error=errno.EIO)
+        for unique in tuple(self._syncs):
+            self._abandon(unique, errno.EIO)
 
 
 def main(descriptors: Sequence[int]) -> None:

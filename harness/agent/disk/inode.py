@@ -42,6 +42,7 @@ class Inode:
         last_path: the path of the link that was removed last.
         changed_ns, touched_ns, accessed_ns: mtime, ctime and atime. Reads do not change atime.
         unsynced: the steps that a power loss can undo, the oldest first.
+        changes: the last moment of each verb and path with which these steps were made.
         synchronous: the last moment and the pages of each unsynced write with O_SYNC or O_DSYNC.
         is_original: whether it was on the disk before the server started, and is unchanged.
         copy: the result of :meth:`frozen`. Each change must reset it.
@@ -60,6 +61,7 @@ class Inode:
     touched_ns: int = field(default_factory=time.time_ns)
     accessed_ns: int = field(default_factory=time.time_ns)
     unsynced: list[Step] = field(default_factory=list)
+    changes: Mapping[tuple[str, str], int] = field(default_factory=dict)
     synchronous: tuple[tuple[int, range], ...] = ()
     is_original: bool = False
     copy: Inode | None = None

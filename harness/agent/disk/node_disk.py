@@ -6,7 +6,7 @@ import base64
 import errno
 import random
 import time
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
 from dataclasses import replace
 from typing import Any, NamedTuple
 
@@ -15,8 +15,9 @@ from harness.agent.disk.content import Content
 from harness.agent.disk.failure import BadPage, Failure
 from harness.agent.disk.in_memory import BLOCK, Damage, Device, draw_damage
 from harness.agent.disk.inode import RESIZE, Inode
-from harness.agent.disk.losses import Loss
+from harness.agent.disk.losses import Loss, Remains
 from harness.agent.disk.marks import MarkWatch
+from harness.agent.disk.points import has_template, sync_of_file, sync_of_folder
 from harness.agent.disk.recording import Recording
 from harness.agent.disk.set_up import SetUp
 from harness.agent.disk.stalls import PointStalls
@@ -25,6 +26,8 @@ from harness.agent.disk.tree import Change, Snapshot, Tree
 _NAMED = 8
 """The description of a power loss names at most this many files, and as many other changes."""
 _NEWEST = 3
+_KINDS = 16
+"""A power loss lists at most this many kinds of undone operations."""
 _NOUNS = {"create": "creation", "link": "creation", "remove": "removal", "rename": "rename"}
 _DRAWS = 1000
 PAGES = 1 << 28
@@ -72,6 +75,9 @@ class NodeDisk(Device):
         """Path → the bytes that the last power loss has undone, and the moment of the oldest."""
         self._undone: list[str] = []
         """The other changes that it has undone."""
+        self._operations: list[tuple[str, str, str]] = []
+        """The kinds of operations that it has undone."""
+        self._added_syncs: Collection[str] = ()
         self._filled = 0
         """The moment at which the disk had its initial content."""
         self._served = 0
@@ -114,6 +120,25 @@ class NodeDisk(Device):
             file.is_original, file.copy = True, None
         if settled:
             tree.sync_all()
+
+    def add_syncs(self, names: Collection[str]) -> None:
+        """See :class:`harness.core.capabilities.power.AddsSyncs`."""
+        self._added_syncs = names
+
+    def needing_sync(self) -> Inode | None:
+        """The file or folder that gets an added sync after the newest change, if any."""
+        change = self.tree.latest
+        if not (self._added_syncs and change):
+            return None
+        for inode in [entry.folder for entry in reversed(change.entries)] or [change.inode]:
+            paths = states.pattern_of(inode.path), inode.path
+            general, exact = (
+                sync_of_folder(path) if change.entries else sync_of_file(change.verb, path)
+                for path in paths
+            )
+            if any(name == general or has_template(exact, name) for name in self._added_syncs):
+                return inode
+        return None
 
     def record(self, archive: str | None = None) -> None:
         """See :meth:`.crash_states.RecordsFiles.record`. The archive is in Base64."""
@@ -227,16 +252,16 @@ class NodeDisk(Device):
     def lose_power(self, syncing: Collection[Inode] = ()) -> int:
         """Simulates a power loss during the syncs of some files. Returns the lost bytes."""
         tree, loss = self.tree, states.draw_during_sync(self.tree, self._rng, syncing)
-        self._lost, self._undone = (
-            {},
-            [
-                f"the {_NOUNS[change.verb]} of {change.path} {change.detail}".rstrip()
-                for change in loss.undone(tree)
-            ],
-        )
+        undone, self._lost = loss.undone(tree), {}
+        self._undone = [
+            f"the {_NOUNS[change.verb]} of {change.path} {change.detail}".rstrip()
+            for change in undone
+        ]
         sizes = {file: file.content.size for file in tree.dirty}
-        renamed = {inode for change in loss.undone(tree) for inode in change.inodes()}
-        for file, left in loss.inflict(tree).items():
+        renamed = {inode for change in undone for inode in change.inodes()}
+        remains = loss.inflict(tree)
+        self._operations = _kinds_of(undone, remains)
+        for file, left in remains.items():
             if file.names and (writes := [step for step in left.lost if step.size]):
                 self._lost[file.path] = sum(step.size for step in writes), writes[0].moment
             if file.names and (
@@ -276,6 +301,7 @@ class NodeDisk(Device):
             "was_used": self.tree.moment > self._filled,
             "syncs": self.sync_count,
             "rereads": self.rereads,
+            "operations": self._operations,
         }
 
     def wipe(self, keep: Collection[str] = ()) -> int:
@@ -349,6 +375,28 @@ class NodeDisk(Device):
         self._recount("damage to the disk", [file])
 
 
+def _kinds_of(undone: list[Change], remains: Mapping[Inode, Remains]) -> list[tuple[str, str, str]]:
+    """The fields of :class:`harness.core.effects.Undone` for a power loss, the oldest first."""
+    pattern_of, found = states.pattern_of, []
+    for change in undone:
+        folder = pattern_of(change.entries[-1].folder.path)
+        found.append((change.moment, change.verb, pattern_of(change.path), folder))
+    renamed = {inode for change in undone for inode in change.inodes()}
+    for file, left in remains.items():
+        if left.lost and (file.names or file in renamed):
+            oldest = left.lost[0].moment
+            late = (kind for kind, moment in file.changes.items() if moment >= oldest)
+            found += [(oldest, verb, pattern_of(path), "") for verb, path in late]
+    kinds = (
+        (verb, _printable(path), _printable(folder)) for _, verb, path, folder in sorted(found)
+    )
+    return [*dict.fromkeys(kinds)][:_KINDS]
+
+
+def _printable(text: str) -> str:
+    return text.encode(errors="replace").decode()
+
+
 def _without_padding(content: Content) -> bytes:
     blocks = content.used_blocks()
     return content.read(0, blocks[-1] + BLOCK).rstrip(b"\0") if blocks else b""
@@ -360,7 +408,7 @@ def _listed(noun: str, *groups: list[str]) -> str:
     if rest := sum(map(len, groups)) - len(parts):
         parts.append(_count(rest, f"more {noun}"))
     words = " and ".join(filter(None, (", ".join(parts[:-1]), *parts[-1:])))
-    return words.encode(errors="replace").decode()
+    return _printable(words)
 
 
 def _count(number: int, noun: str) -> str:

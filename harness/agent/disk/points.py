@@ -38,3 +38,13 @@ def has_template(operation: str, name: str) -> bool:
 def left_over(operation: str) -> str:
     """Names those operations with a name that a kill has left unsynced."""
     return f"{operation}, before a kill"
+
+
+def sync_of_file(verb: str, file: str) -> str:
+    """Names a sync that is added after one kind of change of a file. Users commit this name."""
+    return f"sync {file} after {verb} {file}"
+
+
+def sync_of_folder(folder: str) -> str:
+    """Names a sync that is added after each change of a folder's entries. Users commit it too."""
+    return f"sync the folder {folder}"

@@ -113,6 +113,7 @@ class Tree:
         moment: grows with each change, and with each page of a write.
         journal: the changes of names that are not durable, the oldest first.
         dirty: the files with unsynced steps.
+        latest: the newest change.
         guard: returns the errno with which a new change fails, or 0.
         observer, watcher: get each new change.
     """
@@ -122,6 +123,7 @@ class Tree:
         self.moment = 0
         self.journal: list[Change] = []
         self.dirty: dict[Inode, None] = {}
+        self.latest: Change | None = None
         self.guard: Callable[[Change], int] | None = None
         self.observer: Callable[[Change], None] | None = None
         self.watcher: Callable[[Change], None] | None = None
@@ -197,7 +199,7 @@ class Tree:
             self.do(Change(change.verb, change.inode, change.path, change.detail, has_failed=True))
             raise OSError(error, change.path)
         self.apply(change)
-        change.moment = self.moment
+        change.moment, self.latest = self.moment, change
         if self.watcher:
             self.watcher(change)
         if self.observer:
@@ -233,6 +235,7 @@ class Tree:
     def _change_content(self, file: Inode, change: Change) -> None:
         content, at, end = file.content, change.at, change.at + len(change.data)
         file.changed_ns, file.is_original = change.wall_ns, False
+        earlier = file.changes if file.unsynced else {}
         self._clear(file, at, at + change.hole)
         if change.verb == "truncate" and change.size is not None and change.size <= content.size:
             content.reserve(range(-(-change.size // BLOCK), sys.maxsize), on=False)
@@ -249,6 +252,7 @@ class Tree:
             at += len(part)
             self._step(file, page, patched(content.blocks.get(page), start, part), len(part), at)
             content.size = max(content.size, at)
+        file.changes = {**earlier, (change.verb, file.path): self.moment}
         if change.is_synchronous:
             file.synchronous += ((self.moment, pages_of(range(change.at, end))),)
 

@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from contextlib import suppress
 from typing import NamedTuple, Protocol, runtime_checkable
 
+from harness.core.effects import Undone
 from harness.core.errors import HarnessError
 
 
@@ -18,6 +19,7 @@ class LostFiles(NamedTuple):
         was_used: whether the server has ever changed its disk.
         syncs: how often it has synced since the cluster first served.
         rereads: how often it has turned to read a file of its own since then.
+        operations: the kinds of operations that were undone, the oldest first.
     """
 
     words: str
@@ -25,6 +27,7 @@ class LostFiles(NamedTuple):
     was_used: bool
     syncs: int = 0
     rereads: int = 0
+    operations: tuple[Undone, ...] = ()
 
 
 class OtherFile(NamedTuple):
@@ -55,6 +58,18 @@ class TracksFiles(Protocol):
 
     async def last_loss(self, node: str) -> LostFiles:
         """What the last power loss of a node has undone."""
+
+
+@runtime_checkable
+class AddsSyncs(Protocol):
+    """A :class:`~harness.core.cluster.DiskControl` that can simulate the fix of a missing sync."""
+
+    async def add_syncs(self, names: Collection[str]) -> None:
+        """From now on, all disks make these syncs before they answer the operation that needs them.
+
+        :mod:`harness.agent.disk.points` gives the names. Faults can hold and interrupt such a sync,
+        but neither delay nor fail it.
+        """
 
 
 @runtime_checkable

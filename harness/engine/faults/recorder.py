@@ -64,7 +64,12 @@ class Recorder:
         if name == "power_off" and (disks := tracker_of(self.cluster)):
             place = len(self._log.spans) - 1
             lost = await disks.last_loss(node)
-            self._log.spans[place] = replace(self._log.spans[place], detail=lost.words)
+            self._log.spans[place] = replace(
+                self._log.spans[place],
+                detail=lost.words,
+                undone=lost.operations,
+                has_synced=bool(lost.syncs),
+            )
             if files := lost.of_first_start:
                 kind = Effect.FIRST_START_LOST
                 self._log.spans.append(EffectSpan(kind, (node,), (), at_ns, detail=files))

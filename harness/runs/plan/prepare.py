@@ -102,7 +102,8 @@ class SystemRun(PreparedRun):
             return self
         target.node_services = spec.services
         new = prepare_on(self.system, spec)
-        return replace(self, plan=new.plan, workload=new.workload, nemeses=new.nemeses)
+        plan = new.plan.with_syncs(old.added_syncs)
+        return replace(self, plan=plan, workload=new.workload, nemeses=new.nemeses)
 
     def rehearsal(self, cluster: Cluster) -> Rehearsal | None:
         if self.system.application is None or self.rehearsed:

@@ -447,6 +447,37 @@ assert (os.statvfs(".").f_bavail, disks.ask("n1", "counts")[0]) == (0, 1)
 disks.ask("n1", "obey")
 assert used_pages() == 3
 """
+ADDED_SYNCS = """
+import threading
+
+def await_disk(method, is_done):
+    while not is_done(disks.ask("n1", method)):
+        time.sleep(0.002)
+
+os.chdir(top)
+os.mkdir("snap")
+os.mkdir("other")
+await_disk("is_watched", bool)
+disks.ask("n1", "add_syncs", names=["sync the folder snap", "sync log-* after write log-*"])
+for number in range(20):
+    Path("snap/new").touch()
+    os.rename("snap/new", f"snap/{number}")
+    Path("log-1").write_text(str(number))
+    disks.ask("n1", "lose_power")
+    assert (len(os.listdir("snap")), Path("log-1").read_text()) == (number + 1, str(number))
+
+# Only these operations wait for a sync, so a crash can still come before it.
+disks.ask("n1", "hold", on=True)
+Path("other/file").write_text("no sync")
+os.truncate("log-1", 0)
+writer = threading.Thread(target=Path("snap/late").touch)
+writer.start()
+await_disk("syncs", lambda syncs: syncs["waiting"] == 1)
+assert writer.is_alive() and disks.ask("n1", "hold_syncs")
+disks.ask("n1", "fail_syncs")
+writer.join()
+assert Path("snap/late").exists()
+"""
 END = """
 print("done", flush=True)
 os._exit(0)
@@ -454,7 +485,9 @@ os._exit(0)
 
 
 @pytest.mark.parametrize(
-    "script", [FAULTS, RECORDING, RANGES, SPACE], ids=["faults", "recording", "ranges", "space"]
+    "script",
+    [FAULTS, RECORDING, RANGES, SPACE, ADDED_SYNCS],
+    ids=["faults", "recording", "ranges", "space", "added syncs"],
 )
 def test_the_mounted_file_system(tmp_path: Path, script: str) -> None:
     ended = subprocess.run(

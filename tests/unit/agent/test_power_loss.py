@@ -7,6 +7,7 @@ from collections import Counter
 
 import pytest
 
+from harness.agent.disk.losses import Loss
 from harness.agent.disk.node_disk import NodeDisk
 from tests.unit.agent.tree_files import content, create
 
@@ -134,3 +135,38 @@ def test_a_long_list_of_undone_changes_has_the_oldest_and_the_newest(monkeypatch
     words = str(disk.last_loss()["words"])
     assert words.startswith("the creation of file0,")
     assert words.endswith("the creation of file19 and 12 more changes")
+
+
+def test_a_power_loss_lists_its_operations_by_the_paths_that_they_had(monkeypatch):
+    tree = (disk := NodeDisk(random.Random(1))).tree
+    log = create(tree, "log", b"old")
+    tree.sync_all()
+    new = create(tree, "new-1", b"new")
+    tree.rename(tree.root, "new-1", tree.root, "state")
+    tree.resize(log, 0)
+    everything = Loss([log, new], 0, 0, 0)
+    monkeypatch.setattr("harness.agent.disk.states.draw_during_sync", lambda *_: everything)
+    disk.lose_power()
+    assert disk.last_loss()["operations"] == [
+        ("create", "new-*", "."),
+        ("write", "new-*", ""),
+        ("rename", "new-*", "."),
+        ("truncate", "log", ""),
+    ]
+
+
+@pytest.mark.parametrize(
+    ("name", "synced"),
+    [
+        ("sync the folder .", [".", None, None]),
+        ("sync the folder other", [None, None, None]),
+        ("sync tmp-?? after write tmp-??", [None, "tmp-xy", None]),
+        ("sync tmp-xy after truncate tmp-xy", [None, None, "tmp-xy"]),
+    ],
+)
+def test_an_added_sync_follows_only_its_operations(name, synced):
+    tree, found = (disk := NodeDisk(random.Random(1))).tree, []
+    disk.add_syncs([name])
+    tree.observer = lambda _: found.append(disk.needing_sync())
+    tree.resize(create(tree, "tmp-xy", b"data"), 0)
+    assert [inode and (inode.path or ".") for inode in found] == synced
