@@ -166,11 +166,11 @@ def _with_findings(record: RunRecord, run: RunSummary) -> RunSummary:
     further, defects = {}, {one.place: one for one in record.ending.defects}
     for found in listed_findings(record.results):
         cause = public(found.cause, redactor_for(run.spec))
-        if found.folder:
+        if not found.folder:
+            run = replace(run, cause=run.cause or cause)
+        elif found.folder in defects or not defects:  # Otherwise it is a part of another finding.
             other = _in_suite(summary_of(load_run(record.folder / found.folder), run.spec, 0))
             further[found.folder] = replace(other, cause=cause, defect=defects.get(found.folder))
-        else:
-            run = replace(run, cause=run.cause or cause)
     run = replace(run, further=further)
     beside = {place: run.showing(one) for place, one in defects.items() if one.is_beside}
     return replace(run, further=further | beside)

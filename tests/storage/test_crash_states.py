@@ -350,7 +350,7 @@ def test_an_ignored_short_write_is_found(search):
     ("defect", "cause"),
     [
         ("no sync", NEVER_SYNCS),
-        ("no sync of the folder", "a missing sync of the data folder after the rename of new"),
+        ("no sync of the folder", "a missing sync of the data folder"),
         ("scratch", "a missing sync of new"),
     ],
 )

@@ -52,6 +52,8 @@ class Diagnosis:
         words: the mistake, and what to do about it.
         repair: for a missing sync, the name of the operations that need it.
         is_of_new_node: whether the server did not serve, but had never acknowledged a write.
+        added_syncs: those that simulate the fix in a live run (:class:`harness.core.plan.Plan`).
+        former_key: the key in version 0.6.0, if that was another one.
     """
 
     title: str
@@ -61,6 +63,13 @@ class Diagnosis:
     repair: str = ""
     is_tested: bool = True
     is_of_new_node: bool = False
+    added_syncs: tuple[str, ...] = ()
+    former_key: str = ""
+
+    @property
+    def label(self) -> str:
+        """Tells the findings of a search apart. Each operation on a folder has its own evidence."""
+        return self.former_key or self.title
 
 
 @dataclass(frozen=True, slots=True)
@@ -93,7 +102,8 @@ def listed_findings(results: Iterable[CheckResult]) -> list[ListedFinding]:
 
 def _diagnosis(stored: dict[str, Any]) -> Diagnosis:
     known = {field.name: stored[field.name] for field in fields(Diagnosis) if field.name in stored}
-    known["faults"] = tuple(stored.get("faults", ()))
+    for name in ("faults", "added_syncs"):
+        known[name] = tuple(stored.get(name, ()))
     return Diagnosis(**known)
 
 

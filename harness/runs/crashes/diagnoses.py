@@ -2,17 +2,21 @@
 
 Users commit the ids that come from the keys, so a key must never change. It has only a kind of
 repair and patterns of paths, which are the same for all seeds. Each key has one title.
+
+One sync saves all entries of a folder, so all missing syncs of a folder have one key.
 """
 
 from __future__ import annotations
 
+import re
 from collections.abc import Sequence
 from dataclasses import replace
 from pathlib import PurePosixPath
 from typing import NamedTuple
 
-from harness.agent.disk.points import left_over, pattern_of
+from harness.agent.disk.points import left_over, pattern_of, sync_of_file, sync_of_folder
 from harness.core.capabilities.crash_states import FileOperation
+from harness.core.effects import Undone
 from harness.core.results.causes import NEVER_SYNCS, RACE
 from harness.core.results.crash_findings import Diagnosis
 from harness.reports.words import joined
@@ -23,6 +27,12 @@ from harness.runs.crashes.timeline import Timeline
 POWER = ("crash", "disk", "power")
 """The faults that can lose unsynced data."""
 KILLS = (*POWER, "kill", "restart")
+WITHOUT_SYNCS = Diagnosis(
+    NEVER_SYNCS,
+    "sync everything",
+    "The system never syncs its writes. Flush and sync them before the answer.",
+    POWER,
+)
 _NOUNS = {"create": "creation", "remove": "removal", "truncate": "truncation"}
 _NOUNS |= {"allocate": "allocation"}
 _DESTRUCTIVE = ("rename", "remove", "truncate", "link")
@@ -52,30 +62,65 @@ class Site(NamedTuple):
         return str(PurePosixPath(path).parent)
 
     @property
-    def synced_pattern(self) -> str:
+    def kind(self) -> Undone:
+        """Its patterns may have a ``?`` for each random letter."""
         change, path = self.change, self.synced_path
-        if path == str(PurePosixPath(change.path).parent):
-            return str(PurePosixPath(change.pattern).parent)
-        return change.pattern if path == change.path else pattern_of(path)
+        file = change.name.partition(" ")[2]
+        if change.verb not in OF_FOLDERS:
+            return Undone(change.verb, file)
+        is_parent = path == str(PurePosixPath(change.path).parent)
+        folder = str(PurePosixPath(file).parent) if is_parent else pattern_of(path)
+        return Undone(change.verb, file, folder)
+
+    @property
+    def synced_pattern(self) -> str:
+        return _general(self.kind.folder or self.kind.file)
 
     def synced_words(self, *, as_pattern: bool = False) -> str:
         path = self.synced_pattern if as_pattern else self.synced_path
         return folder_words(path) if self.change.verb in OF_FOLDERS else file_words(path)
 
 
+def _general(template: str) -> str:
+    return re.sub(r"\?+", "*", template)
+
+
 def noun(change: FileOperation, *, as_pattern: bool = False) -> str:
     """Such as ``the removal of current``."""
-    path = file_words(change.pattern if as_pattern else change.path)
-    word = _NOUNS.get(change.verb, change.verb)
-    return f"the {word} {'to' if change.verb == 'write' else 'of'} {path}"
+    return _noun(change.verb, change.pattern if as_pattern else change.path)
+
+
+def _noun(verb: str, path: str) -> str:
+    return f"the {_NOUNS.get(verb, verb)} {'to' if verb == 'write' else 'of'} {file_words(path)}"
+
+
+def added_sync(kind: Undone) -> str:
+    """The name of the sync that saves these operations in a live run."""
+    return sync_of_folder(kind.folder) if kind.folder else sync_of_file(kind.verb, kind.file)
+
+
+def unsynced(kind: Undone) -> Diagnosis:
+    """A sync after each operation of this kind removes the failure."""
+    file, folder, sync = _general(kind.file), _general(kind.folder), added_sync(kind)
+    target, operation = folder_words(folder) if folder else file_words(file), _noun(kind.verb, file)
+    title = f"a missing sync of {target}"
+    if not folder and kind.verb != "write":
+        title += f" after {operation}"
+    return Diagnosis(
+        title,
+        _general(sync),
+        f"A power loss undid {operation}. Sync {target} right after this "
+        f"{_NOUNS.get(kind.verb, kind.verb)}.",
+        POWER,
+        repair=f"{kind.verb} {kind.file}",
+        added_syncs=(sync,),
+        former_key=f"sync {folder} after {kind.verb} {file}" if folder else "",
+    )
 
 
 def missing_sync(site: Site, crash_position: int) -> Diagnosis:
     """A sync after each operation like that of ``site`` removes the failure."""
     change, target = site.change, site.synced_words()
-    title = f"a missing sync of {site.synced_words(as_pattern=True)}"
-    if change.verb != "write":
-        title += f" after {noun(change, as_pattern=True)}"
     deadline = _deadline(site, crash_position)
     if change.is_mapped:
         words = (
@@ -98,8 +143,7 @@ def missing_sync(site: Site, crash_position: int) -> Diagnosis:
             f"During {site.phase}, {noun(change)} was not synced before {before}{_near_miss(site)}."
             f" Sync {target} right after this {_NOUNS.get(change.verb, change.verb)}."
         )
-    key = f"sync {site.synced_pattern} after {change.verb} {change.pattern}"
-    return Diagnosis(title, key, words, POWER, repair=change.name)
+    return replace(unsynced(site.kind), words=words)
 
 
 def _deadline(site: Site, crash_position: int) -> FileOperation | None:
@@ -142,7 +186,7 @@ def never_syncs(sites: Sequence[Site]) -> Diagnosis:
     """The load had no sync at all, and needs those of ``sites``."""
     syncs = (f"{site.synced_words()} right after {noun(site.change)}" for site in sites)
     words = f"The system never syncs its writes. Flush and sync {joined((*syncs,), 'and')}."
-    return Diagnosis(NEVER_SYNCS, "sync everything", words, POWER)
+    return replace(WITHOUT_SYNCS, words=words)
 
 
 def incomplete_write(site: Site, *, shows_later: bool) -> Diagnosis:

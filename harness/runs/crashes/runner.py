@@ -187,7 +187,7 @@ class Runner:
                 report()
                 continue
             tally, now_s = self.tally(), self.journal.now() / SECOND
-            for cause in sorted({*tally.failed, *tally.findings} - known):
+            for cause in sorted({one.cause.title for one in tally.findings.values()} - known):
                 known.add(cause)
                 self.journal.note(f"Found: {cause}.")
             if tally.states and now_s >= due_s:

@@ -268,8 +268,8 @@ class Search:
             found = await self._examine(last)
             if isinstance(found, str):
                 return found
-            self._causes[seen] = found.title
-            self._examined[found.title].append(case)
+            self._causes[seen] = found.label
+            self._examined[found.label].append(case)
         self.tally.failed[self._causes[seen]] += 1
         if self._repairs == repairs:
             return ""
@@ -278,7 +278,7 @@ class Search:
         again = await self._try(case)
         return await self._investigate(case, again) if is_violation(again) else ""
 
-    async def _join_repaired(self, title: str) -> None:
+    async def _join_repaired(self, label: str) -> None:
         """Gives a new finding the earlier ones whose failures its repair removes too.
 
         A disk error or an earlier crash may only have led the server to the missing sync.
@@ -293,7 +293,7 @@ class Search:
                     break
             else:
                 del findings[other], self._examined[other]
-                failed[title] += failed.pop(other)
+                failed[label] += failed.pop(other)
 
     async def _examine(self, failed: Timeline, *, can_restart: bool = True) -> Diagnosis | str:
         """Finds the cause of a failure, and keeps it if it is new.

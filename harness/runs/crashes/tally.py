@@ -22,7 +22,7 @@ class Tally:
             disk error.
         skipped: the cases that could only repeat a finding.
         undecided: the reasons why cases have no verdict.
-        failed: the number of failed cases by their cause.
+        failed: the number of failed cases by the label of their cause.
         obstacle: why no state could be tried.
         only_kills: whether the search has given up power losses.
         alone: the tried cases in which a node of a cluster started without its peers.
@@ -75,17 +75,17 @@ class Tally:
 
     def is_new(self, diagnosis: Diagnosis, failure: CheckResult | None) -> bool:
         """A more severe failure replaces a finding, so that a failed start cannot hide a loss."""
-        known = self.findings.get(diagnosis.title)
+        known = self.findings.get(diagnosis.label)
         return not known or _rank(diagnosis, failure) < _rank(known.cause, known.failure)
 
     def keep(self, finding: Outline) -> None:
         if self.is_new(finding.cause, finding.failure):
-            self.findings[finding.cause.title] = finding
+            self.findings[finding.cause.label] = finding
 
     def listed(self) -> list[tuple[Outline, int]]:
         """The findings with their numbers of states, the worst first."""
         ordered = sorted(self.findings.values(), key=lambda one: _rank(one.cause, one.failure))
-        listed = [(one, max(1, self.failed[one.cause.title])) for one in ordered]
+        listed = [(one, max(1, self.failed[one.cause.label])) for one in ordered]
         starts = [(one, states) for one, states in listed if is_unfinished(one.cause)]
         if not starts:
             return listed

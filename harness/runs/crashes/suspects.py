@@ -1,0 +1,33 @@
+"""The missing syncs that may explain a failed live run, because its power losses undid them."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from math import inf
+
+from harness.core.effects import Effect
+from harness.core.results.crash_findings import Diagnosis
+from harness.core.run import RunRecord
+from harness.core.verdict import Anomaly
+from harness.runs.crashes.diagnoses import WITHOUT_SYNCS, unsynced
+
+
+def suspected_syncs(record: RunRecord, anomaly: Anomaly) -> list[Diagnosis]:
+    """The diagnoses that a search would give, the most likely first.
+
+    One is true only if the violation is gone in a run with its ``added_syncs``. The nodes of the
+    violation come first, and then the latest power losses. Within a power loss the oldest operation
+    comes first, because a newer one may only have been waiting for its sync.
+    """
+    spans = [span for fault in record.faults for span in fault.spans(Effect.POWER_LOST)]
+    earlier = [span for span in spans if span.start_ns <= (anomaly.at_ns or inf)]
+    earlier.sort(key=lambda span: ({*span.nodes}.isdisjoint(anomaly.nodes), -span.start_ns))
+    tried = record.plan.added_syncs if record.plan else ()
+    suspects: dict[str, Diagnosis] = {}
+    for diagnosis in (unsynced(kind) for span in earlier for kind in span.undone):
+        if diagnosis.added_syncs[0] not in tried:
+            suspects.setdefault(diagnosis.key, diagnosis)
+    if not suspects or any(span.has_synced for span in spans):
+        return [*suspects.values()]
+    syncs = tuple(name for one in suspects.values() for name in one.added_syncs)
+    return [replace(WITHOUT_SYNCS, added_syncs=syncs)]
