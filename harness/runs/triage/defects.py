@@ -112,6 +112,8 @@ def _defect(record: RunRecord, part: Part, diagnosis: Diagnosis | None = None) -
     keys = [key] if diagnosis else [key, f"{part.cause.id}: {_detail(part)}"]
     if part.former_cause or (signs.harm == DIFFERENT and not signs.cause):
         keys.append(replace(signs, cause=part.former_cause or INCONSISTENT).key)
+    if diagnosis and diagnosis.former_key:
+        keys.append(diagnosis.former_key)
     former = {id_of(name, one) for name in (system, spec.target) for one in keys} - {defect.id}
     places = (
         (result.checker, result.anomalies.index(part.anomaly))
