@@ -12,6 +12,7 @@ from pathlib import Path
 
 from harness import reports
 from harness.core.results.defects import leading_violation
+from harness.core.results.likeness import is_repetition
 from harness.core.results.setup import REPLAYS, SEEDS, SHRUNK, SUITE, Repeats
 from harness.core.run import RunRecord
 from harness.core.verdict import ExitCode
@@ -22,7 +23,6 @@ from harness.runs.triage.steps import triage
 from harness.store import load_run
 from harness.store.setup import save
 from harness.suite_results.campaign import RunSummary, Share, Suite
-from harness.suite_results.grouping import Signs
 
 _CONCLUSIVE = (ExitCode.VALID, ExitCode.VIOLATION)
 
@@ -74,9 +74,9 @@ def _symptom(record: RunRecord) -> str:
 
 
 def _share(record: RunRecord, symptoms: Sequence[str]) -> Share:
-    """The share of runs with the same harm, because one bug can cause several findings."""
-    wanted, *harms = (Signs("", "", "", it, "").harm for it in (_symptom(record), *symptoms))
-    return Share(harms.count(wanted), len(harms))
+    """The share of runs with the same family of violations, because one bug has several kinds."""
+    wanted = _symptom(record)
+    return Share(sum(is_repetition(wanted, symptom) for symptom in symptoms), len(symptoms))
 
 
 def _with(repeats: Repeats, way: str, share: Share) -> Repeats:

@@ -12,8 +12,8 @@ from harness.core.plan import VM, Plan
 from harness.core.run import RunRecord
 from harness.core.values import show
 from harness.core.verdict import ExitCode, worst_exit
-from harness.debug.shrink.shrink import first_violation, violations, worst_violation
-from harness.debug.shrink.walk_replays import compared_violations, skipped_steps
+from harness.debug.shrink.shrink import violations, worst_violation
+from harness.debug.shrink.walk_replays import comparison_words, ends_alike, skipped_steps
 from harness.engine import PreparedRun
 from harness.engine.clients.scripts import Divergence, divergence, script_of
 from harness.engine.faults.failovers import has_failover
@@ -53,7 +53,8 @@ class Replay(ABC):
         self._accepted = accepted_for(plan.spec.config)
         self.then = triage(then, self._accepted, STORED)
         # A lesser violation must not end the replay.
-        if not self.is_exact and worst_violation(self.then) != first_violation(self.then):
+        wanted = worst_violation(self.then)
+        if not self.is_exact and wanted and not wanted.is_first(self.then):
             plan = replace(plan, spec=replace(plan.spec, keep_going=True))
         self.plan = plan
 
@@ -65,8 +66,8 @@ class Replay(ABC):
         return replace(self.compare(now), doubt=self.doubt(now))
 
     def has_recurred(self, now: RunRecord) -> bool:
-        """Whether a failed replay has the original's harm. After a pass, any violation counts."""
-        return not worst_violation(self.then) or compared_violations(self.then, now)[0]
+        """Whether a failed replay has the original's violation. After a pass, any one counts."""
+        return not worst_violation(self.then) or ends_alike(self.then, now)
 
     def prepare(self) -> PreparedRun:
         """The run to execute."""
@@ -116,7 +117,8 @@ class _OfSteps(Replay):
         return skipped_steps(self.then, now)
 
     def compare(self, now: RunRecord) -> Replayed:
-        return Replayed(now, *compared_violations(self.then, now), now.ending.command_exit_code)
+        same, why = ends_alike(self.then, now), comparison_words(self.then, now)
+        return Replayed(now, same, why, now.ending.command_exit_code)
 
 
 class _OfCrash(Replay):
@@ -126,9 +128,10 @@ class _OfCrash(Replay):
         return replace(super().prepare(), replays=self.then if self.then.crash else None)
 
     def compare(self, now: RunRecord) -> Replayed:
-        same = now.ending.word == self.then.ending.word
-        why = f"The verdict {_verdicts(self.then, now)}."
-        return Replayed(now, same, (why,), now.ending.command_exit_code)
+        same, why = ends_alike(self.then, now), [f"The verdict {_verdicts(self.then, now)}."]
+        if not same and violations(self.then) and violations(now):
+            why += comparison_words(self.then, now)
+        return Replayed(now, same, tuple(why), now.ending.command_exit_code)
 
 
 class _Simulated(Replay):
@@ -169,7 +172,7 @@ def _same_answers(then: RunRecord, now: RunRecord, plan: Plan) -> Replayed:
     first = divergence(plan, then.history, now.history, original=then.plan)
     if first is None:
         return Replayed(now, True, ("Every call had the same answer as before.",), code)
-    why = compared_violations(then, now)[1] if violations(then) and violations(now) else ()
+    why = comparison_words(then, now) if violations(then) and violations(now) else ()
     return Replayed(now, False, (f"{divergence_words(first)} ({verdicts})", *why), code)
 
 

@@ -69,6 +69,11 @@ def likeness(known: Sighting, new: Sighting) -> Likeness:
     return Likeness.FOLLOWS if _can_follow(known, new) else Likeness.OTHER
 
 
+def is_repetition(known: str, new: str, least: Likeness = Likeness.SAME_FAMILY) -> bool:
+    """Whether a later run has shown a kind of violation again, perhaps under another name."""
+    return likeness(Sighting(known), Sighting(new)) >= least
+
+
 def _differ(one: str, other: str) -> bool:
     return bool(one and other) and one != other
 

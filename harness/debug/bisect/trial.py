@@ -20,8 +20,9 @@ from tempfile import TemporaryDirectory
 from harness.core.errors import HarnessError
 from harness.core.findings import finding
 from harness.core.plan import Plan
+from harness.core.results.likeness import is_repetition
 from harness.core.util.children import Child
-from harness.core.verdict import ExitCode, gravity
+from harness.core.verdict import ExitCode
 from harness.debug.bisect import git
 from harness.debug.shrink.shrink import violations
 from harness.runs.execute import run_once
@@ -66,7 +67,7 @@ def build(command: str, folder: Path) -> None:
 def trial(plan: Plan, kind: str, folder: Path, out: Path) -> Trial:
     """Starts a run in ``folder``, and stores it in ``out``.
 
-    The run has found the violation ``kind`` if one of its findings has the same severity, because
+    The run has found the violation ``kind`` if one of its findings has the same family, because
     the checks may give one bug a different name in each run.
 
     Raises:
@@ -92,7 +93,7 @@ def trial(plan: Plan, kind: str, folder: Path, out: Path) -> Trial:
     ending = record.ending
     if code != ending.exit_code:
         return Trial(None, f"The run ended with exit code {code}: {last_line}", record.folder)
-    if any(gravity(it.kind) == gravity(kind) for it, _ in violations(record)):
+    if any(is_repetition(kind, found.kind) for found, _ in violations(record)):
         return Trial(True, ending.sentence, record.folder)
     if ending.exit_code is ExitCode.VIOLATION:
         return Trial(None, f"Not {finding(kind)}, but: {ending.sentence}", record.folder)

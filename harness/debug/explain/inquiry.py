@@ -161,9 +161,7 @@ class Inquiry:
 
 def first_anomaly(record: RunRecord, signature: Signature) -> Anomaly:
     """The earliest violation of a run that has this signature."""
-    results = (it for it in record.results if it.checker == signature.checker)
-    found = (it for result in results for it in result.anomalies if it.kind == signature.kind)
-    return min(found, key=lambda it: inf if it.at_ns is None else it.at_ns)
+    return min(signature.anomalies(record), key=lambda it: inf if it.at_ns is None else it.at_ns)
 
 
 def store(record: RunRecord, explanation: Explanation) -> Path:

@@ -13,12 +13,13 @@ from harness.checker.causes.calls import suspects
 from harness.checker.causes.holds import suspected_points
 from harness.core.errors import DiskFull, EnvironmentFailure, UsageError
 from harness.core.operations import Operation
-from harness.core.plan import Plan
+from harness.core.plan import VM, Plan
 from harness.core.results.defects import leading_violation
+from harness.core.results.likeness import Likeness, is_repetition
 from harness.core.run import RunRecord
 from harness.core.util.signals import noting_ctrl_c
 from harness.core.values import freeze
-from harness.core.verdict import ExitCode, Verdict, gravity
+from harness.core.verdict import Anomaly, ExitCode, Verdict, gravity
 from harness.debug.shrink.shrinking import Failure, shrink
 from harness.debug.shrink.walk_failures import with_walk
 from harness.debug.shrink.walk_shrinking import shrink_walk
@@ -38,27 +39,50 @@ If no run with these seeds has the violation, the search assumes that the plan d
 
 @dataclass(frozen=True, slots=True)
 class Signature:
-    """Identifies a violation by its check and the kind of its finding.
-
-    A smaller plan must still cause this violation.
-    """
+    """The violation that a smaller plan must still cause: its check and the kind of its finding."""
 
     checker: str
     kind: str
+
+    def is_repeated_by(self, other: Signature, record: RunRecord) -> bool:
+        """Whether a violation of a run counts as this one.
+
+        On real nodes, chance decides which check sees a defect, and which name it gives to it.
+        """
+        if record.plan and (record.plan.simulated or record.plan.runtime == VM):
+            return self.checker == other.checker and is_repetition(
+                self.kind, other.kind, Likeness.SAME_KIND
+            )
+        return is_repetition(self.kind, other.kind)
+
+    def anomalies(self, record: RunRecord) -> list[Anomaly]:
+        """The violations of a run that count as this one. Those with its check and kind lead."""
+        found = [
+            (Signature(result.checker, anomaly.kind), anomaly)
+            for result in record.results
+            if result.verdict is Verdict.INVALID
+            for anomaly in result.anomalies
+        ]
+        found.sort(key=lambda pair: pair[0] != self)
+        return [anomaly for other, anomaly in found if self.is_repeated_by(other, record)]
 
     def found_ns(self, record: RunRecord) -> int | None:
         """When a run first showed the violation, in nanoseconds since the load began.
 
         Returns None if the run did not show it.
         """
-        times = [at_ns for signature, at_ns in violations(record) if signature == self]
+        times = [at_ns for other, at_ns in violations(record) if self.is_repeated_by(other, record)]
         return min(times, default=None)
+
+    def is_first(self, record: RunRecord) -> bool:
+        """Whether a run that stops at its first violation would have shown this one."""
+        first = first_violation(record)
+        return first is not None and self.is_repeated_by(first, record)
 
     def failure(self, plan: Plan, record: RunRecord) -> Failure:
         """The failure of a run, with the example that its report shows for the violation."""
         found = Failure(plan, self.found_ns(record) or 0, script_of(plan, record.history))
-        results = (it for it in record.results if it.checker == self.checker)
-        shown = next((it for one in results for it in one.anomalies if it.kind == self.kind), None)
+        shown = next(iter(self.anomalies(record)), None)
         if shown is None:
             return found
         load = (it for it in record.history.operations if not it.final)
@@ -205,15 +229,15 @@ def worst_violation(record: RunRecord, check: str | None = None) -> Signature | 
 
 def first_violation(record: RunRecord, check: str | None = None) -> Signature | None:
     """The earliest violation of a run, or of one check. None if there is none."""
-    found = (it for it, _ in violations(record) if check in (None, it.checker))
-    return min(found, key=lambda signature: signature.found_ns(record) or 0, default=None)
+    found = [pair for pair in violations(record) if check in (None, pair[0].checker)]
+    return min(found, key=lambda pair: pair[1])[0] if found else None
 
 
 def first_failure(record: RunRecord, signature: Signature) -> Failure:
     """Converts a recorded run to the failure with which the search begins."""
     plan = plan_of(record)
     # Another violation must not end a trial before this one.
-    has_others = len(record.ending.defects) > 1 or signature != first_violation(record)
+    has_others = len(record.ending.defects) > 1 or not signature.is_first(record)
     plan = replace(plan, spec=replace(plan.spec, keep_going=plan.spec.keep_going and has_others))
     worst = leading_violation(record.ending.own, record.results)
     steps = tuple(freeze(hit.step) for hit, _ in suspects(record, worst[1])) if worst else ()
@@ -225,7 +249,11 @@ def keep_finding(attempts: Trials, record: RunRecord) -> None:
     """Keeps a search from ending at an accepted finding with the same kind of violation."""
     own = record.ending.own
     others = {one.cause_id for one in record.ending.defects if one.accepted}
-    if not own or own.accepted or own.symptom != attempts.signature.kind or not others:
+    if (
+        not (own and others)
+        or own.accepted
+        or not is_repetition(own.symptom, attempts.signature.kind)
+    ):
         return
 
     def counts(trial: RunRecord) -> bool:
