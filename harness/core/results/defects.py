@@ -94,6 +94,8 @@ class Defect:
         other_ids: those that it has beside other findings, or had in version 0.5.0. Entries with
             them cover it too.
         detail: the rule or the symptom that tells it from another finding with the same cause.
+        missing_syncs: those that simulate the fix of a tested finding. For a guess, those that may
+            have kept its server from starting.
     """
 
     id: str
@@ -112,6 +114,7 @@ class Defect:
     violation: tuple[str, int] | None = None
     other_ids: tuple[str, ...] = ()
     detail: str = ""
+    missing_syncs: tuple[str, ...] = ()
 
     @property
     def cause_id(self) -> str:
@@ -126,11 +129,15 @@ class Defect:
 
 @dataclass(frozen=True, slots=True)
 class Absent:
-    """An accepted finding that did not show. ``is_sought`` if some runs could have shown it."""
+    """An accepted finding that did not show. ``is_sought`` if some runs could have shown it.
+
+    ``is_gone`` if these were so many that its absence is unlikely by chance.
+    """
 
     id: str
     title: str
     is_sought: bool = True
+    is_gone: bool = False
 
 
 def id_of(system: str, key: str) -> str:
