@@ -49,9 +49,11 @@ def absent_words(absent: Absent, runs: str) -> str:
     """Says that an accepted finding did not show in some ``runs``."""
     name = shorten(f"{absent.id} ({absent.title})" if absent.title else absent.id)
     if not absent.is_sought:
-        return f"The accepted finding {name} was not tested: no conclusive run had its faults."
-    advice = f"If it is fixed, delete it from {FILE}."
-    return f"The accepted finding {name} did not show in {runs}. {advice}"
+        return f"The accepted finding {name} was not tested: no conclusive run could show it."
+    words = f"The accepted finding {name} did not show in {runs}."
+    if not absent.is_gone:
+        return words
+    return f"{words} This is unlikely by chance. If it is fixed, delete it from {FILE}."
 
 
 def obstacle(ending: Ending) -> str:

@@ -14,7 +14,7 @@ from harness.reports.screen import wrapped
 from harness.reports.words import path_words, shorten
 from harness.store.accepted import accepted_for, add_entries
 from harness.store.shown_findings import Shown, shown_findings
-from harness.suite_results.accepted import ANY, FILE, Entry, entries_for, is_specific
+from harness.suite_results.accepted import ANY, FILE, Entry, entries_for, is_specific, with_rate
 
 
 @click.command("accept")
@@ -61,7 +61,8 @@ def accept_command(
     faults = _checked(faults, shown)
     missing = [run for run in runs if faults or not accepted.judge(run).accepted]
     made = entries_for(system, defect, missing, reason, faults)
-    if new := [entry for entry in made if entry not in accepted.entries]:
+    rated = (with_rate(entry, shown.found, shown.tried) for entry in made)
+    if new := [entry for entry in rated if entry not in accepted.entries]:
         add_entries(new)
         _show(new)
     else:
@@ -107,6 +108,11 @@ def _show(entries: list[Entry]) -> None:
     for entry in entries:
         say("", *(f"  {line}" for line in entry.text().splitlines()))
     words = "Commit this file. Runs and suites in this folder now show the finding as accepted."
+    if any(entry.added_syncs for entry in entries):
+        words += (
+            " In runs with power losses, the disks now simulate the fix under added-syncs, so that "
+            "these runs can find other defects. Searches of crash states still show this one."
+        )
     if any(entry.avoid for entry in entries):
         words += (
             " The faults under avoid could show it again. So a suite that chooses its runs now "

@@ -584,7 +584,7 @@ class Plan:
         counts_copies: whether the nodes get the harness's disks, which look for marked values.
         lasting: the delays that are in force beneath the faults of ``schedule``.
         added_syncs: the disks make these syncs, to simulate the fix of known defects. A search of
-            all crash states runs without them, but tries them first on each failure.
+            all crash states runs without them, but tries them on each failure.
     """
 
     spec: RunSpec

@@ -8,7 +8,7 @@ from __future__ import annotations
 import asyncio
 import secrets
 import threading
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Collection, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from dataclasses import replace
@@ -56,7 +56,8 @@ from harness.runs.judge.run_checks import run_checks
 from harness.runs.judge.verdict import ending, with_doubt
 from harness.runs.permission import confirm_run
 from harness.runs.plan import plugins
-from harness.runs.plan.prepare import without_marks
+from harness.runs.plan.all_faults import loses_unsynced
+from harness.runs.plan.prepare import SystemRun, without_marks
 from harness.runs.setup.recorder import SetupRecorder
 from harness.runs.triage.steps import SCRIPTS, SERIES, SINGLE, triage
 from harness.store.digest import digest
@@ -202,10 +203,19 @@ def run_blocking(run: PreparedRun, out: Path, *, plays_scripts: bool = True) -> 
 
 
 def going_on(run: Prepared, accepted: Accepted) -> Prepared:
-    """A run that does not stop at a violation, if that may be an accepted finding."""
+    """A run that gets past accepted findings. It simulates their fixes, or continues after them."""
     if not accepted.concerns(run.plan.spec):
         return run
+    run = with_known_syncs(run, accepted.added_syncs(run.plan.spec))
     return replace(run, plan=replace(run.plan, spec=replace(run.plan.spec, keep_going=True)))
+
+
+def with_known_syncs(run: Prepared, names: Collection[str]) -> Prepared:
+    """Adds missing syncs to a new run that can lose unsynced data. A replay keeps its plan."""
+    plan, is_new = run.plan, isinstance(run, SystemRun) and not run.is_stored
+    if not (names and is_new) or plan.simulated or not any(map(loses_unsynced, plan.spec.nemeses)):
+        return run
+    return replace(run, plan=plan.with_syncs(names))
 
 
 def completed(record: RunRecord) -> RunRecord:

@@ -13,6 +13,7 @@ from harness.reports.exports.suites import label
 from harness.series.choice.explorer import Choice, Explorer
 from harness.series.driver import Budget
 from harness.series.suite_log import SuiteLog
+from harness.suite_results.accepted import fix_of
 from harness.suite_results.campaign import RunSummary
 from harness.suite_results.turns import Turn
 
@@ -80,7 +81,8 @@ class Exploration:
             self._log.say(f"{name} does not fit this system, and is left out.", run)
             return False
         is_new = self._log.add(run, choice.combination)
-        if is_new and not mode_of(run.spec).restores_disks:
+        is_fixed = bool(run.defect and fix_of(run.defect))  # A repeat could not show it.
+        if is_new and not (is_fixed or mode_of(run.spec).restores_disks):
             self._repeats += [choice] * REPEATS
         return is_new
 

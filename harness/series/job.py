@@ -49,7 +49,7 @@ from harness.engine.liveness.overload import was_overloaded
 from harness.privacy.public import public, redactor_for
 from harness.reports import json_line
 from harness.runs.deadline import Deadline
-from harness.runs.execute import going_on, run_once, run_quietly
+from harness.runs.execute import going_on, run_once, run_quietly, with_known_syncs
 from harness.runs.plan.prepare import prepare
 from harness.runs.plan.workload import workload_kind
 from harness.runs.triage.steps import SERIES, triage
@@ -192,6 +192,7 @@ class Job:
         parent: see :class:`Deadline`.
         visits: those of earlier runs to fault points, by :func:`scope_of`. The caller updates them.
         accepted: the user's accepted findings. Other machines do not have the file.
+        syncs: the missing syncs that earlier runs have found, by system. The caller updates them.
     """
 
     folder: Path
@@ -200,6 +201,7 @@ class Job:
     parent: Connection | None = field(default=None, kw_only=True)
     visits: Mapping[object, Mapping[str, int]] = field(default_factory=dict, kw_only=True)
     accepted: Accepted = field(default=NOTHING, kw_only=True)
+    syncs: Mapping[str, frozenset[str]] = field(default_factory=dict, kw_only=True)
 
     def __call__(self, spec: RunSpec) -> RunSummary:
         """Makes the run and returns its summary. If it cannot be prepared, this has the error."""
@@ -214,6 +216,7 @@ class Job:
         deadline = Deadline(self.until, self.parent)
         try:
             run = going_on(prepare(replace(spec, yes=self.yes)), self.accepted)
+            run = with_known_syncs(run, self.syncs.get(spec.target, ()))
             # A simulated run only computes, so other processes do not count.
             clock = time.process_time if run.simulated else time.perf_counter
             began = clock()

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from pathlib import Path
@@ -14,6 +14,7 @@ from harness import reports
 from harness.core.checklist import OF_SERVERS
 from harness.core.errors import DiskFull
 from harness.core.plan import RunSpec
+from harness.core.results.defects import Defect
 from harness.core.results.extras import FULL_DISK
 from harness.core.verdict import ExitCode, worst_exit
 from harness.core.walks import load_s
@@ -26,8 +27,8 @@ from harness.series.job import scope_of
 from harness.store import load_run
 from harness.store.full_disk import reporting_full_disk
 from harness.store.results import Results, unpack
-from harness.suite_results.accepted import NOTHING, Accepted
-from harness.suite_results.campaign import Combination, RunSummary
+from harness.suite_results.accepted import NOTHING, Accepted, fix_of
+from harness.suite_results.campaign import AcceptedFinding, Combination, Failure, RunSummary
 from harness.suite_results.grouping import Signs, each_id_once, group
 
 
@@ -57,6 +58,7 @@ class SuiteLog:
         shrunk: how many failures of each kind were shrunk.
         accepted: the user's accepted findings.
         code: VALID, or the exit code of a run that has ruled out further runs.
+        syncs: the missing syncs that were found, by system. Later runs simulate their fixes.
     """
 
     results: Results
@@ -70,6 +72,7 @@ class SuiteLog:
     shrunk: Counter[str] = field(default_factory=Counter)
     code: ExitCode = ExitCode.VALID
     visits: dict[object, Counter[str]] = field(default_factory=dict)
+    syncs: dict[str, frozenset[str]] = field(default_factory=dict)
     _full_disk: str = ""
     _waiting: list[tuple[RunSummary, int]] = field(default_factory=list)
     """The runs whose folders did not fit on the disk, each with the number of its combination."""
@@ -87,6 +90,10 @@ class SuiteLog:
         for number, made in self.made.items():
             self._count(made.spec, self.results.visits(number))
             self._words.update(made.words)
+        suite = self.results.suite(self.number)
+        earlier: list[Failure | AcceptedFinding] = [*suite.failures, *suite.accepted]
+        for found in earlier:
+            self._learn_syncs(found.first.spec, [found.defect])
         self._read_failures()
 
     @property
@@ -111,6 +118,14 @@ class SuiteLog:
         total = Counter(self.visits.get(scope_of(spec)))  # A thread may be sending the old one.
         total.update(visits)
         self.visits[scope_of(spec)] = total
+
+    def _learn_syncs(self, spec: RunSpec, defects: Iterable[Defect | None]) -> None:
+        known = self.syncs.get(spec.target, frozenset())
+        found = {name for defect in defects if defect for name in fix_of(defect)}
+        if new := sorted(found - known - self.accepted.added_syncs(spec)):
+            self.syncs[spec.target] = known.union(new)
+            words = f"Later runs with power losses simulate this fix: {'; '.join(new)}."
+            self.progress.line(public(words, redactor_for(spec)))
 
     def duration_s(self, spec: RunSpec) -> float:
         """How much of the budget a run on real nodes needs, with its set-up and its checks."""
@@ -154,6 +169,7 @@ class SuiteLog:
                     self.progress.log(public(words, redactor_for(run.spec)))
         elif run.wall_s > (loaded_s := load_s(run.spec.time_limit_s, run.tally)) and not run.judged:
             self._extra_s.append(run.wall_s - loaded_s)
+        self._learn_syncs(run.spec, [*(one.defect for one in findings), *whole.accepted])
         if self.dead_ends.add(whole):
             self.code = worst_exit([self.code, run.exit_code])
             self.say(f"{label(combination)} gets no more runs. {run.sentence}", run)

@@ -96,7 +96,7 @@ def _entry(table: Mapping[str, Any], where: str) -> Entry:
     for key, value in table.items():
         if key not in _KEYS:
             raise UsageError(f"{where}: {unknown('key', key[:40], _KEYS)}")
-        if _KEYS[key] in (*SCOPE, "found_with", "avoid"):
+        if _KEYS[key] in (*SCOPE, "found_with", "added_syncs", "avoid", "suspects"):
             values[_KEYS[key]] = _items(key, value, where)
         elif isinstance(value, str):
             values[key] = value.strip().lower() if key in ("id", "guess") else value
@@ -111,7 +111,14 @@ def _entry(table: Mapping[str, Any], where: str) -> Entry:
     harms = [harm.value for harm in Harm]
     if values.get("harm", harms[0]) not in harms:
         raise UsageError(f"{where}: {unknown('harm', values['harm'][:40], harms)}")
+    if "rate" in values and not _is_rate(values["rate"]):
+        raise UsageError(f'{where}: rate must be a share of runs, such as "2/5".')
     return Entry(**values)
+
+
+def _is_rate(text: str) -> bool:
+    numbers = re.fullmatch(r"([0-9]{1,6})/([0-9]{1,6})", text)
+    return bool(numbers and 0 < int(numbers[1]) <= int(numbers[2]))
 
 
 def _items(key: str, value: object, where: str) -> tuple[Any, ...]:

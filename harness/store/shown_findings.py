@@ -9,13 +9,14 @@ from operator import itemgetter
 from pathlib import Path
 
 from harness.core.errors import UsageError
-from harness.core.plan import Plan
+from harness.core.plan import Plan, RunSpec
 from harness.core.results.defects import Defect
 from harness.store.codec import parse
 from harness.store.layout import PLAN
 from harness.store.load import is_run_folder, list_runs, load_judgement
 from harness.store.results import Results
 from harness.suite_results.accepted import system_of
+from harness.suite_results.campaign import Failure, Suite
 
 NEWEST = 500
 """The number of stored runs that are read."""
@@ -24,11 +25,17 @@ STAMP = len("20270101T120000")
 
 @dataclass(frozen=True, slots=True)
 class Shown:
-    """A finding of a suite or of a run. ``runs`` has it as each run has named it."""
+    """A finding of a suite or of a run. ``runs`` has it as each run has named it.
+
+    ``tried`` has the options of each conclusive run of the suite, and ``found`` those of the runs
+    that certainly had the finding. Both are empty for a single run, which tells no rate.
+    """
 
     system: str
     finding: Defect
     runs: tuple[Defect, ...]
+    found: tuple[RunSpec, ...] = ()
+    tried: tuple[RunSpec, ...] = ()
 
 
 def shown_findings(out: Path) -> list[Shown]:
@@ -41,10 +48,7 @@ def shown_findings(out: Path) -> list[Shown]:
         if number := results.last():
             suite = results.suite(number)
             began = re.sub(r"\W", "", suite.began)[:STAMP]
-            for failure in suite.failures:
-                if failure.defect:
-                    system = system_of(failure.first.spec)
-                    found.append((began, Shown(system, failure.defect, failure.shown)))
+            found += [(began, _in_suite(suite, one)) for one in suite.failures if one.defect]
     for folder in [out] if is_run_folder(out) else (run.folder for run in list_runs(out, NEWEST)):
         with suppress(UsageError, OSError):  # A damaged run must not hide the others.
             if (judgement := load_judgement(folder)) and judgement.ending.defects:
@@ -55,3 +59,12 @@ def shown_findings(out: Path) -> list[Shown]:
                     found.append((folder.name[:STAMP], Shown(system, one, (one,))))
     # The folders of a suite's runs have its time, and the suite stays before them.
     return [shown for _, shown in sorted(found, key=itemgetter(0), reverse=True)]
+
+
+def _in_suite(suite: Suite, failure: Failure) -> Shown:
+    assert failure.defect
+    tried = tuple(made.spec for made in suite.combinations for _ in range(made.conclusive))
+    seen = [suite.combinations[place] for place in failure.seen]
+    without = sum(made.conclusive for made in seen) - failure.share.found
+    found = tuple(made.spec for made in seen for _ in range(max(1, made.conclusive - without)))
+    return Shown(system_of(failure.first.spec), failure.defect, failure.shown, found, tried)

@@ -4,12 +4,18 @@ The id of a tested cause stands for one repair, so the id is enough. The id of a
 same for several defects. So its entry must state a scope, and covers nothing outside it.
 
 A finding can have several entries, of which one must fit. All races have the same id. Each exit
-message of a server, and each rule of an application, is a symptom of its own. Three keys do not
+message of a server, and each rule of an application, is a symptom of its own. These keys do not
 limit an entry:
 
 - ``guess``: The entry is for runs with this other id. A suite has counted them as the same finding.
-- ``avoid``: A suite that chooses its runs leaves these faults out, because they would show the
-  defect again as a guess. Its searches of crash states still try them.
+- ``added-syncs``: In runs with power losses, the disks simulate this fix, so that the defect does
+  not show again as a guess. Searches of crash states still show it.
+- ``avoid``: If no fix can be simulated, a suite that chooses its runs leaves these faults out
+  instead. Its searches of crash states still try them.
+- ``suspects``: A server did not start after a power loss had undone what these syncs would save.
+  The entry also covers the finding of a search that tests one of them, if the server exits with
+  the same message. The entry's own scope would cover that failure in any other run.
+- ``rate``: In how many of the runs that could show the finding it has shown, such as ``2/5``.
 - ``found-with``: A single run reports the finding as absent only if it has one of these values of
   ``--nemesis``.
 """
@@ -19,11 +25,13 @@ from __future__ import annotations
 import json
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, fields, replace
+from math import comb
 
+from harness.core.modes import mode_of
 from harness.core.nemeses.names import fault_name
 from harness.core.plan import RunSpec
 from harness.core.results.causes import RACE
-from harness.core.results.defects import Absent, Defect, Harm, Sighting
+from harness.core.results.defects import Absent, Defect, Harm, Sighting, id_of
 from harness.suite_results.grouping import OF_APPLICATIONS, stands_for
 
 FILE = "harness-accepted.toml"
@@ -31,18 +39,19 @@ ANY = "any"
 """Among the faults of a scope, it says that the finding needs no fault."""
 SCOPE = ("symptoms", "rules", "faults", "nemeses", "workloads", "nodes", "isolation")
 """The fields of an entry that limit it. An empty one sets no limit."""
+UNLIKELY = 0.05
+"""An absence with at most this chance suggests that a finding is fixed."""
+_LOSE_UNSYNCED = frozenset({"crash", "disk", "power"})
 
 
 @dataclass(frozen=True, slots=True)
 class Entry:
     """A table ``[[finding]]`` of the file (docs/ci.md). Several entries can have the same id.
 
+    The module explains the keys that do not limit it.
+
     Attributes:
         harm: the worst harm that is accepted, as :class:`~.results.defects.Harm` names it.
-        guess: the entry covers the runs with this id, which a suite has counted as the finding.
-        found_with: the values of ``--nemesis`` that have shown it. They do not limit the entry.
-        avoid: the faults that would show it again without a test of its cause. A suite that chooses
-            its runs leaves them out.
     """
 
     id: str
@@ -52,7 +61,10 @@ class Entry:
     harm: str = ""
     guess: str = ""
     found_with: tuple[str, ...] = ()
+    rate: str = field(default="", kw_only=True, compare=False)
+    added_syncs: tuple[str, ...] = field(default=(), kw_only=True)
     avoid: tuple[str, ...] = ()
+    suspects: tuple[str, ...] = field(default=(), kw_only=True)
     symptoms: tuple[str, ...] = ()
     rules: tuple[str, ...] = field(default=(), kw_only=True)
     faults: tuple[str, ...] = ()
@@ -63,7 +75,7 @@ class Entry:
 
     def misses(self, defect: Defect, seen: Sighting) -> str:
         """Why the entry does not cover a sighting of its finding, as a clause. Empty if it does."""
-        if self.harm and defect.harm.rank < Harm(self.harm).rank:
+        if self._is_exceeded_by(defect):
             return f"it was accepted for “{self.harm}”, and now shows “{defect.harm.value}”"
         if not (is_specific(defect, seen) or (self.symptoms and (self.faults or self.nemeses))):
             return "its entry states no scope, which only a tested repair can replace"
@@ -84,18 +96,41 @@ class Entry:
                 return f"its scope lacks --{option} {value}".rstrip()
         return ""
 
+    def _is_exceeded_by(self, defect: Defect) -> bool:
+        return bool(self.harm) and defect.harm.rank < Harm(self.harm).rank
+
+    def has_suspected(self, defect: Defect) -> bool:
+        """Whether a tested finding is the missing sync behind the exit that this entry accepts."""
+        if not (defect.is_tested and defect.sightings) or self._is_exceeded_by(defect):
+            return False
+        ids = {id_of(self.system, name) for name in self.suspects}
+        symptoms = {seen.symptom for seen in defect.sightings}
+        return defect.id in ids and symptoms <= {*self.symptoms}
+
     def is_about(self, spec: RunSpec) -> bool:
         """Whether it may be about the system of a run. A user's own entry may not name one."""
         return self.system in ("", spec.target, system_of(spec))
 
     def can_show_in(self, spec: RunSpec) -> bool:
         """Whether a run has the options that have shown the finding, as far as they are known."""
+        if self.added_syncs:
+            return self.is_about(spec) and mode_of(spec).tries_many_states
         nemeses = [*map(_in_order, self.found_with or self.nemeses)]
         return (
             self.is_about(spec)
             and (not nemeses or nemesis_of(spec) in nemeses)
             and (not self.workloads or spec.workload_name in self.workloads)
         )
+
+    def chance_to_miss(self, runs: int) -> float:
+        """The chance that this many runs lack a finding whose rate has not changed.
+
+        This is Fisher's exact test. It allows for the few runs from which the rate is known.
+        """
+        if not self.rate:
+            return 1.0
+        found, tried = map(int, self.rate.split("/"))
+        return comb(tried, found) / comb(tried + runs, found)
 
     def text(self) -> str:
         """The entry as TOML."""
@@ -118,11 +153,18 @@ class Accepted:
         """Whether an entry may be about the system of a run."""
         return bool(self.of_system(spec))
 
+    def added_syncs(self, spec: RunSpec) -> set[str]:
+        """The syncs that simulate the fixes of the accepted findings of a run's system."""
+        return {name for entry in self.of_system(spec) for name in entry.added_syncs}
+
     def judge(self, defect: Defect) -> Defect:
         """The finding with the user's reason, or else with what its scope lacks."""
         defect = replace(defect, accepted="", outside="")
         ids = {defect.id, *defect.other_ids}
         entries = [entry for entry in self.entries if ids & {entry.id, entry.guess}]
+        for entry in () if entries else self.entries:
+            if entry.has_suspected(defect):
+                return replace(defect, id=entry.id, accepted=entry.reason)
         covering = []
         for seen in defect.sightings if entries else ():
             misses = [entry.misses(defect, seen) for entry in entries]
@@ -137,16 +179,31 @@ class Accepted:
         return replace(defect, id=first.id, title=title, accepted=first.reason)
 
     def absent(self, shown: Iterable[Defect], tested: Sequence[RunSpec]) -> list[Absent]:
-        """The accepted findings that runs with these options have not shown."""
+        """The accepted findings that some conclusive runs have not shown."""
         ids = {defect.id for defect in shown}
         present = {entry.id for entry in self.entries if ids & {entry.id, entry.guess}}
-        sought = {entry.id for entry in self.entries if any(map(entry.can_show_in, tested))}
+        sought, gone = set[str](), set[str]()
+        for entry in self.entries:
+            if runs := sum(self._can_show(entry, spec) for spec in tested):
+                sought.add(entry.id)
+                if entry.chance_to_miss(runs) <= UNLIKELY:
+                    gone.add(entry.id)
         titles = {
             entry.id: entry.title for entry in self.entries if any(map(entry.is_about, tested))
         }
         return [
-            Absent(name, titles[name], name in sought) for name in titles if name not in present
+            Absent(name, titles[name], name in sought, name in gone)
+            for name in titles
+            if name not in present
         ]
+
+    def _can_show(self, entry: Entry, spec: RunSpec) -> bool:
+        """The simulated fix of one entry may also remove the failure of another one."""
+        if not entry.can_show_in(spec):
+            return False
+        if _LOSE_UNSYNCED.isdisjoint((*entry.faults, *entry.avoid)):
+            return True
+        return mode_of(spec).tries_many_states or not self.added_syncs(spec)
 
 
 NOTHING = Accepted()
@@ -160,6 +217,14 @@ def system_of(spec: RunSpec) -> str:
 def is_specific(defect: Defect, seen: Sighting) -> bool:
     """Whether the id of a finding stands for one repair. All races have the same id."""
     return defect.is_tested and seen.cause != RACE
+
+
+def fix_of(defect: Defect) -> tuple[str, ...]:
+    """The syncs that other runs add, so that they do not show a finding again.
+
+    If only a new node has suffered, a worse harm must still show.
+    """
+    return defect.missing_syncs if defect.is_tested and defect.harm is not Harm.NEW_NODE else ()
 
 
 def nemesis_of(spec: RunSpec) -> str:
@@ -182,17 +247,27 @@ def entries_for(
     for defect in sorted(shown, key=lambda defect: (not defect.is_tested, defect.id != finding.id)):
         guess = "" if defect.id == finding.id else defect.id
         harm = min(finding.harm, defect.harm, key=lambda harm: harm.rank)
-        avoid = defect.faults if defect.is_tested and harm is not Harm.NEW_NODE else ()
-        blank = Entry(finding.id, system, finding.title, reason, harm.value, guess, avoid=avoid)
+        blank = Entry(finding.id, system, finding.title, reason, harm.value, guess)
+        if defect.is_tested and harm is not Harm.NEW_NODE:
+            syncs = fix_of(defect)
+            blank = replace(blank, added_syncs=syncs, avoid=() if syncs else defect.faults)
         for seen in defect.sightings:
             entry = replace(blank, found_with=(seen.nemesis,))
             entry = entry if is_specific(defect, seen) else _with_scope(entry, seen, faults)
+            if not finding.is_tested and ": " in seen.symptom:  # Many defects share a bare kind.
+                entry = replace(entry, suspects=defect.missing_syncs)
             key = replace(entry, **dict.fromkeys(_MERGED, ()))  # type: ignore[arg-type]
             merged[key] = _union(merged.get(key, entry), entry)
     return [*merged.values()]
 
 
-_MERGED = ("found_with", "symptoms", "rules", "faults", "workloads", "nodes")
+def with_rate(entry: Entry, found: Sequence[RunSpec], tried: Sequence[RunSpec]) -> Entry:
+    """An entry with its rate in the conclusive runs of a suite, of which some have ``found`` it."""
+    hits, runs = (sum(map(entry.can_show_in, specs)) for specs in (found, tried))
+    return replace(entry, rate=f"{hits}/{runs}") if 0 < hits <= runs else entry
+
+
+_MERGED = ("found_with", "suspects", "symptoms", "rules", "faults", "workloads", "nodes")
 """Entries that differ only in these fields become one."""
 
 

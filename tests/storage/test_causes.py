@@ -6,14 +6,15 @@ from pathlib import Path
 import pytest
 
 from harness.core.results.defects import Harm, id_of
-from harness.core.verdict import ExitCode
+from harness.core.verdict import ExitCode, gravest
 from harness.runs.crashes import cases, runner
 from harness.runs.crashes.search import Search
+from harness.runs.crashes.suspects import suspected_syncs
 from harness.runs.crashes.timeline import READ, START, WRITE, Life
 from harness.runs.deadline import Deadline
-from harness.runs.execute import run_quietly
+from harness.runs.execute import run_quietly, with_known_syncs
 from harness.runs.plan.options import spec_from
-from harness.runs.plan.prepare import prepare
+from harness.runs.plan.prepare import prepare, prepare_again
 from harness.runs.triage.steps import triage
 from tests.programs import flawed_log
 
@@ -23,6 +24,7 @@ ERRORS = {"write": ("short-then-full", "full"), "rename": ("io-error",)}
 FINDINGS = {
     "no sync of the log": ("sync log after write log", "before the call was answered"),
     "no sync of the copy": ("sync new-* after write new-*", "compact()"),
+    "no sync of the folder": ("sync the folder .", "the rename of new-"),
     "trusts what it finds": ("sync log at the start", "Sync log at each start"),
     "keeps a torn record": ("repair incomplete log", "after the next restart"),
     "removes first": ("make remove log atomic", "between the removal of log and the rename"),
@@ -41,13 +43,14 @@ def search(tmp_path, monkeypatch):
     monkeypatch.setattr("harness.runs.crashes.steps.SHORTEST_WAIT_S", 30)
     monkeypatch.setattr("harness.runs.crashes.search.repetition", lambda *_: ())
 
-    def run(*defects, errors=None, seed=1, stop=None):
+    def run(*defects, errors=None, seed=1, stop=None, syncs=()):
         monkeypatch.setattr(cases, "ERRORS", errors or {})
         file = tmp_path / "store.py"
         file.write_text(f"DEFECTS = {defects!r}\n{Path(flawed_log.__file__).read_text()}")
         options = {"embedded": str(file), "workload": "set", "nemesis": "crash:every"}
         options |= {"time-limit": 900, "operation-timeout": 30, "seed": seed, "settled": True}
-        return triage(run_quietly(prepare(spec_from(options)), tmp_path / "runs", stop=stop))
+        prepared = with_known_syncs(prepare(spec_from(options)), syncs)
+        return triage(run_quietly(prepared, tmp_path / "runs", stop=stop))
 
     return run
 
@@ -113,3 +116,24 @@ def test_the_store_passes_without_its_defects(search):
 )
 def test_two_defects_are_two_findings(search, defects):
     assert_found(search(*defects, seed=2), *defects)
+
+
+@pytest.mark.soak
+def test_a_known_sync_keeps_its_id_without_time_for_an_examination(search, monkeypatch):
+    monkeypatch.setattr(Search, "_is_overdue", lambda _: True)
+    defect = "no sync of the folder"
+    assert not any(one.is_tested for one in search(defect).ending.defects)
+    assert_found(search(defect, syncs=[FINDINGS[defect][0]]), defect)
+
+
+@pytest.mark.soak
+def test_a_live_run_passes_with_the_sync_that_it_has_suspected(tmp_path):
+    file = tmp_path / "store.py"
+    file.write_text(f'DEFECTS = ["no sync of the log"]\n{Path(flawed_log.__file__).read_text()}')
+    options = {"embedded": str(file), "workload": "set", "nemesis": "power", "seed": 1}
+    first = prepare(spec_from(options | {"time-limit": 10, "intensity": "brutal"}))
+    record = run_quietly(first, tmp_path)
+    suspect = suspected_syncs(record, gravest(record.results)[1])[0]
+    fixed = run_quietly(prepare_again(first.plan.with_syncs(suspect.added_syncs)), tmp_path)
+    assert fixed.ending.exit_code is ExitCode.VALID
+    assert fixed.plan.added_syncs == (FINDINGS["no sync of the log"][0],)

@@ -13,6 +13,7 @@ is still needed decides which repairs are tried:
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from contextlib import suppress
 from dataclasses import replace
 from itertools import pairwise
@@ -52,6 +53,23 @@ class Examination(Reduction):
         with suppress(Overdue):
             await self.reduce(syncs=syncs)
             return await self._cause()
+        return None
+
+    async def known_cause(self, known: Collection[str]) -> Diagnosis | None:
+        """The missing sync among some ``known`` ones that removes the failure as it is.
+
+        It takes only about two trials, because nothing is reduced.
+        """
+        if self.depths(lambda timeline: timeline.life.error):
+            return None
+        for depth in self.depths(lambda timeline: timeline.life.loses_power)[-1:]:
+            crashed, after = self.last.lineage()[depth - 1 : depth + 1]
+            own = (site for site in await self._lost(depth) if site.life is crashed)
+            lost = [site for site in own if diagnoses.added_sync(site.kind) in known]
+            names = await self._needed_syncs(depth, lost)
+            sites = [site for site in lost if [site.change.name] == names]
+            if sites and await self._has_place_for_sync(depth, sites[-1]):
+                return diagnoses.missing_sync(sites[0], crashed.position_of(after.life.state))
         return None
 
     async def _cause(self) -> Diagnosis | None:

@@ -309,9 +309,20 @@ class Search:
         # The trials reuse the logs of these lives, and the failure may not repeat.
         fallback = await described(self.servers, proof, self._guess(proof)) if proof else None
         self.tally.unexamined = fallback
+        if proof and (known := await self._known_cause(failed)):
+            self.tally.unexamined = fallback = await described(self.servers, proof, known)
         found = await self._diagnose(failed, fallback, can_restart=can_restart)
         self.tally.unexamined = None
         return found
+
+    async def _known_cause(self, failed: Timeline) -> Diagnosis | None:
+        """A known defect must not return as a guess if the time for its examination runs out."""
+        found = (name for one in self.tally.findings.values() for name in one.cause.added_syncs)
+        if not (known := {*self.servers.run.plan.added_syncs, *found}):
+            return None
+        examination = Examination(self.servers, failed, self._try, is_overdue=lambda: False)
+        cause = await examination.known_cause(known)
+        return cause and replace(cause, is_of_new_node=is_of_new_node(failed))
 
     async def _diagnose(
         self, failed: Timeline, fallback: Outline | None, *, can_restart: bool
@@ -323,6 +334,10 @@ class Search:
         examination = Examination(self.servers, failed, self._try, self._is_overdue)
         tested, last = await examination.diagnose(syncs=self._syncs), examination.last
         assert last.failure
+        if not tested and fallback and fallback.cause.is_tested:
+            self.tally.keep(fallback)
+            self._learn(fallback.cause)
+            return fallback.cause
         diagnosis = replace(tested or self._guess(last), is_of_new_node=is_of_new_node(last))
         if not self.tally.is_new(diagnosis, last.failure.result):
             self._learn(diagnosis)

@@ -5,11 +5,11 @@ from __future__ import annotations
 from dataclasses import replace
 from math import inf
 
-from harness.core.effects import Effect
+from harness.core.effects import Effect, EffectSpan
 from harness.core.results.crash_findings import Diagnosis
 from harness.core.run import RunRecord
 from harness.core.verdict import Anomaly
-from harness.runs.crashes.diagnoses import WITHOUT_SYNCS, unsynced
+from harness.runs.crashes.diagnoses import WITHOUT_SYNCS, added_sync, unsynced
 
 
 def suspected_syncs(record: RunRecord, anomaly: Anomaly) -> list[Diagnosis]:
@@ -19,15 +19,30 @@ def suspected_syncs(record: RunRecord, anomaly: Anomaly) -> list[Diagnosis]:
     violation come first, and then the latest power losses. Within a power loss the oldest operation
     comes first, because a newer one may only have been waiting for its sync.
     """
-    spans = [span for fault in record.faults for span in fault.spans(Effect.POWER_LOST)]
-    earlier = [span for span in spans if span.start_ns <= (anomaly.at_ns or inf)]
-    earlier.sort(key=lambda span: ({*span.nodes}.isdisjoint(anomaly.nodes), -span.start_ns))
+    losses = _power_losses(record, anomaly)
     tried = record.plan.added_syncs if record.plan else ()
     suspects: dict[str, Diagnosis] = {}
-    for diagnosis in (unsynced(kind) for span in earlier for kind in span.undone):
+    for diagnosis in (unsynced(kind) for span in losses for kind in span.undone):
         if diagnosis.added_syncs[0] not in tried:
             suspects.setdefault(diagnosis.key, diagnosis)
-    if not suspects or any(span.has_synced for span in spans):
+    if not suspects or any(span.has_synced for span in losses):
         return [*suspects.values()]
     syncs = tuple(name for one in suspects.values() for name in one.added_syncs)
     return [replace(WITHOUT_SYNCS, added_syncs=syncs)]
+
+
+def undone_before_exit(record: RunRecord, anomaly: Anomaly) -> tuple[str, ...]:
+    """The syncs that would have saved what the last power loss of a failed server has undone."""
+    for span in _power_losses(record, anomaly):
+        if not {*span.nodes}.isdisjoint(anomaly.nodes):
+            return tuple(dict.fromkeys(map(added_sync, span.undone)))
+    return ()
+
+
+def _power_losses(record: RunRecord, anomaly: Anomaly) -> list[EffectSpan]:
+    """Those before a violation. Its own nodes come first, and then the latest ones."""
+    spans = (span for fault in record.faults for span in fault.spans(Effect.POWER_LOST))
+    return sorted(
+        (span for span in spans if span.start_ns <= (anomaly.at_ns or inf)),
+        key=lambda span: ({*span.nodes}.isdisjoint(anomaly.nodes), -span.start_ns),
+    )

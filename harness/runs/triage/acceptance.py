@@ -10,10 +10,12 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import replace
 
+from harness.core.findings import DOES_NOT_START_AGAIN
+from harness.core.results.crash_findings import Diagnosis
 from harness.core.results.defects import Defect, ordered
 from harness.core.results.extras import FULL_DISK
 from harness.core.run import RunRecord
-from harness.core.verdict import ExitCode
+from harness.core.verdict import Anomaly, ExitCode
 from harness.runs.triage.context import Context
 
 
@@ -35,6 +37,20 @@ def note_absent(record: RunRecord, context: Context) -> RunRecord:
     absent = context.accepted.absent(ending.defects, [record.plan.spec])
     ending = replace(ending, absent=tuple(one for one in absent if one.is_sought))
     return replace(record, ending=ending)
+
+
+def missing_syncs(
+    record: RunRecord, anomaly: Anomaly, diagnosis: Diagnosis | None
+) -> tuple[str, ...]:
+    """See :class:`~harness.core.results.defects.Defect`."""
+    if diagnosis:
+        # No list of syncs is complete for a system that never syncs.
+        return diagnosis.added_syncs if diagnosis.repair else ()
+    if anomaly.kind != DOES_NOT_START_AGAIN:
+        return ()
+    from harness.runs.crashes.suspects import undone_before_exit  # It loads slowly.
+
+    return undone_before_exit(record, anomaly)
 
 
 def _each_once(defects: Iterable[Defect]) -> tuple[Defect, ...]:

@@ -54,6 +54,9 @@ class Feedback:
         if self.avoided:
             faults = "power losses" if self._avoids_only_power else ", ".join(sorted(self.avoided))
             self._hints.append(f"{faults} outside crash:every: they would show accepted findings")
+        if syncs := sorted({name for entry in accepted for name in entry.added_syncs}):
+            subject = f"power losses without “{'; '.join(syncs)}” outside crash:every"
+            self._hints.append(f"{subject}: they would show accepted findings")
         self._retirement = Retirement()
         self._of_walks: dict[str, str] = {}
         self._worked: set[object] = set()

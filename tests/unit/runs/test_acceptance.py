@@ -399,10 +399,11 @@ def test_an_edited_file_is_read_and_stays_as_it_is(text: str) -> None:
         (f'{ENTRY}fault = ["kill"]'.encode(), "did you mean faults?"),
         (f"{ENTRY}faults = []".encode(), "one or more"),
         (f'{ENTRY}harm = "some"'.encode(), "unknown harm"),
+        (f'{ENTRY}rate = "3/2"'.encode(), "share of runs"),
         (b"version = 2", "Update the harness"),
         (b"a = " + b"[" * 5000, "not TOML"),
     ],
-    ids=range(13),
+    ids=range(14),
 )
 def test_a_wrong_file_gets_one_line(content: bytes, words: str) -> None:
     Path(FILE).write_bytes(content)

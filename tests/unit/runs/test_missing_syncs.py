@@ -2,19 +2,38 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
+from contextlib import closing
+from dataclasses import asdict, replace
+from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
 from harness.core import findings
 from harness.core.capabilities.crash_states import CrashState, FileOperation
 from harness.core.effects import Effect, EffectSpan, Undone
-from harness.core.results.crash_findings import Diagnosis
+from harness.core.plan import RunSpec
+from harness.core.results.causes import EXITS, Cause
+from harness.core.results.crash_findings import CRASH_STATES, Diagnosis
+from harness.core.results.defects import Defect, Harm, id_of
 from harness.core.run import RunRecord
-from harness.core.verdict import Anomaly
-from harness.runs.crashes.diagnoses import Site, missing_sync
+from harness.core.values import freeze
+from harness.core.verdict import Anomaly, CheckResult, ExitCode, Verdict
+from harness.reports.findings import absent_words
+from harness.runs.crashes.diagnoses import WITHOUT_SYNCS, Site, missing_sync, unsynced
 from harness.runs.crashes.suspects import suspected_syncs
 from harness.runs.crashes.timeline import START, DiskLog, Life, Timeline
+from harness.runs.execute import going_on
+from harness.runs.judge.verdict import ending
+from harness.runs.plan.prepare import prepare
+from harness.runs.triage.steps import STORED, triage
+from harness.series.job import SuiteJob
+from harness.series.suite_log import SuiteLog
+from harness.store.accepted import accepted_for, add_entries
+from harness.store.results import Results
+from harness.store.shown_findings import shown_findings
+from harness.suite_results.accepted import NOTHING, Accepted, Entry, entries_for, with_rate
+from harness.suite_results.campaign import Combination, RunSummary
 from tests.unit.reports import records
 
 RENAME, REMOVAL = Undone("rename", "snap/*.db", "snap"), Undone("remove", "snap/*.old", "snap")
@@ -22,6 +41,10 @@ WRITE, CREATION = Undone("write", "wal/*.log"), Undone("create", "wal/*.log", "w
 EXIT = Anomaly(
     findings.DOES_NOT_START_AGAIN, "", nodes=("n1",), at_ns=records.ms(50), detail="no snapshot"
 )
+
+
+FIX = "sync the folder snap"
+SEARCH, WALK = RunSpec(nemeses=("crash:every",), nodes=3), RunSpec(nemeses=("walk",), nodes=3)
 
 
 def searched(verb: str, path: str, name: str, detail: str = "") -> Diagnosis:
@@ -86,3 +109,145 @@ def test_a_system_without_syncs_has_one_suspect() -> None:
     (suspect,) = suspected_syncs(walk(early), EXIT)
     assert (suspect.key, len(suspect.added_syncs)) == ("sync everything", 2)
     assert len(keys(walk(early, loss("n2", 20)))) == 2
+
+
+def finding(
+    record: RunRecord,
+    anomaly: Anomaly = EXIT,
+    diagnosis: Diagnosis | None = None,
+    accepted: Accepted = NOTHING,
+) -> Defect:
+    """The finding of a run with this violation. With a diagnosis, the run is a search."""
+    results = [records.result("liveness", Verdict.INVALID, "wrong", anomaly)]
+    if diagnosis:
+        own = {"cause": "", "sentence": "", "folder": "", "diagnosis": asdict(diagnosis)}
+        figures = {"findings": freeze([own])}
+        results.append(CheckResult(CRASH_STATES, Verdict.VALID, "", figures=figures))
+    how = replace(ending(record, results, None), cause=Cause(EXITS))
+    record = replace(record, results=tuple(results), ending=how)
+    return triage(record, accepted, STORED).ending.defects[0]
+
+
+def found(kind: Undone, anomaly: Anomaly = EXIT, accepted: Accepted = NOTHING) -> Defect:
+    return finding(walk(), anomaly, unsynced(kind), accepted)
+
+
+def accepting(defect: Defect) -> Accepted:
+    return Accepted((*entries_for("raft", defect, [defect], "known"),))
+
+
+def test_a_folder_has_one_id_and_each_file_has_its_own() -> None:
+    kinds = RENAME, REMOVAL, CREATION, WRITE, replace(WRITE, verb="truncate")
+    first, *others = (found(kind).id for kind in kinds)
+    assert first == others[0] == id_of("raft", FIX)
+    assert len({*others}) == len(others)
+
+
+def test_an_entry_of_version_0_6_covers_only_its_operation_and_its_harm() -> None:
+    name = id_of("raft", "sync snap after rename snap/*.db")
+    old = Accepted((Entry(name, "raft", reason="x", harm="no service", avoid=("power",)),))
+    assert found(RENAME, accepted=old).accepted
+    assert not found(REMOVAL, accepted=old).accepted
+    assert not found(RENAME, replace(EXIT, kind=findings.LOST_WRITE), old).accepted
+
+
+def test_an_entry_avoids_faults_only_if_it_has_no_fix(tmp_path, monkeypatch) -> None:
+    monkeypatch.chdir(tmp_path)
+    add_entries(accepting(found(RENAME)).entries)
+    (entry,) = accepted_for().entries
+    assert (entry.added_syncs, entry.avoid) == ((FIX,), ())
+    partial = replace(WITHOUT_SYNCS, added_syncs=(FIX,))
+    (entry,) = accepting(finding(walk(), diagnosis=partial)).entries
+    assert not entry.added_syncs and "power" in entry.avoid
+
+
+def test_the_fix_of_a_new_node_is_not_simulated() -> None:
+    assert not accepting(replace(found(RENAME), harm=Harm.NEW_NODE)).added_syncs(WALK)
+
+
+@pytest.mark.parametrize(
+    ("kind", "anomaly", "is_covered"),
+    [
+        (RENAME, EXIT, True),
+        (REMOVAL, EXIT, True),
+        (RENAME, replace(EXIT, detail="another message"), False),
+        (RENAME, replace(EXIT, kind=findings.LOST_WRITE), False),
+        (CREATION, EXIT, False),
+        (WRITE, EXIT, False),
+    ],
+)
+def test_an_accepted_exit_covers_a_search_only_for_its_suspects(kind, anomaly, is_covered) -> None:
+    record = walk(loss("n1", 10, CREATION), loss("n1", 20, RENAME), loss("n2", 30, WRITE))
+    assert bool(found(kind, anomaly, accepting(finding(record))).accepted) == is_covered
+
+
+def test_an_exit_without_a_message_covers_no_search() -> None:
+    silent = replace(EXIT, detail="")
+    accepted = accepting(finding(walk(loss("n1", 20, RENAME)), silent))
+    assert not found(RENAME, silent, accepted).accepted
+
+
+def test_only_new_runs_that_lose_unsynced_data_get_the_fix() -> None:
+    simulated, accepted = prepare(RunSpec(runtime="sim", nodes=3)), accepting(found(RENAME))
+
+    def syncs(fault: str, target: str = "raft", *, is_stored: bool = False) -> tuple[str, ...]:
+        spec = RunSpec(target, nemeses=(fault,))
+        plan = replace(simulated.plan, spec=spec, runtime="netns", simulated=False)
+        run = replace(simulated, plan=plan, is_stored=is_stored)
+        return going_on(run, accepted).plan.added_syncs
+
+    assert syncs("walk") == syncs("power") == syncs("crash:every") == (FIX,)
+    assert not any((syncs("kill"), syncs("walk", "etcd"), syncs("walk", is_stored=True)))
+
+
+def failed(spec: RunSpec, defect: Defect) -> RunSummary:
+    signs = {"kind": "liveness", "symptom": defect.symptom, "cause": defect.title}
+    return RunSummary(spec, "invalid", ExitCode.VIOLATION, "", defect=defect, **signs)
+
+
+def test_later_runs_of_a_suite_get_the_fix_of_a_tested_finding(tmp_path) -> None:
+    guess = finding(walk(loss("n1", 20, CREATION)))
+    with closing(Results(tmp_path, make=True)) as results:
+        number = results.begin([Combination(WALK), Combination(SEARCH)], 0, 1)
+        log = SuiteLog(results, number, tmp_path, 1, Mock())
+        job = SuiteJob(tmp_path, syncs=log.syncs)
+        log.add(failed(WALK, guess), Combination(WALK))
+        assert guess.missing_syncs and not job.syncs
+        log.add(failed(SEARCH, found(RENAME)), Combination(SEARCH))
+        resumed = SuiteLog(results, number, tmp_path, 1, Mock())
+    assert job.syncs == resumed.syncs == {"raft": {FIX}}
+
+
+def test_the_rate_counts_the_runs_that_could_show_the_finding(tmp_path: Path) -> None:
+    with closing(Results(tmp_path, make=True)) as results:
+        number = results.begin([Combination(WALK), Combination(SEARCH)], 0, 3)
+        log = SuiteLog(results, number, tmp_path, 1, Mock())
+        for seed in range(3):
+            for spec in WALK, SEARCH:
+                run = RunSummary(replace(spec, seed=seed), "valid", ExitCode.VALID, "")
+                run = failed(run.spec, found(RENAME)) if seed and spec is SEARCH else run
+                log.add(run, Combination(spec))
+    (shown,) = shown_findings(tmp_path)
+    (entry,) = accepting(shown.finding).entries
+    assert with_rate(entry, shown.found, shown.tried).rate == "2/3"
+
+
+@pytest.mark.parametrize(
+    ("rate", "runs", "is_gone"),
+    [("", 999, False), ("1/1", 18, False), ("1/1", 19, True), ("5/5", 2, True), ("2/9", 9, False)],
+)
+def test_only_an_unlikely_absence_suggests_the_deletion(rate, runs, is_gone) -> None:
+    accepted = Accepted((Entry("abc1234", rate=rate, found_with=("walk",)),))
+    (absent,) = accepted.absent([], [WALK] * runs + [SEARCH] * 99)
+    assert absent.is_sought and absent.is_gone == is_gone
+    assert ("delete" in absent_words(absent, "the runs")) == is_gone
+
+
+def test_a_run_with_a_simulated_fix_is_no_evidence_of_absence() -> None:
+    usual = Entry("1111111", rate="9/9", found_with=("walk",), faults=("partition",))
+    guess = replace(usual, id="2222222", faults=("power",))
+    tested = replace(usual, id="3333333", faults=(), added_syncs=(FIX,))
+    accepted = Accepted((usual, guess, tested))
+    assert [one.is_sought for one in accepted.absent([], [WALK] * 9)] == [True, False, False]
+    assert [one.is_gone for one in accepted.absent([], [SEARCH] * 9)] == [False, False, True]
+    assert Accepted((guess,)).absent([], [WALK] * 9)[0].is_gone
