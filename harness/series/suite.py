@@ -155,7 +155,13 @@ def run_suite(
             return not (is_late or log.full_disk) and spec not in log.dead_ends
 
         job = SuiteJob(
-            scratch, part.until, log.shrunk, yes=True, visits=log.visits, accepted=log.accepted
+            scratch,
+            part.until,
+            log.shrunk,
+            yes=True,
+            visits=log.visits,
+            accepted=log.accepted,
+            syncs=log.syncs,
         )
         executor: Executor
         # Two workers must not inject faults into the same machines, so these runs stay here.

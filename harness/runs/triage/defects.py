@@ -10,6 +10,7 @@ from harness.core.results.crash_findings import Diagnosis, ListedFinding, listed
 from harness.core.results.defects import Defect, Harm, id_of
 from harness.core.run import RunRecord
 from harness.core.verdict import Anomaly, gravest
+from harness.runs.triage.acceptance import missing_syncs
 from harness.runs.triage.cause import own_diagnosis, without_secrets
 from harness.runs.triage.context import Context
 from harness.runs.triage.headline import sentence_of
@@ -125,4 +126,5 @@ def _defect(record: RunRecord, part: Part, diagnosis: Diagnosis | None = None) -
         sightings=(part.sighting(record),),
         other_ids=tuple(sorted(former)),
         violation=next(places, None),
+        missing_syncs=missing_syncs(record, part.anomaly, diagnosis),
     )
