@@ -100,9 +100,12 @@ def main_sentence(result: CheckResult) -> str:
     return result.anomalies[0].sentence if result.anomalies else result.reason
 
 
+TESTED = "Cause (tested)"
+
+
 def cause_label(defect: Defect | None) -> str:
     """The words before the cause of a finding. A cause that was not tested is called a guess."""
-    return "Cause (tested)" if defect and defect.is_tested else "Likely cause (a guess)"
+    return TESTED if defect and defect.is_tested else "Likely cause (a guess)"
 
 
 def budget_words(seconds: float) -> str:

@@ -57,6 +57,7 @@ TASKS = {
     "After a failure": {
         "shrink": "Find the smallest run that still fails in the same way.",
         "replay": "Repeat a stored run.",
+        "confirm": "Test whether a fix has removed the violation of a run.",
         "accept": "Accept a finding, so that it no longer fails runs and suites.",
     },
     "Set up and clean up": {

@@ -13,6 +13,7 @@ from pathlib import Path
 from harness import reports
 from harness.core.results.defects import leading_violation
 from harness.core.results.likeness import is_repetition
+from harness.core.results.reduction import Reduction
 from harness.core.results.setup import REPLAYS, SEEDS, SHRUNK, SUITE, Repeats
 from harness.core.run import RunRecord
 from harness.core.verdict import ExitCode
@@ -32,6 +33,8 @@ def note_suite(suite: Suite, out: Path) -> None:
     for failure in (it for it in suite.failures if it.symptoms):
         for folder in {failure.first.folder, failure.quickest.folder} - {""}:
             record = load_run(out / folder)
+            if record.plan and record.plan.shrunk_from:
+                continue
             if not record.ending.own or record.ending.own.id in {one.id for one in failure.shown}:
                 _store(record, _with(record.repeats, SUITE, failure.share))
 
@@ -46,23 +49,35 @@ def note_seeds(kept: Iterable[RunRecord], runs: Sequence[RunSummary]) -> None:
 
 def note_replays(original: RunRecord, replays: Iterable[RunRecord]) -> None:
     """Adds replays to the earlier ones. Those of a changed system, such as a fix, do not count."""
-    same = (it for it in replays if _is_same_system(original, it))
+    same = (it for it in replays if is_same_system(original, it))
     new = _share(original, [_symptom(it) for it in same if it.ending.exit_code in _CONCLUSIVE])
+    add_replays(original, new)
+
+
+def add_replays(original: RunRecord, new: Share) -> None:
+    """Adds the counts of replays of an unchanged system."""
     found, tried = original.repeats.counts.get(REPLAYS, (0, 0))
     _store(original, _with(original.repeats, REPLAYS, Share(found + new.found, tried + new.tried)))
 
 
 def note_shrunk(original: RunRecord, smallest: RunRecord, share: Share | None) -> None:
     """Notes the result of ``harness shrink``, and how often it failed again, in both runs."""
-    share = share or Share(0, 0)
-    _store(smallest, _with(Repeats(), REPLAYS, share))
-    if _is_same_system(original, smallest):
+    share, reduction = share or Share(0, 0), smallest.repeats.reduction
+    _store(smallest, _with(Repeats(reduction=reduction), REPLAYS, share))
+    if is_same_system(original, smallest):
         repeats = _with(original.repeats, SHRUNK, share)
         folder, story = clean(path_words(smallest.folder)), steps.story(smallest, kept=False)
-        _store(original, replace(repeats, smallest=folder, steps=story))
+        _store(original, replace(repeats, smallest=folder, steps=story, reduction=reduction))
 
 
-def _is_same_system(one: RunRecord, other: RunRecord) -> bool:
+def note_unreduced(original: RunRecord, reduction: Reduction) -> None:
+    """Notes why a walk has no small run."""
+    if not original.repeats.smallest:
+        _store(original, replace(original.repeats, reduction=reduction))
+
+
+def is_same_system(one: RunRecord, other: RunRecord) -> bool:
+    """Whether no file, program or version of the system differs, as far as the runs show."""
     versions = {it.settings.values.get("server") for it in (one, other) if it.settings} - {None}
     same = not (one.setup and other.setup) or one.setup.matches(other.setup)
     return same and len(versions) < 2

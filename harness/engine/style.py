@@ -24,6 +24,7 @@ class Style:
         checks_service: whether outages are searched, and every kind of call must work again.
         paced: whether faults in rounds follow the speed of the system, instead of fixed times.
         awaits_faults: whether the load continues after a violation that precedes a requested fault.
+        checks_live: whether a check during the load can end the load at a violation.
         stop_s: how long a server may take to stop at the end, before it is killed.
     """
 
@@ -36,6 +37,7 @@ class Style:
     paced: bool = True
     stop_s: float = 2.0
     awaits_faults: bool = True
+    checks_live: bool = True
 
     async def compute(self, work: Callable[..., T], *arguments: object) -> T:
         """Does work that may take seconds. In real time, agents get their heartbeats meanwhile."""

@@ -106,7 +106,7 @@ def summary_of(record: RunRecord, spec: RunSpec, wall_s: float) -> RunSummary:
     )
 
 
-def _without_run(spec: RunSpec, error: HarnessError) -> RunSummary:
+def without_run(spec: RunSpec, error: HarnessError) -> RunSummary:
     """The summary of a run that an error has left without a record."""
     full_disk = error.path if isinstance(error, DiskFull) else ""
     code = error.exit_code
@@ -209,7 +209,7 @@ class Job:
             with reporting_full_disk(self.folder), TemporaryDirectory(dir=self.folder) as folder:
                 return self.summary(spec, Path(folder))
         except DiskFull as error:
-            return _without_run(spec, error)
+            return without_run(spec, error)
 
     def summary(self, spec: RunSpec, out: Path) -> RunSummary:
         """Makes the run in ``out``."""
@@ -228,7 +228,7 @@ class Job:
         except Exception as raised:
             if not isinstance(error := blamed(raised), HarnessError):
                 raise
-            return _without_run(spec, error)
+            return without_run(spec, error)
         wall_s = clock() - began
         if self.accepted.concerns(run.plan.spec) and not record.ending.defects:
             record = triage(record, self.accepted, SERIES)

@@ -46,7 +46,16 @@ from harness.store.defects import DEFECTS, add_defects
 from harness.store.failures import FINDINGS, RUNS, failures, has_old_secrets, spec_of, tested_of
 from harness.store.full_disk import reporting_full_disk, reserve
 from harness.store.promises import PROMISES, add_promises, promises
-from harness.suite_results.campaign import Combination, Covered, Example, RunSummary, Share, Suite
+from harness.store.reductions import REDUCTIONS, SmallRun, add_small_run, with_small_runs
+from harness.suite_results.campaign import (
+    Combination,
+    Covered,
+    Example,
+    Failure,
+    RunSummary,
+    Share,
+    Suite,
+)
 from harness.suite_results.novelty import Tested
 from harness.suite_results.turns import Turn
 
@@ -327,6 +336,11 @@ class Results:
         text = to_json(replace(turn, spec=public_spec(turn.spec), sentence=sentence)).decode()
         self._db.execute("insert into turns values (?, ?)", (suite, text))
 
+    @_transaction
+    def add_small_run(self, suite: int, failure: Failure, small: SmallRun) -> None:
+        """Stores the reduction of a finding."""
+        add_small_run(self._db, suite, failure, small)
+
     def turns(self, suite: int) -> list[Turn]:
         """The stored turns of a suite, in the order in which they ended."""
         rows = self._db.execute("select turn from turns where suite = ? order by rowid", (suite,))
@@ -473,7 +487,7 @@ class Results:
         began, ended, tested, hints, explores = self._db.execute(query, (number,)).fetchone()
         combinations = self._combinations(number, lambda _, text: spec_of(text))
         found = sorted(
-            failures(self._db, number, combinations),
+            with_small_runs(self._db, number, failures(self._db, number, combinations)),
             key=lambda it: (
                 it.word != "invalid",
                 it.defect.harm.rank if it.defect else 0,
@@ -519,7 +533,8 @@ def _convert(db: sqlite3.Connection, version: int) -> None:
     with db:
         db.execute("begin immediate")
         STORED[FILE].convert(db, version, FILE)
-        for statement in (*_SCHEMA.split(";"), PROMISES, DEFECTS, ACCEPTED_RUNS, CHECKLISTS):
+        tables = PROMISES, DEFECTS, ACCEPTED_RUNS, CHECKLISTS, REDUCTIONS
+        for statement in (*_SCHEMA.split(";"), *tables):
             db.execute(statement)
         db.execute(f"pragma user_version = {STORED[FILE].version}")
 

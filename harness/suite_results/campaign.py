@@ -12,6 +12,7 @@ from statistics import median
 from harness.core.plan import RunSpec
 from harness.core.results.defects import Absent, Defect
 from harness.core.results.outcome import ACCEPTED
+from harness.core.results.reduction import Reduction
 from harness.core.run import Ending
 from harness.core.verdict import ExitCode
 from harness.core.walks import Tally
@@ -337,6 +338,7 @@ class Failure:
         quickest: the run of this suite that found the failure in the shortest time.
         defect: its id, cause and harm, and whether it is accepted. None without a violation.
         shown: the findings of its runs. Those without a tested cause may have other ids.
+        reduction: what the suite has made of a walk. With a small run, ``first`` is that run.
     """
 
     system: str
@@ -353,6 +355,7 @@ class Failure:
     quickest: Example
     defect: Defect | None = None
     shown: tuple[Defect, ...] = ()
+    reduction: Reduction | None = None
 
     @property
     def new(self) -> bool:

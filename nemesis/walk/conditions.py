@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Callable, Collection, Iterable, Sequence
+from collections.abc import AsyncIterator, Callable, Collection, Iterable, Mapping, Sequence
 from contextlib import asynccontextmanager, suppress
 from functools import partial
 from itertools import count
@@ -14,7 +14,7 @@ from harness.analysis.restarts import START_PAUSE_S, STARTS, Serving, bring_all_
 from harness.analysis.service import called_node
 from harness.core.cluster import SeesConnections
 from harness.core.operators import leader_of, only_asking
-from harness.core.protocols import FaultContext, HasLeader
+from harness.core.protocols import FaultContext, HasLeader, NodeStatus
 from harness.core.units import SECOND
 from harness.core.util.reference_counts import NO_NEW_CALLS
 from harness.core.util.tasks import cancel_all
@@ -46,6 +46,7 @@ class Conditions:
         followers_serve: whether a node that does not lead answers reads.
         exited: the nodes that have exited at each of several starts in the last wait.
         overwrites: whether the walk's writes replace and delete earlier ones, if the workload can.
+        elected: the leaders that had another role or a lower term when they last answered.
     """
 
     def __init__(self, context: FaultContext, is_stopped: Callable[[], bool]) -> None:
@@ -56,6 +57,8 @@ class Conditions:
         self.followers_serve = True
         self.exited: list[str] = []
         self.overwrites = False
+        self.elected: set[str] = set()
+        self._statuses: dict[str, NodeStatus] = {}
         self._latest: dict[tuple[str, bool], tuple[int, asyncio.Future[None]]] = {}
         """For each node and for reads and writes, when it was last asked, and this call."""
 
@@ -160,9 +163,18 @@ class Conditions:
             assert isinstance(context.target, HasLeader)
             with only_asking(present):
                 statuses = await context.target.statuses(context.cluster, limit_s)
-            if leader := leader_of({node: statuses[node] for node in present if node in statuses}):
+            answers = {node: statuses[node] for node in present if node in statuses}
+            self._note_elections(answers)
+            if leader := leader_of(answers):
                 return leader.node
         return ""
+
+    def _note_elections(self, statuses: Mapping[str, NodeStatus]) -> None:
+        for node, now in statuses.items():
+            before = self._statuses.get(node, now)
+            if now.role == "leader" and (before.role != now.role or before.term < now.term):
+                self.elected.add(node)
+        self._statuses.update(statuses)
 
     async def await_read(self, nodes: Sequence[str], since_ns: int, until_ns: int) -> str:
         """Waits for a read that began after ``since_ns``. Returns its node, if there is one."""

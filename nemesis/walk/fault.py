@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections import Counter
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from dataclasses import asdict, dataclass
 from random import Random
 
@@ -18,7 +18,7 @@ from harness.core.protocols import FaultContext, Parts, Resolved
 from harness.core.units import SECOND
 from harness.core.util.reference_counts import NO_NEW_CALLS
 from harness.core.values import Value, freeze
-from harness.core.walks import SITUATION, STORY, TALLY
+from harness.core.walks import ORDERS, SITUATION, STORY, TALLY
 from harness.nemesis.disk import disks_of
 from harness.nemesis.faults import having
 from harness.nemesis.network.ports import used_ports
@@ -39,13 +39,18 @@ LISTEN_S = 0.3
 
 @dataclass(kw_only=True)
 class WalkFault:
-    """Chooses steps until its time is over, or repeats those of an earlier run."""
+    """Chooses steps until its time is over, or repeats those of an earlier run.
+
+    A given step may go another way this time, for example miss its crash point. So the walk takes
+    its given steps up to ``rounds`` times, until a violation ends it.
+    """
 
     order: tuple[str, ...]
     seed: int
     ways: tuple[str, ...]
     steps: tuple[Value, ...] | None = None
     as_chosen: bool = False
+    rounds: int = 1
 
     def __post_init__(self) -> None:
         try:
@@ -60,6 +65,7 @@ class WalkFault:
             raise UsageError(f"fault walk: unknown way {min(unknown)!r}")
         self._walker: Walker | None = None
         self._taken: list[Step] = []
+        self._orders: list[tuple[int, tuple[str, ...]]] = []
         self._situations: Counter[str] = Counter()
         self._spent_ns: Counter[type[Step]] = Counter()
 
@@ -98,10 +104,19 @@ class WalkFault:
 
     def _steps(self, walker: Walker, ports: list[int], until_ns: int) -> Iterable[Step]:
         if self.steps is not None:
-            return Translation(walker).steps(self._old) if self._old else self._given
+            return Translation(walker).steps(self._old) if self._old else self._rounds(walker)
         ways = self._usable_ways(walker.context)
         dealer = Dealer(Random(self.seed), walker, ways, ports, self._spent_ns)
         return Episodes(dealer).steps(until_ns)
+
+    def _rounds(self, walker: Walker) -> Iterator[Step]:
+        """Each second round leaves the winners and the missing points open."""
+        yield from self._given
+        for done in range(1, self.rounds):
+            if not walker.is_healed:
+                yield Heal()
+            for step in self._given:
+                yield (step.freer(walker) if done % 2 else step).but(number=0)
 
     def _usable_ways(self, context: FaultContext) -> list[str]:
         has_disks = not any(
@@ -119,6 +134,8 @@ class WalkFault:
         self._taken.append(step.but(number=number))
         self._situations[step.situation(walker)] += 1
         began_ns, walker.episode = walker.now(), step.episode
+        if self.steps is not None and walker.context.seen.sets_pace:
+            self._orders.append((number, tuple(walker.order)))
         async with walker.scene(number):
             if taken := await step.take(walker):
                 self._taken[-1] = taken.but(number=number)
@@ -137,6 +154,8 @@ class WalkFault:
             POINTS: freeze(dict(self._situations)),
             POINT_KIND: SITUATION,
         }
+        if self._orders:
+            figures[ORDERS] = tuple(self._orders)
         doubt = self._doubt(walker)
         words = f"{len(self._taken)} steps in {len(self._situations)} situations"
         return Proof(not doubt, doubt or words, figures)

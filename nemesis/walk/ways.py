@@ -26,11 +26,13 @@ class Way(NamedTuple):
         like: the ordinary fault that needs the same of the system and the runtime.
         capability: what the runtime must provide for it.
         words: what happens to a node, as the end of a sentence.
+        noun: the same for a sentence about a cause.
     """
 
     like: str
     capability: str
     words: str = ""
+    noun: str = ""
 
 
 WAYS: Mapping[str, Way] = {
@@ -38,19 +40,19 @@ WAYS: Mapping[str, Way] = {
     CUT: Way("partition", "partition", "was cut off"),
     RESET: Way("partition:reject", "reject", "was cut off with resets"),
     PORT: Way("partition:port=1", PORTS, "was cut off at one port"),
-    PAUSE: Way("pause", "pause", "was paused"),
+    PAUSE: Way("pause", "pause", "was paused", "a pause"),
     TRANSFER: Way("transfer", "transfer"),
     COMPACT: Way("snapshot", "snapshot"),
     ACTION: Way("action", "snapshot"),
-    STOP: Way("restart", "kill", "was stopped"),
-    KILL: Way("kill", "kill", "was killed"),
+    STOP: Way("restart", "kill", "was stopped", "a clean restart"),
+    KILL: Way("kill", "kill", "was killed", "a kill"),
     REMOVE: Way("membership:remove", "membership", "was removed"),
     REPLACE: Way("membership:replace", "membership", "was removed, to return with an empty disk"),
     EMPTY: Way("kill", "membership", "lost its disk"),
-    POWER: Way("power", "power", "lost its power"),
+    POWER: Way("power", "power", "lost its power", "a power loss"),
     STALL: Way("crash:kill", "disk"),
-    "io-error": Way("disk:io-error", "disk", "had an input/output error"),
-    "full": Way("disk:full", "disk", "had a full disk"),
-    "lost-sync": Way("disk:lost-sync", "disk", "had a failed sync"),
+    "io-error": Way("disk:io-error", "disk", "had an input/output error", "an input/output error"),
+    "full": Way("disk:full", "disk", "had a full disk", "a full disk"),
+    "lost-sync": Way("disk:lost-sync", "disk", "had a failed sync", "a failed sync"),
 }
 NEED_DISKS = (POWER, STALL, *DISK_ERRORS)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import shlex
+import textwrap
 import xml.etree.ElementTree as ET
 from collections import Counter
 from collections.abc import Collection, Iterator
@@ -14,8 +15,9 @@ from harness.core.findings import finding
 from harness.core.modes import mode_of
 from harness.core.nemeses.names import fault_name
 from harness.core.results.outcome import ACCEPTED, RunOutcome
+from harness.core.results.reduction import Reduction
 from harness.core.walks import SITUATION
-from harness.reports import findings
+from harness.reports import findings, reduction
 from harness.reports.exports import checklist
 from harness.reports.exports.annotations import fenced, inline
 from harness.reports.exports.junit import add_case, document
@@ -188,8 +190,25 @@ def coverage(suite: Suite) -> dict[str, str]:
 
 def cause(failure: Failure) -> str:
     """The cause of a failure with its label. Empty if there is not even a guess."""
-    defect = failure.defect
+    defect, small = failure.defect, small_run(failure)
+    if small:
+        return ": ".join(reduction.cause(small))
     return f"{cause_label(defect)}: {shorten(defect.cause)}" if defect and defect.cause else ""
+
+
+def small_run(failure: Failure) -> Reduction | None:
+    """The reduction of a failure, if it has given a small run."""
+    return failure.reduction if failure.reduction and not failure.reduction.obstacle else None
+
+
+def steps(failure: Failure, *, facts: bool = True) -> list[str]:
+    """The few steps of a failure, or why its walk has no small run. Empty for other runs."""
+    return reduction.lines(failure.reduction, facts=facts) if failure.reduction else []
+
+
+def evidence(failure: Failure) -> str:
+    """The results of the tests of a failure's cause."""
+    return reduction.evidence(failure.reduction) if failure.reduction else ""
 
 
 def outside(failure: Failure) -> str:
@@ -238,14 +257,22 @@ def report_of(example: Example, out: Path) -> str:
 
 
 def _details(failure: Failure, suite: Suite, out: Path) -> Iterator[str]:
-    yield from (f"  {text}" for text in (shorten(failure.first.sentence), cause(failure)) if text)
+    texts = shorten(failure.first.sentence), *steps(failure), cause(failure), evidence(failure)
+    yield from (f"  {text}" for text in texts if text)
     rows = [*facts(failure, suite), ("bisect", bisect_command(failure, out))]
     rows += [("scope", outside(failure)), ("accept", accept_command(failure, out))]
     for name, example in examples(failure):
-        rows += [(name, repeat_command(example, out)), ("report", report_of(example, out))]
+        rows += [(name, command_for(failure, example, out)), ("report", report_of(example, out))]
     if failure.first.folder and (issue := out / failure.first.folder / ISSUE_FILE).is_file():
         rows.append(("to file", path_words(issue)))
     yield from (f"  {name:<8} {text}" for name, text in rows if text)
+
+
+def command_for(failure: Failure, example: Example, out: Path) -> str:
+    """The command that repeats an example of a failure. No options would give a small run."""
+    if small_run(failure) and example is failure.first:
+        return folder_command("replay", out / example.folder)
+    return repeat_command(example, out)
 
 
 def repeat_command(example: Example, out: Path) -> str:
@@ -262,7 +289,7 @@ def examples(failure: Failure) -> list[tuple[str, Example]]:
     run, there is only one.
     """
     found = [("repeat", failure.first)]
-    if failure.quickest.spec != failure.first.spec:
+    if failure.quickest.spec != failure.first.spec or small_run(failure):
         found.append(("quickest", failure.quickest))
     return found
 
@@ -279,15 +306,18 @@ def to_markdown(suite: Suite, out: Path) -> str:
             outside(one),
         )
         rows.append(f"- {inline('; '.join(filter(None, parts)))}")
+        if lines := steps(one):
+            text = "\n".join([*lines, *filter(None, (cause(one), evidence(one)))])
+            rows += ["", textwrap.indent(fenced(text), "  "), ""]
     rows += [f"- {inline(words)}" for words in notices(suite)]
     rows += [f"- Covered {name}: {inline(text)}" for name, text in coverage(suite).items()]
     if suite.covered:
         rows += [f"- Not tested: {inline(it)}" for it in suite.covered.hints]
     rows += [f"- {inline(words)}" for words in checklist_remarks(suite)]
     rows += [""] if rows else []
-    if lines := checklist.lines(suite):
+    if reached := checklist.lines(suite):
         rows += ["| | checklist | count |", "|---|---|--:|"]
-        rows += [f"| {one.mark} | {inline(one.words)} | {count(one.count)} |" for one in lines]
+        rows += [f"| {one.mark} | {inline(one.words)} | {count(one.count)} |" for one in reached]
         rows.append("")
     rows += ["| system | workload | faults | | runs |", "|---|---|---|---|---|"]
     for made in suite.combinations:
@@ -389,6 +419,7 @@ def to_data(suite: Suite, exit_code: int) -> dict[str, object]:
                 "symptoms": dict(it.symptoms),
                 "kind": it.kind,
                 "enough": it.shape or None,
+                "reduction": it.reduction and reduction.to_data(it.reduction),
                 "found": it.share.found,
                 "tried": it.share.tried,
                 "since": it.since,

@@ -32,6 +32,8 @@ from harness.sql.variety import WITHOUT
 from harness.suite_results.campaign import Combination, Failure, Suite
 
 MOST_ROWS = 32
+SMALL_RUN_ROWS = 24
+"""The steps of a finding are worth more than a summary that fits on one screen."""
 LISTED = 5
 """The maximum number of combinations that each list of gaps has."""
 
@@ -148,6 +150,7 @@ class Summary:
     def _failures(self, room: int) -> list[str]:
         """The other failures come before the violations, so they are the first to scroll away."""
         violations = self._violations
+        room += SMALL_RUN_ROWS * sum(bool(suites.small_run(one)) for one in violations)
         others = [one for one in self.suite.failures if one not in violations]
         for detail in reversed(Detail):
             lines = [line for one in violations for line in self._failure(one, detail)]
@@ -169,7 +172,9 @@ class Summary:
             yield ""
             head += f"  ({suites.status(failure)})" if suites.is_failure(failure) else ""
         yield from self._wrapped(f"{head}  [{failure.defect.id}]" if failure.defect else head)
-        if detail is Detail.CAUSE:
+        if detail > Detail.TITLE and suites.small_run(failure):
+            yield from self._small_run(failure, detail)
+        elif detail is Detail.CAUSE:
             yield from wrapped(cause or sentence, most=2)
         elif detail is Detail.REPORT:
             yield from self._wrapped(f"  {cause or sentence}")
@@ -178,10 +183,22 @@ class Summary:
                 yield from self._wrapped(f"  {text}")
             for name, text in suites.facts(failure, self.suite):
                 yield from self._wrapped(f"  {name:<8} {text}", 11)
+        if detail > Detail.TITLE and not suites.small_run(failure):
+            for why in suites.steps(failure):
+                yield from self._wrapped(f"  {why}")
         if detail > Detail.TITLE and (outside := suites.outside(failure)):
             yield from self._wrapped(f"  {outside}")
         if detail > Detail.CAUSE and (report := suites.report_of(failure.first, self.out)):
             yield f"  {'report':<8} {report}"
+
+    def _small_run(self, failure: Failure, detail: Detail) -> Iterator[str]:
+        """The page has the symptoms and the faults of the original runs."""
+        yield from self._wrapped(f"  {shorten(failure.first.sentence)}")
+        for line in suites.steps(failure, facts=detail > Detail.CAUSE):
+            yield from self._wrapped(f"  {line}", 8)
+        yield from self._wrapped(f"  {suites.cause(failure)}")
+        if detail is Detail.ALL and (evidence := suites.evidence(failure)):
+            yield from self._wrapped(f"  {evidence}")
 
     def _verdict(self) -> Iterator[str]:
         suite = self.suite
@@ -221,6 +238,8 @@ class Summary:
             yield "Next: Test the other SQL", f"add {option} to the command"
         elif command := suites.bisect_command(worst, self.out):
             yield f"Next: Bisect {which}", command
+        elif suites.small_run(worst):
+            yield "Next: Confirm a fix", folder_command("confirm", self.out / worst.first.folder)
         elif worst.first.folder and self._violations:
             yield f"Next: Repeat {which}", folder_command("replay", self.out / worst.first.folder)
         else:

@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
+from harness.core.results.reduction import Reduction
+
 SERVER, CLIENT = "server", "client"
 """What a file belongs to."""
 
@@ -65,8 +67,10 @@ class Repeats:
         counts: for each way of repeating, the number of runs with the violation, and of all runs.
         smallest: the folder of the run that ``harness shrink`` made of this one.
         steps: the faults and calls of that run.
+        reduction: for a walk on real nodes, its own small run, or the one that was made of it.
     """
 
     counts: Mapping[str, tuple[int, int]] = field(default_factory=dict)
     smallest: str = ""
     steps: tuple[str, ...] = ()
+    reduction: Reduction | None = None

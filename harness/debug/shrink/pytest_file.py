@@ -18,6 +18,7 @@ from harness.core.errors import UsageError
 from harness.core.plan import VM, Plan, RunSpec
 from harness.core.run import RunRecord
 from harness.core.verdict import LINEARIZABLE
+from harness.debug.confirmation import runs_needed
 from harness.debug.shrink.named_faults import NamedFault, named_faults
 from harness.debug.shrink.shrink import Signature
 from harness.debug.shrink.statements import Statements, literal
@@ -34,7 +35,7 @@ from harness.store.layout import PLAN
 MOST_CALLS = 100
 """A longer script is of no use to a reader, and does not keep the times of its calls."""
 ATTEMPTS = 3
-"""How often a test tries, because the timing of real nodes differs each time."""
+"""How often a test tries on real nodes, if it is not known how many runs confirm a fix."""
 _OF_THE_PLAN = (
     *("--nemesis", "--intensity", "--branch", "--seed"),
     *("--time-limit", "--concurrency", "--rate", "--keep-going"),
@@ -60,7 +61,7 @@ def write_test(file: Path, record: RunRecord, run: SystemRun, signature: Signatu
     """Writes a test that repeats a run of the system of ``run``. Returns the new files."""
     assert record.plan is not None
     plan, record = record.plan, public_record(record)
-    options = dict(_options(plan))
+    options, attempts = dict(_options(plan)), runs_needed(record) or ATTEMPTS
     files: dict[Path, bytes] = {}
     if not why_no_script(record, run, signature):
         faults = [fault for _, named in _named(record, run) for fault in named]
@@ -70,7 +71,7 @@ def write_test(file: Path, record: RunRecord, run: SystemRun, signature: Signatu
         statements += Statements(record, plan, faults)
         imports = ["import time", ""] * any(line.startswith("time.") for line in statements)
         imports += ["import pytest"]
-        head = [f'@pytest.mark.parametrize("attempt", range({ATTEMPTS}))']
+        head = [f'@pytest.mark.parametrize("attempt", range({attempts}))']
         head += [f"def {_test_name(file)}(cluster, attempt):"]
         body = ["with cluster.start(**OPTIONS) as system:", *(f"    {line}" for line in statements)]
     else:
@@ -78,7 +79,7 @@ def write_test(file: Path, record: RunRecord, run: SystemRun, signature: Signatu
         stored = replace(stored, versions={}, notes=(), shrunk_from="")
         files[_plan_file(file)] = to_json(stored.allowed(False), format=PLAN, indent=True)
         imports, head = ["from pathlib import Path"], [f"def {_test_name(file)}(cluster):"]
-        seeds = "" if plan.simulated else f"seeds={ATTEMPTS}, "
+        seeds = "" if plan.simulated else f"seeds={attempts}, "
         body = [f'cluster.replay(Path(__file__).with_suffix(".json"), {seeds}**OPTIONS)']
     lines = [
         # In the first two lines, Python would take a server's "decoding: x" for an encoding.

@@ -12,7 +12,7 @@ influence on the original failure.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial
 from itertools import chain
@@ -60,6 +60,7 @@ class Failure:
         walk: the id of the walk during which or after which the run failed, if there is one.
         before_violation: the numbers of the steps that this walk began before the violation.
         likely: parts of these that may be enough. The most likely one is first.
+        orders: for each of its steps, the nodes by their place. Only repetitions have them.
     """
 
     plan: Plan
@@ -72,6 +73,7 @@ class Failure:
     walk: str = field(default="", kw_only=True)
     before_violation: tuple[int, ...] = field(default=(), kw_only=True)
     likely: tuple[tuple[int, ...], ...] = field(default=(), kw_only=True)
+    orders: Mapping[int, Sequence[str]] = field(default_factory=dict, kw_only=True)
 
     def counts(self) -> dict[str, int]:
         """The number of each kind of part in the run."""

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import shutil
 from dataclasses import dataclass, replace
+from datetime import datetime
 from pathlib import Path
 from tempfile import mkdtemp
 
@@ -45,20 +46,30 @@ class Smallest:
 
     def store(self, origin: str, out: Path, accepted: Accepted = NOTHING) -> RunRecord:
         """Copies the run to a new folder in ``out``, and adds its report and ``steps.txt``."""
-        plan = as_result(self.failure.plan, origin)
-        folder = RunFolder.create(out, plan.spec)
-        # Not copytree, which would make the copy of a read-only run read-only.
-        for file in sorted(self.folder.rglob("*")):
-            if file.is_file() and not file.is_symlink():
-                copy = folder.path / file.relative_to(self.folder)
-                copy.parent.mkdir(parents=True, exist_ok=True)
-                shutil.copyfile(file, copy)
-        folder.save_plan(plan)
-        record = triage(load_run(folder.path), accepted, SERIES)
-        reports.write(record, record.folder)
-        content = "\n".join(steps.lines(record)) + "\n"
-        (record.folder / "steps.txt").write_text(content, encoding="utf-8")
+        copy = copy_run(self.folder, as_result(self.failure.plan, origin), out)
+        record = triage(copy, accepted, SERIES)
+        write_views(record)
         return record
+
+
+def copy_run(source: Path, plan: Plan, out: Path, began: datetime | None = None) -> RunRecord:
+    """Copies a run to a new folder in ``out``, with another plan. ``began`` names the folder."""
+    folder = RunFolder.create(out, plan.spec, began)
+    # Not copytree, which would make the copy of a read-only run read-only.
+    for file in sorted(source.rglob("*")):
+        if file.is_file() and not file.is_symlink():
+            copy = folder.path / file.relative_to(source)
+            copy.parent.mkdir(parents=True, exist_ok=True)
+            shutil.copyfile(file, copy)
+    folder.save_plan(plan)
+    return load_run(folder.path)
+
+
+def write_views(record: RunRecord) -> None:
+    """Writes the report of a small run, and its ``steps.txt``."""
+    reports.write(record, record.folder)
+    content = "\n".join(steps.lines(record)) + "\n"
+    (record.folder / "steps.txt").write_text(content, encoding="utf-8")
 
 
 def as_result(plan: Plan, origin: str) -> Plan:

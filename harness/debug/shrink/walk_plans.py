@@ -9,7 +9,7 @@ from harness.core.faults import FaultStep
 from harness.core.plan import Plan
 from harness.core.points import STEPS
 from harness.core.units import SECOND
-from harness.core.walks import AS_CHOSEN
+from harness.core.walks import AS_CHOSEN, ROUNDS
 from harness.nemesis.walk.old_steps import read_old_steps
 from harness.nemesis.walk.steps import Step, read_steps, stored_steps
 
@@ -29,12 +29,14 @@ def steps_in(plan: Plan, walk: str) -> list[Step]:
     return [] if read_old_steps(given) else read_steps(given)
 
 
-def with_steps(plan: Plan, walk: str, steps: Sequence[Step]) -> Plan:
+def with_steps(plan: Plan, walk: str, steps: Sequence[Step], rounds: int = 1) -> Plan:
     """The plan in which a walk takes these steps. The load ends with the last step or fault."""
     given = {STEPS: stored_steps(steps), AS_CHOSEN: False}
+    given |= {ROUNDS: rounds} if rounds > 1 else {}
     schedule = []
     for planned in plan.schedule:
-        fault = replace(planned.fault, params={**planned.fault.params, **given})
+        others = {name: value for name, value in planned.fault.params.items() if name != ROUNDS}
+        fault = replace(planned.fault, params=others | given)
         is_walk = planned.id == walk
         schedule.append(replace(planned, duration_ns=HELD_NS, fault=fault) if is_walk else planned)
     load_s = max(planned.at_ns + planned.duration_ns for planned in schedule) / SECOND

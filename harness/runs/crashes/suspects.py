@@ -12,17 +12,25 @@ from harness.core.verdict import Anomaly
 from harness.runs.crashes.diagnoses import WITHOUT_SYNCS, added_sync, unsynced
 
 
-def suspected_syncs(record: RunRecord, anomaly: Anomaly) -> list[Diagnosis]:
+def suspected_syncs(
+    record: RunRecord, anomaly: Anomaly, *, only_folders: bool = False
+) -> list[Diagnosis]:
     """The diagnoses that a search would give, the most likely first.
 
     One is true only if the violation is gone in a run with its ``added_syncs``. The nodes of the
     violation come first, and then the latest power losses. Within a power loss the oldest operation
     comes first, because a newer one may only have been waiting for its sync.
+
+    A power loss during work undoes writes that are about to be synced. An earlier sync can hide the
+    harm although none is missing, so pass ``only_folders`` for such a run.
     """
     losses = _power_losses(record, anomaly)
     tried = record.plan.added_syncs if record.plan else ()
     suspects: dict[str, Diagnosis] = {}
-    for diagnosis in (unsynced(kind) for span in losses for kind in span.undone):
+    kinds = [kind for span in losses for kind in span.undone]
+    if only_folders and any(span.has_synced for span in losses):
+        kinds = [kind for kind in kinds if kind.folder]
+    for diagnosis in map(unsynced, kinds):
         if diagnosis.added_syncs[0] not in tried:
             suspects.setdefault(diagnosis.key, diagnosis)
     if not suspects or any(span.has_synced for span in losses):

@@ -38,7 +38,7 @@ def live_checker(run: PreparedRun, history: Path) -> Watch | None:
     """The live check of a run that is in the current event loop. None if its workload has none."""
     model, keep_going = judged_live(run.workload, run.checkers), run.plan.spec.keep_going
     model = model or _application_file(run)
-    if model is None:
+    if model is None or not run.style.checks_live:
         return None
     if isinstance(asyncio.get_running_loop(), Timekeeper):
         return InlineLiveChecker(model, keep_going, isolation_level(run.checkers))

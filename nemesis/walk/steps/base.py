@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Annotated, Self
 
 import msgspec
 
-from harness.nemesis.walk.walker import Walker
+from harness.nemesis.walk.walker import Walker, listed
 
 Place = Annotated[int, msgspec.Meta(ge=0)]
 """A node, as its place in :attr:`Walker.order`."""
@@ -53,9 +53,21 @@ class Step(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True, tag_fi
         has_leader = walker.leader in walker.nodes_at(self.nodes)
         return f"{self.kind} {self.way}{' with the leader' * has_leader}".strip()
 
+    def subject(self, order: Sequence[str]) -> str:
+        """What the step is, as the end of "The failure needs …". ``order`` names the places."""
+        raise NotImplementedError
+
+    def names(self, order: Sequence[str]) -> str:
+        """Its nodes, for a sentence."""
+        return listed(order[place] for place in self.nodes)
+
     def simpler(self) -> Iterator[Self]:
-        """Steps that do less, or that are easier to repeat by hand."""
+        """Steps that do less, or that are easier to repeat by hand. The most telling is first."""
         return iter(())
+
+    def freer(self, walker: Walker) -> Self:  # noqa: ARG002
+        """The step without the choices that an earlier run has made, if these may not work now."""
+        return self
 
     def moved(self, places: Mapping[int, int]) -> Self | None:
         """The step on a cluster that has only these places. None if it would have no node."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Sequence
 
 from harness.core.cluster.network import GateOrder
 from harness.nemesis.network.shapes import across
@@ -41,3 +42,6 @@ class Bridge(Step, frozen=True, kw_only=True, tag="bridge"):
         await asyncio.sleep(POLL_S)
         walker.leader = await calls.leader(running, ASK_S[:1])
         walker.say(f"{listed(bridges)} reached {listed(insiders)}, and also {listed(outsiders)}.")
+
+    def subject(self, order: Sequence[str]) -> str:
+        return f"a partition in which both sides reach {self.names(order)}"

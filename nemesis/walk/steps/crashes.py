@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from typing import Self
 
@@ -16,7 +16,7 @@ from harness.nemesis.walk.conditions import MOMENT_S, WAITING_S
 from harness.nemesis.walk.steps.base import NodeStep, Place
 from harness.nemesis.walk.traps import Trap, Where
 from harness.nemesis.walk.walker import OPERATOR_S, Walker
-from harness.nemesis.walk.ways import KILL, POWER, STALL
+from harness.nemesis.walk.ways import KILL, POWER, STALL, WAYS
 
 HEAVY = 8
 """This number of writers without pauses is a heavy load."""
@@ -58,13 +58,24 @@ class CrashStep(NodeStep, frozen=True, kw_only=True):
                 walker.majority = [other for other in walker.majority if other != node]
         return self.but(point=trap.point) if self.point is None else self
 
+    def crash_words(self, order: Sequence[str], during: str) -> str:
+        """The subject of a step that crashes its node ``during`` some work."""
+        is_named = isinstance(self.point, str) and self.point
+        when = f"at the point “{self.point}”" if is_named else during
+        return f"{WAYS[self.way].noun} of {self.names(order)} {when}"
+
     def simpler(self) -> Iterator[Self]:
-        if self.writers > 1:
-            yield self.but(writers=1)
         if self.way == POWER:
             yield self.but(way=KILL)
         if self.point != "":
             yield self.but(point="")
+        if self.writers > 1:
+            yield self.but(writers=1)
+
+    def freer(self, walker: Walker) -> Self:
+        """A change of the server may have renamed the point, without removing its defect."""
+        is_named = isinstance(self.point, str) and self.point
+        return self.but(point=None) if is_named and self.point not in walker.traps.visits else self
 
 
 class CrashInWrites(CrashStep, frozen=True, kw_only=True, tag="crash in writes"):
@@ -93,6 +104,9 @@ class CrashInWrites(CrashStep, frozen=True, kw_only=True, tag="crash in writes")
             await trap.arm(LOAD, self.point)
             await until(trap.look, WORK_S, 2 * MOMENT_S)
         return rows.IN_WRITE
+
+    def subject(self, order: Sequence[str]) -> str:
+        return self.crash_words(order, "during writes")
 
 
 class CrashInAction(CrashStep, frozen=True, kw_only=True, tag="crash in action"):
@@ -124,3 +138,6 @@ class CrashInAction(CrashStep, frozen=True, kw_only=True, tag="crash in action")
         finally:
             await cancel_all([acting])
         return rows.IN_COMPACTION
+
+    def subject(self, order: Sequence[str]) -> str:
+        return self.crash_words(order, f"during or just after {self.action}()")

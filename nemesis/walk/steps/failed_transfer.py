@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass
 
 from harness.core.faults import Effect, Proof
@@ -43,6 +44,9 @@ class FailedTransfer(NodeStep, frozen=True, kw_only=True, tag="failed transfer")
             tally.lost, tally.is_lost_by_transfer = node, True
             tally.lost_ns, tally.gave_up_ns = outage
             walker.obstacle = f"the other nodes no longer serve without {node}"
+
+    def subject(self, order: Sequence[str]) -> str:
+        return f"a transfer of the leadership to {self.names(order)}, which is cut off"
 
     async def _outage(self, walker: Walker, node: str) -> tuple[int, int] | None:
         """Makes the request. Returns the period of the wait if no write has followed."""

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import Self
 
 from harness.core import checklist as rows
@@ -76,8 +76,16 @@ class Miss(NodeStep, frozen=True, kw_only=True, tag="miss"):
         walker.say(f"{node} got writes while it could send, but not receive.")
         return calls
 
+    def subject(self, order: Sequence[str]) -> str:
+        node = self.names(order)
+        if self.unanswered:
+            return f"writes that {node} passes on, but for which it gets no answer"
+        writes = "a write" if self.writes == 1 else f"{self.writes} writes"
+        kind = ", with updates and deletions," if self.overwrites else ""
+        return f"{writes}{kind} that {node} misses"
+
     def simpler(self) -> Iterator[Self]:
-        plain = self.but(unanswered=0, least_ms=0), self.but(writes=1), self.but(overwrites=False)
+        plain = self.but(unanswered=0, least_ms=0), self.but(overwrites=False), self.but(writes=1)
         return (step for step in plain if step != self)
 
 
@@ -115,6 +123,9 @@ class CutCatchUp(NodeStep, frozen=True, kw_only=True, tag="cut catch-up"):
         messages = "1 message" if passed == 1 else f"{passed} messages"
         walker.say(f"{node} got {messages}, lost the next ones, and was cut off again.")
 
+    def subject(self, order: Sequence[str]) -> str:
+        return f"the loss of messages in a catch-up of {self.names(order)}"
+
 
 class CrashInStart(CrashStep, frozen=True, kw_only=True, tag="crash in start"):
     """Starts a server that is down, and crashes it before it hears from the others."""
@@ -126,6 +137,9 @@ class CrashInStart(CrashStep, frozen=True, kw_only=True, tag="crash in start"):
         await trap.arm(RECOVERY, self.point)
         await _start(walker, trap)
         return rows.IN_RECOVERY
+
+    def subject(self, order: Sequence[str]) -> str:
+        return self.crash_words(order, "just after its start")
 
 
 class Return(CrashStep, frozen=True, kw_only=True, tag="return"):
@@ -163,6 +177,11 @@ class Return(CrashStep, frozen=True, kw_only=True, tag="return"):
             walker.catch_ups_ns.append(walker.now() - since_ns)
             await trap.look()
         return rows.IN_CATCH_UP
+
+    def subject(self, order: Sequence[str]) -> str:
+        if self.way:
+            return self.crash_words(order, "at the end of a catch-up")
+        return f"a read at {self.names(order)} as soon as it returns"
 
     def _end_ns(self, walker: Walker, trap: Trap, since_ns: int) -> int:
         """When the catch-up will be over, as far as is known now."""

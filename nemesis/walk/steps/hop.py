@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from functools import partial
 from typing import Literal, NamedTuple, Self
 
@@ -19,7 +19,7 @@ from harness.nemesis.walk.delivery import Delivery
 from harness.nemesis.walk.links import ANSWER_NS
 from harness.nemesis.walk.steps.base import Place, Step
 from harness.nemesis.walk.walker import Walker, listed
-from harness.nemesis.walk.ways import HOLD, KILL, RESET, STALL
+from harness.nemesis.walk.ways import HOLD, KILL, RESET, STALL, WAYS
 
 
 class Late(NamedTuple):
@@ -46,6 +46,14 @@ class Ending(NamedTuple):
     messages: Place = 0
 
 
+_ENDINGS = {
+    "opening": "only a few messages",
+    "election": "a separation just after the election",
+    "write": "a separation just after a write",
+    "serving": "a separation during calls",
+}
+
+
 class Crash(NamedTuple):
     """Ends a hop inside a node's disk work, after it has passed this number of ``points``.
 
@@ -63,6 +71,8 @@ class Hop(Step, frozen=True, kw_only=True, tag="hop"):
     Attributes:
         centre: at first, the nodes reach only this one, so no other can win an election. If there
             are two nodes, the other one may only answer.
+        winner: the leader after this hop in an earlier run on real nodes. If the hop has no centre,
+            this node takes the centre's place, so that the same node wins the election.
         port: the only port that is cut, if that is the way.
         tail: the last leader first gets this number of writes, which it cannot pass on yet.
         late: the other links that open lose their old messages.
@@ -75,6 +85,7 @@ class Hop(Step, frozen=True, kw_only=True, tag="hop"):
 
     way: str = HOLD
     centre: Place | None = None
+    winner: Place | None = None
     port: int = 0
     tail: int = 0
     late: tuple[Late, ...] = ()
@@ -92,8 +103,30 @@ class Hop(Step, frozen=True, kw_only=True, tag="hop"):
     def is_possible(self, walker: Walker) -> bool:
         return bool(self.nodes) and (self.way != HOLD or walker.gates.exist)
 
-    async def take(self, walker: Walker) -> None:
+    async def take(self, walker: Walker) -> Self | None:
         await _Hopping(self, walker).run()
+        if not walker.context.seen.sets_pace:  # A simulation repeats its elections anyway.
+            return None
+        is_led = walker.leader in walker.nodes_at(self.nodes)
+        return self.but(winner=walker.order.index(walker.leader) if is_led else None)
+
+    def subject(self, order: Sequence[str]) -> str:
+        traits = []
+        if self.winner is not None:
+            traits.append(f"{order[self.winner]} as its leader")
+        if self.tail:
+            traits.append("writes that only the last leader has")
+        if self.late:
+            traits.append("old messages")
+        if self.crash:
+            traits.append(f"{WAYS[self.crash.way].noun} of {order[self.crash.node]} in disk work")
+        elif self.ending:
+            traits.append(_ENDINGS[self.ending.after])
+        words = f"a majority of {self.names(order)}"
+        return f"{words}, with {' and '.join(traits)}" if traits else words
+
+    def freer(self, walker: Walker) -> Self:  # noqa: ARG002
+        return self.but(winner=None)
 
     def situation(self, walker: Walker) -> str:
         nodes = walker.nodes_at(self.nodes)
@@ -132,7 +165,8 @@ class Hop(Step, frozen=True, kw_only=True, tag="hop"):
         centre, crash = None if self.centre is None else places.get(self.centre), None
         if self.crash and self.crash.node in places:
             crash = self.crash._replace(node=places[self.crash.node])
-        return step.but(late=late, centre=centre, crash=crash)
+        winner = None if self.winner is None else places.get(self.winner)
+        return step.but(late=late, centre=centre, winner=winner, crash=crash)
 
 
 class _Hopping:
@@ -158,6 +192,7 @@ class _Hopping:
         hop, walker, ending = self._hop, self._walker, self._ending
         walker.tally.hops += 1
         walker.evidence.forget_changes()
+        self._calls.elected.clear()
         self._calls.set_quiet(is_quiet=not hop.is_busy)
         self._calls.overwrites = hop.overwrites
         async with walker.separating(self._nodes, hop.way, hop.port):
@@ -201,9 +236,18 @@ class _Hopping:
     def _favour_centre(self) -> frozenset[Link]:
         """Returns the links between the nodes that are connected first."""
         hop, walker = self._hop, self._walker
-        if hop.centre is None or hop.centre not in hop.nodes or not self._gates.exist:
+        centre = self._earlier_winner() if hop.centre is None else hop.centre
+        if centre is None or centre not in hop.nodes or not self._gates.exist:
             return self._links.inner
-        return self._links.favour(walker.order[hop.centre])
+        return self._links.favour(walker.order[centre])
+
+    def _earlier_winner(self) -> int | None:
+        """None if it leads already, or if the hop counts messages from the start."""
+        hop, walker = self._hop, self._walker
+        is_counted = hop.ending is not None and hop.ending.after == "opening"
+        if is_counted or hop.winner in walker.places_of({walker.leader} & {*self._last_majority}):
+            return None
+        return hop.winner
 
     async def _serve(self) -> bool:
         """Waits for a read, which leaves the logs as they are, and then for the writes."""
@@ -282,9 +326,16 @@ class _Hopping:
             walker.tally.elections += 1
             walker.tally.elections_ns += waited_ns
         served = ("answered a read", "took a write", "took writes")[min(hop.writes, 2)]
-        walker.say(
-            f"{listed(self._nodes)} {f'elected {walker.leader}, and ' * is_elected}{served}."
-        )
+        walker.say(f"{self._service_words(led, served)}.")
+
+    def _service_words(self, led: str, served: str) -> str:
+        """A leader that returns may never have stepped down, so a change proves no election."""
+        nodes, leader = listed(self._nodes), self._walker.leader
+        if leader in self._calls.elected:
+            return f"{nodes} elected {leader}, and {served}"
+        if leader in ("", led):
+            return f"{nodes} {served}"
+        return f"{nodes} {served} with {leader} as their leader"
 
     async def _cut_short(self, ending: Ending) -> None:
         walker, nodes = self._walker, listed(self._nodes)
@@ -341,7 +392,6 @@ class _Hopping:
                 await self._links.deliver({} if has_written() else waiting)
         walker.leader = await self._calls.leader(nodes, ASK_S[:1])
         if has_written():
-            elected = f"elected {walker.leader}, " * (walker.leader not in ("", led))
-            walker.say(f"{listed(nodes)} {elected}took a write, and were separated at once.")
+            walker.say(f"{self._service_words(led, 'took a write')}. They were separated at once.")
         else:
             walker.say(f"{listed(nodes)} took no write in time.")

@@ -40,6 +40,9 @@ class Compact(Step, frozen=True, kw_only=True, tag="compact"):
             walker.evidence.note_change(rows.AFTER_COMPACTION, nodes)
             walker.far_behind |= {*walker.order} - {*walker.majority}
 
+    def subject(self, order: Sequence[str]) -> str:
+        return f"a compaction at {self.names(order)}"
+
 
 class Act(NodeStep, frozen=True, kw_only=True, tag="act"):
     """Calls one of the client's own actions at a node of the majority."""
@@ -54,6 +57,9 @@ class Act(NodeStep, frozen=True, kw_only=True, tag="act"):
         node, action = self.node(walker), self.action
         fault = ActionFault(action=action, order=(node,), at_leader=False)
         await walker.once(fault, ACTION, f"{action}() was called at {node}.", action)
+
+    def subject(self, order: Sequence[str]) -> str:
+        return f"a call of {self.action}() at {self.names(order)}"
 
 
 class Transfer(NodeStep, frozen=True, kw_only=True, tag="transfer"):
@@ -70,6 +76,9 @@ class Transfer(NodeStep, frozen=True, kw_only=True, tag="transfer"):
         if await walker.once(fault, TRANSFER, f"{leader} transferred its leadership."):
             walker.evidence.note(rows.TRANSFER)
         walker.leader = await walker.conditions.leader(walker.majority)
+
+    def subject(self, order: Sequence[str]) -> str:
+        return f"a transfer of the leadership to {self.names(order)}"
 
 
 def _can_be_asked(step: Step, walker: Walker) -> bool:
@@ -164,6 +173,9 @@ class Remove(_Change, frozen=True, kw_only=True, tag="remove"):
             walker.is_serving = bool(await walker.conditions.await_write(others, "", until_ns))
             walker.leader = await walker.conditions.leader(others)
 
+    def subject(self, order: Sequence[str]) -> str:
+        return f"{'an interrupted' if self.hops else 'the'} removal of {self.names(order)}"
+
 
 class Add(_Change, frozen=True, kw_only=True, tag="add"):
     """Adds the removed member again, and heals the cluster."""
@@ -177,3 +189,6 @@ class Add(_Change, frozen=True, kw_only=True, tag="add"):
         fault.interrupt = partial(self._interrupt, walker, fault.nodes) if self.hops else None
         await walker.heal()
         walker.evidence.note_change(rows.AFTER_MEMBERS, walker.order)
+
+    def subject(self, order: Sequence[str]) -> str:  # noqa: ARG002
+        return f"{'an interrupted' if self.hops else 'the'} addition of a member"

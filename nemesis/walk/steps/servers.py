@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import Self
 
 from harness.core import checklist as rows
@@ -67,11 +67,15 @@ class Stop(Step, frozen=True, kw_only=True, tag="stop"):
         if row and walker.stopped:
             walker.evidence.note(row)
 
+    def subject(self, order: Sequence[str]) -> str:
+        nodes = "all nodes" if len(self.nodes) == len(order) else self.names(order)
+        return f"{WAYS[self.way].noun} of {nodes}{' during writes' if self.writes else ''}"
+
     def simpler(self) -> Iterator[Self]:
-        if self.writes:
-            yield self.but(writes=0)
         if self.way in MILDER:
             yield self.but(way=MILDER[self.way])
+        if self.writes:
+            yield self.but(writes=0)
         if self.nodes[1:]:
             yield from (self.but(nodes=(node,)) for node in self.nodes)
 
@@ -106,6 +110,9 @@ class KillInSync(NodeStep, frozen=True, kw_only=True, tag="kill in sync"):
         finally:
             await disks.trouble(node, DiskTrouble())
 
+    def subject(self, order: Sequence[str]) -> str:
+        return f"a kill of {self.names(order)} between a write and its sync"
+
 
 class FailDisk(NodeStep, frozen=True, kw_only=True, tag="fail disk"):
     """Lets a disk fail for a moment. Only one server at a time keeps running after this."""
@@ -123,6 +130,9 @@ class FailDisk(NodeStep, frozen=True, kw_only=True, tag="fail disk"):
         if await walker.once(fault, self.way, f"{node} {WAYS[self.way].words} for a moment."):
             walker.evidence.note(rows.DISK_ERROR, node)
 
+    def subject(self, order: Sequence[str]) -> str:
+        return f"{WAYS[self.way].noun} at {self.names(order)}"
+
 
 class EmptyDisk(NodeStep, frozen=True, kw_only=True, tag="empty disk"):
     """Restarts a member with an empty disk, while all others are healthy."""
@@ -136,3 +146,6 @@ class EmptyDisk(NodeStep, frozen=True, kw_only=True, tag="empty disk"):
         walker.emptied = self.node(walker)
         await walker.stop([walker.emptied], EMPTY)
         await walker.heal()
+
+    def subject(self, order: Sequence[str]) -> str:
+        return f"a return of {self.names(order)} with an empty disk"

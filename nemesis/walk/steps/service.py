@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import Self
 
 from harness.core import checklist as rows
@@ -35,6 +35,9 @@ class Heal(Step, frozen=True, kw_only=True, tag="heal"):
         walker.say("The cluster was healed.")
         await walker.heal()
 
+    def subject(self, order: Sequence[str]) -> str:  # noqa: ARG002
+        return f"the return of all nodes{' during many writes' if self.floods else ''}"
+
     def simpler(self) -> Iterator[Self]:
         if self.floods:
             yield self.but(floods=False)
@@ -56,6 +59,9 @@ class Flood(Step, frozen=True, kw_only=True, tag="flood"):
             walker.far_behind |= absent
         else:
             walker.say(f"The nodes took {writes:,} more writes.")
+
+    def subject(self, order: Sequence[str]) -> str:  # noqa: ARG002
+        return "many writes, which may cause a snapshot"
 
 
 class Without(NodeStep, frozen=True, kw_only=True, tag="without"):
@@ -86,6 +92,9 @@ class Without(NodeStep, frozen=True, kw_only=True, tag="without"):
             _spare(walker, node)
         elif not walker.is_over:
             tally.needed = sorted({*tally.needed, node})
+
+    def subject(self, order: Sequence[str]) -> str:
+        return f"a write while {self.names(order)} is cut off"
 
 
 def _spare(walker: Walker, node: str) -> None:

@@ -1,0 +1,40 @@
+"""What the reduction of a failed walk has found out."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from harness.core.results.crash_findings import Diagnosis
+
+
+@dataclass(frozen=True, slots=True)
+class SmallStep:
+    """A step of the small run, with the calls of the proof and what the nodes did."""
+
+    number: int
+    sentence: str
+    facts: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class Reduction:
+    """The result. Its texts may quote a server, so a view must escape them.
+
+    Attributes:
+        obstacle: why there is no small run, as a sentence. All other fields are then empty.
+        folder: the name of the small run's folder.
+        steps: those before its violation.
+        missing_sync: the cause, if the violation was gone when the disk added a sync.
+        cause: a sentence with the steps that the violation needs. Empty if no test has shown any.
+        evidence: sentences about the tests.
+        failed, tried: how many of its repetitions have failed.
+    """
+
+    obstacle: str = ""
+    folder: str = ""
+    steps: tuple[SmallStep, ...] = ()
+    missing_sync: Diagnosis | None = None
+    cause: str = ""
+    evidence: tuple[str, ...] = ()
+    failed: int = 0
+    tried: int = 0

@@ -1,0 +1,47 @@
+"""Says whether a later run has the violation of an earlier one."""
+
+from __future__ import annotations
+
+from enum import Enum, auto
+
+from harness.core.results.defects import Sighting
+from harness.core.results.likeness import likeness
+from harness.core.run import RunRecord
+from harness.core.verdict import UNJUDGED, ExitCode, Verdict
+
+
+class Result(Enum):
+    """What a run says about a violation."""
+
+    PENDING = auto()
+    FAILED = auto()
+    PASSED = auto()
+    UNCLEAR = auto()
+    """The run has no verdict on it, for example because its servers did not start."""
+
+
+def recurrence(kind: str, record: RunRecord | None) -> Result:
+    """A run has failed again if its violation and one of this kind can be of the same defect.
+
+    Any other violation may have hidden the wanted one, unless the user has accepted it.
+    """
+    if record is None:
+        return Result.UNCLEAR
+    code, known = record.ending.command_exit_code, Sighting(kind)
+    if code is ExitCode.VIOLATION:
+        kinds = {anomaly.kind for result in record.results for anomaly in result.anomalies}
+        related = (likeness(known, new) or likeness(new, known) for new in map(Sighting, kinds))
+        return Result.FAILED if any(related) else Result.UNCLEAR
+    is_pass = code is ExitCode.VALID or (code is ExitCode.INADEQUATE and _is_only_small(record))
+    return Result.PASSED if is_pass else Result.UNCLEAR
+
+
+def _is_only_small(record: RunRecord) -> bool:
+    """Whether an inconclusive run lacks nothing but calls, of which a small run needs few."""
+    figures = record.ending.adequacy.figures
+    return (
+        bool(figures.get("ok") and not figures.get("unread_keys"))
+        and all(fault.had_any_effect for fault in record.ordinary_faults)
+        and not any(UNJUDGED in result.figures for result in record.results)
+        and not any(result.verdict is Verdict.UNKNOWN for result in record.results)
+    )

@@ -1,0 +1,176 @@
+"""Tests what a small failed walk needs, by leaving out or softening each of its steps.
+
+A step is needed if no run failed without it, and if chance is an unlikely reason for this. If only
+a milder form of the step passes, that proves the same, and says more.
+
+If the run passes on a disk that makes a further sync, the server lacks this sync.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+
+from harness.analysis.chances import chance_of_none
+from harness.core.plan import Plan
+from harness.core.results.crash_findings import Diagnosis
+from harness.debug.shrink.shrinking import Failure
+from harness.debug.shrink.walk_shrinking import REPETITION
+from harness.debug.shrink.walk_trials import Counts, WalkTrial, WalkTrials
+from harness.debug.shrink.walk_variations import Variations
+from harness.nemesis.walk.steps import Step
+from harness.reports.words import counted
+
+REPETITIONS = 5
+"""The least number of runs that measure how often the small walk fails."""
+MOST_RUNS = 12
+UNLIKELY, VERY_UNLIKELY = 0.05, 0.01
+"""The first chance of a coincidence is enough for a claim. Spare time is used for the second.
+
+A missing sync needs the second, because it gives the finding its id.
+"""
+MOST_SYNCS = 3
+ROUNDS = 5
+"""How often a repetition takes the steps at most. The tests do so only for a rare violation."""
+RARE = 2
+"""A violation is rare if this number of repetitions with one round have passed."""
+
+
+@dataclass(frozen=True, slots=True)
+class _Test:
+    """A plan with ``milder`` in the place of a step, or else without the step."""
+
+    plan: Plan
+    milder: Step | None = None
+
+
+class Needs:
+    """Chooses the trials for the failure of a trial, and says what they have shown.
+
+    ``syncs`` are those that its server may lack, the most likely first.
+    """
+
+    def __init__(self, failure: Failure, trials: WalkTrials, syncs: Sequence[Diagnosis]) -> None:
+        self._failure, self._trials = failure, trials
+        is_rare = trials.counts(Variations(failure).same()).passed >= RARE
+        self._varied = Variations(failure, ROUNDS if is_rare else 1)
+        self._tests = {step: [*self._tests_of(step)] for step in self._varied.steps}
+        self._fixes = {
+            sync: _Test(self._varied.same().with_syncs(sync.added_syncs))
+            for sync in syncs[:MOST_SYNCS]
+        }
+
+    def _tests_of(self, step: Step) -> Iterator[_Test]:
+        """A milder step is of no use if the cause could not say how it differs."""
+        for milder, plan in self._varied.simpler(step):
+            if self._subject(milder) != self._subject(step):
+                yield _Test(plan, milder)
+        yield _Test(self._varied.without(step))
+
+    def _subject(self, step: Step) -> str:
+        return step.subject(self._failure.orders.get(step.number, self._failure.plan.nodes))
+
+    @property
+    def rate(self) -> Counts:
+        """The repetitions of the small walk."""
+        counts = self._trials.counts(self._varied.same())
+        return counts if counts.tried else self._trials.counts(Variations(self._failure).same())
+
+    def next(self) -> WalkTrial | None:
+        """Begins a trial. None if none is left, at least until another one has ended."""
+        same = self._varied.same()
+        rate = self._trials.counts(same)
+        test = next(self._due(rate), None) if rate.begun >= REPETITIONS else None
+        if test and self._trials.counts(test.plan).begun < rate.begun:
+            return self._trials.begin(test.plan, "a test")
+        if rate.begun < (MOST_RUNS if test else REPETITIONS):
+            return self._trials.begin(same, REPETITION)
+        return None
+
+    def _due(self, rate: Counts) -> Iterator[_Test]:
+        """First one test of each step, and then all. Pending runs count as if they succeeded."""
+
+        def is_open(test: _Test, enough: float) -> bool:
+            counts = self._trials.counts(test.plan)
+            failed, tried = rate.failed + rate.pending, rate.tried + rate.pending
+            chance = chance_of_none(failed, tried, counts.passed + counts.pending)
+            is_in_vain = counts.unclear > counts.passed + 1
+            return counts.begun < MOST_RUNS and chance > enough and not is_in_vain
+
+        fixes = (test for test in self._fixes.values() if not self._has_failed(test))
+        if (fix := next(fixes, None)) and is_open(fix, VERY_UNLIKELY):
+            yield fix
+        possible = [*filter(None, map(self._possible, self._tests))]
+        for tests in possible:
+            if all(is_open(test, UNLIKELY) for test in tests):
+                yield tests[0]
+        for enough in UNLIKELY, VERY_UNLIKELY:
+            for tests in possible:
+                yield from (test for test in tests[:-1] or tests if is_open(test, enough))
+
+    def _possible(self, step: Step) -> list[_Test]:
+        """The tests that can still show that a step is needed."""
+        tests = self._tests[step]
+        if self._has_failed(tests[-1]):
+            return []
+        return [test for test in tests if not self._has_failed(test)]
+
+    def _has_failed(self, test: _Test) -> bool:
+        return bool(self._trials.counts(test.plan).failed)
+
+    def _proofs(self, step: Step) -> list[_Test]:
+        """The tests that show that a step is needed. Leaving it out says the least."""
+        proofs = [test for test in self._possible(step) if self._chance(test) <= UNLIKELY]
+        return [test for test in proofs if test.milder] or proofs
+
+    def _chance(self, test: _Test) -> float:
+        """How likely its passes are if its change does not matter."""
+        rate, counts = map(self._trials.counts, (self._varied.same(), test.plan))
+        return 1 if counts.failed else chance_of_none(rate.failed, rate.tried, counts.passed)
+
+    @property
+    def missing_sync(self) -> Diagnosis | None:
+        """The sync with which the violation is gone, if the tests have found one."""
+        found = (sync for sync, fix in self._fixes.items() if self._chance(fix) <= VERY_UNLIKELY)
+        return next(found, None)
+
+    @property
+    def cause(self) -> str:
+        """A sentence with the steps that are needed. Empty if the tests have shown none."""
+        if not self._failure.plan.schedule:
+            return "It needs no fault."
+        needed = [
+            f"{self._subject(self._mildest(step))} (step {step.number})"
+            for step in self._tests
+            if self._proofs(step)
+        ]
+        return f"It needs {', and then '.join(needed)}." if needed else ""
+
+    def _mildest(self, step: Step) -> Step:
+        enough = (test.milder for test in self._tests[step] if self._has_failed(test))
+        return next(filter(None, enough), step)
+
+    def evidence(self) -> Iterator[str]:
+        """A sentence for each test with a result, and one for the steps that have none."""
+        if sync := self.missing_sync:
+            yield f"When the disk added the missing sync, {self._passes(self._fixes[sync])}."
+        untested = []
+        for step, tests in self._tests.items():
+            name = f"step {step.number}"
+            if self._has_failed(tests[-1]):
+                yield f"It also failed without {name}."
+                continue
+            if (mildest := self._mildest(step)) is not step:
+                yield f"In {name}, {self._subject(mildest)} is enough."
+            for test in (proofs := self._proofs(step)):
+                change = f"Without {name}"
+                if test.milder:
+                    change = f"When {name} was only {self._subject(test.milder)}"
+                yield f"{change}, {self._passes(test)}."
+            if not proofs:
+                untested.append(str(step.number))
+        if untested:
+            yield f"There were too few runs to tell whether it needs step {' or '.join(untested)}."
+
+    def _passes(self, test: _Test) -> str:
+        return f"0 of {counted(self._trials.counts(test.plan).passed, 'run')} failed"

@@ -1,0 +1,104 @@
+"""The plans that differ from a failed walk in one respect."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, replace
+from functools import cached_property
+from itertools import combinations
+
+from harness.core.plan import Plan
+from harness.core.units import SECOND
+from harness.debug.shrink.shrinking import (
+    Failure,
+    has_equal_nodes,
+    without_idle_nemeses,
+    without_node,
+)
+from harness.debug.shrink.walk_plans import planned_walk, steps_in, with_steps
+from harness.debug.shrink.walk_trials import needless_heal_removed
+from harness.nemesis.walk import Walk
+from harness.nemesis.walk.steps import Step, Stop
+from harness.nemesis.walk.steps.crashes import CrashStep
+from harness.nemesis.walk.ways import POWER
+
+NODE_GUESSES = 3
+
+
+@dataclass(frozen=True)
+class Variations:
+    """Makes the plans. Their walks take their steps up to ``rounds`` times."""
+
+    failure: Failure
+    rounds: int = 1
+
+    @cached_property
+    def _before_violation(self) -> list[Step]:
+        taken = steps_in(self.failure.plan, self.failure.walk)
+        return [step for step in taken if step.number in self.failure.before_violation] or taken
+
+    @cached_property
+    def steps(self) -> list[Step]:
+        """Those that began before the violation, and that a plan can leave out."""
+        return needless_heal_removed(self._before_violation)
+
+    def only(self, steps: Sequence[Step]) -> Plan:
+        """The plan with these steps. Without any, it has only the load and the other faults."""
+        plan, walk = self.failure.plan, self.failure.walk
+        if steps:
+            last = self._before_violation[len(self.steps) :]
+            return with_steps(plan, walk, needless_heal_removed([*steps]) + last, self.rounds)
+        schedule = tuple(planned for planned in plan.schedule if planned.id != walk)
+        spec = replace(plan.spec, time_limit_s=float(self.failure.at_ns // SECOND + 1))
+        return without_idle_nemeses(replace(plan, spec=spec, schedule=schedule))
+
+    def same(self) -> Plan:
+        return self.only(self.steps) if self.steps else self.failure.plan
+
+    def without(self, *left_out: Step) -> Plan:
+        return self.only([step for step in self.steps if step not in left_out])
+
+    def simpler(self, step: Step) -> Iterator[tuple[Step, Plan]]:
+        """Each simpler step that the walk allows, and the plan with it in the place of ``step``."""
+        walk = planned_walk(self.failure.plan, self.failure.walk)
+        allowed = walk.fault.params.get("ways") if walk else ()
+        for simpler in step.simpler():
+            if isinstance(allowed, tuple) and simpler.ways <= {*allowed}:
+                yield simpler, self.only([simpler if one == step else one for one in self.steps])
+
+    @property
+    def loses_power_at_work(self) -> bool:
+        """Whether a power loss may undo a write whose sync was about to come."""
+        return any(POWER in step.ways and not _is_idle(step) for step in self.steps)
+
+    def fewer_faults(self) -> Iterator[Plan]:
+        """Without all faults beside the walk, and then without each of them."""
+        plan = self.failure.plan
+        others = [planned for planned in plan.schedule if planned.id != self.failure.walk]
+        for left_out in [others, *([one] for one in others)] if others else ():
+            schedule = tuple(planned for planned in plan.schedule if planned not in left_out)
+            yield replace(plan, schedule=schedule)
+
+    def fewer_nodes(self) -> Iterator[Plan]:
+        """With three nodes. The first leader stays, with the two that keep the most steps."""
+        plan = self.failure.plan
+        if not has_equal_nodes(plan) or len(plan.nodes) <= Walk.least_nodes:
+            return
+        others = combinations(range(1, len(plan.nodes)), Walk.least_nodes - 1)
+        guesses = [_moved(self._before_violation, (0, *kept)) for kept in others]
+        guesses.sort(key=len, reverse=True)
+        while len(plan.nodes) > Walk.least_nodes:
+            plan = without_node(plan, plan.nodes[-1])
+        for steps in filter(None, guesses[:NODE_GUESSES]):
+            yield with_steps(plan, self.failure.walk, steps)
+
+
+def _is_idle(step: Step) -> bool:
+    if isinstance(step, CrashStep):
+        return step.point == "" and not step.writers
+    return isinstance(step, Stop) and not step.writes
+
+
+def _moved(steps: Sequence[Step], kept: Sequence[int]) -> list[Step]:
+    places = {old: new for new, old in enumerate(kept)}
+    return [*filter(None, (step.moved(places) for step in steps))]

@@ -1,0 +1,136 @@
+"""Makes runs of given plans side by side, as the reduction of a walk and ``confirm`` need them."""
+
+from __future__ import annotations
+
+import shutil
+import time
+from collections.abc import Callable
+from dataclasses import dataclass, field, replace
+from itertools import count
+from pathlib import Path
+from typing import Protocol
+
+from harness.core.clients.user_code import blamed
+from harness.core.errors import DiskFull, HarnessError
+from harness.core.plan import Plan, RunSpec
+from harness.core.protocols import HasTrace
+from harness.core.run import RunRecord
+from harness.core.util.processors import cores
+from harness.core.verdict import ExitCode
+from harness.runs.deadline import Deadline
+from harness.runs.execute import going_on, run_quietly
+from harness.runs.plan.prepare import prepare_again
+from harness.runs.triage.steps import SERIES, triage
+from harness.series.driver import UNLIMITED, Budget, run_series
+from harness.series.executors.side_by_side import on_real_nodes
+from harness.series.job import STOP_S, Job, without_run
+from harness.store import load_run
+from harness.store.codec import parse, to_json
+from harness.suite_results.accepted import Accepted
+from harness.suite_results.campaign import RunSummary
+
+PER_CORE = 2
+"""Trials mostly wait, and are too short for a measurement of the machine's load."""
+
+
+class Experiment(Protocol):
+    """Chooses plans, and receives their runs."""
+
+    def next(self) -> Plan | None:
+        """The next plan. None means that there is none, at least until another run has ended."""
+
+    def learn(self, plan: Plan, run: RunSummary, record: RunRecord | None) -> bool:
+        """Receives a run. Returns True to stop the other runs.
+
+        There is no record if the run did not start. Its folder lasts as long as the scratch folder,
+        but only if the run has a violation.
+        """
+
+
+def run_trials(
+    experiment: Experiment,
+    like: Plan,
+    scratch: Path,
+    accepted: Accepted,
+    *,
+    jobs: int = 0,
+    budget: Budget = UNLIMITED,
+    say: Callable[[str], None] = lambda _: None,
+) -> None:
+    """Runs the plans of an experiment. They must be for the same system as the plan ``like``.
+
+    Raises:
+        KeyboardInterrupt: the user interrupted the runs.
+        DiskFull: a run could not be stored.
+    """
+    job = _TrialJob(scratch, budget.until, yes=like.spec.yes, accepted=accepted)
+    spec = replace(like.spec, runtime=like.runtime)
+    # A search of crash states uses all cores itself.
+    jobs = 1 if like.searches_crashes else jobs or PER_CORE * cores()
+    executor = on_real_nodes([spec], job, jobs, say, ordered=False)
+    run_series(_Tickets(experiment, scratch), executor, budget)
+
+
+@dataclass(slots=True)
+class _Tickets:
+    """An executor takes only options. So their seed is the number of a file with the plan."""
+
+    experiment: Experiment
+    scratch: Path
+    _plans: dict[int, Plan] = field(default_factory=dict)
+    _numbers: count[int] = field(default_factory=count)
+
+    def next(self) -> RunSpec | None:
+        if (plan := self.experiment.next()) is None:
+            return None
+        number = next(self._numbers)
+        self._plans[number] = plan
+        _plan_file(self.scratch, number).write_bytes(to_json(plan))
+        return replace(plan.spec, runtime=plan.runtime, seed=number)
+
+    def learn(self, run: RunSummary) -> bool:
+        if run.full_disk:
+            raise DiskFull(run.full_disk, "No space left on device")
+        record = load_run(run.folder) if run.folder else None
+        is_enough = self.experiment.learn(self._plans.pop(run.spec.seed), run, record)
+        if run.folder and run.exit_code is not ExitCode.VIOLATION:
+            shutil.rmtree(run.folder, ignore_errors=True)
+        return is_enough
+
+
+def _plan_file(scratch: Path, number: int) -> Path:
+    return scratch / f"{number}.json"
+
+
+@dataclass(frozen=True, slots=True)
+class _TrialJob(Job):
+    """Makes the run of a stored plan, and keeps its folder."""
+
+    def __call__(self, spec: RunSpec) -> RunSummary:
+        file, began = _plan_file(self.folder, spec.seed), time.monotonic()
+        deadline = Deadline(self.until, self.parent)
+        try:
+            run = going_on(prepare_again(parse(file.read_bytes(), Plan, file.name)), self.accepted)
+            if not run.simulated:  # The live check of a short run costs more than it saves.
+                stop_s = run.style.stop_s if isinstance(run.target, HasTrace) else STOP_S
+                style = replace(run.style, checks_live=False, stop_s=stop_s)
+                run = replace(run, own_style=style, on_load=deadline.on_load)
+            record = run_quietly(run, file.with_suffix(""), deadline.observe, stop=deadline)
+        except Exception as raised:
+            if not isinstance(error := blamed(raised), HarnessError):
+                raise
+            return without_run(spec, error)
+        is_cut = deadline.has_cut() or deadline.is_set()
+        if self.accepted.concerns(spec) or run.plan.searches_crashes:
+            record = triage(record, self.accepted, SERIES)
+        how = record.ending
+        return RunSummary(
+            spec,
+            how.word,
+            how.exit_code,
+            how.sentence,
+            wall_s=time.monotonic() - began,
+            interrupted=record.interrupted and not is_cut,
+            cut=deadline.phase if is_cut else "",
+            folder=record.folder,
+        )

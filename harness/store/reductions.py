@@ -1,0 +1,86 @@
+"""Keeps in results.sqlite the small runs that a suite has made of its findings."""
+
+from __future__ import annotations
+
+import sqlite3
+from collections import Counter
+from collections.abc import Iterable
+from dataclasses import dataclass, replace
+
+from harness.core.results.defects import Defect
+from harness.core.results.reduction import Reduction
+from harness.store.codec import parse, to_json
+from harness.suite_results.campaign import Failure, Share
+
+REDUCTIONS = """
+create table if not exists reductions (
+  suite integer not null, system text not null, id text not null, small_run text not null,
+  primary key (suite, system, id)) without rowid
+"""
+
+
+@dataclass(frozen=True, slots=True)
+class SmallRun:
+    """The reduction of a finding, without secrets.
+
+    Attributes:
+        folder: that of the small run, relative to the folder of all runs. Empty if there is none.
+        sentence: its headline.
+        defect: its finding. If a test has named a missing sync, this replaces the suite's guess.
+    """
+
+    reduction: Reduction
+    folder: str = ""
+    sentence: str = ""
+    defect: Defect | None = None
+
+
+def add_small_run(db: sqlite3.Connection, suite: int, failure: Failure, small: SmallRun) -> None:
+    """Stores the reduction of a violation. It replaces an earlier attempt."""
+    assert failure.defect
+    row = suite, failure.system, failure.defect.id, to_json(small).decode()
+    db.execute("insert or replace into reductions values (?, ?, ?, ?)", row)
+
+
+def with_small_runs(db: sqlite3.Connection, suite: int, found: Iterable[Failure]) -> list[Failure]:
+    """The failures with their small runs. Those that then have the same id become one."""
+    if not db.execute("select 1 from sqlite_master where name = 'reductions'").fetchone():
+        return [*found]
+    rows = db.execute("select system, id, small_run from reductions where suite = ?", (suite,))
+    stored = {(system, name): text for system, name, text in rows}
+    joined: dict[object, Failure] = {}
+    for number, failure in enumerate(found):
+        if failure.defect and (text := stored.get((failure.system, failure.defect.id))):
+            failure = _reduced(failure, parse(text.encode(), SmallRun, "results.sqlite"))
+        key = (failure.system, failure.defect.id) if stored and failure.defect else number
+        joined[key] = _both(joined[key], failure) if key in joined else failure
+    return [*joined.values()]
+
+
+def _reduced(failure: Failure, small: SmallRun) -> Failure:
+    failure = replace(failure, reduction=small.reduction)
+    if not (small.folder and small.defect and failure.defect):
+        return failure
+    first = replace(failure.first, folder=small.folder, sentence=small.sentence)
+    failure = replace(failure, first=first, shown=(*failure.shown, small.defect))
+    if small.defect.id == failure.defect.id and not small.defect.is_tested:
+        return failure
+    harm = min(small.defect.harm, failure.defect.harm, key=lambda harm: harm.rank)
+    return replace(failure, defect=replace(small.defect, harm=harm), title=small.defect.title)
+
+
+def _both(one: Failure, other: Failure) -> Failure:
+    """The one with the worse harm is the example."""
+    assert one.defect
+    assert other.defect
+    worse = other if other.defect.harm.rank < one.defect.harm.rank else one
+    is_apart = {*one.seen}.isdisjoint(other.seen)
+    tried = sum((one.share.tried, other.share.tried)) if is_apart else 0
+    tried = max(tried, one.share.tried, other.share.tried)
+    return replace(
+        worse,
+        symptoms=dict((Counter(one.symptoms) + Counter(other.symptoms)).most_common()),
+        seen=tuple(sorted({*one.seen, *other.seen})),
+        share=Share(min(tried, one.share.found + other.share.found), tried),
+        shown=tuple(dict.fromkeys((*one.shown, *other.shown))),
+    )

@@ -1,0 +1,61 @@
+"""The words of all views about the small run of a walk."""
+
+from __future__ import annotations
+
+from harness.core.results.reduction import Reduction
+from harness.reports.words import TESTED, clean, counted
+
+UNKNOWN = "Cause"
+"""The label if no test has shown a cause."""
+
+
+def heading(reduction: Reduction) -> str:
+    """Says how many steps repeat the violation, and how often."""
+    count = len(reduction.steps)
+    steps = f"{counted(count, 'step')} {'repeats' if count == 1 else 'repeat'} it"
+    words = steps if count else "It repeats without any step"
+    if not reduction.tried:
+        return f"{words}, at an unknown rate"
+    return f"{words} in {reduction.failed} of {counted(reduction.tried, 'run')}"
+
+
+def cause(reduction: Reduction) -> tuple[str, str]:
+    """A label, and what the tests have shown."""
+    sync = reduction.missing_sync.words if reduction.missing_sync else ""
+    if words := " ".join(filter(None, (sync, reduction.cause))):
+        return TESTED, clean(words)
+    return UNKNOWN, "Unknown, because no test has shown which of these steps it needs."
+
+
+def evidence(reduction: Reduction) -> str:
+    """The results of the tests."""
+    return clean(" ".join(reduction.evidence))
+
+
+def obstacle(reduction: Reduction) -> str:
+    """Says why the original run is shown. Empty if there is a small run."""
+    return reduction.obstacle and clean(f"This walk was not reduced. {reduction.obstacle}")
+
+
+def lines(reduction: Reduction, *, facts: bool = True) -> list[str]:
+    """The heading and the steps, or else the obstacle. Lines are not wrapped."""
+    if reduction.obstacle:
+        return [obstacle(reduction)]
+    found = [f"{heading(reduction)}{':' if reduction.steps else '.'}"]
+    width = max((len(str(step.number)) for step in reduction.steps), default=0)
+    for step in reduction.steps:
+        found.append(f"{step.number:>{width}}  {clean(step.sentence)}")
+        found += [f"{'':{width}}  - {clean(fact)}" for fact in step.facts if facts]
+    return found
+
+
+def to_data(reduction: Reduction) -> dict[str, object]:
+    """A reduction for ``--json``."""
+    return {
+        "not_reduced": reduction.obstacle or None,
+        "steps": [step.sentence for step in reduction.steps],
+        "needs": reduction.cause or None,
+        "evidence": [*reduction.evidence],
+        "failed": reduction.failed,
+        "tried": reduction.tried,
+    }
