@@ -134,6 +134,9 @@ class Disks:
     async def archive(self, node: str) -> bytes:
         return base64.b64decode(await self._ask(node, "archive"))
 
+    async def inodes(self, node: str) -> dict[str, int]:
+        return dict(await self._ask(node, "inodes"))
+
     async def watch_marks(self, node: str) -> None:
         await self._ask(node, "watch_marks")
 

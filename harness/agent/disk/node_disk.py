@@ -85,6 +85,10 @@ class NodeDisk(Device):
         """(path, size) of each file."""
         return [(path, it.content.size) for path, it in self.tree.files().items()]
 
+    def inodes(self) -> dict[str, int]:
+        """The number of each file's inode."""
+        return {path: file.number for path, file in self.tree.files().items()}
+
     def free_pages(self, used: int) -> int:
         """What statfs(2) reports. A full disk counts it, as the server may then stop writing."""
         if self._error == errno.ENOSPC and not self._pattern:
