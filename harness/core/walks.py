@@ -16,6 +16,11 @@ SITUATION = "situation"
 """The noun for what a walk visits, as a kind of point."""
 STORY = "story"
 """A figure of a walk: a :class:`Scene` for each step."""
+FILES = "files"
+"""A figure of a walk on real nodes: its :class:`FileChanges`.
+
+They are no field of a scene, because earlier versions refuse scenes with unknown fields.
+"""
 TALLY = "tally"
 """A figure of a walk: its :class:`Tally`."""
 AS_CHOSEN = "as_chosen"
@@ -48,6 +53,21 @@ class Scene:
     words: str
     roles: Mapping[str, str]
     fault: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class FileChanges:
+    """How the data folder of a node has changed between the ends of two steps.
+
+    ``after`` is the number of the earlier step, or 0 for the start of the walk.
+    """
+
+    step: int
+    after: int
+    node: str
+    new: Sequence[str] = ()
+    replaced: Sequence[str] = ()
+    removed: Sequence[str] = ()
 
 
 @dataclass(slots=True)
@@ -89,8 +109,12 @@ class Tally:
 def tallies_of(faults: Iterable[FaultRecord]) -> list[Tally]:
     """The tally of each walk of a run. Walks of version 0.5.0 have none."""
     stored: list[Any] = [thaw(fault.took_effect.figures.get(TALLY)) for fault in faults]
-    known = {one.name for one in fields(Tally)}
-    return [Tally(**{name: one[name] for name in known & {*one}}) for one in stored if one]
+    return [Tally(**_known_fields(Tally, one)) for one in stored if one]
+
+
+def _known_fields(kind: Any, stored: Mapping[str, Any]) -> dict[str, Any]:
+    """A later version may store further fields."""
+    return {one.name: stored[one.name] for one in fields(kind) if one.name in stored}
 
 
 def load_s(time_limit_s: float, tally: Tally | None) -> float:
@@ -101,7 +125,13 @@ def load_s(time_limit_s: float, tally: Tally | None) -> float:
 def story_of(faults: Iterable[FaultRecord]) -> list[Scene]:
     """The scenes of all walks of a run."""
     stories: list[Any] = [thaw(fault.took_effect.figures.get(STORY, ())) for fault in faults]
-    return [Scene(**scene) for story in stories for scene in story]
+    return [Scene(**_known_fields(Scene, scene)) for story in stories for scene in story]
+
+
+def file_changes_of(faults: Iterable[FaultRecord]) -> list[FileChanges]:
+    """The changes of files in all walks of a run. Walks of version 0.6.0 have none."""
+    lists: list[Any] = [thaw(fault.took_effect.figures.get(FILES, ())) for fault in faults]
+    return [FileChanges(**_known_fields(FileChanges, one)) for some in lists for one in some]
 
 
 def walks_of(faults: Sequence[FaultRecord]) -> list[FaultRecord]:

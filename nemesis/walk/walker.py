@@ -24,6 +24,7 @@ from harness.nemesis.selectors import majority
 from harness.nemesis.walk.absence import Absence
 from harness.nemesis.walk.conditions import MOMENT_S, Conditions
 from harness.nemesis.walk.evidence import Evidence
+from harness.nemesis.walk.files import LATE_S, Files
 from harness.nemesis.walk.links import OPEN, Gates, Separation
 from harness.nemesis.walk.snapshots import Snapshots
 from harness.nemesis.walk.traps import Traps
@@ -99,6 +100,7 @@ class Walker:
         self.sees_points, self.has_hit_point = STALL in ways, False
         logged = order if context.seen.sets_pace else ()
         self.snapshots = Snapshots([*map(context.cluster.home, logged)])
+        self.files = Files(context.cluster, logged)
         self.far_behind: set[str] = set()
         self.catch_ups_ns: list[int] = []
         self.story: list[walks.Scene] = []
@@ -156,6 +158,7 @@ class Walker:
             await network.is_direct(self.gates.links)  # A cut may end the connections that show it.
         await self._put_leader_first()
         self.snapshots.was_sent()  # Some nodes get a snapshot when they first join.
+        await self.files.look(0, wait_s=LATE_S)
 
     def note_write(self, present: Collection[str], led: str) -> None:
         """Notes that these nodes have taken a write alone. ``led`` was the leader before."""
@@ -175,6 +178,7 @@ class Walker:
         began_ns, self._said = self.now(), []
         self._number, self._fault = number, ""
         yield
+        await self.files.look(number)
         words, roles = " ".join(self._said), {node: self._role(node) for node in self.order}
         self.story.append(walks.Scene(number, began_ns, self.now(), words, roles, self._fault))
         self.parts.show_step(self.story[-1])
