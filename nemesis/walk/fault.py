@@ -18,7 +18,7 @@ from harness.core.protocols import FaultContext, Parts, Resolved
 from harness.core.units import SECOND
 from harness.core.util.reference_counts import NO_NEW_CALLS
 from harness.core.values import Value, freeze
-from harness.core.walks import SITUATION, STORY, TALLY
+from harness.core.walks import FILES, SITUATION, STORY, TALLY
 from harness.nemesis.disk import disks_of
 from harness.nemesis.faults import having
 from harness.nemesis.network.ports import used_ports
@@ -137,6 +137,8 @@ class WalkFault:
             POINTS: freeze(dict(self._situations)),
             POINT_KIND: SITUATION,
         }
+        if changes := walker.files.changes:
+            figures[FILES] = freeze([asdict(change) for change in changes])
         doubt = self._doubt(walker)
         words = f"{len(self._taken)} steps in {len(self._situations)} situations"
         return Proof(not doubt, doubt or words, figures)
