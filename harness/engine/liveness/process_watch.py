@@ -24,6 +24,7 @@ from harness.core.cluster import Cluster, ProcessState, Supervised
 from harness.core.cluster.node_logs import log_size, save_times
 from harness.core.cluster.views import view_of
 from harness.core.errors import HarnessError
+from harness.core.events import RunEvent, StepTaken, Subscriber
 from harness.core.util.tasks import shielded
 from harness.engine.liveness.exits import Exit, Exits
 
@@ -176,25 +177,33 @@ class ProcessWatch:
 
 
 @contextmanager
-def timing_logs(homes: Sequence[Path]) -> Iterator[None]:
+def timing_logs(homes: Sequence[Path]) -> Iterator[Subscriber]:
     """Records when the logs grow.
 
     Servers write directly to their files, because with a pipe a busy harness would block them.
+    The subscriber also looks at the end of each step of a walk, so that lines stay in their step.
     """
     times: dict[Path, dict[int, int]] = {home / "log.txt": {} for home in homes}
     timer: asyncio.TimerHandle
 
-    def look() -> None:
-        nonlocal timer
+    def note_sizes() -> None:
         for log, sizes in times.items():
             sizes.setdefault(log_size(log), time.monotonic_ns())
+
+    def after_step(event: RunEvent) -> None:
+        if isinstance(event, StepTaken):
+            note_sizes()
+
+    def look() -> None:
+        nonlocal timer
+        note_sizes()
         timer = asyncio.get_running_loop().call_later(LOG_POLL_S, look)
 
     timer = asyncio.get_running_loop().call_later(LOG_POLL_S, look)
     try:
-        yield
+        yield after_step
     finally:
         timer.cancel()
+        note_sizes()
         for log, sizes in times.items():
-            sizes.setdefault(log_size(log), time.monotonic_ns())
             save_times(log.parent, sizes)

@@ -8,6 +8,7 @@ from dataclasses import replace
 import pytest
 
 from harness.core.cluster.node_logs import LOG_TIMES
+from harness.core.events import StepTaken
 from harness.core.operations import Call, Operation, Outcome
 from harness.core.run import RunRecord
 from harness.core.units import SECOND
@@ -21,6 +22,7 @@ from harness.store import node_logs
 from tests.unit.reports import records
 from tests.unit.reports.logs import with_logs
 from tests.unit.reports.pages import page, unpacked
+from tests.unit.reports.walks import scene
 
 
 def lines_of(run: RunRecord) -> list[tuple[float | None, str]]:
@@ -142,6 +144,17 @@ def test_the_harness_notes_when_a_log_grows(tmp_path, monkeypatch):
             (tmp_path / "log.txt").write_text("one\n")
             for _ in range(3):
                 await asyncio.sleep(0)
+            (tmp_path / "log.txt").write_text("one\ntwo\n")
+
+    asyncio.run(write())
+    assert (tmp_path / LOG_TIMES).read_text().split()[::2] == ["4", "8"]
+
+
+def test_the_harness_notes_the_size_of_a_log_at_the_end_of_a_step(tmp_path):
+    async def write() -> None:
+        with process_watch.timing_logs([tmp_path]) as subscriber:
+            (tmp_path / "log.txt").write_text("one\n")
+            subscriber(StepTaken(0, scene(1, "")))
             (tmp_path / "log.txt").write_text("one\ntwo\n")
 
     asyncio.run(write())
