@@ -55,6 +55,10 @@ class Journal:
         self.open: dict[int, Invoke] = {}
         self.operations: list[Operation] = []
 
+    def subscribe(self, subscriber: Subscriber) -> None:
+        """Adds a subscriber for the events from now on."""
+        self._subscribers += (subscriber,)
+
     def begin_load(
         self,
         model: str | None = None,

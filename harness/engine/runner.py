@@ -169,7 +169,7 @@ async def run_phases(
         AsyncExitStack() as held,
     ):
         if plan.runtime in LOCAL_LOGS and not isinstance(target, ExternalContainers):
-            held.enter_context(timing_logs([*map(cluster.home, cluster.nodes)]))
+            journal.subscribe(held.enter_context(timing_logs([*map(cluster.home, cluster.nodes)])))
         held.enter_context(_checking_assertions(plan.runtime, cluster, recording, faults.values()))
         ready = await set_up(run, cluster, journal)
         run = ready.run
