@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Iterator
 
 from harness.analysis.crash_log import fatal_line, quoted_at
+from harness.analysis.dead_servers import dead_since
 from harness.analysis.operation_context import (
     STALLS,
     cut_off_since,
@@ -23,6 +25,7 @@ from harness.core.verdict import Anomaly
 
 LAST_WORDS = 180
 """A cause quotes at most this many characters of a line in a server's log."""
+MOST_LOSSES = 2
 
 _FOLDERS = re.compile(r"(?<!\S)/(?:[^\s/]+/){3,}")
 """The folders of a long path, which would leave no room for the error."""
@@ -57,14 +60,31 @@ def elections_while_cut_off(record: RunRecord, anomaly: Anomaly) -> Cause | None
     return Cause(findings.NO_PRE_VOTE, node, at_ns, (words,))
 
 
-def exits(_record: RunRecord, anomaly: Anomaly) -> Cause | None:
-    """Rule: a server exits after each start. Its log gives the reason."""
+def exits(record: RunRecord, anomaly: Anomaly) -> Cause | None:
+    """Rule: a server exits after each start. The log of its last start gives the reason."""
     if anomaly.kind != findings.DOES_NOT_START_AGAIN or not anomaly.steps:
         return None
     reason = _FOLDERS.sub("…/", anomaly.steps[-1])
     reason = reason if len(reason) <= LAST_WORDS else f"{reason[: LAST_WORDS - 1]}…"
     words = f"The server on {_node(anomaly) or 'a node'} exits on its own; {reason}"
-    return Cause(causes.EXITS, _node(anomaly), anomaly.at_ns, (words,))
+    evidence = (words, *_harm_to_files(record, anomaly))
+    return Cause(causes.EXITS, _node(anomaly), anomaly.at_ns, evidence)
+
+
+def _harm_to_files(record: RunRecord, anomaly: Anomaly) -> Iterator[str]:
+    """What the last power losses of a dead server have undone.
+
+    A server may survive one start with a damaged file, and fail at the next.
+    """
+    node, dead_ns = _node(anomaly), dead_since(record, anomaly) or anomaly.at_ns or 0
+    losses = sorted(
+        (span.start_ns, fault.id, span.detail)
+        for fault in record.faults
+        for span in fault.spans(Effect.POWER_LOST, node=node)
+        if span.detail and span.start_ns <= dead_ns
+    )
+    for _, fault_id, detail in losses[-MOST_LOSSES:]:
+        yield f"The power loss of {node} ({fault_id}) undid {detail}."
 
 
 def logged_error(record: RunRecord, anomaly: Anomaly) -> Cause | None:

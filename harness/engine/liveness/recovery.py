@@ -144,19 +144,23 @@ async def restart_or_give_up(injector: Injector, end_load: Callable[[], None]) -
             if not await _is_gone(cluster, node):
                 continue
             await _repair_disk(cluster, node)
-            if await _keeps_exiting(cluster, node, RESTART_S, STARTS):
+            if await _next_exit(cluster, node, RESTART_S, STARTS):
                 injector.journal.note(f"{node} exited after {STARTS} starts, so the load ends.")
                 end_load()
                 return
 
 
-async def _keeps_exiting(cluster: Cluster, node: str, watch_s: float, starts: int = 1) -> bool:
-    """Restarts a server that has exited, and watches it for the whole time."""
+async def _next_exit(cluster: Cluster, node: str, watch_s: float, starts: int = 1) -> Exited | None:
+    """Restarts a server that has exited, and watches it for the whole time.
+
+    The result has only the output of the last start. None if the server stays up.
+    """
 
     async def never() -> bool:
         return False
 
-    return isinstance(await bring_back(cluster, node, never, watch_s, starts=starts), Exited)
+    result = await bring_back(cluster, node, never, watch_s, starts=starts)
+    return result if isinstance(result, Exited) else None
 
 
 async def _is_gone(cluster: Cluster, node: str) -> bool:
@@ -187,14 +191,15 @@ async def _no_recovery(
     for node in sorted(cluster.nodes, key=lambda node: (node in waiting, node in damaged)):
         if not await _is_gone(cluster, node):
             continue
-        steps = steps or (f"{node} had exited.", _last_words(cluster, node))
-        if await _keeps_exiting(cluster, node, watch_s):
+        steps = steps or (f"{node} had exited.", _last_words(Exited.at(cluster, node)))
+        if exited := await _next_exit(cluster, node, watch_s):
             kind, nodes = findings.DOES_NOT_START_AGAIN, (node,)
             hit = [f"{as_ordinary(one).kind} {one.id}" for one in records if _has_ended(one, node)]
             after = f" after {hit[-1]}" if hit else ""
             sentence = f"{node} {kind}{after}"
-            steps = (f"{sentence}.", _last_words(cluster, node))
-            detail = Exited.at(cluster, node).line
+            said = _last_words(exited) if exited.lines else "its last start logged nothing"
+            steps, detail = (f"{sentence}.", said), exited.line
+            reason = f"no recovery within {limit_s:.0f} s: {sentence}; {said}"
             break
     anomaly = Anomaly(
         kind,
@@ -242,12 +247,11 @@ async def check_alive(cluster: Cluster, problem: str) -> None:
     """Raises NodeFailure if a server has exited. The message contains the end of its log."""
     for node in cluster.nodes:
         if await _is_gone(cluster, node) and node in cluster.nodes:
-            raise NodeFailure(f"{node} {problem}: {_last_words(cluster, node)}")
+            raise NodeFailure(f"{node} {problem}: {_last_words(Exited.at(cluster, node))}")
 
 
-def _last_words(cluster: Cluster, node: str) -> str:
-    """A phrase for error messages that quotes the most telling line of the node's log."""
-    exited = Exited.at(cluster, node)
+def _last_words(exited: Exited) -> str:
+    """A phrase for error messages that quotes the most telling line before an exit."""
     if not exited.lines:
         return "its log is empty"
     is_last = exited.line.endswith(quoted(exited.lines[-1]))
