@@ -17,7 +17,7 @@ class Element:
     """A value that a client tried to add.
 
     Attributes:
-        operation: the first call that adds it.
+        operation: the call that was acknowledged first, or else the first call that adds it.
         start: the earliest time at which the object can have contained it.
         acknowledged: when a call that adds it was first acknowledged. None if there was no such
             call.
@@ -126,4 +126,6 @@ def _added(known: Element | None, operation: Operation) -> Element:
         return Element(operation.call.value, operation, operation.start, end, 1)
     ends = [at for at in (known.acknowledged, end) if at is not None]
     start, acknowledged = min(known.start, operation.start), min(ends, default=None)
+    if acknowledged != known.acknowledged:
+        known = replace(known, operation=operation)
     return replace(known, start=start, acknowledged=acknowledged, chances=known.chances + 1)

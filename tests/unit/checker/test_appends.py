@@ -49,3 +49,10 @@ def test_an_unanswered_append_may_come_at_any_time() -> None:
 
 def test_a_text_is_not_a_list() -> None:
     assert judged("append", *APPENDS, operation("read", "12", 40, 50)).verdict is Verdict.UNKNOWN
+
+
+def test_the_proof_of_a_loss_has_the_append_that_was_acknowledged() -> None:
+    appends = operation("append", 1, 0, None, INFO), operation("append", 1, 20, 30)
+    (lost,) = judged("append", *appends, operation("read", (), 40, 50)).anomalies
+    assert lost.operations == (1, 2)
+    assert "never answered" not in " ".join(lost.steps)
