@@ -338,6 +338,8 @@ class Operation:
         if call.function.method:
             tells = self.outcome is Outcome.OK and (self.result is not None or call.function.reads)
             return call.as_method() + (f" → {show(self.result)}" if tells else "")
+        if call.f == "write" and call.value is None:
+            return "delete"
         given = () if call.value is None or call.f in ANSWERED else (call.value,)
         parts = call.value if call.f == "cas" and isinstance(call.value, tuple) else given
         asked = " ".join([call.f, *map(show, parts)])
