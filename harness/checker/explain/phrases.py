@@ -15,6 +15,8 @@ def did(operation: Operation, key: Value) -> str:
     match call.f, call.value:
         case "read" | "get", _:
             return f"read {result}" + (f" from {what}" if key is not None else "")
+        case "write", None:
+            return f"deleted {what}"
         case "cas", (expected, new) if operation.outcome is Outcome.FAIL:
             pair = f"from {show(expected)} to {show(new)}"
             return f"was refused a cas {pair} on {what} because it held another value"
@@ -68,6 +70,8 @@ def asked(operation: Operation, key: Value) -> str:
     match call.f, call.value:
         case "cas", (expected, new):
             return f"change {_object(key, call.f)} from {show(expected)} to {show(new)} by cas"
+        case "write", None:
+            return f"delete {_object(key, call.f)}"
         case f, _ if f in _READS:
             return _phrase(_READS[f], "", key, f)
         case f, value if f in _PHRASES:
@@ -87,10 +91,10 @@ def had_happened(operation: Operation, subject: Operation | None = None) -> str:
     match call.f, call.value:
         case "read" | "get", _:
             return f"{who} had read {result}"
+        case ("delete", _) | ("write", None):
+            return "the deletion had been acknowledged"
         case "write" | "put", value:
             return f"the write of {show(value)} had been acknowledged"
-        case "delete", _:
-            return "the deletion had been acknowledged"
         case "cas", (expected, new) if operation.outcome is Outcome.OK:
             return f"the cas from {show(expected)} to {show(new)} had succeeded"
         case "cas", (expected, new):

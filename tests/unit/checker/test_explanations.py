@@ -5,8 +5,10 @@ from __future__ import annotations
 import pytest
 
 from harness.checker import check
+from harness.checker.explain import phrases
 from harness.core.operations import Operation
 from harness.core.units import show_ms
+from tests.unit.checker import make
 from tests.unit.checker.make import FAIL, history, judged, operation
 
 
@@ -72,3 +74,10 @@ def test_only_final_reads_prove_that_data_is_gone_for_good() -> None:
 )
 def test_short_times_are_not_shown_as_zero(nanoseconds: int, words: str) -> None:
     assert show_ms(nanoseconds) == words
+
+
+def test_a_write_of_nil_is_called_a_delete() -> None:
+    write = make.operation("write", None, 0, 10)
+    texts = write.words(), phrases.did(write, "k"), phrases.asked(write, "k")
+    assert texts == ("delete", "deleted key k", "delete key k")
+    assert phrases.had_happened(write) == "the deletion had been acknowledged"
