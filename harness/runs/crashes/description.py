@@ -25,6 +25,8 @@ from harness.runs.crashes.timeline import END, Output, Timeline
 
 SHOWN, EARLIER = 10, 3
 """How many of the last operations are drawn, and how many earlier ones that were lost."""
+LATER = 6
+"""How many operations of the start after the last crash are drawn."""
 _ERRORS = {
     "io-error": "failed with EIO",
     "full": "failed with ENOSPC",
@@ -73,6 +75,7 @@ async def described(servers: Servers, last: Timeline, diagnosis: Diagnosis) -> O
         return replace(outline(last), diagnosis=diagnosis)
     disk, node = servers.disk, last.node
     incidents, advice = list[Incident](), list[str]()
+    restarts: list[str] = []
     files: dict[int, FileOperation] = {}
     kinds, cut_off, undone = {KILL}, list[FileOperation](), list[FileOperation]()
     for before, life in pairwise(last.lineage()):
@@ -88,8 +91,11 @@ async def described(servers: Servers, last: Timeline, diagnosis: Diagnosis) -> O
                 (index for index in fates if fates[index] != "kept"), default=state.position
             )
             cut_off += [change for index, change in files.items() if index >= since]
+        elif not plan.error:
+            restarts.append(life.node)
         files.pop(state.position, None)
         incidents += _error(life)
+    incidents = _in_context(incidents, restarts, last)
     await rewind(servers, before, last.life)
     data = {name: await disk.archive(name) for name in servers.nodes}
     if empty := _emptied(data[node], undone) or _emptied(data[node], cut_off):
@@ -118,6 +124,24 @@ async def described(servers: Servers, last: Timeline, diagnosis: Diagnosis) -> O
     return replace(outline(last), crash=crash, data=data, diagnosis=diagnosis)
 
 
+def _in_context(
+    incidents: Sequence[Incident], restarts: Sequence[str], last: Timeline
+) -> list[Incident]:
+    """Adds the plain restarts before the first incident, and what the last start did."""
+    shown = [*incidents]
+    if shown and restarts:
+        names = joined(tuple(sorted({*restarts})), "and")
+        earlier = Line(f"{names} had been restarted before")
+        shown[0] = replace(shown[0], lines=(earlier, *shown[0].lines))
+    if shown and last.files and not last.life.error:
+        later = [Line(f"{last.node} started again")]
+        later += [_line(change, "done") for change in last.files[:LATER]]
+        if more := len(last.files[LATER:]):
+            later.append(Line(f"… {counted(more, 'operation')}"))
+        shown[-1] = replace(shown[-1], lines=(*shown[-1].lines, *later))
+    return shown
+
+
 def _emptied(archive: bytes, changes: Sequence[FileOperation]) -> tuple[str, ...]:
     """The files that are empty, although the changes write them. Any may have done the harm."""
     written = set()
@@ -144,7 +168,11 @@ def _assumptions(last: Timeline, diagnosis: Diagnosis, kinds: set[str]) -> Itera
         needs.append(
             f"a power loss may be needed, as a kill keeps the mapped pages of {min(mapped)}"
         )
-    yield f"Assumption: {', and '.join(needs) or ASSUMPTIONS[KILL]}."
+    if needs in ([], [ASSUMPTIONS[CUT_WRITE]]):
+        kill = ASSUMPTIONS[CUT_WRITE if needs else KILL]
+        yield f"This needs no power loss, because {kill} to cause it."
+    else:
+        yield f"Assumption: {', and '.join(needs)}."
     if diagnosis.is_of_new_node:
         yield "No data was at stake. With --settled, the first start is left out."
 

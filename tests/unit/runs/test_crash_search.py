@@ -25,11 +25,11 @@ from harness.core.operations import (
 )
 from harness.core.plan import RunSpec
 from harness.core.points import LONG_CATCH_UP
-from harness.core.results.crash_findings import Diagnosis
+from harness.core.results.crash_findings import Diagnosis, Incident, Line
 from harness.core.verdict import Anomaly, CheckResult, Verdict
 from harness.runs.crashes import cluster_cases, spans
 from harness.runs.crashes.causes import cause_of, guess
-from harness.runs.crashes.description import Outline, _assumptions
+from harness.runs.crashes.description import Outline, _assumptions, _in_context
 from harness.runs.crashes.filling import MOST_WRITES, QUIET_WRITES, Filling
 from harness.runs.crashes.random_names import renamed, templates_of
 from harness.runs.crashes.results import _summary
@@ -252,3 +252,20 @@ def test_only_what_catch_ups_alone_do_is_rare(monkeypatch):
 )
 def test_which_clusters_get_a_search(options, searches):
     assert mode_of(RunSpec(nemeses=("crash:every",), **options)).restores_disks is searches
+
+
+def test_the_picture_of_a_crash_has_earlier_restarts_and_the_next_start():
+    async def last_life():
+        life = Timeline(Life(CrashState(0), (STOP,)), "log", ["n1"], THREADS)
+        life.logs["n1"] = DiskLog(0, [FileOperation(1, "write", "db", "write db", "", False)] * 8)
+        return life
+
+    crash = Incident("", (Line("n1 was killed", fate="crash"),))
+    (shown,) = _in_context([crash], ["n1"], asyncio.run(last_life()))
+    assert [line.words for line in shown.lines] == [
+        "n1 had been restarted before",
+        "n1 was killed",
+        "n1 started again",
+        *["write"] * 6,
+        "… 2 operations",
+    ]
