@@ -39,7 +39,11 @@ class Files:
 
     def __init__(self, cluster: Cluster, nodes: Collection[str]) -> None:
         self.changes: list[FileChanges] = []
-        self._cluster, self._nodes = cluster, {*nodes}
+        disks = cluster.disks if isinstance(cluster, HasDisks) else None
+        self._disks = disks if isinstance(disks, ListsInodes) else None
+        self._folders = {node: cluster.home(node) / "data" for node in nodes}
+        # Simulated nodes and those on other machines have no folder here.
+        self._nodes = {node for node in nodes if self._disks or self._folders[node].is_dir()}
         self._known: dict[str, tuple[int, Listing]] = {}
         """For each node, the step of its last list, and this list."""
         self._looks: dict[str, asyncio.Task[None]] = {}
@@ -55,8 +59,7 @@ class Files:
     async def _look_at(self, node: str, step: int) -> None:
         loop = asyncio.get_running_loop()
         until_s = loop.time() + LATE_S
-        # A server may remove a folder meanwhile, and nodes on other machines have none here.
-        with suppress(HarnessError, OSError):
+        with suppress(HarnessError, OSError):  # A server may remove a folder meanwhile.
             files = await self._list(node)
             if len(files) > MOST_FILES:
                 self._nodes.remove(node)
@@ -64,10 +67,9 @@ class Files:
                 self._compare(node, step, files)
 
     async def _list(self, node: str) -> Listing:
-        cluster = self._cluster
-        if isinstance(cluster, HasDisks) and isinstance(cluster.disks, ListsInodes):
-            return await cluster.disks.inodes(node)
-        return await asyncio.to_thread(_files_in, cluster.home(node) / "data")
+        if self._disks:
+            return await self._disks.inodes(node)
+        return await asyncio.to_thread(_files_in, self._folders[node])
 
     def _compare(self, node: str, step: int, files: Listing) -> None:
         after, before = self._known.get(node, (step, files))

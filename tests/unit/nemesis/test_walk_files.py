@@ -46,7 +46,7 @@ def test_a_step_does_not_wait_for_a_slow_disk(monkeypatch: pytest.MonkeyPatch) -
             await is_free.wait()
             return {**listing}
 
-    cluster: Any = SimpleNamespace(disks=Disks())
+    cluster: Any = SimpleNamespace(disks=Disks(), home=Path)
     watched = Files(cluster, ["n1"])
 
     async def walk() -> None:
