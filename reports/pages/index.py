@@ -9,12 +9,14 @@ from dataclasses import dataclass
 from pathlib import Path
 from urllib.parse import quote
 
+from harness.core.findings import Severity, finding
 from harness.core.results.outcome import ACCEPTED, RunOutcome
 from harness.core.run import Listed
+from harness.core.verdict import LEVELS, Verdict
 from harness.reports.exports import checklist, suites
 from harness.reports.pages.html import page
 from harness.reports.words import count, counted
-from harness.suite_results.campaign import Failure, Suite
+from harness.suite_results.campaign import Failure, Promise, Suite
 
 NEWEST = 200
 """The maximum number of runs in the list."""
@@ -90,6 +92,7 @@ def render(index: Index, base: Path, *, live: bool = False) -> str:
         checklist=checklist.lines(suite) if suite else (),
         sections={"Findings": [*filter(suites.is_failure, every)], "Without a verdict": unclear},
         broken=BROKEN,
+        refuted=_refuted(suite, failures) if suite else (),
         suite_running=index.suite_running,
         headline=_headline(failures, broken, index.runs, suite),
         tone="bad" if failures or broken else "good" if is_good else "warn",
@@ -100,6 +103,21 @@ def render(index: Index, base: Path, *, live: bool = False) -> str:
         base=base,
         link=lambda folder: f"{quote(folder)}/report.html" if folder else "",
     )
+
+
+def _refuted(suite: Suite, failures: Sequence[Failure]) -> list[Promise]:
+    """The levels whose own check has passed, although another check has found wrong data."""
+    systems = {
+        failure.system
+        for failure in failures
+        if any(finding(kind).severity <= Severity.OLD for kind in failure.symptoms)
+    }
+    return [
+        promise
+        for promise in suite.promises
+        if promise.check in LEVELS and promise.system in systems
+        if promise.word == Verdict.VALID.value
+    ]
 
 
 def _headline(

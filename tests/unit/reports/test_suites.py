@@ -132,6 +132,17 @@ def test_the_page_lists_each_promise_with_its_result(project: Project) -> None:
     ]
 
 
+def test_a_level_has_not_passed_beside_a_finding_of_wrong_data(project: Project) -> None:
+    passed = replace(PASSED, checks=(("linearizable", "It is atomic.", "valid"),))
+
+    def row(*runs: RunSummary) -> str:
+        page = index.render(index.Index([], project.suite(OLD, *runs)), OUT)
+        return next(line for line in page.splitlines() if "It is atomic." in line)
+
+    assert "✓ passed" in row(passed)
+    assert "▲ see the findings" in row(passed, STALE)
+
+
 def test_the_next_step_after_a_published_bug_leaves_it_out(project: Project) -> None:
     text = project.summary(OLD, replace(STALE, cause=causes.UNPROTECTED_UPSERT))
     assert "a published bug" in text and text.endswith(
