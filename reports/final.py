@@ -146,6 +146,7 @@ def _evidence(report: Report) -> list[Part]:
     totals = wrapped(f"{report.counts.words()}.{injected}")
     return [
         *(Part(PROOF, wrapped(words)) for words in opening(record)),
+        Part(WRITE, wrapped(report.wait_words)),
         Part(WRITE, wrapped(" ".join(causes))),
         Part(WRITE, wrapped(report.level_line)),
         Part(

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
+from functools import cache
 from pathlib import Path
 
+from harness.analysis.dead_servers import dead_since
 from harness.analysis.operation_context import (
     circumstances,
     culprit_of,
@@ -36,9 +38,11 @@ from harness.reports.copies import FollowedWrite
 from harness.reports.counterexample import MOST_DRAWN, Counterexample, counterexample_of
 from harness.reports.figures import is_mismatch
 from harness.reports.isolation import Isolation, Proof, isolation_of
+from harness.reports.node_states import with_deaths
 from harness.reports.probability import Curve
+from harness.reports.step_facts import Facts, facts_of
 from harness.reports.story import Story
-from harness.reports.waits import without_waits
+from harness.reports.waits import wait_words, without_waits
 from harness.reports.words import (
     cause_label,
     clean,
@@ -123,6 +127,9 @@ class Report:
         story: the steps of a walk.
         followed: the write of the proof, if its copies were counted.
         lost: the write of the proof, if only the final reads have shown a loss.
+        dead_ns: since when the server has been dead, if the violation is that it does not start.
+        facts: what the nodes did in the steps of a walk with a violation.
+        wait_words: explains the durations in the headline of a search of crash states.
     """
 
     record: RunRecord
@@ -144,6 +151,9 @@ class Report:
     story: Story | None = None
     followed: FollowedWrite | None = None
     lost: Operation | None = None
+    dead_ns: int | None = None
+    facts: Facts = field(default_factory=dict)
+    wait_words: str = ""
 
     @property
     def next_step(self) -> Command | None:
@@ -227,6 +237,8 @@ class Report:
     @property
     def marked_ns(self) -> int | None:
         """Where the plots have their red line. Nothing of interest happens at a final read."""
+        if self.dead_ns is not None:
+            return self.dead_ns
         return end_of(self.lost) if self.lost else self.violation_ns
 
     @property
@@ -264,7 +276,10 @@ def build(run: RunRecord | Report) -> Report:
     """Creates the report of a run, without secrets. A report is returned unchanged."""
     if isinstance(run, Report):
         return run
-    run = without_waits(public_record(run))
+    waited = wait_words(run)
+    run = with_deaths(without_waits(public_record(run)))
+    # The facts of the steps and the list of events need the same lines.
+    run = replace(run, read_logs=run.read_logs and cache(run.read_logs))
     failed_check, anomaly, others = _pick(run.results, run.ending.own)
     operations = run.history.operations
     # A whole walk is listed only if its record says what went wrong. A violation may cut it short.
@@ -288,7 +303,7 @@ def build(run: RunRecord | Report) -> Report:
     # After a check with a weaker promise, the run may have no violation to explain.
     if (when := run.explanation) and anomaly:
         curve = attempt("probability over time", lambda: Curve.of(when, run, anomaly), None)
-    return Report(
+    report = Report(
         record=run,
         headline=shorten(run.ending.sentence),
         causes=found,
@@ -308,7 +323,14 @@ def build(run: RunRecord | Report) -> Report:
         story=attempt("story of the walk", lambda: Story.of(run, anomaly), None),
         followed=followed,
         lost=lost,
+        dead_ns=dead_since(run, anomaly) if anomaly else None,
+        wait_words=waited if anomaly else "",
     )
+    if not (anomaly and (story := report.story)):
+        return report
+    focus_ns = report.marked_ns or run.duration_ns
+    facts: Facts = attempt("list of each step's facts", lambda: facts_of(run, story, focus_ns), {})
+    return replace(report, facts=facts)
 
 
 def _without_healing(fault: FaultRecord) -> FaultRecord:

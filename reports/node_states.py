@@ -7,14 +7,39 @@ from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from operator import attrgetter
+from typing import NamedTuple
 
+from harness.analysis.dead_servers import deaths
 from harness.analysis.reachability import connected
 from harness.core.faults import Effect, FaultRecord
 from harness.core.run import RoleSpan, RunRecord
-from harness.core.walks import LEADER
+from harness.core.walks import AWAY, LEADER, Scene
 
 DOWN, PAUSED, CUT_OFF = "down", "paused", "cut off"
 _START = attrgetter("start")
+
+
+class State(NamedTuple):
+    """The state of a node. ``role`` decides its colour."""
+
+    role: str
+    words: str
+    detail: str = ""
+
+    def __str__(self) -> str:
+        return f"{self.words} ({self.detail})" if self.detail else self.words
+
+
+def with_deaths(record: RunRecord) -> RunRecord:
+    """The record in which a server that has exited has the role ``down``."""
+    roles = [*record.roles]
+    for node, start_ns, end_ns in deaths(record):
+        own = [span for span in roles if span.node == node]
+        roles = [span for span in roles if span.node != node]
+        roles += [replace(one, end=min(one.end, start_ns)) for one in own if one.start < start_ns]
+        roles.append(RoleSpan(node, DOWN, 0, start_ns, end_ns))
+        roles += [replace(one, start=max(one.start, end_ns)) for one in own if one.end > end_ns]
+    return replace(record, roles=tuple(roles))
 
 
 def absences_by(record: RunRecord, fault: FaultRecord) -> Iterator[RoleSpan]:
@@ -71,6 +96,28 @@ class NodeStates:
         """The role that a node has reported. None if it is not certain."""
         span = _span_at(self._roles[node], at_ns)
         return span if span and span.sure else None
+
+    def after(self, scene: Scene, node: str) -> State:
+        """The state of a node at the end of a step."""
+        return self.at(node, scene.ended_ns, scene.roles.get(node, ""), scene.began_ns)
+
+    def at(self, node: str, at_ns: int, noted: str = "", since_ns: int | None = None) -> State:
+        """``noted`` is the role that the walk has noted. What a node has reported is more exact.
+
+        A term that may have ended is shown only if the node has reported it after ``since_ns``.
+        """
+        span, absence = self.role(node, at_ns), self.absence(node, at_ns)
+        role = span.role if span else noted
+        term = f"term {span.term}" if span and span.term else ""
+        last = _span_at(self._roles[node], at_ns)
+        if not span and last and last.term and since_ns is not None and last.start >= since_ns:
+            term = f"last in term {last.term}"
+        if DOWN in (role, absence):
+            return State(AWAY, DOWN)
+        if absence or noted == AWAY:
+            belief = ", ".join(filter(None, (LEADER if role == LEADER else "", term)))
+            return State(AWAY, absence or AWAY, belief)
+        return State(role, role or "unknown", term)
 
     def absence(self, node: str, at_ns: int) -> str:
         """Why a node was away. Empty if no fault is known to have kept it away."""

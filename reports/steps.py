@@ -82,11 +82,12 @@ def story(record: RunRecord, *, kept: bool) -> tuple[str, ...]:
     return tuple(found)
 
 
-def faults(record: RunRecord) -> list[str]:
+def faults(record: RunRecord, *, with_steps: bool = True) -> list[str]:
     """A line for each fault that began, and for each step of a walk."""
     began = (fault for fault in _outside_stories(record) if fault.began_ns is not None)
     rows = [(_began(fault), _fault(fault)) for fault in began]
-    rows += [(scene.began_ns, _scene(scene)) for scene in story_of(record.faults)]
+    if with_steps:
+        rows += [(scene.began_ns, _scene(scene)) for scene in story_of(record.faults)]
     return columns([cells for _, cells in sorted(rows, key=lambda row: row[0])], right=1)
 
 

@@ -6,6 +6,7 @@ from bisect import bisect_right
 from collections.abc import Sequence
 from dataclasses import dataclass
 
+from harness.analysis.dead_servers import dead_since
 from harness.analysis.walk_suspects import likely_starts, scenes_before
 from harness.core.faults import FaultRecord
 from harness.core.run import RunRecord
@@ -39,6 +40,8 @@ class Story:
         if anomaly is None:
             return cls(scenes)
         before = scenes_before(record, anomaly, scenes)
+        if (dead_ns := dead_since(record, anomaly)) is not None:
+            before = [scene for scene in before if scene.began_ns <= dead_ns]
         suspected = len(before) - min(likely_starts(record, anomaly, before), default=0)
         shown = len(before) if len(before) <= MOST_NEAR else max(FEWEST_NEAR, suspected)
         near = before[-min(shown, MOST_NEAR) :]
@@ -47,6 +50,10 @@ class Story:
     def last(self, number: int) -> Story:
         """The story with only the last steps in :attr:`near`."""
         return Story(self.scenes, self.near[-number:], self.earlier + len(self.near[:-number]))
+
+    def is_near(self, place: int) -> bool:
+        """Whether the step at this place in :attr:`scenes` is in :attr:`near`."""
+        return self.earlier <= place < self.earlier + len(self.near)
 
     def place_at(self, at_ns: int) -> int | None:
         """The place in :attr:`scenes` of the step at a time. None before and after the walk."""

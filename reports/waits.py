@@ -6,6 +6,7 @@ and not to the server. Only views leave it out, because checks of leases need th
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from functools import cache
@@ -15,7 +16,7 @@ from harness.core.cluster.node_logs import NodeLog
 from harness.core.faults import FaultRecord
 from harness.core.results.copies import Copies, WriteCopies
 from harness.core.run import RunRecord
-from harness.core.units import MILLISECOND
+from harness.core.units import MILLISECOND, SECOND, show_ms
 from harness.core.verdict import Anomaly
 
 NOTE = (
@@ -82,6 +83,24 @@ class _Waits:
         }
 
 
+def _waits_of(record: RunRecord) -> _Waits:
+    crashes = (fault for fault in record.faults if fault.kind == "crash")
+    return _Waits(tuple(sorted((one.began_ns or 0, one.ended_ns or 0) for one in crashes)))
+
+
+def wait_words(record: RunRecord) -> str:
+    """A sentence for a headline with seconds that the plots do not show. Otherwise empty."""
+    if not (record.plan and record.plan.searches_crashes):
+        return ""
+    waited_ns = record.duration_ns - _waits_of(record).shown(record.duration_ns)
+    if waited_ns < SECOND or not re.search(r"\d s\b", record.ending.sentence):
+        return ""
+    return (
+        f"These durations include up to {show_ms(waited_ns)} in which the server was down, "
+        "because the search tried other crash states."
+    )
+
+
 def without_waits(record: RunRecord) -> RunRecord:
     """A search in which each crash is an instant, and the next start follows at once.
 
@@ -89,8 +108,7 @@ def without_waits(record: RunRecord) -> RunRecord:
     """
     if not (record.plan and record.plan.searches_crashes):
         return record
-    crashes = (fault for fault in record.faults if fault.kind == "crash")
-    waits = _Waits(tuple(sorted((one.began_ns or 0, one.ended_ns or 0) for one in crashes)))
+    waits = _waits_of(record)
     roles = (
         waits.moved(span, "start", "end")
         for span in record.roles

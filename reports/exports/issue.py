@@ -23,6 +23,8 @@ from harness.core.verdict import REMARK, Anomaly
 from harness.reports import crashes, sequence, steps
 from harness.reports.exports import log_excerpt, markdown
 from harness.reports.model import Report
+from harness.reports.story import Story
+from harness.reports.told_steps import ToldStep, told_steps
 from harness.reports.words import counted, folder_command, instant, run_command, shorten
 
 LONGEST = 60_000
@@ -31,7 +33,11 @@ MOST_STEPS = 12
 """The maximum number of operations in the example."""
 MOST_LINES = 40
 """The maximum number of lines about the faults and calls of a run."""
+MOST_FACTS = 5
+"""The maximum number of facts below a step of a walk."""
 MOST_REMARKS = 4
+MOST_UNFOLDED = 15
+"""A file with more lines is folded."""
 LOGS = 15_000
 """The number of characters for the log lines of all nodes."""
 
@@ -122,6 +128,7 @@ class _Issue:
         title = f"{self.plan.spec.subject(self.release or name)}: {kind}"
         yield f"# {self._prose(title)}"
         yield markdown.prose(shorten(self._relative(self.record.ending.sentence), 1000))
+        yield self._prose(report.wait_words)
         yield self._prose(report.level_line)
         if (check := report.failed_check) and check.description:
             yield f"**Expected:** {self._prose(check.description)}"
@@ -189,8 +196,14 @@ class _Issue:
         if self.record.wall_ns and not self.plan.simulated:
             start = datetime.fromtimestamp(self.record.wall_ns / SECOND, UTC)
             words += f", at {start:%Y-%m-%d %H:%M:%S}.{start.microsecond // 1000:03} UTC"
-        faults = steps.faults(self.record)
-        yield f"{words}. {'The faults were:' if faults else 'No fault was injected.'}"
+        if (story := self.report.story) and story.near:
+            yield f"{words}. These steps led to it, with the state of the nodes after each:"
+            yield self._block(_walk(self.report, story))
+            faults = steps.faults(self.record, with_steps=False)
+            yield "The other faults were:" if faults else ""
+        else:
+            faults = steps.faults(self.record)
+            yield f"{words}. {'The faults were:' if faults else 'No fault was injected.'}"
         yield self._block(_cut(faults))
         if operations := crashes.lines(self.record):
             yield "The last file operations, the oldest first:"
@@ -318,7 +331,29 @@ def _file(file: Source) -> Iterator[str]:
         return
     cut = f", without its last {counted(file.more_lines, 'line')}" if file.more_lines else ""
     yield f"{name} at the time of the run{cut}:"
-    yield markdown.block(file.text, Path(file.name).suffix[1:])
+    block, lines = markdown.block(file.text, Path(file.name).suffix[1:]), file.text.count("\n")
+    yield markdown.folded(counted(lines, "line"), block) if lines > MOST_UNFOLDED else block
+
+
+def _walk(report: Report, story: Story) -> Iterator[str]:
+    """The steps near the violation, and the earlier ones that have a part of the proof."""
+    skipped = 0
+    for place, step in enumerate(told_steps(report, MOST_FACTS)):
+        if not (story.is_near(place) or step.is_in_proof):
+            skipped += 1
+            continue
+        if skipped:
+            yield f"[{counted(skipped, 'more step')}]"
+        skipped = 0
+        yield from _step(step)
+    if skipped:
+        yield f"[{counted(skipped, 'later step')}]"
+
+
+def _step(step: ToldStep) -> Iterator[str]:
+    yield f"Step {step.number} at {instant(step.began_ns)}: {step.sentence}"
+    yield from (f"    {fact}" for fact in step.facts)
+    yield f"    = {step.states}"
 
 
 def _cut(lines: Sequence[str]) -> Sequence[str]:

@@ -18,7 +18,7 @@ from harness.reports.figures import OUTCOMES, Figures, is_mismatch
 from harness.reports.model import Report
 from harness.reports.node_states import CUT_OFF, PAUSED, absences
 from harness.reports.pages import lanes
-from harness.reports.pages.events import Event
+from harness.reports.pages.events import DEAD, Event
 from harness.reports.pages.palette import MARK, TINT, fault_colour
 from harness.reports.probability import Curve
 from harness.reports.story import banded_faults
@@ -50,7 +50,7 @@ def data(report: Report, figures: Figures, events: Sequence[Event]) -> str:
         "confirmed": None
         if report.confirmed_ns is None or report.lost
         else report.confirmed_ns / unit,
-        "marked": report.lost.index if report.lost else "violation",
+        "marked": _marked_event(report),
         "tint": TINT,
         "mark": MARK,
         "faults": [
@@ -188,6 +188,13 @@ def _curve(curve: Curve) -> dict[str, object]:
             for it in curve.labelled
         ],
     }
+
+
+def _marked_event(report: Report) -> int | str:
+    """The id of the event at the red line."""
+    if report.dead_ns is not None:
+        return DEAD
+    return report.lost.index if report.lost else "violation"
 
 
 def _fault(fault: FaultRecord, level: int, end: int) -> dict[str, object]:

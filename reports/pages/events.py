@@ -50,6 +50,9 @@ Lines near the violation never do, because their numbers may explain it.
 SHORT, LONG = 200, 4000
 """The maximum length in characters of an ordinary operation, and of other events."""
 
+DEAD = "dead"
+"""The id of the event from which on a server does not start."""
+
 _ENDINGS = {Outcome.OK: "", Outcome.FAIL: ", failed", Outcome.INFO: ", unknown"}
 
 
@@ -88,6 +91,9 @@ def merged_events(report: Report, calls: Sequence[Operation]) -> tuple[list[Even
             what = f"First sign of the violation, which the proof confirms at {later}"
         text, sure = f"✕ {what}: {shorten(anomaly.sentence, LONG)}", anomaly.at_ns is not None
         events.append(Event(at, PROOF, "", text, "bad", "violation", sure=sure))
+    if anomaly and report.dead_ns is not None:
+        text = clean(f"✕ {', '.join(anomaly.nodes)} is dead from here on")
+        events.append(Event(report.dead_ns, CLUSTER, "", text, "bad", DEAD))
     return sorted(events, key=attrgetter("at")), [*notes]
 
 

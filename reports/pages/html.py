@@ -9,6 +9,7 @@ from __future__ import annotations
 import base64
 import hashlib
 from collections.abc import Callable, Sequence
+from dataclasses import replace
 from functools import cache, partial
 from importlib.resources import files
 
@@ -16,6 +17,7 @@ from jinja2 import Environment, PackageLoader, StrictUndefined
 from markupsafe import Markup
 
 from harness.core.cluster.node_logs import ESCAPE
+from harness.core.effects import Effect
 from harness.core.findings import finding
 from harness.core.isolation import describe_level
 from harness.core.nemeses.names import fault_name
@@ -84,6 +86,7 @@ def _whole(report: Report, bug_report: str) -> str:
         name=run_name(record),
         fault_summary=fault_summary(record),
         note_on_waits=waits.NOTE,
+        remarks=_remarks(report),
         standing=_standing(report),
         issue=bug_report or issue.text(report),
         inside=inside,
@@ -119,11 +122,24 @@ def _before_tear_down(report: Report, events: Sequence[Event]) -> Sequence[Event
 
 def _red_line(report: Report) -> str:
     """What the red line in the plots means. Empty if there is none."""
+    if report.anomaly and report.dead_ns is not None:
+        return f"{', '.join(report.anomaly.nodes)} is dead from here on"
     if report.anomaly and report.lost:
         return f"write {name_in(report.anomaly, report.lost)} of the proof is acknowledged"
     if report.confirmed_ns is not None:
         return "first sign of the violation"
     return "" if report.violation_ns is None else "violation"
+
+
+def _remarks(report: Report) -> list[str]:
+    """The notes, without those about a power loss that the table of steps shows in its place."""
+    in_table = [
+        f"({fault.id}) undid {span.detail}."
+        for fault in report.record.faults
+        for span in fault.spans(Effect.POWER_LOST)
+        if report.facts and report.story and report.story.place_at(span.start_ns) is not None
+    ]
+    return [note for note in report.notes if not note.endswith(tuple(in_table))]
 
 
 def _standing(report: Report) -> list[str]:
@@ -136,6 +152,9 @@ def _standing(report: Report) -> list[str]:
 def _pictures(report: Report, found: Figures, inside: Anomaly | None) -> dict[str, object]:
     record, example = report.record, report.counterexample
     drawn, write = example if report.drawn else None, report.followed
+
+    if inside and report.dead_ns is not None:
+        inside = replace(inside, at_ns=report.dead_ns)
 
     def of(subject: str, draw: Callable[[], object]) -> object:
         return record.extras.attempt(f"picture of the {subject}", draw, "")
@@ -291,12 +310,23 @@ def _plot_sentences(report: Report, found: Figures) -> dict[str, str]:
     clocks = "; ".join(f"{node} was wrong by up to {show_ms(off)}" for node, off in worst.items())
     return {
         "nodes": "Faults: " + ("; ".join(lines) or "none") + ".",
-        "copies": count_words(copies_of(report.record)),
+        "copies": count_words(copies_of(report.record)) + _followed_words(report),
         "latency": latency,
         "rate": f"Between {min(rates):.0f} and {max(rates):.0f} operations ended per second.",
         "processes": f"{counted(found.total, 'operation')} by process.",
         "clocks": f"{clocks}." if clocks else "",
     }
+
+
+def _followed_words(report: Report) -> str:
+    """A sentence that relates the count of all copies to the write of the proof. May be empty."""
+    write, copies = report.followed, copies_of(report.record)
+    if not (write and copies and copies.writes):
+        return ""
+    words = f" Write {write.name} of the proof was synced on {write.count}"
+    if write.counted.operation.index not in copies.writes:
+        return f"{words}, as far as it could be seen. The plot leaves it out."
+    return f"{words}, which is {'no' if write.counted.is_short else 'a'} majority."
 
 
 def _rows(merged: Sequence[Event]) -> list[Event]:

@@ -5,33 +5,28 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
-from typing import NamedTuple
 
 from harness.analysis.operation_context import end_of
-from harness.core.walks import AWAY, LEADER, Scene
+from harness.core.walks import Scene
 from harness.reports.copies import through
 from harness.reports.model import Report
-from harness.reports.node_states import DOWN, NodeStates
+from harness.reports.node_states import NodeStates, State
+from harness.reports.step_facts import Fact, most_telling
 from harness.reports.story import Story
 
-
-class Cell(NamedTuple):
-    """The state of a node. ``role`` decides its colour."""
-
-    role: str
-    words: str
-    detail: str = ""
+MOST_FACTS = 6
 
 
 @dataclass(frozen=True, slots=True)
 class Row:
-    """A step with the ids of the faults that it began, and what it saw of the proof."""
+    """A step with the ids of the faults that it began, its part of the proof, and its facts."""
 
     place: int
     scene: Scene
     faults: Sequence[str]
     marks: Sequence[str]
-    cells: Sequence[Cell]
+    cells: Sequence[State]
+    facts: Sequence[Fact]
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,7 +35,7 @@ class StepTable:
 
     rows: Sequence[Row]
     near: Sequence[Row]
-    at_violation: Sequence[Cell]
+    at_violation: Sequence[State]
 
     @classmethod
     def of(cls, report: Report, story: Story) -> StepTable:
@@ -54,16 +49,16 @@ class StepTable:
             marks[story.place_at(at_ns)].append(words)
         rows = []
         for place, scene in enumerate(story.scenes):
-            cells = [
-                _cell(states, node, scene.ended_ns, scene.roles.get(node, "")) for node in nodes
-            ]
-            rows.append(Row(place, scene, faults[place], marks[place], cells))
+            cells = [states.after(scene, node) for node in nodes]
+            facts = most_telling(report.facts.get(place, ()), MOST_FACTS)
+            rows.append(Row(place, scene, faults[place], marks[place], cells, facts))
         wrong_ns = report.violation_ns
         # The walk can take further steps between the first sign and the answer in the proof.
         before = [row for row in rows if wrong_ns is None or row.scene.began_ns <= wrong_ns]
-        near = [row for row in before if story.near and (row.marks or row.place >= story.earlier)]
-        last = [Cell("", "") if wrong_ns is None else _cell(states, one, wrong_ns) for one in nodes]
-        return cls(rows, near, [cell if cell.words else Cell("", "unknown") for cell in last])
+        near = [row for row in before if story.near and (row.marks or story.is_near(row.place))]
+        unknown = State("", "unknown")
+        last = [unknown if wrong_ns is None else states.at(node, wrong_ns) for node in nodes]
+        return cls(rows, near, last)
 
 
 def _moments(report: Report) -> Iterator[tuple[int, str]]:
@@ -72,16 +67,3 @@ def _moments(report: Report) -> Iterator[tuple[int, str]]:
     if write := report.followed:
         for at_ns, copy in write.losses:
             yield at_ns, f"{copy.node} lost {write.name}{through(copy)}"
-
-
-def _cell(states: NodeStates, node: str, at_ns: int, noted: str = "") -> Cell:
-    """``noted`` is the role that the walk has noted. What a node has reported is more exact."""
-    span, absence = states.role(node, at_ns), states.absence(node, at_ns)
-    role = span.role if span else noted
-    term = f"term {span.term}" if span and span.term else ""
-    if DOWN in (role, absence):
-        return Cell(AWAY, DOWN)
-    if absence or noted == AWAY:
-        belief = ", ".join(filter(None, (LEADER, term))) if role == LEADER else ""
-        return Cell(AWAY, absence or AWAY, belief)
-    return Cell(role, role, term)

@@ -233,3 +233,12 @@ def test_the_last_screen_names_a_take_over_beside_a_violation():
 
     assert "Fresh clients took over" in last_screen(records.stale_read())
     assert "Fresh clients" not in last_screen(records.valid())
+
+
+def test_a_search_of_crash_states_explains_the_seconds_in_its_headline():
+    record = with_plan(records.stale_read(), searches_crashes=True)
+    record = replace(record, faults=(records.fault("C1", "crash", 1, 21, "killed"),))
+    ending = replace(record.ending, sentence="A read was stale by up to 21 s.")
+    for text in views(replace(record, ending=ending))[:2]:
+        assert "include up to 20 s in which the server was down" in text
+    assert not build(replace(record, ending=replace(ending, sentence="It is gone."))).wait_words

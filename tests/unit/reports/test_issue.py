@@ -186,3 +186,9 @@ def test_other_seeds_and_the_shrunk_run_reach_the_report() -> None:
     repeats = load_run(original).repeats
     assert repeats.counts == {SEEDS: (2, 2)} and Path("runs/latest").samefile(repeats.smallest)
     assert repeats.steps[1] in (original / "issue.md").read_text()
+
+
+def test_a_long_file_is_folded() -> None:
+    text = issue.text(build(recorded({"client.py": "print()\n" * 40}, client="client.py")))
+    folded = text.partition("<details><summary>40 lines</summary>")[2].partition("</details>")[0]
+    assert folded.count("print()") == text.count("print()") == 40

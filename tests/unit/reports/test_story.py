@@ -9,6 +9,7 @@ from io import StringIO
 
 from rich.console import Console as Terminal
 
+from harness.analysis.operation_context import end_of, write_of
 from harness.analysis.walk_suspects import likely_starts
 from harness.core.verdict import Anomaly
 from harness.reports import final, steps
@@ -43,7 +44,10 @@ def test_the_top_of_the_page_leads_from_the_write_to_the_violation() -> None:
     report = build(triage(walked(stale_read())))
     first, *_, last_step, _ = lines = lead_up(report)
     assert "was acknowledged" in first and len(lines) <= 5
-    assert last_step == report.story.near[-1].words
+    story = report.story
+    during = story.scenes[story.place_at(end_of(write_of(report.record, report.anomaly)))]
+    assert first.startswith(f"Step {during.step}: {during.words} In this step")
+    assert last_step.endswith(f"Step {story.near[-1].step}: {story.near[-1].words}")
     assert first in html.render(report).partition("</section>")[0]
     assert lead_up(build(walked(valid()))) == lead_up(build(stale_read())) == []
 
