@@ -18,7 +18,7 @@ from harness.core.protocols import FaultContext, Parts, Resolved
 from harness.core.units import SECOND
 from harness.core.util.reference_counts import NO_NEW_CALLS
 from harness.core.values import Value, freeze
-from harness.core.walks import ORDERS, SITUATION, STORY, TALLY
+from harness.core.walks import FILES, ORDERS, SITUATION, STORY, TALLY
 from harness.nemesis.disk import disks_of
 from harness.nemesis.faults import having
 from harness.nemesis.network.ports import used_ports
@@ -156,6 +156,8 @@ class WalkFault:
         }
         if self._orders:
             figures[ORDERS] = tuple(self._orders)
+        if changes := walker.files.changes:
+            figures[FILES] = freeze([asdict(change) for change in changes])
         doubt = self._doubt(walker)
         words = f"{len(self._taken)} steps in {len(self._situations)} situations"
         return Proof(not doubt, doubt or words, figures)
