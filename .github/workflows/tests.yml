@@ -1,9 +1,14 @@
 name: tests
 on:
   push:
-    branches: ["**"]
+    branches: [main]  # Other branches are tested through their pull requests.
   pull_request:
   workflow_call:  # release.yml tests each tag.
+
+# A new commit cancels the run of its pull request or branch. Each tag is a group of its own.
+concurrency:
+  group: tests-${{ github.ref }}
+  cancel-in-progress: true
 
 permissions:
   contents: read
