@@ -1,6 +1,13 @@
 """What the end of a server means, if the harness did not end it.
 
-Runs and searches of crash states both use :data:`RULES`, which docs/verdicts.md summarises.
+Runs and searches of crash states both use :data:`RULES`, which docs/checks.md summarises.
+The page leaves out these cases:
+
+- Damaged files and a removal from the cluster are reasons to stop too. A panic or an exception
+  counts as a reason only if that is its whole message, as in ``panic: lost leadership``.
+- The loss of another service excuses an exit for 30 s, or for 5 s if that service has replicas.
+- A crash with a signal stays a violation then, and also if a fault only made disk writes fail.
+- An exit is unexplained if the server may be a finished job, or a supervisor may have stopped it.
 
 To forbid unexplained exits, declare ``stays_up = True`` in your own target. On other machines, and
 if a supervisor restarts the server, the harness sees a fatal signal only if the log mentions it.
