@@ -25,14 +25,24 @@ nav:
   - Guide:
       - your-system.md
       - clients.md
+      - prepare.md
+      - suite.md
       - verdicts.md
-      - assertions.md
+      - confirm.md
       - ci.md
-      - debugging.md
       - troubleshooting.md
   - Reference:
+      - In detail:
+          - servers.md
+          - client-reference.md
+          - client-programs.md
+          - suite-reference.md
+          - checks.md
+          - report.md
+          - debugging.md
       - The harness:
           - Commands and options: options.md
+          - glossary.md
           - limits.md
           - container.md
           - What works where: features.md
@@ -45,8 +55,10 @@ nav:
           - services.md
           - remote.md
           - maelstrom.md
+          - assertions.md
       - Faults:
           - nemeses.md
+          - disks.md
           - tc.md
           - walk.md
           - copies.md

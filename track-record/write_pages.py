@@ -28,6 +28,7 @@ from published.catalogue import Bug, counted_bugs
 
 PAGES = (ROOT / "README.md", ROOT / "docs" / "track-record.md")
 BLOCK = re.compile(r"^<!-- ([\w-]+) -->\n.*?^<!-- end -->$", re.MULTILINE | re.DOTALL)
+RELEASE = re.compile(r"^\| (\d+\.\d+\.\d+) \| (\w+) \|$", re.MULTILINE)
 NOT_MEASURED = "not measured"
 SHOWN_FAMILIES = 5
 
@@ -70,12 +71,22 @@ def link(bug: Bug) -> str:
     return f"{bug.system} {bug.affected.number}, [{bug.name}]({bug.url})"
 
 
+def version_of(measured: Measurement) -> str:
+    """Several commits have the number of a release, but only one of them is this release."""
+    releases = dict(RELEASE.findall((ROOT / "docs" / "compatibility.md").read_text()))
+    number = measured.version.removeprefix("version ")
+    if number in releases and measured.commit != releases[number]:
+        return f"a development version of {number}"
+    return measured.version
+
+
 def source(measured: Measurement | None) -> str:
     """How the figures were measured, and their caveats."""
     if measured is None:
         return "This is not measured for this release."
     commit = f" (commit {measured.commit})" if measured.commit else ""
-    how = f"Measured with {measured.version}{commit} on {measured.machine}: `{measured.command}`."
+    version = version_of(measured)
+    how = f"Measured with {version}{commit} on {measured.machine}: `{measured.command}`."
     return " ".join([how, *measured.notes])
 
 
@@ -149,7 +160,7 @@ def seeded() -> Iterator[str]:
 
 def false_alarms() -> Iterator[str]:
     rows = (
-        (name, total(group), outcome, remarks(group))
+        (name, total(group), outcome, remarks(group).replace("It showed", "Matched bugs:"))
         for name, cases in grouped(cases_of("false-alarms"), "name")
         for outcome, group in grouped(cases, "outcome")
     )
@@ -205,6 +216,7 @@ def headline() -> Iterator[str]:
     if cases := cases_of("speeds"):
         yield (
             f"Beside Porcupine, the compiled checker is {speed_summary(cases)}. "
+            f"The median covers only the {total(cases, BOTH)} kinds that both checkers decided. "
             "This is not blind, because we tuned it on these histories."
         )
     else:

@@ -125,20 +125,20 @@ def page() -> str:
         "| column | options |\n|---|---|",
         *(f"| {name} | `{command}` |" for name, (command, _) in WAYS.items()),
         "\nThe tables assume a [client](clients.md) with `leader()`, the attribute `position` "
-        "and all [operators' actions](clients.md#operators-actions). If you pass `--rejoin` with "
+        "and all [operators' actions](client-reference.md#operators-actions). If you pass `--rejoin` with "
         "`--server` or `--compose`, `membership:replace` is the only variant of `membership` "
         "that works.",
         "\n## Faults\n\n`harness list nemeses all` describes variants, such as `membership:wipe`. "
         "A variant is listed only if it works in fewer set-ups than its [nemesis](nemeses.md).\n",
         *table("nemesis", faults),
-        "\n## Checks\n\nThese are [the checks](verdicts.md#checks) of the workload "
+        "\n## Checks\n\nThese are [the checks](checks.md) of the workload "
         "`register`. Other "
         "[workloads](workloads.md) have their own checks of the history, which work wherever the "
         "client supports the workload's operations. Every run with `--sql` also has the check "
         "`critical-errors`. "
         "With `--server`, the checks of Raft also run if the server writes "
-        "[traces](trace-format.md). Without traces, the disks [count the copies](copies.md) of "
-        "each write in the place of `majority-commit`.\n",
+        "[traces](trace-format.md). Without traces, `majority-commit` cannot run. On local nodes, "
+        "[`crash:copies`](copies.md#prove-a-loss) then tests whether a majority has each write.\n",
         *table("check", {name: tuple(name in it for it in used) for some in used for name in some}),
     ]
     return "\n".join(lines)

@@ -18,7 +18,10 @@ INTRODUCTION = """\
 
 In [`harness.toml`](your-system.md#harnesstoml), an option of `harness run` is a key of the table \
 `[run]`, without the leading dashes. Options that belong in another table have a note \
-such as “Key: `target.server`”, which means the key `server` in `[target]`.
+such as “Key: `target.server`”, which means the key `server` in `[target]`. \
+An empty value on the command line, such as `--client ''`, unsets the file's value. If the file's \
+first line is `#:schema harness.schema.json`, editors can complete the keys from \
+[the schema](harness.schema.json).
 
 For tab completion, add `eval "$(_HARNESS_COMPLETE=bash_source harness)"` to `~/.bashrc`. Other \
 shells use `zsh_source` or `fish_source`."""
@@ -32,7 +35,7 @@ ENDING = """\
 | variable | meaning |
 |---|---|
 | `HARNESS_SQL_PASSWORD` | The database's [password](sql.md#passwords), which stored runs omit. |
-| `HARNESS_SHARED_CORE=0` | Lets the [threads of clients](clients.md#more-load) use all cores. |
+| `HARNESS_SHARED_CORE=0` | Lets the [threads of clients](client-reference.md#more-load) use all cores. |
 | `HARNESS_FORK=0` | Restarts [a library](embedded.md) in a new Python interpreter, not in a fork. |
 | `HARNESS_DEBIAN_MIRROR` | The Debian mirror that has the kernel for [`--runtime vm`](vm.md). |
 | `HARNESS_TRACEBACK=1` | Prints a traceback if a part of the report fails. |
@@ -50,10 +53,10 @@ With `--json`, the last line of `harness run` is an object with these fields:
 | `findings` | each finding with its `id` and `cause`, and your reason in `accepted` |
 | `absent` | the ids of [accepted findings](ci.md#accept-a-finding) that did not occur |
 | `stats` | the numbers of operations, faults and final reads |
-| `walk` | after a [walk](walk.md): its `steps`, and the number of `situations` that it tried |
+| `walk` | after a [walk](walk.md): its `steps`, and in `situations` the number of different kinds of steps |
 | `noticed` | a violation that was found while the clients were still running, or null |
 | `remarks` | sentences about outages, panics in the logs, and replicas that differ |
-| `settings`, `settings_error` | the client's [settings](clients.md#settings), or its error |
+| `settings`, `settings_error` | the client's [settings](client-reference.md#settings), or its error |
 | `explanation` | [the result](../harness/core/results/explanation.py) of `explain`, or null |
 | `not_shown` | the parts of the report that are missing |
 

@@ -13,7 +13,6 @@ import pytest
 
 from tests.cli.commands import environment, harness, need
 from tests.support.doc_pages import BLOCK, PAGES
-from tests.support.packages import need_file
 
 pytestmark = pytest.mark.soak
 
@@ -46,12 +45,11 @@ def test_a_repeatable_example_prints_what_the_guide_shows(name: str, tmp_path: P
 
 @pytest.mark.netns
 @pytest.mark.timeout(300)
-@pytest.mark.parametrize("name", ["your-system", "clients", "embedded", "threads"])
+@pytest.mark.parametrize("name", ["clients", "embedded", "threads"])
 def test_with_netns_an_example_gets_the_verdict_that_the_guide_shows(
     name: str, tmp_path: Path
 ) -> None:
     need("netns")
-    need_file("redis-server", "redis-server")
     commands, shown = first_example(name, tmp_path)
     variables = environment()
     variables["PATH"] = f"{Path(sys.executable).parent}:{variables['PATH']}"

@@ -1,4 +1,4 @@
-"""Follows the README, the quick start and the tutorials as a reader would."""
+"""Follows the README and the tutorials as a reader would."""
 
 from __future__ import annotations
 
@@ -8,7 +8,6 @@ import shlex
 import subprocess
 import sys
 import tomllib
-from itertools import islice
 from pathlib import Path
 
 import pytest
@@ -67,7 +66,7 @@ def clone(folder: Path) -> Path:
 
 @pytest.fixture(scope="module")
 def installed(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """An environment in which the first step of the quick start has installed the package."""
+    """An environment in which the manual's first command has installed the package."""
     need("netns")
     folder = clone(tmp_path_factory.mktemp("clone"))
     run_step(*next(follow("index.md", folder)), folder, folder / ".venv")
@@ -115,14 +114,6 @@ def test_with_netns_a_tutorial_works_in_an_empty_folder(
     for script, shown in follow(name, tmp_path):
         run_step(script, shown, tmp_path, installed)
     assert (tmp_path / "runs/index.html").is_file()
-
-
-@pytest.mark.soak
-@pytest.mark.netns
-@pytest.mark.timeout(1800)
-def test_with_netns_the_quick_start_works(installed: Path) -> None:
-    for script, shown in islice(follow("index.md", installed.parent), 1, None):
-        run_step(script, shown, installed.parent, installed)
 
 
 @pytest.mark.soak

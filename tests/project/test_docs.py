@@ -41,7 +41,7 @@ def test_the_site_lists_every_page() -> None:
     assert sorted(listed) == sorted(pages)
 
 
-def test_the_readme_or_the_quick_start_links_to_every_page() -> None:
+def test_the_readme_or_the_index_links_to_every_page() -> None:
     text = PAGES["README.md"].read_text() + PAGES["index.md"].read_text()
     linked = {*re.findall(r"([\w-]+\.md)[)#]", text)}
     assert {path.name for path in (ROOT / "docs").rglob("*.md")} <= linked
