@@ -35,7 +35,7 @@ SCOPE = ("symptoms", "rules", "faults", "nemeses", "workloads", "nodes", "isolat
 
 @dataclass(frozen=True, slots=True)
 class Entry:
-    """A table ``[[finding]]`` of the file (docs/ci.md). Several entries can have the same id.
+    """A table ``[[finding]]`` of the file (docs/suite-reference.md). Entries can share an id.
 
     Attributes:
         harm: the worst harm that is accepted, as :class:`~.results.defects.Harm` names it.

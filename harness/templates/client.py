@@ -40,7 +40,7 @@ class Example:
     returns an answer for each step: ``[[1, 4], None]``. ``node.isolation`` is the level to ask for.
     A SQL database needs no class: pass its URL as --sql.
 
-    Further methods allow further faults (docs/clients.md). ``node`` is a ``harness.Node``:
+    Further methods allow further faults (docs/prepare.md). ``node`` is a ``harness.Node``:
 
         leader(self)                       the leader's name or address, for kill:leader and others
         remove_member(self, node)          --nemesis membership

@@ -1,4 +1,4 @@
-"""Disks that know which files a power loss or a damage has changed (docs/nemeses.md)."""
+"""Disks that know which files a power loss or a damage has changed (docs/disks.md)."""
 
 from __future__ import annotations
 

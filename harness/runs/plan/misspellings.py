@@ -53,7 +53,7 @@ CLIENT_HOOKS = (
     *(*STANDARD, SET_UP, "set_up_cluster", "settings"),
     *("position", "value_type", "close", "connect"),
 )
-"""The members of a client class besides its operations (docs/clients.md)."""
+"""The members of a client class besides its operations (docs/client-reference.md)."""
 
 SIMILAR = 0.88
 """The least similarity of a misspelling. ``leadr`` has it, but ``is_leader`` and ``header`` not."""

@@ -1,4 +1,5 @@
-// A client for the system example. It reads and writes one JSON object per line (docs/clients.md).
+// A client for the system example. It reads and writes one JSON object per line
+// (docs/client-programs.md).
 // Change call() to fit your system. Log only to standard error, and never retry a write.
 
 import java.io.*;
