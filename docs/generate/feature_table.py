@@ -125,9 +125,9 @@ def page() -> str:
         "| column | options |\n|---|---|",
         *(f"| {name} | `{command}` |" for name, (command, _) in WAYS.items()),
         "\nThe tables assume a [client](clients.md) with `leader()`, the attribute `position` "
-        "and all [operators' actions](client-reference.md#operators-actions). If you pass `--rejoin` with "
-        "`--server` or `--compose`, `membership:replace` is the only variant of `membership` "
-        "that works.",
+        "and all [operators' actions](client-reference.md#operators-actions). If you pass "
+        "`--rejoin` with `--server` or `--compose`, `membership:replace` is the only variant of "
+        "`membership` that works.",
         "\n## Faults\n\n`harness list nemeses all` describes variants, such as `membership:wipe`. "
         "A variant is listed only if it works in fewer set-ups than its [nemesis](nemeses.md).\n",
         *table("nemesis", faults),

@@ -35,7 +35,8 @@ ENDING = """\
 | variable | meaning |
 |---|---|
 | `HARNESS_SQL_PASSWORD` | The database's [password](sql.md#passwords), which stored runs omit. |
-| `HARNESS_SHARED_CORE=0` | Lets the [threads of clients](client-reference.md#more-load) use all cores. |
+| `HARNESS_SHARED_CORE=0` | Lets the [threads of clients](client-reference.md#more-load) use \
+all cores. |
 | `HARNESS_FORK=0` | Restarts [a library](embedded.md) in a new Python interpreter, not in a fork. |
 | `HARNESS_DEBIAN_MIRROR` | The Debian mirror that has the kernel for [`--runtime vm`](vm.md). |
 | `HARNESS_TRACEBACK=1` | Prints a traceback if a part of the report fails. |
@@ -53,10 +54,12 @@ With `--json`, the last line of `harness run` is an object with these fields:
 | `findings` | each finding with its `id` and `cause`, and your reason in `accepted` |
 | `absent` | the ids of [accepted findings](ci.md#accept-a-finding) that did not occur |
 | `stats` | the numbers of operations, faults and final reads |
-| `walk` | after a [walk](walk.md): its `steps`, and in `situations` the number of different kinds of steps |
+| `walk` | after a [walk](walk.md): its `steps`, and in `situations` the number of \
+different kinds of steps |
 | `noticed` | a violation that was found while the clients were still running, or null |
 | `remarks` | sentences about outages, panics in the logs, and replicas that differ |
-| `settings`, `settings_error` | the client's [settings](client-reference.md#settings), or its error |
+| `settings`, `settings_error` | the client's [settings](client-reference.md#settings), or its \
+error |
 | `explanation` | [the result](../harness/core/results/explanation.py) of `explain`, or null |
 | `not_shown` | the parts of the report that are missing |
 
