@@ -63,6 +63,7 @@ LACKED_FORMATS = {
     "2a847398.tar.xz": {"crash.json", "harness-accepted.toml", "marks.json"},
     "ebad24c6.tar.xz": {"harness-accepted.toml", "marks.json", "vm.json"},
     "22fd4e7a.tar.xz": {"crash.json", "marks.json", "vm.json"},
+    "e8d8b1f5.tar.xz": {"vm.json"},
 }
 """The formats that came after a release, or for which only an earlier release has a sample."""
 WITH_STEPS = ("register-crash", "register-crash-function", "register-pause-threads", "set-calls")
