@@ -46,7 +46,7 @@ _LOSE_UNSYNCED = frozenset({"crash", "disk", "power"})
 
 @dataclass(frozen=True, slots=True)
 class Entry:
-    """A table ``[[finding]]`` of the file (docs/ci.md). Several entries can have the same id.
+    """A table ``[[finding]]`` of the file (docs/suite-reference.md). Entries can share an id.
 
     The module explains the keys that do not limit it.
 
