@@ -14,6 +14,7 @@ from harness.core.results.defects import Harm
 from harness.privacy.public import public_spec
 from harness.store.codec import parse
 from harness.store.defects import defects, key_beside
+from harness.store.old_findings import was_stored_as
 from harness.suite_results.campaign import Combination, Example, Failure, Share
 from harness.suite_results.grouping import Group, Signs, each_id_once, group
 from harness.suite_results.novelty import Tally, Tested, origin
@@ -50,7 +51,7 @@ class _Failed:
 
     signs: Signs
     spec: RunSpec
-    lacks_cause: bool
+    is_old: bool
     combination: int
     seed: int
     at: str
@@ -60,12 +61,16 @@ class _Failed:
     folder: str
 
     @property
-    def rank(self) -> tuple[int, bool, bool, bool, bool]:
-        """The best example is lowest. A run without a cause only resembles the others."""
+    def harm(self) -> Harm:
         signs = self.signs
-        harm = signs.defect.harm if signs.defect else Harm.of(signs.symptom)
+        return signs.defect.harm if signs.defect else Harm.of(signs.symptom)
+
+    def rank(self, failure: Group) -> tuple[bool, bool, int, bool]:
+        """The best example is lowest. Its report must state the same cause as the suite."""
+        signs = self.signs
+        has_other_cause = signs.cause != failure.cause and not self.is_old
         is_beside = bool(signs.defect and signs.defect.is_beside)
-        return harm.rank, not self.folder, not signs.is_tested, self.lacks_cause, is_beside
+        return not self.folder, has_other_cause, self.harm.rank, is_beside
 
     @property
     def example(self) -> Example:
@@ -90,7 +95,12 @@ class _Suite:
 
     def runs_of(self, later: Group) -> list[_Failed]:
         """The runs of this suite that had the failure of a later suite."""
-        return [run for it, runs in self.failures if later.continues(it) for run in runs]
+        return [
+            run
+            for earlier, runs in self.failures
+            if later.continues(earlier) or was_stored_as(later, earlier)
+            for run in runs
+        ]
 
 
 def failures(
@@ -107,8 +117,8 @@ def failures(
         specs = specs & ran or specs
         tallies = [it.tally(it.runs_of(found), specs) for it in earlier]
         began = origin([*tallies, now.tally(runs, specs)])
-        first = min(runs, key=lambda it: (it.rank, it.at))
-        shapes = Counter(it.shape for it in runs if it.shape and it.rank[0] == first.rank[0])
+        first = min(runs, key=lambda run: (run.rank(found), run.at))
+        shapes = Counter(it.shape for it in runs if it.shape and it.harm is first.harm)
         yield Failure(
             system=found.system,
             word=first.signs.word,
@@ -154,7 +164,7 @@ def _each_run_once(runs: Sequence[_Failed], failure: Group) -> list[_Failed]:
     worst: dict[tuple[int, int], _Failed] = {}
     for run in (run for run in runs if run.signs in failure.signs):
         key = run.combination, run.seed
-        worst[key] = min(worst.get(key, run), run, key=lambda one: one.rank)
+        worst[key] = min(worst.get(key, run), run, key=lambda one: one.rank(failure))
     return [*worst.values()]
 
 
@@ -176,7 +186,7 @@ def _read(db: sqlite3.Connection, suite: int, tested: str) -> _Suite:
         defect = beside or stored.get((row[7], row[8], row[4]))
         row[10] = "" if beside else row[10]  # Only the finding in the headline was shrunk.
         signs = replace(Signs(*row[:5]), faults=faults, defect=defect)
-        runs.append(_Failed(signs, spec, not (signs.cause or is_old), *row[7:]))
+        runs.append(_Failed(signs, spec, is_old, *row[7:]))
     groups = each_id_once(group(dict.fromkeys(it.signs for it in runs)))
     conclusive: Counter[RunSpec] = Counter()
     for spec, count in db.execute(

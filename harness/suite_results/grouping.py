@@ -8,39 +8,15 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from dataclasses import dataclass, field, replace
+from functools import partial
 
 from harness.core import findings
-from harness.core.findings import Severity, finding
+from harness.core.findings import Family, Severity, family_of, finding
 from harness.core.results import causes
-from harness.core.results.defects import UNSERVED, Defect, Harm, Sighting, id_of
+from harness.core.results.defects import Defect, Harm, Sighting, guess_key, harm_name, id_of
+from harness.core.results.likeness import Likeness, depth_of, is_milder, likeness
 
-LOST, EXTRA, INCONSISTENT, NO_SERVICE = "lost", "extra", "inconsistent", "no service"
-"""The harms: data is gone, data should not exist, answers disagree, or there are no answers."""
-DIFFERENT = "different"
-"""The harm that nodes still disagree at the end. Neither a loss nor a stale read explains it."""
-DIRTY, NO_SNAPSHOT, WRITE_SKEW = "dirty", "no snapshot", "write skew"
-"""Harms of transactions, which break read committed, snapshot isolation or serializability."""
-
-_OF_TRANSACTIONS = {
-    **dict.fromkeys(("G0", "G1b", "G1c", "future-read", "own-order", "incompatible-order"), DIRTY),
-    **dict.fromkeys(("internal", "lost-update", "G-single-item", "G-single"), NO_SNAPSHOT),
-    **dict.fromkeys(("G-nonadjacent-item", "G-nonadjacent"), NO_SNAPSHOT),
-    **dict.fromkeys(("G2-item", "G2"), WRITE_SKEW),
-}
-_FOLLOWING = (DIRTY, NO_SNAPSHOT, WRITE_SKEW, INCONSISTENT)
-"""Lost or extra data explains all of these harms, and each of them explains the later ones."""
-
-_EXTRA = (
-    *(findings.PHANTOM_ELEMENT, findings.READ_UNWRITTEN, findings.READ_FAILED_WRITE),
-    *(findings.SURPLUS, findings.TOO_MANY_INCREMENTS),
-    *(findings.DUPLICATE_ELEMENT, findings.DUPLICATE),
-    *(findings.GARBAGE_READ, findings.DUPLICATE_ELEMENTS, findings.G1A, findings.DIRTY_UPDATE),
-)
-"""Findings that a lost write cannot explain. A lost dequeue does explain a second delivery."""
-OF_APPLICATIONS = (
-    *(findings.BROKEN_INVARIANT, findings.UNLIKE_THE_MODEL),
-    *(findings.WRONG_ALONE, findings.BROKEN_RULE),
-)
+OF_APPLICATIONS = tuple(kind for kind in findings.BUILT_IN if family_of(kind) == Family.APPLICATION)
 _NOT_RECOVERED = (findings.DOES_NOT_START_AGAIN, findings.NO_PROGRESS_AFTER_THE_HEAL)
 _OF_ANY_FILE = (causes.NOT_ON_DISK, causes.EXITS)
 """Guesses that fit any mistake with files."""
@@ -64,20 +40,9 @@ class Signs:
         return bool(self.defect and self.defect.is_tested)
 
     @property
-    def harm(self) -> str:
-        """What the users of the system suffered.
-
-        A crash is a harm of its own, and so are findings of plug-ins and other outcomes.
-        """
-        if self.symptom not in findings.BUILT_IN or self.symptom == findings.SERVER_CRASHED:
-            return self.symptom or self.word
-        if finding(self.symptom).severity is Severity.LOST:
-            return LOST
-        if finding(self.symptom).severity is Severity.DIFFERENT:
-            return DIFFERENT
-        if self.symptom in UNSERVED:
-            return NO_SERVICE
-        return EXTRA if self.symptom in _EXTRA else _OF_TRANSACTIONS.get(self.symptom, INCONSISTENT)
+    def seen(self) -> Sighting:
+        """The symptom and the cause. A run without a violation has its outcome as the symptom."""
+        return Sighting(self.symptom or self.word, self.cause)
 
     @property
     def title(self) -> str:
@@ -92,21 +57,16 @@ class Signs:
         return self.defect.detail if self.defect else ""
 
     @property
-    def key(self) -> str:
-        """What the id of a guess stands for."""
-        return f"guess: {self.cause or self.harm}"
-
-    @property
     def is_independent(self) -> bool:
         """Whether its run has shown that it does not follow from lost or wrong data."""
-        if not (self.defect and self.harm in _FOLLOWING):
+        if not (self.defect and depth_of(self.symptom)):
             return False
         is_early = any(not seen.faults for seen in self.defect.sightings)
         return self.defect.is_beside or (is_early and bool(self.faults))
 
     def guess(self, words: str = "") -> Defect:
         """The finding of a violation whose cause was not tested. ``words`` describe the cause."""
-        name = id_of(self.system, self.key)
+        name = id_of(self.system, guess_key(self.cause or harm_name(self.seen.symptom)))
         return Defect(name, self.title, Harm.of(self.symptom), self.symptom, words)
 
 
@@ -118,67 +78,70 @@ class Group:
     cause: str
     signs: list[Signs] = field(default_factory=list)
 
-    def explains(self, signs: Signs) -> bool:
-        """Whether this failure can be the reason for the harm of a run.
-
-        Lost or extra data also makes answers inconsistent. The reverse is not true, so a known
-        stale read never hides a loss, and a known write skew never hides a lost update.
-        A failure that was seen only with faults does not explain a run that had none of them.
-        If all runs with its cause have some faults in common, only these count.
-        """
+    def takes(self, signs: Signs) -> bool:
+        """Whether a run can belong to this failure, if its own guess is left aside."""
+        if signs.system != self.system:
+            return False
         if self.cause == causes.UNPROTECTED_UPSERT:  # Its rule names it in each run that it fits.
             return False
-        symptoms = {own.symptom for own in self.signs}
-        if (
-            self.cause == causes.EXITS
-            and signs.harm == NO_SERVICE
-            and signs.symptom not in symptoms
-        ):
-            return False  # A run would have noticed a server that exits.
-        harms = {it.harm for it in self.signs}
-        if signs.is_independent and not harms <= {*_FOLLOWING}:
+        if signs.is_independent and not all(depth_of(own.symptom) for own in self.signs):
             return False
-        harms |= {INCONSISTENT} if DIFFERENT in harms else set()
-        harms |= {LOST} if self.cause in (*causes.LOSE_DATA, causes.RACE) else set()
-        for place, harm in enumerate(_FOLLOWING):
-            harms |= {harm} if harms & {LOST, EXTRA, *_FOLLOWING[:place]} else set()
-        can_occur = any(not own.faults or own.faults & signs.faults for own in self.signs)
-        proven = [own.faults for own in self.signs if own.cause]
-        if self.cause == causes.RACE:
-            can_occur = True
-        elif proven and (needed := frozenset.intersection(*proven)):
-            can_occur = not needed.isdisjoint(signs.faults)
+        if not self._can_occur_with(signs.faults) and signs.symptom:
+            return False
+        if self._is_of_files and signs.symptom in _NOT_RECOVERED:
+            return (
+                True  # Chance decides whether a server refuses damaged files, or serves the rest.
+            )
+        return self.likeness_of(signs) >= Likeness.FOLLOWS
+
+    def likeness_of(self, signs: Signs) -> Likeness:
+        """How close the symptom of a run is to the nearest one of this failure."""
+        symptoms = {own.seen.symptom for own in self.signs}
+        if self.cause != causes.EXITS:  # A run would have noticed a server that exits.
+            defects = (own.defect for own in self.signs if own.defect)
+            symptoms |= {seen.kind for defect in defects for seen in defect.sightings}
+        if self.cause == causes.RACE or self._is_of_files:
+            symptoms.add(findings.LOST_WRITE)
+        new = replace(signs.seen, cause="")
+        return max(likeness(Sighting(symptom, self.cause), new) for symptom in symptoms)
+
+    def is_repeated_in(self, other: Group) -> bool:
+        """Whether a run of another group has a violation of the same family."""
+        return other.system == self.system and any(
+            self.likeness_of(signs) >= Likeness.SAME_FAMILY for signs in other.signs
+        )
+
+    def _can_occur_with(self, faults: frozenset[str]) -> bool:
+        """A failure that was seen only with faults does not explain a run that had none of them.
+
+        If all runs with its cause have some faults in common, only these count.
+        """
         if (defect := self.defect).is_tested:
             if defect.harm is Harm.NEW_NODE:  # Other runs inject no fault so early.
                 return False
-            can_occur = not defect.faults or not signs.faults.isdisjoint(defect.faults)
-            # Chance decides whether a server refuses damaged files, or serves what is left.
-            if defect.faults:
-                harms |= {LOST, DIFFERENT, *_FOLLOWING}
-                harms |= {NO_SERVICE} if signs.symptom in _NOT_RECOVERED else set()
-        return (
-            signs.system == self.system and signs.harm in harms and (can_occur or not signs.symptom)
-        )
+            return not defect.faults or not faults.isdisjoint(defect.faults)
+        if self.cause == causes.RACE:
+            return True
+        proven = [own.faults for own in self.signs if own.cause]
+        if proven and (needed := frozenset.intersection(*proven)):
+            return not needed.isdisjoint(faults)
+        return any(not own.faults or own.faults & faults for own in self.signs)
+
+    @property
+    def _is_of_files(self) -> bool:
+        return self.defect.is_tested and bool(self.defect.faults)
 
     def replaces(self, signs: Signs) -> bool:
         """Whether this failure is a better explanation than the guess of a run."""
         if signs.cause == causes.HELD:
-            return self.cause == causes.RACE and self.explains(signs)
-        is_of_files = self.defect.is_tested and bool(self.defect.faults)
-        return is_of_files and signs.cause in _OF_ANY_FILE and self.explains(signs)
+            return self.cause == causes.RACE and self.takes(signs)
+        return self._is_of_files and signs.cause in _OF_ANY_FILE and self.takes(signs)
 
     def continues(self, earlier: Group) -> bool:
         """Whether this is the failure that an earlier suite found."""
-        if self.system != earlier.system:
-            return False
         if self.cause and earlier.cause:
-            # Where the traces had a violation, earlier versions stored it in place of its cause.
-            firsts = {it.kind.partition(": ")[2] for it in self.signs}
-            firsts -= {causes.EXITS, findings.SERVER_CRASHED, findings.NO_PRE_VOTE}
-            return earlier.cause in {self.cause, *(causes.OF_TRACES.get(it, it) for it in firsts)}
-        # Results of version 1 have only the first finding of a run, which is in ``kind``.
-        kinds = set() if earlier.cause else {it.kind for it in earlier.signs}
-        return earlier.explains(self.worst) or any(it.kind in kinds for it in self.signs)
+            return (self.system, self.cause) == (earlier.system, earlier.cause)
+        return earlier.takes(self.worst)
 
     @property
     def worst(self) -> Signs:
@@ -220,12 +183,26 @@ def group(found: Iterable[Signs]) -> list[Group]:
             fitting = [it for it in groups if (it.system, it.cause) == (signs.system, signs.cause)]
             fitting = [known for known in groups if known.replaces(signs)] or fitting
         else:
-            fitting = [it for it in groups if it.explains(signs)]
+            fitting = [it for it in groups if it.takes(signs)]
         fitting = [known for known in fitting if known.signs[0].detail == signs.detail]
         if not fitting:
             groups.append(Group(signs.system, signs.cause))
-        alike = (it for it in fitting if signs.symptom in {one.symptom for one in it.signs})
-        next(alike, fitting[0] if fitting else groups[-1]).signs.append(signs)
+        nearest = max(fitting, key=partial(Group.likeness_of, signs=signs), default=groups[-1])
+        nearest.signs.append(signs)
+    return _without_vague(groups)
+
+
+def _without_vague(groups: list[Group]) -> list[Group]:
+    """A search that has found no cause only names its crash. Other runs may fail without it."""
+    vague = [one for one in groups if one.cause.startswith(causes.PERHAPS)]
+    guessed = [one for one in groups if one not in vague and not one.defect.is_tested]
+    for one in vague:
+        searched = Group(one.system, "", [signs for signs in one.signs if signs.cause])
+        if other := next(filter(searched.is_repeated_in, guessed), None):
+            other.signs += one.signs
+            groups.remove(one)
+        elif searched.is_repeated_in(Group(one.system, "", one.signs[len(searched.signs) :])):
+            one.cause = ""
     return groups
 
 
@@ -238,33 +215,21 @@ def each_id_once(groups: Iterable[Group]) -> list[Group]:
     return [*joined.values()]
 
 
-def explains(symptom: str, other: str, cause: str = "") -> bool:
-    """Whether a defect with one symptom can have the other one as well, or instead.
-
-    Lost data explains old answers, but no symptom explains a worse harm. Each exit, each outage and
-    each broken rule of an application stands for itself. Nodes that differ need the same cause.
-    """
-    if not {symptom, other} <= {*findings.BUILT_IN} - {*OF_APPLICATIONS}:
-        return False
-    if Harm.NO_SERVICE in (Harm.of(symptom), Harm.of(other)):
-        return False
-    if Harm.of(other).rank < Harm.of(symptom).rank:
-        return False
-    known, new = (Signs("", "", "", kind, "") for kind in (symptom, other))
-    if cause and new.harm == DIFFERENT:
-        return True
-    return Group("", cause if cause in causes.LOSE_DATA else "", [known]).explains(new)
-
-
 def stands_for(symptom: str, seen: Sighting) -> bool:
     """Whether a symptom in a scope covers a sighting. Another one needs a known cause."""
-    return symptom == seen.symptom or bool(
-        seen.cause and explains(symptom, seen.symptom, seen.cause)
+    known = Sighting(symptom, seen.cause)
+    return likeness(known, seen) is Likeness.SAME_KIND or bool(
+        seen.cause and is_milder(known, seen)
     )
 
 
 def _rank(signs: Signs) -> tuple[int, Severity, str, str, bool, int, list[str]]:
     """Orders signs so that each comes after the signs that can explain it."""
-    place = _FOLLOWING.index(signs.harm) if signs.harm in _FOLLOWING else -1
     reach = bool(signs.faults), -len(signs.faults), sorted(signs.faults)
-    return place, finding(signs.symptom).severity, signs.symptom, signs.cause, *reach
+    return (
+        depth_of(signs.symptom),
+        finding(signs.symptom).severity,
+        signs.symptom,
+        signs.cause,
+        *reach,
+    )

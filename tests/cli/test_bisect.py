@@ -197,11 +197,12 @@ def test_exit_codes_of_a_step(tmp_path: Path, failed, script, option, code) -> N
     assert harness("bisect", failed, option, cwd=tmp_path).returncode == code
 
 
-def test_another_violation_is_no_result(tmp_path: Path, failed) -> None:
+@pytest.mark.parametrize("kind", ["phantom element", "G2-item"])
+def test_another_violation_is_no_result(tmp_path: Path, failed, kind: str) -> None:
     (tmp_path / "shop.py").write_text(BUGGY)
     plan = load_run(Path(failed)).plan
     assert plan is not None
-    result = trial(plan, "phantom element", tmp_path, tmp_path / "runs")
+    result = trial(plan, kind, tmp_path, tmp_path / "runs")
     assert result.found is None and "lost data" in result.sentence
 
 

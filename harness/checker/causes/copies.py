@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace
 from itertools import islice
+from typing import NamedTuple
 
 from harness.analysis.operation_context import (
-    STALLS,
     culprit_of,
     end_of,
     has_returned,
@@ -21,8 +21,8 @@ from harness.checker.causes.skipped_writes import Aftermath
 from harness.checker.checks.endings import losses_of_run
 from harness.core import findings
 from harness.core.capabilities.marks import STORING, label_of
-from harness.core.effects import DATA_LOSS, Effect
-from harness.core.findings import Severity, finding
+from harness.core.effects import DATA_LOSS
+from harness.core.findings import Family, Severity, family_of, finding
 from harness.core.operations import Operation, Outcome
 from harness.core.results import causes
 from harness.core.results.causes import Cause
@@ -38,46 +38,43 @@ The second is lower, because workloads repeat some values.
 """
 FEWEST_ORDINARY = 10
 _UNDO_UNSYNCED = POWER_LOSS, "a failed sync"
-_FROM_TIMES = causes.UNREPLICATED, causes.NOT_ON_DISK
-"""Other rules guess these causes of a loss from the times of faults. The copies show more."""
-_OF_READS = causes.OLD_LEADER, causes.LAGGING_FOLLOWER
-"""These causes explain old answers, but neither lost data nor different logs."""
+_WRONG_STEPS = (
+    causes.UNREPLICATED,
+    causes.NOT_ON_DISK,
+    causes.LEADER_WITHOUT_WRITE,
+    causes.APPLIED_TWICE,
+)
+"""The fates that name a defect. The others follow from many defects, so they are only facts."""
 MOST_SUSPECTS = 5
 LAST_WRITES = 10
 """Only these can explain a stall. A leader may have got earlier ones in a compressed snapshot."""
 
 
-def with_copies(record: RunRecord, anomaly: Anomaly, cause: Cause) -> Cause:
-    """Adds the fate of the anomaly's write to a cause, or replaces a weaker guess."""
-    copies = None if record.traces else record.copies
-    if not (copies and copies.source == DISKS and copies.writes):
-        return cause
-    if anomaly.kind in STALLS:
-        return cause if cause.id else _election_before_stall(record, copies, cause)
-    if not (suspects := _suspects(record, anomaly, copies)):
-        return cause
-    if _hides_many(record, copies):
-        return cause
-    read = culprit_of(record, anomaly)
-    at_ns = end_of(read) if read else anomaly.at_ns or record.duration_ns
-    found = () if record.crash else _explanations(record, anomaly, suspects, copies, at_ns)
-    best = next((pair for pair in found if _is_better(pair[1], cause, anomaly)), None)
-    if best is None:
-        if read and anomaly.kind not in TWICE and _lacks_repetition(record, suspects[0], read):
-            return cause
-        story = _story(suspects[0], copies, at_ns, anomaly)
-        return replace(cause, evidence=(*cause.evidence, " ".join(story)))
-    write, own = best
-    earlier = cause.evidence if cause.id in ("", own.id) else ()
-    details = " ".join(_story(write, copies, at_ns, anomaly)), causes.ADVICE[own.id]
-    if own.id == causes.NOT_RETURNED and finding(anomaly.kind).severity is not Severity.LOST:
-        # Every cause of stale reads fits a stored write, so suites must not group them by this one.
-        return replace(cause, evidence=(*earlier, *own.evidence, *details))
-    return replace(own, evidence=(*(earlier if cause.id else ()), *own.evidence, *details))
+def wrong_step(record: RunRecord, anomaly: Anomaly) -> Cause | None:
+    """Rule: the copies show an early answer, a wrong election or a repeated request."""
+    cause = fate(record, anomaly)
+    return cause if cause and cause.id in _WRONG_STEPS else None
 
 
-def _election_before_stall(record: RunRecord, copies: Copies, cause: Cause) -> Cause:
+def fate(record: RunRecord, anomaly: Anomaly) -> Cause | None:
+    """The first thing that went wrong with a write of the anomaly."""
+    followed = _followed(record, anomaly)
+    return followed.fate if followed else None
+
+
+def story(record: RunRecord, anomaly: Anomaly) -> Cause | None:
+    """Hint: where the write of the anomaly was stored, and when."""
+    if (followed := _followed(record, anomaly)) is None:
+        return None
+    write, copies, at_ns, found = followed
+    facts = found.evidence if found and found.id not in _WRONG_STEPS else ()
+    return Cause(evidence=(" ".join(_story(write, copies, at_ns, anomaly)), *facts))
+
+
+def election_before_stall(record: RunRecord, _anomaly: Anomaly) -> Cause | None:
     """Rule: a leader lacked one of the last writes. Followers then refuse to drop this write."""
+    if (copies := _on_disks(record)) is None:
+        return None
     last = [*copies.writes.values()][-LAST_WRITES:]
     for write in (write for write in last if not write.is_short):
         aftermath, end_ns = Aftermath(record, write, copies), record.load_ns[1]
@@ -87,9 +84,39 @@ def _election_before_stall(record: RunRecord, copies: Copies, cause: Cause) -> C
                 f"“{call.words()}” on {call.call.key} was synced on {_names(write.durable)}, and "
                 f"acknowledged {when} into the run."
             )
-            evidence = *cause.evidence, words, *own.evidence, causes.ADVICE[own.id]
-            return replace(own, evidence=evidence)
-    return cause
+            return replace(own, evidence=(words, *own.evidence))
+    return None
+
+
+class _Followed(NamedTuple):
+    """The write that says most about an anomaly at the time ``at_ns``."""
+
+    write: WriteCopies
+    copies: Copies
+    at_ns: int
+    fate: Cause | None = None
+
+
+def _followed(record: RunRecord, anomaly: Anomaly) -> _Followed | None:
+    copies = _on_disks(record)
+    if copies is None or family_of(anomaly.kind) == Family.APPLICATION:
+        return None
+    suspects = _suspects(record, anomaly, copies)
+    if not suspects or _hides_many(record, copies):
+        return None
+    read = culprit_of(record, anomaly)
+    at_ns = end_of(read) if read else anomaly.at_ns or record.duration_ns
+    found = () if record.crash else _explanations(record, anomaly, suspects, copies, at_ns)
+    for write, cause in found:
+        return _Followed(write, copies, at_ns, cause)
+    if read and anomaly.kind not in TWICE and _lacks_repetition(record, suspects[0], read):
+        return None
+    return _Followed(suspects[0], copies, at_ns)
+
+
+def _on_disks(record: RunRecord) -> Copies | None:
+    copies = None if record.traces else record.copies
+    return copies if copies and copies.source == DISKS and copies.writes else None
 
 
 def _hides_many(record: RunRecord, copies: Copies) -> bool:
@@ -135,16 +162,6 @@ def _earlier_election(
         cause = _missed(record, write, copies, at_ns)
         if cause and cause.id == causes.LEADER_WITHOUT_WRITE:
             yield write, cause
-
-
-def _is_better(own: Cause, other: Cause, anomaly: Anomaly) -> bool:
-    """Whether the cause that the copies show may replace that of another rule."""
-    if other.id in ("", own.id):
-        return True
-    is_lasting = finding(anomaly.kind).severity <= Severity.DIFFERENT
-    if own.id == causes.LOGS_DIVERGE or (is_lasting and own.id != causes.NOT_RETURNED):
-        return other.id in (*_FROM_TIMES, *_OF_READS)
-    return False
 
 
 def _suspects(record: RunRecord, anomaly: Anomaly, copies: Copies) -> list[WriteCopies]:
@@ -237,30 +254,13 @@ def _missed(record: RunRecord, write: WriteCopies, copies: Copies, at_ns: int) -
         return different
     holders = _holders(write, at_ns)
     if len(holders) >= write.majority:
-        words = (
-            f"The write was still in the files of {_names(holders)}, but a read lacked it. "
-            "It was not applied, or a later record has replaced it."
-            f"{_lost_commit(record, holders, acknowledged_ns, at_ns)}"
-        )
+        words = f"The write was still in the files of {_names(holders)}, but a read lacked it."
         return Cause(causes.NOT_RETURNED, None, at_ns, (words,))
     for copy in (cuts or removed)[:1]:
         words = f"{copy.node} had synced the write, and then lost it in {copy.removed_by}."
         if copy.durable_ns is not None:
             return Cause(causes.REMOVED, copy.node, copy.removed_ns, (words,))
     return None
-
-
-def _lost_commit(record: RunRecord, holders: set[str], since_ns: int, until_ns: int) -> str:
-    """A sentence about the first power loss that may have left a synced value uncommitted."""
-    for fault in record.faults:
-        for span in fault.spans(Effect.POWER_LOST):
-            nodes = holders.intersection(span.nodes)
-            if nodes and span.detail and since_ns < span.start_ns < until_ns:
-                return (
-                    " Or the record that commits it was not synced, because the power loss of "
-                    f"{_names(nodes)} ({fault.id}) undid {span.detail}."
-                )
-    return ""
 
 
 def _too_early(write: WriteCopies, copies: Copies, removed: Sequence[Copy]) -> Cause | None:

@@ -3,8 +3,7 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Collection, Sequence
-from dataclasses import replace
+from collections.abc import Sequence
 
 from harness.analysis.operation_context import end_of, named_by
 from harness.checker.explain.phrases import asked
@@ -15,7 +14,7 @@ from harness.core.operations import Operation
 from harness.core.results.causes import HELD, Cause
 from harness.core.run import RunRecord
 from harness.core.units import SECOND, show_ms
-from harness.core.values import Record, Value
+from harness.core.values import Record
 from harness.core.verdict import Anomaly
 
 MOST_CALLS, MOST_ANOMALIES, MOST_WRITES = 4, 10, 500
@@ -23,25 +22,34 @@ BEFORE_NS = SECOND
 """How long before an anomaly without calls, such as a crash, a hold is suspected."""
 
 
-def with_holds(record: RunRecord, anomaly: Anomaly, cause: Cause) -> Cause:
-    """Adds the suspected holds. They are the cause only if no other function had holds."""
-    holds = [hold for fault in record.faults for hold in holds_of(fault)]
-    if not (ranked := _ranked(record, anomaly, holds)):
-        return cause
-    words = _words(record, ranked[0], {call.call.key for call in named_by(record, anomaly)})
-    if len({hold.point for hold in holds}) == 1 and not cause.id:
-        return Cause(HELD, ranked[0].node, ranked[0].at_ns, (words, *cause.evidence))
+def only_held_point(record: RunRecord, anomaly: Anomaly) -> Cause | None:
+    """Rule: a hold fits the anomaly, and no other function had holds."""
+    holds = _holds(record)
+    if len({hold.point for hold in holds}) != 1 or not (ranked := _ranked(record, anomaly, holds)):
+        return None
+    return Cause(HELD, ranked[0].node, ranked[0].at_ns, (_words(record, anomaly, ranked[0]),))
+
+
+def several_held_points(record: RunRecord, anomaly: Anomaly) -> Cause | None:
+    """Hint: the hold that fits best, if several functions had holds."""
+    holds = _holds(record)
+    if len({hold.point for hold in holds}) < 2 or not (ranked := _ranked(record, anomaly, holds)):
+        return None
+    words = _words(record, anomaly, ranked[0])
     doubt = (
         "If the failure is rarer with --nemesis none, it is probably a race between threads. "
         f"`harness shrink` finds which of {len(ranked)} functions need a hold. The best guess:"
     )
-    return replace(cause, evidence=(*cause.evidence, f"{doubt} {words[0].lower()}{words[1:]}"))
+    return Cause(evidence=(f"{doubt} {words[0].lower()}{words[1:]}",))
 
 
 def suspected_points(record: RunRecord, anomaly: Anomaly) -> list[str]:
     """The points that had a hold during the anomaly, the most likely one first."""
-    holds = [hold for fault in record.faults for hold in holds_of(fault)]
-    return [hold.point for hold in _ranked(record, anomaly, holds)]
+    return [hold.point for hold in _ranked(record, anomaly, _holds(record))]
+
+
+def _holds(record: RunRecord) -> list[Hold]:
+    return [hold for fault in record.faults for hold in holds_of(fault)]
 
 
 def _ranked(record: RunRecord, anomaly: Anomaly, holds: list[Hold]) -> list[Hold]:
@@ -86,7 +94,8 @@ def _during(hold: Hold, calls: Sequence[Operation]) -> list[Operation]:
     return [call for call in calls if call.start <= hold.end_ns and end_of(call) >= hold.at_ns]
 
 
-def _words(record: RunRecord, hold: Hold, keys: Collection[Value]) -> str:
+def _words(record: RunRecord, anomaly: Anomaly, hold: Hold) -> str:
+    keys = {call.call.key for call in named_by(record, anomaly)}
     stored = (fault.took_effect.figures.get(PLACES) for fault in record.faults)
     places = dict(pair for some in stored if isinstance(some, Record) for pair in some.items)
     place = place_words(hold.point, str(places.get(hold.point, "")))

@@ -100,6 +100,8 @@ def acknowledged_while_cut_off(record: RunRecord, anomaly: Anomaly) -> Cause | N
 
     This shows the cause of :func:`discarded_writes` even if the run ended before the loss.
     """
+    if anomaly.transactions:  # Any transaction would count as a write.
+        return None
     nodes = record.plan.nodes if record.plan else ()
     at_ns = record.duration_ns if anomaly.at_ns is None else anomaly.at_ns
     changes = acknowledged_changes(record)

@@ -15,6 +15,7 @@ from harness.analysis.operation_context import (
 )
 from harness.analysis.reachability import separates
 from harness.checker.anomalies.results import listed
+from harness.checker.checks.endings import losses_of_run
 from harness.core import findings
 from harness.core.operations import Operation
 from harness.core.results import causes
@@ -43,7 +44,7 @@ def old_copy(record: RunRecord, anomaly: Anomaly) -> Cause | None:
     if gravity(anomaly.kind) != gravity(findings.STALE_READ) or not (culprit and culprit.node):
         return None
     role = role_at(record, culprit.node, end_of(culprit))
-    if _was_current(record, anomaly, culprit):
+    if _was_current(record, anomaly, culprit) or _has_lost_data(record, culprit):
         return None
     outdated = _cut_off_or_replaced(record, culprit, role) or _new_leader(record, culprit)
     behind = "" if outdated else _lagging_follower(record, anomaly, culprit, role)
@@ -59,6 +60,14 @@ def _was_current(record: RunRecord, anomaly: Anomaly, culprit: Operation) -> boo
     others = [it.position for it in named_by(record, anomaly) if it.index != culprit.index]
     known = [it for it in others if it is not None]
     return bool(known) and max(known) <= (culprit.position or -1)
+
+
+def _has_lost_data(record: RunRecord, culprit: Operation) -> bool:
+    """Whether a fault may have lost a write of the key. Then even the newest copy is old."""
+    if not any(fault.asked_ns <= culprit.start for fault in record.faults):
+        return False
+    lost = (change for loss in losses_of_run(record) for change in loss.changes)
+    return any(one.call.key == culprit.call.key and end_of(one) < culprit.start for one in lost)
 
 
 def _missed_the_write(record: RunRecord, anomaly: Anomaly, culprit: Operation) -> str:

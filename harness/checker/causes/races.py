@@ -7,7 +7,7 @@ from itertools import combinations, product
 from harness.analysis.operation_context import end_of, named_by
 from harness.checker.application.keys import asked
 from harness.checker.explain import phrases
-from harness.core.findings import BROKEN_INVARIANT, BROKEN_RULE, UNLIKE_THE_MODEL, WRONG_ALONE
+from harness.core.findings import BROKEN_RULE, WRONG_ALONE
 from harness.core.history.columns import FOREVER
 from harness.core.isolation import SERIALIZABLE
 from harness.core.operations import Operation
@@ -20,22 +20,16 @@ MOST_WRITES = 5
 
 
 def race(record: RunRecord, anomaly: Anomaly) -> Cause | None:
-    """Rule: calls of an application overlapped, and there had been no fault.
-
-    Otherwise the cause of such an anomaly is unknown. The other rules do not apply, because they
-    must know which calls have written something.
-    """
+    """Rule: calls of an application overlapped, and there had been no fault."""
     if anomaly.kind == BROKEN_RULE:
         return _nearest_fault(record, anomaly)
-    if anomaly.kind not in (BROKEN_INVARIANT, UNLIKE_THE_MODEL, WRONG_ALONE):
-        return None
     for it in (it for one in record.results for it in one.anomalies if it.kind == WRONG_ALONE):
         mistake = "The application or its rule has a mistake, because one client alone shows this."
         return Cause(evidence=(mistake if it == anomaly else it.sentence,))
     pairs = combinations(named_by(record, anomaly), 2)
     overlap = any(one.end is not None and other.start <= one.end for one, other in pairs)
     if not overlap or any(it.asked_ns <= (anomaly.at_ns or 0) for it in record.faults):
-        return Cause()
+        return None
     words = ["This looks like a race, because calls overlapped and there had been no fault."]
     if record.plan and (level := record.plan.spec.isolation) not in ("", SERIALIZABLE):
         words.append(
@@ -72,7 +66,7 @@ def _words(write: Operation) -> str:
     return phrases.asked(write, write.call.key)
 
 
-def _nearest_fault(record: RunRecord, anomaly: Anomaly) -> Cause:
+def _nearest_fault(record: RunRecord, anomaly: Anomaly) -> Cause | None:
     """The first fault that can have hit the work which the calls of a broken rule had started."""
     calls = [made for made in named_by(record, anomaly) if made.index != anomaly.culprit]
     for fault in sorted(record.faults, key=lambda fault: fault.asked_ns) if calls else ():
@@ -81,4 +75,4 @@ def _nearest_fault(record: RunRecord, anomaly: Anomaly) -> Cause:
             when = f"began {show_ms(gap_ns)} after" if gap_ns > 0 else "was in force during"
             words = f"{fault.id} ({fault.kind} {fault.words}), which {when} {asked(calls[0])}"
             return Cause(evidence=(f"The first fault that can have hit this work is {words}.",))
-    return Cause()
+    return None

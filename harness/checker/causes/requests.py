@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from dataclasses import replace
 from math import inf
 
 from harness.analysis.operation_context import (
@@ -25,6 +24,7 @@ from harness.core.operations import MISMATCH, Operation, Outcome
 from harness.core.protocols import Evidence, Limits
 from harness.core.results import causes
 from harness.core.results.causes import Cause
+from harness.core.results.likeness import Likeness, is_repetition
 from harness.core.run import RunRecord
 from harness.core.units import SECOND, show_ms
 from harness.core.values import Value
@@ -79,7 +79,7 @@ def sent_again(record: RunRecord, anomaly: Anomaly) -> Cause | None:
     def waited_ns(item: Operation) -> float:
         return inf if item.end is None else item.end - item.start
 
-    found = [it for result in record.results for it in result.anomalies if it.kind == anomaly.kind]
+    found = _of_same_kind(record, anomaly)
     adds = [
         [it for it in named_by(record, one) if it.call.function.blind] for one in found or [anomaly]
     ]
@@ -99,12 +99,48 @@ def sent_again(record: RunRecord, anomaly: Anomaly) -> Cause | None:
     return Cause(causes.APPLIED_TWICE, None, anomaly.at_ns, (words,))
 
 
-def with_retries(record: RunRecord, anomaly: Anomaly, cause: Cause) -> Cause:
-    """Rule: a fault destroyed more answers than calls failed, so the clients repeat requests.
+def refused_repetition(record: RunRecord, anomaly: Anomaly) -> Cause | None:
+    """Rule: each value that is there twice also had a refused call, which may be the second."""
+    if anomaly.kind not in (findings.DUPLICATE_ELEMENT, findings.DUPLICATE):
+        return None
+    failed = [call for call in record.history.operations if call.outcome is Outcome.FAIL]
 
-    This is the cause if something took effect twice, and each such violation has a change that ran
-    during such a fault. A repeated change can also look like old data, or like a refusal
-    that took effect. There it is only added as a possibility.
+    def refusal(violation: Anomaly) -> Operation | None:
+        named = named_by(record, violation)
+        asked = {call.call for call in named if call.call.function.changes}
+        until_ns = max(map(end_of, named), default=0)
+        return next((one for one in failed if one.call in asked and one.start <= until_ns), None)
+
+    if not ((refused := refusal(anomaly)) and all(map(refusal, _of_same_kind(record, anomaly)))):
+        return None
+    words = (
+        f"A refused request may have taken effect. “{refused.words()}” on {refused.call.key} was "
+        f"refused at {show_ms(end_of(refused))}, and no value without a refusal is there twice."
+    )
+    return Cause(node=refused.node, evidence=(words,))
+
+
+def retried(record: RunRecord, anomaly: Anomaly) -> Cause | None:
+    """Rule: something took effect twice, and the clients repeat requests."""
+    is_twice = anomaly.kind in (*TWICE, *_SUMS, findings.DUPLICATE_ELEMENTS)
+    if not (is_twice and (words := _retries(record, anomaly))):
+        return None
+    return Cause(causes.APPLIED_TWICE, evidence=(f"{words} {_ADVICE}",))
+
+
+def perhaps_retried(record: RunRecord, anomaly: Anomaly) -> Cause | None:
+    """Rule: a repeated change can also look like old data, or like a refusal that took effect."""
+    is_gone = anomaly.kind in (findings.LOST_ELEMENT, findings.LOST_ADDITION)
+    if is_gone or not (words := _retries(record, anomaly)):
+        return None
+    words += " A change in this violation may have been repeated. Run again without retries."
+    return Cause(evidence=(words,))
+
+
+def _retries(record: RunRecord, anomaly: Anomaly) -> str:
+    """A sentence if a fault destroyed more answers than calls failed.
+
+    Each violation of the kind must have a change that ran during such a fault.
     """
     hidden = [(fault, words) for fault in record.faults if (words := _hidden(record, fault))]
 
@@ -112,19 +148,13 @@ def with_retries(record: RunRecord, anomaly: Anomaly, cause: Cause) -> Cause:
         changes = _changes_behind(record, violation)
         return next((words for fault, words in hidden if _during(fault, changes)), "")
 
-    if not (hidden and (words := evidence(anomaly))):
-        return cause
+    fits_all = hidden and all(map(evidence, _of_same_kind(record, anomaly)))
+    return evidence(anomaly) if fits_all else ""
+
+
+def _of_same_kind(record: RunRecord, anomaly: Anomaly) -> list[Anomaly]:
     every = (other for result in record.results for other in result.anomalies)
-    is_twice = anomaly.kind in (*TWICE, *_SUMS, findings.DUPLICATE_ELEMENTS)
-    if not all(evidence(other) for other in every if other.kind == anomaly.kind):
-        return cause
-    if is_twice and cause.id in ("", causes.APPLIED_TWICE):
-        details = (text for text in cause.evidence if not text.endswith(_ADVICE))
-        return replace(cause, id=causes.APPLIED_TWICE, evidence=(f"{words} {_ADVICE}", *details))
-    if cause.id or anomaly.kind in (findings.LOST_ELEMENT, findings.LOST_ADDITION):
-        return cause
-    words += " A change in this violation may have been repeated. Run again without retries."
-    return replace(cause, evidence=(*cause.evidence, words))
+    return [other for other in every if is_repetition(anomaly.kind, other.kind, Likeness.SAME_KIND)]
 
 
 def _hidden(record: RunRecord, fault: FaultRecord) -> str:

@@ -27,22 +27,20 @@ _LIMITS = Limits(time_s=2)
 _ADVICE = "Check the addresses and ports in each server's list of members."
 
 
-def with_separate_nodes(
-    record: RunRecord, anomaly: Anomaly, cause: Cause, signs: SetUpSigns
-) -> Cause:
-    """Replaces a cause if the set-up explains all wrong answers. Weaker evidence is only added."""
+def separate_nodes(record: RunRecord, anomaly: Anomaly, signs: SetUpSigns) -> Cause | None:
+    """Rule: the set-up explains all wrong answers. With weaker evidence, the cause has no id."""
     groups = signs.groups or [(node,) for node in (record.plan.nodes if record.plan else ())]
     failed = [
         result for result in record.results if result.anomalies and result.checker in CHECKERS
     ]
     if len(groups) < 2 or not any(anomaly in result.anomalies for result in failed):
-        return cause
+        return None
     checks, early = [result.checker for result in failed], _early_calls(record)
     if not _pass_alone(record, checks, early, groups):
-        return cause
+        return None
     is_broken_early = Verdict.INVALID in _verdicts(record, checks, early)
     if not (signs.groups or (is_broken_early and len(early) >= LEAST_CALLS)):
-        return cause
+        return None
     explains_all = _pass_alone(record, checks, record.history.operations, groups)
     if signs.groups and explains_all:
         words = (
@@ -61,8 +59,8 @@ def with_separate_nodes(
             "not work, or the nodes have not joined."
         )
     else:
-        return cause
-    return replace(cause, evidence=(*cause.evidence, words))
+        return None
+    return Cause(evidence=(words,))
 
 
 def _early_calls(record: RunRecord) -> list[Operation]:

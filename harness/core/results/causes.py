@@ -112,16 +112,16 @@ TITLES = {
 """The names of the causes for people. Other causes have the name of their finding."""
 
 ADVICE = {
-    NEVER_STORED: "Check which paths answer a client before the write is in a file.",
     UNREPLICATED: "Check that the answer waits until a majority has stored this very entry.",
     NOT_ON_DISK: "Check that nodes confirm only synced entries, and that answers wait for this.",
-    LEADER_WITHOUT_WRITE: "Check that a node votes once, and only for a log as new as its own.",
-    LOGS_DIVERGE: "Check that a follower replaces each entry that differs from the leader's.",
-    REMOVED: "Check that truncation, compaction and recovery keep every committed entry.",
-    APPLIED_TWICE: "Check that a repeated request is recognised, also by a new leader.",
-    NOT_RETURNED: "Check that nodes apply all committed entries before a read, and replace none.",
 }
-"""What to check in the code, for the causes that the copies of a write can show."""
+"""What to check in the code, once a search has tested the cause. A guess gets no advice."""
+
+UNKNOWN = "The cause is unknown."
+"""This precedes facts that explain nothing."""
+
+PERHAPS = "perhaps "
+"""The start of a cause that only names the crash after which a search has seen a violation."""
 
 LOSE_DATA = frozenset({UNREPLICATED, NOT_ON_DISK, LOST_DISK})
 """The causes that explain lost data, even if no run with this cause has shown a loss."""

@@ -11,16 +11,26 @@ from enum import Enum
 from hashlib import sha256
 
 from harness.core import findings
-from harness.core.findings import Severity, finding
+from harness.core.findings import Family, Severity, family_of, finding
 from harness.core.verdict import Anomaly, CheckResult, gravest
 
 ID_LENGTH = 7
 
-UNSERVED = (
-    *(findings.NO_SERVICE, findings.NO_SERVICE_AT_A_NODE),
-    *(findings.NO_PROGRESS_AFTER_THE_HEAL, findings.DOES_NOT_START_AGAIN),
-)
-"""The kinds of violations in which calls get no answer."""
+_HARM_NAMES: dict[str, str] = {
+    Family.LOST: "lost",
+    Family.DIFFERENT: "different",
+    Family.EXTRA: "extra",
+    Family.DOUBLED: "doubled",
+    Family.DIRTY: "dirty",
+    Family.NO_SNAPSHOT: "no snapshot",
+    Family.WRITE_SKEW: "write skew",
+    Family.OUTAGE: "no service",
+    Family.NO_START: "no service",
+    Family.CRASH: findings.SERVER_CRASHED,
+}
+"""Ids contain these names, so they must never change."""
+INCONSISTENT = "inconsistent"
+"""The name of the harm for all other built-in kinds of violations."""
 
 
 class Harm(Enum):
@@ -35,7 +45,7 @@ class Harm(Enum):
     @classmethod
     def of(cls, symptom: str) -> Harm:
         """The harm of a kind of violation."""
-        if symptom in (*UNSERVED, findings.SERVER_CRASHED):
+        if family_of(symptom) in (Family.OUTAGE, Family.NO_START, Family.CRASH):
             return cls.NO_SERVICE
         of_data = {
             Severity.LOST: cls.LOST,
@@ -101,8 +111,8 @@ class Defect:
         is_beside: whether another finding has the headline of its run.
         sentence: its own headline. Empty for the finding of the run's most severe violation.
         violation: the check that shows it, and the position among this check's anomalies.
-        other_ids: those that it has beside other findings, or had in version 0.5.0. Entries with
-            them cover it too.
+        other_ids: those that it has beside other findings, or had in earlier versions.
+            Entries with them cover it too.
         detail: the rule or the symptom that tells it from another finding with the same cause.
     """
 
@@ -141,6 +151,16 @@ class Absent:
     id: str
     title: str
     is_sought: bool = True
+
+
+def harm_name(kind: str) -> str:
+    """What the id of a finding stands for if the cause is unknown. A plug-in's kind is its own."""
+    return _HARM_NAMES.get(family_of(kind), INCONSISTENT) if kind in findings.BUILT_IN else kind
+
+
+def guess_key(name: str) -> str:
+    """The key of a finding that was not tested, from its cause or the name of its harm."""
+    return f"guess: {name}"
 
 
 def id_of(system: str, key: str) -> str:

@@ -13,9 +13,9 @@ from __future__ import annotations
 
 from enum import IntEnum
 
-from harness.core.findings import Family, family_of
+from harness.core.findings import BUILT_IN, Family, family_of
 from harness.core.results import causes
-from harness.core.results.defects import Sighting
+from harness.core.results.defects import Harm, Sighting
 
 
 class Likeness(IntEnum):
@@ -37,12 +37,15 @@ _ANSWERS = frozenset(
         Family.DELIVERY,
         Family.MALFORMED,
         Family.NODE_LOGS,
+        Family.APPLICATION,
     }
 )
 _ISOLATION = frozenset({Family.DIRTY, Family.NO_SNAPSHOT, Family.WRITE_SKEW})
+_TOO_MUCH = frozenset({Family.EXTRA, Family.DOUBLED})
+_NO_SERVICE = frozenset({Family.OUTAGE, Family.NO_START, Family.CRASH})
 
 _CONSEQUENCES: dict[str, frozenset[Family]] = {
-    Family.LOST: _ISOLATION | _ANSWERS,
+    Family.LOST: _ISOLATION | _ANSWERS | {Family.DIFFERENT},
     Family.DIFFERENT: _ANSWERS,
     Family.EXTRA: _ISOLATION | _ANSWERS,
     Family.DOUBLED: _ISOLATION | _ANSWERS,
@@ -54,19 +57,39 @@ _CONSEQUENCES: dict[str, frozenset[Family]] = {
 }
 """The families that can follow from a family. An old read never explains a loss."""
 
+_IN_ONE_RUN: dict[str, frozenset[Family]] = {
+    Family.LOST: _NO_SERVICE,
+    Family.DIFFERENT: _NO_SERVICE | _TOO_MUCH | _ISOLATION,
+    Family.NODE_LOGS: _NO_SERVICE,
+    Family.NO_START: _NO_SERVICE,
+    Family.CRASH: _NO_SERVICE,
+}
+"""Further consequences. They have many other causes, so their own run must show the origin."""
 
-def likeness(known: Sighting, new: Sighting) -> Likeness:
+_OF_ONE_CAUSE = (_ANSWERS, _TOO_MUCH)
+"""With the same known cause, the families of each of these sets follow from each other."""
+
+
+def likeness(known: Sighting, new: Sighting, *, in_one_run: bool = False) -> Likeness:
     """Compares the causes and the symptoms. An empty cause matches any other.
 
     Two exit messages, or two rules of an application, are different defects.
     """
-    if _differ(known.cause, new.cause) or _differ(known.detail, new.detail):
+    if _differ(_cause(known), _cause(new)):
         return Likeness.OTHER
     if known.symptom == new.symptom:
         return Likeness.SAME_KIND
-    if family_of(known.kind) == family_of(new.kind):
-        return Likeness.SAME_FAMILY
-    return Likeness.FOLLOWS if _can_follow(known, new) else Likeness.OTHER
+    origin, family = family_of(known.kind), family_of(new.kind)
+    if origin == family:
+        return Likeness.OTHER if _differ(known.detail, new.detail) else Likeness.SAME_FAMILY
+    following = {*_CONSEQUENCES.get(origin, ())}
+    if in_one_run:
+        following.update(_IN_ONE_RUN.get(origin, ()))
+    if known.cause in causes.LOSE_DATA:
+        following.update({Family.LOST}, _CONSEQUENCES[Family.LOST])
+    if known.cause and known.cause == new.cause:
+        following.update({Family.DIFFERENT}, *(some for some in _OF_ONE_CAUSE if origin in some))
+    return Likeness.FOLLOWS if family in following else Likeness.OTHER
 
 
 def is_repetition(known: str, new: str, least: Likeness = Likeness.SAME_FAMILY) -> bool:
@@ -74,14 +97,44 @@ def is_repetition(known: str, new: str, least: Likeness = Likeness.SAME_FAMILY) 
     return likeness(Sighting(known), Sighting(new)) >= least
 
 
+def is_milder(known: Sighting, new: Sighting) -> bool:
+    """Whether a new violation follows from a known one, and does no further harm.
+
+    Each exit, each outage and each broken rule of an application stands for itself. Nodes that
+    differ need a known cause.
+    """
+    for seen in (known, new):
+        if seen.symptom not in BUILT_IN or family_of(seen.kind) in {
+            *_NO_SERVICE,
+            Family.APPLICATION,
+        }:
+            return False
+    if family_of(new.kind) == Family.DIFFERENT and not new.cause:
+        return False
+    is_worse = Harm.of(new.kind).rank < Harm.of(known.kind).rank
+    return not is_worse and likeness(known, new) >= Likeness.FOLLOWS
+
+
+def implies(known: Sighting, new: Sighting) -> bool:
+    """Whether a violation of the same run adds nothing, so that it needs no acceptance."""
+    if new.cause not in ("", known.cause):
+        return False
+    if known.symptom == new.symptom or (new.detail and new.detail == known.detail):
+        return True
+    return bool(new.cause or family_of(known.kind) == Family.LOST) and is_milder(known, new)
+
+
+def depth_of(kind: str) -> int:
+    """0 unless lost and extra data explain a kind. Each kind comes after those that explain it."""
+    family = family_of(kind)
+    steps = ({Family.DIRTY}, {Family.NO_SNAPSHOT}, {Family.WRITE_SKEW}, _ANSWERS)
+    return next((depth for depth, families in enumerate(steps, 1) if family in families), 0)
+
+
+def _cause(seen: Sighting) -> str:
+    """That a server exits is only a symptom, so it fits any cause."""
+    return "" if seen.cause == causes.EXITS else seen.cause
+
+
 def _differ(one: str, other: str) -> bool:
     return bool(one and other) and one != other
-
-
-def _can_follow(known: Sighting, new: Sighting) -> bool:
-    if known.detail and new.detail:  # A server has the same message at a crash and at a start.
-        return True
-    families = {*_CONSEQUENCES.get(family_of(known.kind), ())}
-    if known.cause in causes.LOSE_DATA:
-        families |= {Family.LOST, *_CONSEQUENCES[Family.LOST]}
-    return family_of(new.kind) in families

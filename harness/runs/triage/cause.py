@@ -5,10 +5,11 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import TypeVar
 
-from harness.checker.causes.likely import likely_cause
-from harness.core.results.causes import SEPARATE_NODES, Cause
+from harness.checker.causes.choice import Basis, Row
+from harness.checker.causes.likely import diagnosed, likely_cause
+from harness.core.results.causes import SEPARATE_NODES, UNKNOWN, Cause
 from harness.core.results.crash_findings import Diagnosis, listed_findings
-from harness.core.results.defects import Harm
+from harness.core.results.likeness import Likeness, is_repetition
 from harness.core.run import RunRecord
 from harness.core.verdict import Anomaly, gravest
 from harness.privacy.public import public, redactor_for
@@ -23,32 +24,35 @@ def name_cause(record: RunRecord, context: Context) -> RunRecord:
     if not (worst := gravest(record.results)):
         return record
     record = led_by_worst(record)
+    diagnosis = own_diagnosis(record)
     cause = record.ending.cause or record.extras.attempt(
-        "likely cause", lambda: cause_of(record, worst[1], context), None
+        "likely cause",
+        lambda: cause_of(record, worst[1], context, diagnosis),
+        diagnosed(record, diagnosis) if diagnosis else None,
     )
-    record = replace(record, ending=replace(record.ending, cause=cause))
-    if diagnosis := own_diagnosis(record):
-        details = cause.evidence[1:] if cause and record.crash else ()
-        cause = Cause(diagnosis.title, evidence=(diagnosis.words, *details))
     return replace(record, ending=replace(record.ending, cause=without_secrets(cause, record)))
 
 
-def cause_of(record: RunRecord, anomaly: Anomaly, context: Context) -> Cause:
+def cause_of(
+    record: RunRecord, anomaly: Anomaly, context: Context, diagnosis: Diagnosis | None = None
+) -> Cause:
     """A replay that repeats a violation without evidence has the cause of its original."""
-    cause = likely_cause(record, anomaly)
-    if record.traces and record.plan and Harm.of(anomaly.kind) is Harm.LOST:
-        from harness.checker.raft.rules.survey import cause_of_loss  # It loads slowly.
-
-        cause = cause_of_loss(record, cause)
+    rows: list[Row] = []
     if record.plan and not record.plan.simulated:
-        from harness.runs.triage.set_up_causes import with_set_up  # It loads the store.
+        from harness.runs.triage.set_up_causes import SET_UP  # It loads the store.
 
-        cause = with_set_up(record, anomaly, cause)
+        rows += SET_UP
+    if diagnosis:
+        rows.append(Row(Basis.TESTED, lambda _record, _anomaly: diagnosed(record, diagnosis)))
+    cause = likely_cause(record, anomaly, *rows)
     earlier = context.original.ending.defects if context.original and not cause.id else ()
-    for defect in (one for one in earlier if one.symptom == anomaly.kind and not one.folder):
-        if defect.cause_id:
+    for defect in (one for one in earlier if one.cause_id and not one.folder):
+        if is_repetition(defect.symptom, anomaly.kind, Likeness.SAME_KIND):
             words = f"In the original run: {defect.cause or defect.title}"
-            own = [f"In this run: {first}" for first in cause.evidence[:1]]
+            own = [
+                f"In this run: {first.removeprefix(UNKNOWN).strip()}"
+                for first in cause.evidence[:1]
+            ]
             return Cause(defect.cause_id, evidence=(words, *own, *cause.evidence[1:]))
     return cause
 

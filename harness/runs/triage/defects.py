@@ -2,21 +2,22 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from dataclasses import replace
 from functools import partial
 
 from harness.core.results.causes import RACE, Cause
 from harness.core.results.crash_findings import Diagnosis, ListedFinding, listed_findings
-from harness.core.results.defects import Defect, Harm, id_of
+from harness.core.results.defects import Defect, Harm, guess_key, harm_name, id_of
 from harness.core.run import RunRecord
 from harness.core.verdict import Anomaly, gravest
 from harness.runs.triage.cause import own_diagnosis, without_secrets
 from harness.runs.triage.context import Context
 from harness.runs.triage.headline import sentence_of
 from harness.runs.triage.separation import Part, separate
-from harness.runs.triage.sightings import symptom_of
+from harness.runs.triage.sightings import as_compared, symptom_of
 from harness.suite_results.accepted import system_of
-from harness.suite_results.grouping import DIFFERENT, INCONSISTENT, Signs
+from harness.suite_results.grouping import Signs
 
 
 def list_findings(record: RunRecord, context: Context) -> RunRecord:
@@ -47,6 +48,9 @@ def _of_folder(search: RunRecord, found: ListedFinding, context: Context) -> lis
 def _of_run(
     record: RunRecord, worst: Part, diagnosis: Diagnosis | None, context: Context
 ) -> list[Defect]:
+    if record.plan and not diagnosis:
+        examine_copies = partial(worst.with_withdrawn_cause, record)
+        worst = record.extras.attempt("likely cause", examine_copies, worst, budgeted=False)
     own = _defect(record, worst, diagnosis)
     # In a crash state, the repair of a tested cause has removed all violations.
     if record.plan is None or (own.is_tested and record.crash):
@@ -63,7 +67,9 @@ def _of_run(
     for part in parts[1:]:
         defect = _defect(record, part)
         twins = [one for one in defects if one.id == defect.id]
-        if twins and (part.rule or all(_effect(one) != _effect(defect) for one in twins)):
+        if part.origin is not None and not defects[part.origin].is_tested:
+            defect = _as_consequence(defect, defects[part.origin])
+        elif twins and (part.rule or all(_effect(one) != _effect(defect) for one in twins)):
             defect = _told_apart(record, defect, part)
         defects.append(replace(defect, is_beside=True, sentence=sentence_of(record, part.anomaly)))
     return defects
@@ -71,8 +77,13 @@ def _of_run(
 
 def _effect(defect: Defect) -> tuple[str, str]:
     """The kind of harm, and the exit message or the application's rule, if there is one."""
-    harm = Signs("", "", "", defect.symptom, "").harm
-    return harm, defect.sightings[0].symptom.partition(": ")[2]
+    return harm_name(defect.symptom), defect.sightings[0].detail
+
+
+def _as_consequence(defect: Defect, origin: Defect) -> Defect:
+    """It joins its origin after each has been compared with the accepted findings."""
+    other_ids = {defect.id, *defect.other_ids} - {origin.id}
+    return replace(defect, id=origin.id, detail=origin.detail, other_ids=tuple(sorted(other_ids)))
 
 
 def _told_apart(record: RunRecord, defect: Defect, part: Part) -> Defect:
@@ -97,7 +108,8 @@ def _defect(record: RunRecord, part: Part, diagnosis: Diagnosis | None = None) -
     spec = record.plan.spec if record.plan else None
     system = system_of(spec) if spec else ""
     signs = Signs(system, record.ending.word, "", part.anomaly.kind, part.cause.id)
-    defect, key = signs.guess(" ".join(part.cause.evidence[:1])), signs.key
+    key = guess_key(part.cause.id or harm_name(as_compared(record, part.anomaly).kind))
+    defect = replace(signs.guess(" ".join(part.cause.evidence[:1])), id=id_of(system, key))
     if diagnosis:
         # A race has one id, whether a search has tested it, or another run has guessed it.
         key = key if diagnosis.key == RACE else diagnosis.key
@@ -109,9 +121,7 @@ def _defect(record: RunRecord, part: Part, diagnosis: Diagnosis | None = None) -
         )
     if spec is None:
         return defect
-    keys = [key] if diagnosis else [key, f"{part.cause.id}: {_detail(part)}"]
-    if part.former_cause or (signs.harm == DIFFERENT and not signs.cause):
-        keys.append(replace(signs, cause=part.former_cause or INCONSISTENT).key)
+    keys = [key] if diagnosis else [key, *_other_keys(part)]
     former = {id_of(name, one) for name in (system, spec.target) for one in keys} - {defect.id}
     places = (
         (result.checker, result.anomalies.index(part.anomaly))
@@ -124,3 +134,12 @@ def _defect(record: RunRecord, part: Part, diagnosis: Diagnosis | None = None) -
         other_ids=tuple(sorted(former)),
         violation=next(places, None),
     )
+
+
+def _other_keys(part: Part) -> Iterator[str]:
+    """The keys that a violation has beside another finding, or had in earlier versions."""
+    from harness.store.old_findings import old_keys  # Checking a file does not need the store.
+
+    yield f"{part.cause.id}: {_detail(part)}"
+    causes = part.cause.id, part.former_cause, part.withdrawn_cause
+    yield from old_keys(part.anomaly.kind, _detail(part), *causes)

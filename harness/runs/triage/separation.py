@@ -1,7 +1,10 @@
 """Tells the defects of one run apart, by the rules that they break and by their violations.
 
-A violation belongs to a defect only if that can explain it. Most checks report only the first
-violation of each key, so a frequent defect makes a rare one harder to find.
+A violation belongs to a defect only if that can explain it. A consequence that does further harm
+shares the id of its origin, but must be accepted on its own.
+
+Most checks report only the first violation of each key, so a frequent defect makes a rare one
+harder to find.
 """
 
 from __future__ import annotations
@@ -9,20 +12,22 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
+from math import inf
 from typing import TYPE_CHECKING
 
 from harness.analysis.operation_context import in_traces
+from harness.checker.causes.likely import withdrawn_cause
 from harness.core import findings
 from harness.core.findings import Severity
 from harness.core.results.causes import Cause
 from harness.core.results.crash_findings import CRASH_STATES
 from harness.core.results.defects import Harm, Sighting
+from harness.core.results.likeness import Likeness, implies, is_repetition, likeness
 from harness.core.run import RunRecord
 from harness.core.verdict import Anomaly, Verdict, gravity
 from harness.runs.triage.cause import cause_of
 from harness.runs.triage.context import Context
-from harness.runs.triage.sightings import sighting_of, symptom_of
-from harness.suite_results.grouping import explains
+from harness.runs.triage.sightings import as_compared, sighting_of, symptom_of
 
 if TYPE_CHECKING:
     from harness.checker.raft.rules.survey import Mistake
@@ -38,30 +43,48 @@ class Part:
     Attributes:
         rule: the id of the rule that the traces show as broken, if any.
         former_cause: the cause that version 0.5.0 gave it, if that was another one.
+        withdrawn_cause: the same for version 0.6.0.
+        origin: the position of the part from which it follows, if it is only a consequence.
     """
 
     anomaly: Anomaly
     cause: Cause
     rule: str = ""
     former_cause: str = ""
+    withdrawn_cause: str = ""
+    origin: int | None = None
 
     def sighting(self, record: RunRecord) -> Sighting:
         return replace(sighting_of(record, self.anomaly, self.cause.id), rule=self.rule)
 
+    def with_withdrawn_cause(self, record: RunRecord) -> Part:
+        from harness.store.old_findings import was_preferred  # Checking a file needs no store.
+
+        withdrawn = withdrawn_cause(record, self.anomaly)
+        if not was_preferred(withdrawn, self.cause.id, self.anomaly.kind):
+            return self
+        return replace(self, withdrawn_cause=withdrawn)
+
 
 def separate(record: RunRecord, worst: Part, context: Context) -> list[Part]:
-    """The most severe violation, each further broken rule, and what these do not explain."""
+    """The most severe violation, each further broken rule, and what these do not imply."""
     parts, of_logs = _of_rules(record, worst) if record.traces else ([worst], None)
     others = [
         _traced(record, anomaly, worst.cause, of_logs, context)
         if record.traces and worst.cause.id
-        else Part(anomaly, cause_of(record, anomaly, context))
+        else Part(anomaly, cause_of(record, anomaly, context)).with_withdrawn_cause(record)
         for anomaly in _examined(record)
         if not any(anomaly is part.anomaly for part in parts)
     ]
+    # Each violation so far, with the position of the part that stands for it.
+    placed = [*enumerate(parts)]
     for part in sorted(others, key=lambda part: (gravity(part.anomaly.kind), not part.cause.id)):
-        if not any(_follows(record, part, known) for known in parts):
-            parts.append(part)
+        place = next((at for at, known in enumerate(parts) if _implies(record, known, part)), None)
+        if place is None:
+            origins = (at for at, known in placed if _has_led_to(record, known, part))
+            parts.append(replace(part, origin=next(origins, None)))
+            place = len(parts) - 1
+        placed.append((place, part))
     return parts
 
 
@@ -119,15 +142,44 @@ def _traced(
     return Part(anomaly, worst)
 
 
-def _follows(record: RunRecord, part: Part, other: Part) -> bool:
-    """Whether a violation belongs to the defect of another one."""
-    seen, known = part.sighting(record), other.sighting(record)
-    is_alike = seen.symptom == known.symptom
-    needs_fault = (sighting_of(record, other.anomaly, "") if is_alike else known).faults
-    if seen.cause not in ("", known.cause) or (needs_fault and not seen.faults):
+def _implies(record: RunRecord, known: Part, part: Part) -> bool:
+    """An entry that 0.6.0 wrote lacks the symptoms that its cause has implied."""
+    origin, seen = known.sighting(record), part.sighting(record)
+    then = replace(origin, cause=known.withdrawn_cause), replace(seen, cause=part.withdrawn_cause)
+    is_implied = implies(origin, seen) or (bool(part.withdrawn_cause) and implies(*then))
+    return is_implied and _had_faults_for(record, known, part)
+
+
+def _has_led_to(record: RunRecord, known: Part, part: Part) -> bool:
+    """A cause that only the new violation has is a sign of another defect.
+
+    A crash or an outage follows from wrong data only if it comes later.
+    """
+    origin, seen = (
+        replace(one.sighting(record), symptom=symptom_of(as_compared(record, one.anomaly)))
+        for one in (known, part)
+    )
+    is_outage = Harm.of(seen.kind) is Harm.NO_SERVICE
+    least = (
+        Likeness.FOLLOWS if origin.cause or not seen.cause or is_outage else Likeness.SAME_FAMILY
+    )
+    if likeness(origin, seen, in_one_run=True) < least or not _had_faults_for(record, known, part):
         return False
-    detail = seen.symptom.partition(": ")[2]
-    if is_alike or (detail and known.symptom.endswith(f": {detail}")):
-        return True
-    is_loss = Harm.of(known.symptom) is Harm.LOST
-    return bool(seen.cause or is_loss) and explains(known.symptom, seen.symptom, seen.cause)
+    if is_outage and Harm.of(origin.kind) is not Harm.NO_SERVICE:
+        return _first_ns(record, origin.kind) < (part.anomaly.at_ns or 0)
+    return True
+
+
+def _first_ns(record: RunRecord, kind: str) -> float:
+    """When the run first had a violation of this family."""
+    every = (anomaly for result in record.results for anomaly in result.anomalies)
+    times = (one.at_ns for one in every if is_repetition(kind, one.kind))
+    return min((at_ns for at_ns in times if at_ns is not None), default=inf)
+
+
+def _had_faults_for(record: RunRecord, known: Part, part: Part) -> bool:
+    """A violation before all faults does not follow from one after a fault."""
+    origin, seen = known.sighting(record), part.sighting(record)
+    if likeness(origin, seen) is Likeness.SAME_KIND:
+        origin = sighting_of(record, known.anomaly, "")
+    return bool(seen.faults) or not origin.faults

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import suppress
-from dataclasses import replace
 
+from harness.checker.causes.choice import Basis, Row
 from harness.checker.causes.leftover_data import leftover_data
-from harness.checker.causes.separate_nodes import with_separate_nodes
+from harness.checker.causes.separate_nodes import separate_nodes
 from harness.core.cluster.set_up_signs import SetUpSigns
 from harness.core.errors import HarnessError
 from harness.core.results.causes import Cause
@@ -19,15 +19,23 @@ from harness.store.layout import NODES
 EARLIER_RUNS = 3
 
 
-def with_set_up(record: RunRecord, anomaly: Anomaly, cause: Cause) -> Cause:
-    """The cause, or one in the set-up that has better evidence."""
-    signs = SetUpSigns.read(record.folder / NODES)
-    record = replace(record, faults=record.ordinary_faults)
+def _leftover_data(record: RunRecord, anomaly: Anomaly) -> Cause | None:
     # Other servers have a new file system in each run, or get new keys.
-    shares_files = record.plan and record.plan.runtime == "netns" and not record.crash
-    if shares_files and (old := leftover_data(record, anomaly, signs.old_files, _earlier(record))):
-        return old
-    return with_separate_nodes(record, anomaly, cause, signs)
+    if not (record.plan and record.plan.runtime == "netns"):
+        return None
+    return leftover_data(record, anomaly, _signs(record).old_files, _earlier(record))
+
+
+def _separate_nodes(record: RunRecord, anomaly: Anomaly) -> Cause | None:
+    return separate_nodes(record, anomaly, _signs(record))
+
+
+SET_UP = (Row(Basis.TESTED, _separate_nodes), Row(Basis.STATED, _leftover_data))
+"""The rules for real nodes. A search of crash states assumes that the nodes are one cluster."""
+
+
+def _signs(record: RunRecord) -> SetUpSigns:
+    return SetUpSigns.read(record.folder / NODES)
 
 
 def _earlier(record: RunRecord) -> Iterator[RunRecord]:

@@ -3,8 +3,11 @@
 from __future__ import annotations
 
 import re
+from dataclasses import replace
 from math import inf
 
+from harness.checker.causes.requests import refused_repetition
+from harness.core.findings import READ_FAILED_WRITE
 from harness.core.nemeses.names import fault_name
 from harness.core.results.defects import Harm, Sighting
 from harness.core.run import RunRecord
@@ -40,6 +43,12 @@ def sighting_of(record: RunRecord, anomaly: Anomaly, cause: str) -> Sighting:
         spec.isolation,
         tuple(sorted(faults)),
     )
+
+
+def as_compared(record: RunRecord, anomaly: Anomaly) -> Anomaly:
+    """A duplicate that a refused call explains is the same defect as a read of a refused write."""
+    is_refused = refused_repetition(record, anomaly) is not None
+    return replace(anomaly, kind=READ_FAILED_WRITE) if is_refused else anomaly
 
 
 def symptom_of(anomaly: Anomaly) -> str:

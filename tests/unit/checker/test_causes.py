@@ -306,7 +306,8 @@ def reading(node: str, at_ms: float) -> tuple[RunRecord, Anomaly]:
 
 def test_old_data_from_a_node_that_could_not_know_better() -> None:
     # The old leader also accepted writes, so its stale read is only a symptom.
-    assert stated(*reading("n2", 23_345)) == (ids.UNREPLICATED, "n2", "n2 1.3 3 n4 4")
+    assert stated(*reading("n2", 23_345)) == (ids.UNREPLICATED, "n2", "n2 22 1")
+    assert stated(*read_at_the_old_leader()) == (ids.OLD_LEADER, "n2", "n2 1.3 3 n4 4")
     # Several causes fit a stale read at a new leader, so there is no id.
     assert stated(*reading("n4", 22_420)) == ("", "n4", "n4 10")
     # The new leader long after its election, the old leader before the partition, and a follower.
@@ -543,6 +544,7 @@ def test_the_wording_of_causes() -> None:
         (in_memory, LOST),
         (replace(in_memory, faults=(killed,), roles=(alone,)), LOST),
         reading("n2", 23_345),
+        read_at_the_old_leader(),
         reading("n4", 22_420),
         read_at_a_follower(),
         dirty_read(),

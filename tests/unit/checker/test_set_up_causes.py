@@ -1,13 +1,15 @@
 """The set-up is named only with both of its signs, and never for another defect."""
 
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 
 import pytest
 
+from harness.checker.causes.choice import Basis, Row, choose
 from harness.checker.causes.leftover_data import leftover_data
 from harness.checker.causes.likely import likely_cause
-from harness.checker.causes.separate_nodes import with_separate_nodes
+from harness.checker.causes.separate_nodes import separate_nodes
 from harness.checker.checks.registry import CHECKERS
 from harness.core import findings
 from harness.core.cluster.set_up_signs import SetUpSigns
@@ -22,6 +24,7 @@ from harness.core.results.outcome import RunOutcome
 from harness.core.run import Ending, RunRecord
 from harness.core.verdict import Anomaly
 
+OTHER = Row(Basis.TIMES, lambda _record, _anomaly: Cause("other"))
 APART = SetUpSigns(groups=(("n1",), ("n2",)))
 ALONE = [("write", 1, "n1"), ("write", 2, "n2"), ("read", 1, "n1"), ("read", 2, "n2")] * 6
 
@@ -57,13 +60,14 @@ def first(record):
 )
 def test_separate_nodes(rows, signs, expected, sentences):
     record = run(rows)
-    cause = with_separate_nodes(record, first(record), Cause("other"), signs)
+    rules = Row(Basis.TESTED, partial(separate_nodes, signs=signs)), OTHER
+    cause = choose(record, first(record), rules)
     assert (cause.id, len(cause.evidence)) == (expected, sentences)
 
 
 def test_separate_nodes_explain_no_crash():
     crash = Anomaly(findings.SERVER_CRASHED, "n1 crashed.")
-    assert with_separate_nodes(run(ALONE), crash, Cause(), APART) == Cause()
+    assert separate_nodes(run(ALONE), crash, APART) is None
 
 
 LEFT = [("write", 7), ("write", 8, "n1", "other"), ("final", 7), ("final", 8, "n1", "other")]

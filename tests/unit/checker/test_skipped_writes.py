@@ -8,7 +8,8 @@ from pathlib import Path
 import pytest
 
 from harness.analysis.copies import copies_on_disks
-from harness.checker.causes.copies import with_copies
+from harness.checker.causes import copies as rules
+from harness.checker.causes.choice import Basis, Row, choose
 from harness.core import findings
 from harness.core.capabilities.marks import DiskMarks, SeenMarks, Sighting, label_of
 from harness.core.operations import FIRST_FINAL, Call, History, Operation, Outcome
@@ -22,6 +23,7 @@ from harness.core.verdict import Anomaly, CheckResult, Verdict
 
 NODES = "n1", "n2", "n3"
 END = 10_000
+DIFFERENT_LOGS = "The logs of the nodes differ."
 
 
 class Story:
@@ -66,7 +68,13 @@ class Story:
             results=(CheckResult("append", Verdict.INVALID, ""),),
             read_copies=self.copies,
         )
-        return with_copies(record, anomaly, Cause(guess))
+        rows = (
+            Row(Basis.TIMES, lambda _record, _anomaly: Cause(guess)),
+            Row(Basis.COPIES, rules.wrong_step),
+            Row(Basis.COPIES, rules.election_before_stall, (findings.Family.OUTAGE,)),
+            Row(Basis.HINT, rules.story),
+        )
+        return choose(record, anomaly, rows)
 
 
 @pytest.mark.parametrize("guess", ["", causes.UNREPLICATED, causes.OLD_LEADER])
@@ -100,7 +108,8 @@ def test_an_unanswered_write_can_be_read_only_after_later_ones() -> None:
     write = story.append(1, "n1", Outcome.INFO)
     story.append(2, "n3 n2 n1")
     proof = write, story.read("n1", 1, 2), story.read("n3", 2)
-    assert story.cause(findings.VANISHED_ELEMENT, *proof).id == causes.LOGS_DIVERGE
+    assert story.cause(findings.VANISHED_ELEMENT, *proof).id == ""
+    assert DIFFERENT_LOGS in story.cause(findings.VANISHED_ELEMENT, *proof).words
 
 
 def test_an_old_leader_has_won_no_election() -> None:
@@ -113,14 +122,14 @@ def test_an_old_leader_has_won_no_election() -> None:
     assert story.cause(findings.STALE_READ, missed, stale, roles=roles).id == ""
 
 
-@pytest.mark.parametrize(("later", "expected"), [((1, 2), causes.LOGS_DIVERGE), ((2,), "")])
-def test_an_unanswered_write_that_one_node_keeps(later, expected) -> None:
+@pytest.mark.parametrize(("later", "differ"), [((1, 2), True), ((2,), False)])
+def test_an_unanswered_write_that_one_node_keeps(later, differ) -> None:
     story = Story()
     write, seen = story.append(1, "n1", Outcome.INFO), story.read("n1", 1)
     story.append(2, "n3 n2 n1")
     story.read("n1", *later)
     cause = story.cause(findings.STALE_READ, write, seen, story.read("n3", 2))
-    assert cause.id == expected
+    assert (cause.id, DIFFERENT_LOGS in cause.words) == ("", differ)
     assert "got no answer, but was read" in cause.words
 
 
@@ -138,7 +147,7 @@ def test_an_early_answer_can_follow_from_a_wrong_election(first, expected) -> No
 @pytest.mark.parametrize(
     ("kind", "stored", "returned", "expected"),
     [
-        (findings.LOST_ELEMENT, 2, 1, causes.NOT_RETURNED),
+        (findings.LOST_ELEMENT, 2, 1, ""),
         (findings.LOST_ELEMENT, 1, 1, ""),
         (findings.DUPLICATE_ELEMENT, 3, 3, causes.APPLIED_TWICE),
         (findings.DUPLICATE_ELEMENT, 2, 3, ""),
@@ -147,7 +156,9 @@ def test_an_early_answer_can_follow_from_a_wrong_election(first, expected) -> No
 def test_a_value_that_clients_append_twice(kind, stored, returned, expected) -> None:
     story = Story()
     calls = story.append(1, "n1 n2 n3", times=stored), story.append(1, "")
-    assert story.cause(kind, *calls, story.read("n1", *[1] * returned)).id == expected
+    cause = story.cause(kind, *calls, story.read("n1", *[1] * returned))
+    assert cause.id == expected
+    assert ("Every node stored all 2 calls" in cause.words) == (stored == 2 > returned)
 
 
 @pytest.mark.parametrize(

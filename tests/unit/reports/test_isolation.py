@@ -15,6 +15,7 @@ import pytest
 import harness
 from harness import reports
 from harness.checker.causes.likely import likely_cause
+from harness.checker.checks.registry import TRACED
 from harness.core.operations import Call, History, Operation, Outcome
 from harness.core.results import causes as ids
 from harness.core.run import RunRecord
@@ -192,7 +193,9 @@ def test_the_rules_for_lost_data_apply_to_transactions(
     )
     assert "durable-log" in result.story
     assert result.folder is not None
-    without_traces = likely_cause(replace(load_run(result.folder), traces={}))
+    record = load_run(result.folder)
+    of_history = tuple(one for one in record.results if one.checker not in TRACED)
+    without_traces = likely_cause(replace(record, traces={}, results=of_history))
     assert "lost when all nodes were powered off" in without_traces.words
     assert result.levels["serializable"] is Verdict.INVALID
     assert (result.folder / "anomaly.sql").is_file()

@@ -49,7 +49,7 @@ IN_SEARCH = (Sighting(findings.DOES_NOT_START_AGAIN, "a missing sync", "crash:ev
 def causes_by_key(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     """The key of an invented violation is its cause."""
 
-    def likely_cause(record: RunRecord, anomaly: Anomaly | None = None) -> Cause:
+    def likely_cause(record: RunRecord, anomaly: Anomaly | None = None, *_rows) -> Cause:
         return Cause(str((anomaly or record.results[0].anomalies[0]).key or ""))
 
     monkeypatch.setattr(cause, "likely_cause", likely_cause)
@@ -163,6 +163,38 @@ def test_an_accepted_violation_hides_no_other_one_of_its_run(other: Anomaly) -> 
     assert code(record, accepting(record, before=accepted)) == 0
 
 
+@pytest.mark.parametrize(
+    "consequence",
+    [
+        violation(findings.MISSING),
+        violation(findings.SERVER_CRASHED, at_ns=records.ms(31_000)),
+        violation(findings.DOES_NOT_START_AGAIN, causes.EXITS, at_ns=records.ms(31_000)),
+        violation(findings.NO_SERVICE, at_ns=records.ms(31_000)),
+    ],
+    ids=lambda consequence: consequence.kind,
+)
+def test_a_consequence_shares_the_id_but_not_the_acceptance(consequence: Anomaly) -> None:
+    loss = violation(cause=causes.NOT_ON_DISK)
+    both, only_loss = run(loss, consequence), accepting(run(loss))
+    assert [defect.id for defect in judge(both).ending.defects] == [only_loss.entries[0].id]
+    assert (code(both, only_loss), code(both, accepting(both))) == (1, 0)
+    # Earlier versions have written an entry for each.
+    assert code(both, accepting(run(consequence), before=only_loss)) == 0
+
+
+def test_an_earlier_crash_is_no_consequence() -> None:
+    crash = violation(findings.SERVER_CRASHED, at_ns=records.ms(29_000))
+    assert len(judge(run(violation(), crash)).ending.defects) == 2
+
+
+def test_a_doubled_write_and_a_refused_one_have_different_ids() -> None:
+    doubled, refused = violation(findings.DUPLICATE_ELEMENT), violation(findings.PHANTOM_ELEMENT)
+    assert len({defect.id for defect in judge(run(doubled, refused)).ending.defects}) == 2
+    (entry,) = accepting(run(doubled)).entries
+    old = Accepted((replace(entry, id=id_of("raft", "guess: extra")),))
+    assert (code(run(doubled), old), code(run(refused), old)) == (0, 1)
+
+
 def test_a_failed_check_without_violations_is_not_hidden() -> None:
     record = run(violation(), more=[CheckResult("mine", Verdict.INVALID, "It is wrong.")])
     assert code(record, accepting(record)) == 1
@@ -234,7 +266,12 @@ def test_each_rule_of_an_application_is_a_finding() -> None:
 
 
 def test_a_suite_names_each_defect_of_one_run(tmp_path: Path) -> None:
-    kinds = [LOSS, findings.MISSING, findings.STALE_READ, findings.NO_PROGRESS_AFTER_THE_HEAL]
+    kinds = [
+        LOSS,
+        findings.READ_UNWRITTEN,
+        findings.STALE_READ,
+        findings.NO_PROGRESS_AFTER_THE_HEAL,
+    ]
     stale = violation(kinds[2], at_ns=BEFORE_FAULTS)
     record = judge(run(violation(), violation(kinds[1]), stale, violation(kinds[3])))
     spec = records.PLAN.spec

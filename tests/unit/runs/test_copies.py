@@ -9,13 +9,12 @@ import pytest
 
 from harness.agent.disk.marks import MARKS
 from harness.analysis.copies import NOT_FOUND, copies_on_disks
-from harness.checker.causes.copies import with_copies
+from harness.checker.causes.likely import likely_cause, withdrawn_cause
 from harness.core import findings
 from harness.core.capabilities.marks import MARKS_FILE, DiskMarks, SeenMarks, Sighting, label_of
 from harness.core.operations import Call, History, Operation, Outcome
 from harness.core.plan import Plan, RunSpec
 from harness.core.results import causes
-from harness.core.results.causes import Cause
 from harness.core.results.copies import POWER_LOSS
 from harness.core.results.outcome import RunOutcome
 from harness.core.run import Ending, RoleSpan, RunRecord
@@ -100,10 +99,14 @@ def test_the_copies_tell_causes_apart(first, leader, expected, tmp_path) -> None
     is_twice = expected == causes.APPLIED_TWICE
     kind = findings.DUPLICATE_ELEMENT if is_twice else findings.LOST_ELEMENT
     anomaly = Anomaly(kind, "", (0, READ.index), READ.index, key="k")
-    cause = with_copies(record_of(tmp_path, marks_of(first), leader), anomaly, Cause())
-    assert cause.id == expected
+    record = record_of(tmp_path, marks_of(first), leader)
+    cause = likely_cause(record, anomaly)
+    is_only_a_fact = expected in (causes.NEVER_STORED, causes.REMOVED, causes.NOT_RETURNED)
+    assert withdrawn_cause(record, anomaly) == expected
+    assert cause.id == ("" if is_only_a_fact else expected)
+    assert cause.words.startswith(causes.UNKNOWN) == is_only_a_fact
     assert "“add 0” on k was acknowledged" in cause.words
-    assert cause.evidence[-1].startswith("Check ")
+    assert "Check " not in cause.words
 
 
 @pytest.mark.parametrize(
@@ -124,7 +127,7 @@ def test_the_copies_of_a_value_do_not_tell_of_its_lost_repetition(tmp_path) -> N
     history = History((*ADDS, replace(READ, result=tuple(range(20))), again))
     record = replace(record_of(tmp_path, marks_of((SYNCED,) * 3)), history=history)
     anomaly = Anomaly(findings.LOST_ELEMENT, "", (0, again.index, READ.index), READ.index, key="k")
-    assert "synced" not in with_copies(record, anomaly, Cause()).words
+    assert "synced" not in likely_cause(record, anomaly).words
 
 
 def test_zero_gets_no_mark() -> None:
@@ -178,4 +181,4 @@ def test_an_earlier_loss_of_unsynced_writes_explains_a_later_one(lost_ns, expect
     record = replace(record_of(tmp_path, seen), history=History((last, *ADDS[1:], READ)))
     record = replace(record, read_copies=StoredCopies(record))
     anomaly = Anomaly(findings.LOST_ELEMENT, "", (0, READ.index), READ.index, key="k")
-    assert with_copies(record, anomaly, Cause()).id == expected
+    assert likely_cause(record, anomaly).id == expected

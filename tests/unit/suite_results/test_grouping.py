@@ -11,6 +11,7 @@ from harness.core import findings
 from harness.core.findings import COMMITTED_ENTRY_FORGOTTEN as FORGOTTEN
 from harness.core.results import causes
 from harness.core.results.defects import Defect, Harm
+from harness.store.old_findings import was_stored_as
 from harness.suite_results.grouping import Signs, group
 
 
@@ -28,6 +29,7 @@ LOSS, STALE, TWICE = run("lost element"), run("stale read"), run("duplicate elem
 DISCARDED = run("lost element", causes.UNREPLICATED)
 FOLLOWER = run("stale read", causes.LAGGING_FOLLOWER)
 NOT_SYNCED = run("lost write", causes.NOT_ON_DISK)
+VAGUE = run("lost element", "perhaps a power loss", faults="crash")
 UNSYNCED = run("lost write", causes.NOT_ON_DISK, faults="power snapshot")
 
 FAILURES = {
@@ -73,6 +75,13 @@ FAILURES = {
     "two causes of one symptom": [[DISCARDED], [run("lost element", causes.NOT_ON_DISK)]],
     "the same symptom is preferred": [[DISCARDED, LOSS], [NOT_SYNCED, run("lost write")]],
     "an old copy loses nothing": [[FOLLOWER, STALE], [LOSS]],
+    "a loss explains nodes that differ": [[LOSS, run("missing at some nodes")]],
+    "a refused write explains no doubled one": [[run("phantom element")], [TWICE]],
+    "a crash in another run stands for itself": [[LOSS], [run("server crashed")]],
+    "a search without a cause joins other runs": [
+        [VAGUE, run("lost write", causes.UNREPLICATED, faults="partition")],
+        [run("no service", faults="power")],
+    ],
     "different harms": [[LOSS], [TWICE], [run("no service"), run("no progress after the heal")]],
     "findings of plug-ins": [[LOSS], [run("order unpaid")], [run("order shipped twice")]],
     "a weaker level explains anomalies": [[run("G1c"), run("internal"), run("G2"), STALE]],
@@ -110,13 +119,18 @@ def test_a_failure_is_recognised_in_a_later_suite(
     earlier: list[Signs], now: list[Signs], same: bool
 ) -> None:
     (first,), (second,) = group(earlier), group(now)
-    assert second.continues(first) is same
+    assert (second.continues(first) or was_stored_as(second, first)) is same
 
 
 def test_the_title_is_the_cause_or_else_the_worst_harm() -> None:
     assert group([STALE, LOSS])[0].title == "lost data"
     assert group([LOSS, NOT_SYNCED])[0].title == "acknowledged data is not on disk"
     assert group([run("lost write", "the vote changed")])[0].title == "the vote changed"
+
+
+def test_the_crash_of_a_search_is_no_cause_of_other_runs() -> None:
+    (failure,) = group([VAGUE, run("lost write", faults="crash partition")])
+    assert (failure.cause, failure.title, len(failure.signs)) == ("", "lost data", 2)
 
 
 def test_the_finding_has_the_tested_cause_and_the_worst_symptom() -> None:

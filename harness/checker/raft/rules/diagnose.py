@@ -40,7 +40,6 @@ from harness.checker.raft.rules.stalls import stalls
 from harness.checker.raft.rules.states import States
 from harness.checker.raft.rules.wire import Wire
 from harness.core import findings
-from harness.core.results.causes import Cause
 from harness.core.run import RunRecord
 from harness.core.units import SECOND
 from harness.core.util.gc_control import gc_disabled
@@ -55,12 +54,6 @@ FURTHER_LINES = 50_000
 EXITS = (findings.DOES_NOT_START_AGAIN, findings.SERVER_CRASHED)
 STALL_NS = 5 * SECOND
 """A stall is explained from the messages of at most this long."""
-
-
-def diagnose(record: RunRecord, anomaly: Anomaly) -> Cause | None:
-    """The cause of an anomaly according to the traces. None if they show none."""
-    breach = first_breach(record, anomaly)
-    return breach.cause() if breach else None
 
 
 def first_breach(record: RunRecord, anomaly: Anomaly) -> Breach | None:

@@ -15,7 +15,7 @@ from harness.checker.raft.rules.cluster import Cluster, Node
 from harness.checker.raft.rules.coincidences import Coincidences
 from harness.checker.raft.rules.commit_checks import unchecked_commits
 from harness.checker.raft.rules.commits import Commits
-from harness.checker.raft.rules.diagnose import EXITS, replay
+from harness.checker.raft.rules.diagnose import EXITS, first_breach, replay
 from harness.checker.raft.rules.disks import Disks
 from harness.checker.raft.rules.elections import Elections
 from harness.checker.raft.rules.followers import Followers
@@ -29,8 +29,8 @@ from harness.checker.raft.rules.rule import STEP_NS, Breach, Rules, typical
 from harness.checker.raft.rules.states import States
 from harness.checker.raft.rules.wire import Wire
 from harness.core import findings
+from harness.core.findings import Family, family_of
 from harness.core.operations import History, Outcome
-from harness.core.results.causes import Cause
 from harness.core.run import RunRecord
 from harness.core.verdict import Anomaly
 
@@ -109,11 +109,12 @@ def _observers(record: RunRecord) -> tuple[Cluster, Coincidences, Requests, Stat
     return cluster, events, Requests(cluster, record), States(cluster, record, events)
 
 
-def cause_of_loss(record: RunRecord, likely: Cause) -> Cause:
-    """A mistake with the log explains lost data better than an earlier wrong answer does."""
-    if likely.id not in {rule.cause for rule in _OF_ANSWERS}:
-        return likely
-    return next((one.breach.cause() for one in mistakes(record) if one.is_of_logs), likely)
+def first_mistake(record: RunRecord, anomaly: Anomaly) -> Breach | None:
+    """The step that has led to an anomaly. An earlier wrong answer does not explain lost data."""
+    first = first_breach(record, anomaly)
+    if first and first.rule in _OF_ANSWERS and family_of(anomaly.kind) == Family.LOST:
+        return next((one.breach for one in mistakes(record) if one.is_of_logs), first)
+    return first
 
 
 def _first_election_after(broken: Sequence[list[Breach]], cluster: Cluster) -> float:

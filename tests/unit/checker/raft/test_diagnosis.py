@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from harness.checker.causes.likely import likely_cause
-from harness.checker.raft.rules.diagnose import diagnose, first_breach
+from harness.checker.raft.rules.diagnose import first_breach
 from harness.core import findings
 from harness.core.operations import Call, History, Operation, Outcome
 from harness.core.results import causes
@@ -117,11 +117,11 @@ EARLY = [*FORKED, FIFTH, commit(5 * SECOND, "n2", 5, 2)]
 
 def test_a_step_after_a_violation_is_not_its_cause(tmp_path: Path) -> None:
     record = run_of(tmp_path, EARLY)
-    assert diagnose(record, LOSS) is not None
-    assert diagnose(record, replace(LOSS, at_ns=SECOND)) is None
+    assert first_breach(record, LOSS) is not None
+    assert first_breach(record, replace(LOSS, at_ns=SECOND)) is None
     inside = (Anomaly(findings.LOGS_DO_NOT_MATCH, "", at_ns=SECOND),)
     check = CheckResult("log-matching", Verdict.INVALID, "", inside, {"trace_lines": 9})
-    assert diagnose(replace(record, results=(check,)), LOSS) is None
+    assert first_breach(replace(record, results=(check,)), LOSS) is None
 
 
 @pytest.mark.parametrize(
@@ -173,8 +173,8 @@ def test_a_crash_names_the_function_and_the_message(tmp_path: Path) -> None:
     crash = Anomaly(
         findings.SERVER_CRASHED, "", nodes=("n1",), steps=("IndexError: out of range",), at_ns=51
     )
-    found = diagnose(record, crash)
-    assert found is not None and found.id == findings.SERVER_CRASHED
+    found = likely_cause(record, crash)
+    assert found.id == findings.SERVER_CRASHED
     assert all(
         it in found.words
         for it in ("term (log.py)", "entries[index]", "handle (node.py)", "prev 7")
@@ -207,8 +207,8 @@ def test_a_crash_in_the_standard_library_names_the_servers_own_function(tmp_path
     }
     record = replace(run_of(tmp_path, [*FORKED, asked]), logs={"n1": log})
     crash = Anomaly(findings.SERVER_CRASHED, "", nodes=("n1",), steps=("Error: x",), at_ns=51)
-    found = diagnose(record, crash)
-    assert found is not None and "in compact (node.py)" in found.words
+    found = likely_cause(record, crash)
+    assert "in compact (node.py)" in found.words
     assert "request compact" in found.words
 
 
@@ -221,8 +221,8 @@ def test_a_crash_during_a_long_fault_is_no_failed_start(tmp_path: Path, *, start
     crash = Anomaly(
         findings.SERVER_CRASHED, "", nodes=("n1",), steps=("Error: x",), at_ns=2 * SECOND
     )
-    found = diagnose(record, crash)
-    assert found is not None and (found.id == causes.EXITS) is not starts
+    found = likely_cause(record, crash)
+    assert found.id and (found.id == causes.EXITS) is not starts
 
 
 def test_damage_long_after_a_crash_does_not_hide_its_cause(tmp_path: Path) -> None:
