@@ -1,0 +1,71 @@
+"""Shows what the triage says about stored runs, so that a change of a rule needs no cluster.
+
+Each folder of the archive has the failed runs of a store with one defect, and the findings that
+version 0.6.0 gave them. ``real`` has suites on real nodes, with copies and crash states. ``seeded``
+has simulations of the reference server without their traces, and ``traced`` has some with them.
+"""
+
+from __future__ import annotations
+
+import tarfile
+from collections.abc import Iterator
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+
+from harness.core.results.defects import Defect
+from harness.core.run import RunRecord
+from harness.runs.triage.steps import STORED, triage
+from harness.series.job import effective_faults
+from harness.store import load_run
+from harness.suite_results.accepted import NOTHING, Accepted, entries_for, system_of
+from harness.suite_results.grouping import Signs, each_id_once, group
+from tests.unit.reports import golden
+
+pytestmark = pytest.mark.slow
+
+ARCHIVE = Path(__file__).with_name("failed-runs.tar.xz")
+
+
+def findings_of(stored: RunRecord, accepted: Accepted = NOTHING) -> tuple[Defect, ...]:
+    """Today's findings. The triage would keep a stored cause."""
+    ending = replace(stored.ending, cause=None, defects=())
+    record = triage(replace(stored, ending=ending), accepted, STORED)
+    assert not record.missing
+    return record.ending.defects
+
+
+def accepting(stored: RunRecord) -> Accepted:
+    """The entries for the stored findings."""
+    assert stored.plan
+    system, defects = system_of(stored.plan.spec), stored.ending.defects
+    return Accepted(
+        tuple(entry for one in defects for entry in entries_for(system, one, [one], "x"))
+    )
+
+
+def lines_of(folder: Path) -> Iterator[str]:
+    signs = []
+    for run in sorted(folder.iterdir()):
+        stored = load_run(run)
+        faults = frozenset(effective_faults(stored.faults))
+        for one in findings_of(stored):
+            signs.append(Signs("", "invalid", "", one.symptom, one.cause_id, faults, one))
+            kinds = ", ".join(dict.fromkeys(seen.kind for seen in one.sightings))
+            yield f"  run {run.name}: {one.id} ({kinds}): {one.cause_id or 'no cause'}"
+        for one in findings_of(stored, accepting(stored)):
+            if not one.accepted:
+                yield f"  run {run.name}: the old entries do not cover {one.id}"
+    for failure in each_id_once(group(signs)):
+        yield f"  finding {failure.defect.id}: {failure.title}"
+
+
+def test_the_causes_ids_and_groups_of_stored_runs(tmp_path: Path) -> None:
+    with tarfile.open(ARCHIVE) as archive:
+        archive.extraction_filter = getattr(tarfile, "data_filter", None)  # since Python 3.11.4
+        archive.extractall(tmp_path)
+    lines = []
+    for folder in sorted(tmp_path.glob("*/*")):
+        lines += [str(folder.relative_to(tmp_path)), *lines_of(folder)]
+    golden.check("findings.txt", "".join(f"{line}\n" for line in lines))
