@@ -9,7 +9,7 @@ from harness.checker.causes.assertions import failed_assertion
 from harness.core.capabilities.crash_states import CUT_WRITE, KILL, NAMES, UNSYNCED
 from harness.core.findings import Severity, finding
 from harness.core.points import CATCH_UPS
-from harness.core.results.causes import NEVER_SYNCS
+from harness.core.results.causes import NEVER_SYNCS, PERHAPS
 from harness.core.results.crash_findings import Diagnosis
 from harness.core.verdict import CheckResult, Verdict, gravity
 from harness.engine.liveness.recovery import LIVENESS
@@ -96,7 +96,7 @@ def signature(last: Timeline) -> object:
 
 def guess(cause: str) -> Diagnosis:
     """A finding whose cause was not tested. Its title differs from those of tested ones."""
-    title = cause if cause in (NEVER_SYNCS, UNFINISHED) else f"perhaps {cause}"
+    title = cause if cause in (NEVER_SYNCS, UNFINISHED) else PERHAPS + cause
     return Diagnosis(title, f"guess: {cause}", f"{cause[:1].upper()}{cause[1:]}.", is_tested=False)
 
 
