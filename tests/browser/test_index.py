@@ -111,7 +111,7 @@ def test_failures_appear_while_the_suite_runs(served: Served, page: Page) -> Non
         page.emulate_media(color_scheme=scheme)
         found = Axe().run(page)
         assert found.violations_count == 0, found.generate_report()
-    page.get_by_role("link", name="Report of the first run").click()
+    page.get_by_role("link", name="Open the report").click()
     expect(page.get_by_role("heading", level=1)).to_contain_text("7 additions are lost")
     assert folder.name in page.url
     assert messages == []
