@@ -94,7 +94,7 @@ async def _add_syncs(plan: Plan, cluster: Cluster, note: Callable[[str], None]) 
     is_wanted = plan.added_syncs and not mode_of(plan.spec).tries_many_states
     if is_wanted and isinstance(disks, AddsSyncs):
         await disks.add_syncs(plan.added_syncs)
-        note(f"The disks simulate a fix that the system lacks: {'; '.join(plan.added_syncs)}.")
+        note(f"The disks simulate a fix that the system lacks: “{'; '.join(plan.added_syncs)}”.")
 
 
 def with_time_to_recover(

@@ -124,7 +124,7 @@ class SuiteLog:
         found = {name for defect in defects if defect for name in fix_of(defect)}
         if new := sorted(found - known - self.accepted.added_syncs(spec)):
             self.syncs[spec.target] = known.union(new)
-            words = f"Later runs with power losses simulate this fix: {'; '.join(new)}."
+            words = f"Later runs with power losses simulate this fix: “{'; '.join(new)}”."
             self.progress.line(public(words, redactor_for(spec)))
 
     def duration_s(self, spec: RunSpec) -> float:
