@@ -164,11 +164,12 @@ def _visits(record: RunRecord, run: RunSummary) -> dict[str, Counter[str]]:
 def _with_findings(record: RunRecord, run: RunSummary) -> RunSummary:
     """Adds the findings that the search or the triage has told apart."""
     further, defects = {}, {one.place: one for one in record.ending.defects}
+    folders = {one.folder for one in record.ending.defects}
     for found in listed_findings(record.results):
         cause = public(found.cause, redactor_for(run.spec))
         if not found.folder:
             run = replace(run, cause=run.cause or cause)
-        elif found.folder in defects or not defects:  # Otherwise it is a part of another finding.
+        elif found.folder in folders or not folders:  # Otherwise it is a part of another finding.
             other = _in_suite(summary_of(load_run(record.folder / found.folder), run.spec, 0))
             further[found.folder] = replace(other, cause=cause, defect=defects.get(found.folder))
     run = replace(run, further=further)
