@@ -307,10 +307,10 @@ class Search:
                 return proof.failure.result.reason if proof.failure else ""
             self._confirmed.add(shown)
         # The trials reuse the logs of these lives, and the failure may not repeat.
-        fallback = await described(self.servers, proof, self._guess(proof)) if proof else None
+        fallback = await self._described(proof, self._guess(proof)) if proof else None
         self.tally.unexamined = fallback
         if proof and (known := await self._known_cause(failed)):
-            self.tally.unexamined = fallback = await described(self.servers, proof, known)
+            self.tally.unexamined = fallback = await self._described(proof, known)
         found = await self._diagnose(failed, fallback, can_restart=can_restart)
         self.tally.unexamined = None
         return found
@@ -370,9 +370,21 @@ class Search:
         return self.recording[0].now() > 2 * self.servers.run.plan.spec.time_limit_s * SECOND
 
     async def _keep(self, last: Timeline, diagnosis: Diagnosis) -> Diagnosis:
-        self.tally.keep(await described(self.servers, last, diagnosis))
+        self.tally.keep(await self._described(last, diagnosis))
         self._learn(diagnosis)
         return diagnosis
+
+    async def _described(self, last: Timeline, diagnosis: Diagnosis) -> Outline:
+        """The symptom of a missing sync has the server's message, as it has in a live run.
+
+        That of a guess does not, because users have accepted it without one.
+        """
+        outline = await described(self.servers, last, diagnosis)
+        if not (diagnosis.repair and last.failure and last.failure.message):
+            return outline
+        result, message = last.failure.result, last.failure.message
+        anomalies = tuple(replace(anomaly, detail=message) for anomaly in result.anomalies)
+        return replace(outline, failure=replace(result, anomalies=anomalies))
 
     def _learn(self, diagnosis: Diagnosis) -> None:
         """Steers around a cause from now on."""

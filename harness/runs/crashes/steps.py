@@ -433,20 +433,21 @@ class Steps:
         words = f"{node} {did} {exited.message}"
         if error and is_crash:
             self._fail(findings.SERVER_CRASHED, f"{words} ({exited.signal})", node)
-        self._end(kind if is_crash or kind == findings.DOES_NOT_START_AGAIN else "", words, node)
+        is_violation = is_crash or kind == findings.DOES_NOT_START_AGAIN
+        self._end(kind if is_violation else "", words, node, exited.line)
 
-    def _end(self, kind: str, words: str, exited: str = "") -> NoReturn:
+    def _end(self, kind: str, words: str, exited: str = "", message: str = "") -> NoReturn:
         """Ends a life in which the server does not serve. A disk error allows that."""
         if self.timeline.life.error:
             raise Ended
-        self._fail(kind, words, exited)
+        self._fail(kind, words, exited, message)
 
-    def _fail(self, kind: str, words: str, exited: str) -> NoReturn:
+    def _fail(self, kind: str, words: str, exited: str, message: str = "") -> NoReturn:
         """Ends the life with a violation, or without a verdict if ``kind`` is empty."""
         result = CheckResult(LIVENESS, Verdict.UNKNOWN, words)
         if kind:
             nodes = (exited or self.timeline.node,)
             anomaly = Anomaly(kind, f"{words}.", at_ns=self.timeline.now(), nodes=nodes)
             result = CheckResult(LIVENESS, Verdict.INVALID, words, (anomaly,))
-        self.timeline.failure = Failure(result, self.is_patient, exited)
+        self.timeline.failure = Failure(result, self.is_patient, exited, message)
         raise Ended

@@ -114,12 +114,14 @@ class Output(NamedTuple):
 class Failure(NamedTuple):
     """A result that is not valid. Unless it is certain, the server may only have been slow.
 
-    ``exited`` is the node whose server has exited, if that is the failure.
+    ``exited`` is the node whose server has exited, if that is the failure. ``message`` is the line
+    of its log that says most about the reason.
     """
 
     result: CheckResult
     is_certain: bool = False
     exited: str = ""
+    message: str = ""
 
 
 class Timeline(Journal):
