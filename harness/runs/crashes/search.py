@@ -281,19 +281,27 @@ class Search:
     async def _join_repaired(self, label: str) -> None:
         """Gives a new finding the earlier ones whose failures its repair removes too.
 
-        A disk error or an earlier crash may only have led the server to the missing sync.
+        A disk error or an earlier crash may only have led the server to the missing sync. An
+        earlier missing sync loses its repair too, so it shows again if it is a defect of its own.
         """
         findings, failed = self.tally.findings, self.tally.failed
         for other, cases in [*self._examined.items()]:
-            if other not in findings or findings[other].cause.repair or self._is_overdue():
+            if not self.tally.may_include(label, other) or self._is_overdue():
                 continue
-            for case in cases:
-                loses_power = any(life.loses_power for life in case.lives)
-                if not loses_power or not _has_passed(await self._try(case)):
-                    break
-            else:
+            repairs = dict(self._repairs)
+            self._repairs.pop(findings[other].cause.repair, None)
+            if await self._are_repaired(cases):
                 del findings[other], self._examined[other]
                 failed[label] += failed.pop(other)
+            else:
+                self._repairs = repairs
+
+    async def _are_repaired(self, cases: list[Case]) -> bool:
+        for case in cases:
+            loses_power = any(life.loses_power for life in case.lives)
+            if not loses_power or not _has_passed(await self._try(case)):
+                return False
+        return True
 
     async def _examine(self, failed: Timeline, *, can_restart: bool = True) -> Diagnosis | str:
         """Finds the cause of a failure, and keeps it if it is new.
@@ -315,10 +323,14 @@ class Search:
         self.tally.unexamined = None
         return found
 
-    async def _known_cause(self, failed: Timeline) -> Diagnosis | None:
-        """A known defect must not return as a guess if the time for its examination runs out."""
+    @property
+    def _known_syncs(self) -> set[str]:
         found = (name for one in self.tally.findings.values() for name in one.cause.added_syncs)
-        if not (known := {*self.servers.run.plan.added_syncs, *found}):
+        return {*self.servers.run.plan.added_syncs, *found}
+
+    async def _known_cause(self, failed: Timeline) -> Diagnosis | None:
+        """Keeps a known defect from returning under another id, even if the time has run out."""
+        if not (known := self._known_syncs):
             return None
         examination = Examination(self.servers, failed, self._try, is_overdue=lambda: False)
         cause = await examination.known_cause(known)
@@ -338,6 +350,8 @@ class Search:
             self.tally.keep(fallback)
             self._learn(fallback.cause)
             return fallback.cause
+        if tested and tested.repair and self._known_syncs.isdisjoint(tested.added_syncs):
+            tested = await self._known_cause(last) or tested  # Several syncs may remove a failure.
         diagnosis = replace(tested or self._guess(last), is_of_new_node=is_of_new_node(last))
         if not self.tally.is_new(diagnosis, last.failure.result):
             self._learn(diagnosis)

@@ -78,6 +78,17 @@ class Tally:
         known = self.findings.get(diagnosis.label)
         return not known or _rank(diagnosis, failure) < _rank(known.cause, known.failure)
 
+    def may_include(self, label: str, other: str) -> bool:
+        """Whether a finding can take the place of another one, if its repair removes that too.
+
+        A missing sync keeps its place if it does more harm, or if it has the same id anyway.
+        """
+        new, old = self.findings.get(label), self.findings.get(other)
+        if not (new and old):
+            return False
+        is_worse = _rank(old.cause, old.failure) < _rank(new.cause, new.failure)
+        return not old.cause.repair or not (is_worse or old.cause.key == new.cause.key)
+
     def keep(self, finding: Outline) -> None:
         if self.is_new(finding.cause, finding.failure):
             self.findings[finding.cause.label] = finding

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from contextlib import closing
 from dataclasses import asdict, replace
 from pathlib import Path
@@ -10,7 +11,7 @@ from unittest.mock import Mock
 import pytest
 
 from harness.core import findings
-from harness.core.capabilities.crash_states import CrashState, FileOperation
+from harness.core.capabilities.crash_states import UNSYNCED, CrashState, FileOperation
 from harness.core.effects import Effect, EffectSpan, Undone
 from harness.core.plan import RunSpec
 from harness.core.results.causes import EXITS, Cause
@@ -20,9 +21,12 @@ from harness.core.run import RunRecord
 from harness.core.values import freeze
 from harness.core.verdict import Anomaly, CheckResult, ExitCode, Verdict
 from harness.reports.findings import absent_words
+from harness.runs.crashes.cases import Case
+from harness.runs.crashes.description import Outline
 from harness.runs.crashes.diagnoses import WITHOUT_SYNCS, Site, missing_sync, unsynced
+from harness.runs.crashes.search import Search
 from harness.runs.crashes.suspects import suspected_syncs
-from harness.runs.crashes.timeline import START, DiskLog, Life, Timeline
+from harness.runs.crashes.timeline import START, DiskLog, Failure, Life, Timeline
 from harness.runs.execute import going_on
 from harness.runs.judge.verdict import ending
 from harness.runs.plan.prepare import prepare
@@ -251,3 +255,45 @@ def test_a_run_with_a_simulated_fix_is_no_evidence_of_absence() -> None:
     assert [one.is_sought for one in accepted.absent([], [WALK] * 9)] == [True, False, False]
     assert [one.is_gone for one in accepted.absent([], [SEARCH] * 9)] == [False, False, True]
     assert Accepted((guess,)).absent([], [WALK] * 9)[0].is_gone
+
+
+@pytest.mark.parametrize(
+    ("kind", "also_helps", "is_joined"),
+    [
+        (EXIT.kind, True, True),
+        (EXIT.kind, False, False),
+        (findings.LOST_WRITE, True, False),
+    ],
+)
+def test_a_sync_that_removes_an_earlier_one_takes_its_place(kind, also_helps, is_joined):
+    def outline(cause: Diagnosis, kind: str) -> Outline:
+        checker = "liveness" if kind == EXIT.kind else "set"
+        failure = records.result(checker, Verdict.INVALID, "", Anomaly(kind, ""))
+        return Outline(0, 0, (), (), (), failure, diagnosis=cause)
+
+    async def attempt(_: Case) -> Mock:
+        is_repaired = also_helps or old.repair in search._repairs
+        return Mock(failure=not is_repaired, lineage=list)
+
+    old, new = unsynced(replace(WRITE, verb="truncate")), unsynced(WRITE)
+    search = Search(Mock(**{"run.plan.spec.seed": 1, "run.visits": {}}), Mock(), (0, 1))
+    search._try, search._is_overdue = attempt, bool
+    for cause, symptom in (old, kind), (new, EXIT.kind):
+        search.tally.keep(outline(cause, symptom))
+        search.tally.failed[cause.label] = 1
+        search._learn(cause)
+        search._examined[cause.label] = [Case(Mock(), (Life(CrashState(0, UNSYNCED), ()),))]
+    asyncio.run(search._join_repaired(new.label))
+    left = [new] if is_joined else [old, new]
+    assert [one.cause for one in search.tally.findings.values()] == left
+    assert [*search._repairs] == [one.repair for one in left]
+
+
+def test_only_a_missing_sync_gets_the_message_of_an_exit() -> None:
+    last = Timeline(Life(CrashState(0), (START,)), "log", ["n1"], 1)
+    result = records.result("liveness", Verdict.INVALID, "", replace(EXIT, detail=""))
+    last.failure = Failure(result, exited="n1", message=EXIT.detail)
+    search = Search(Mock(**{"run.plan.spec.seed": 1, "run.visits": {}}), last, (0, 1))
+    causes = unsynced(RENAME), Diagnosis("a guess", "key", "", is_tested=False)
+    outlines = (asyncio.run(search._described(last, cause)) for cause in causes)
+    assert [one.failure.anomalies[0].detail for one in outlines] == [EXIT.detail, ""]
