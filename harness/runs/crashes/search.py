@@ -281,19 +281,27 @@ class Search:
     async def _join_repaired(self, label: str) -> None:
         """Gives a new finding the earlier ones whose failures its repair removes too.
 
-        A disk error or an earlier crash may only have led the server to the missing sync.
+        A disk error or an earlier crash may only have led the server to the missing sync. An
+        earlier missing sync loses its repair too, so it shows again if it is a defect of its own.
         """
         findings, failed = self.tally.findings, self.tally.failed
         for other, cases in [*self._examined.items()]:
-            if other not in findings or findings[other].cause.repair or self._is_overdue():
+            if not self.tally.may_include(label, other) or self._is_overdue():
                 continue
-            for case in cases:
-                loses_power = any(life.loses_power for life in case.lives)
-                if not loses_power or not _has_passed(await self._try(case)):
-                    break
-            else:
+            repairs = dict(self._repairs)
+            self._repairs.pop(findings[other].cause.repair, None)
+            if await self._are_repaired(cases):
                 del findings[other], self._examined[other]
                 failed[label] += failed.pop(other)
+            else:
+                self._repairs = repairs
+
+    async def _are_repaired(self, cases: list[Case]) -> bool:
+        for case in cases:
+            loses_power = any(life.loses_power for life in case.lives)
+            if not loses_power or not _has_passed(await self._try(case)):
+                return False
+        return True
 
     async def _examine(self, failed: Timeline, *, can_restart: bool = True) -> Diagnosis | str:
         """Finds the cause of a failure, and keeps it if it is new.
@@ -307,18 +315,22 @@ class Search:
                 return proof.failure.result.reason if proof.failure else ""
             self._confirmed.add(shown)
         # The trials reuse the logs of these lives, and the failure may not repeat.
-        fallback = await described(self.servers, proof, self._guess(proof)) if proof else None
+        fallback = await self._described(proof, self._guess(proof)) if proof else None
         self.tally.unexamined = fallback
         if proof and (known := await self._known_cause(failed)):
-            self.tally.unexamined = fallback = await described(self.servers, proof, known)
+            self.tally.unexamined = fallback = await self._described(proof, known)
         found = await self._diagnose(failed, fallback, can_restart=can_restart)
         self.tally.unexamined = None
         return found
 
-    async def _known_cause(self, failed: Timeline) -> Diagnosis | None:
-        """A known defect must not return as a guess if the time for its examination runs out."""
+    @property
+    def _known_syncs(self) -> set[str]:
         found = (name for one in self.tally.findings.values() for name in one.cause.added_syncs)
-        if not (known := {*self.servers.run.plan.added_syncs, *found}):
+        return {*self.servers.run.plan.added_syncs, *found}
+
+    async def _known_cause(self, failed: Timeline) -> Diagnosis | None:
+        """Keeps a known defect from returning under another id, even if the time has run out."""
+        if not (known := self._known_syncs):
             return None
         examination = Examination(self.servers, failed, self._try, is_overdue=lambda: False)
         cause = await examination.known_cause(known)
@@ -338,6 +350,8 @@ class Search:
             self.tally.keep(fallback)
             self._learn(fallback.cause)
             return fallback.cause
+        if tested and tested.repair and self._known_syncs.isdisjoint(tested.added_syncs):
+            tested = await self._known_cause(last) or tested  # Several syncs may remove a failure.
         diagnosis = replace(tested or self._guess(last), is_of_new_node=is_of_new_node(last))
         if not self.tally.is_new(diagnosis, last.failure.result):
             self._learn(diagnosis)
@@ -370,9 +384,21 @@ class Search:
         return self.recording[0].now() > 2 * self.servers.run.plan.spec.time_limit_s * SECOND
 
     async def _keep(self, last: Timeline, diagnosis: Diagnosis) -> Diagnosis:
-        self.tally.keep(await described(self.servers, last, diagnosis))
+        self.tally.keep(await self._described(last, diagnosis))
         self._learn(diagnosis)
         return diagnosis
+
+    async def _described(self, last: Timeline, diagnosis: Diagnosis) -> Outline:
+        """The symptom of a missing sync has the server's message, as it has in a live run.
+
+        That of a guess does not, because users have accepted it without one.
+        """
+        outline = await described(self.servers, last, diagnosis)
+        if not (diagnosis.repair and last.failure and last.failure.message):
+            return outline
+        result, message = last.failure.result, last.failure.message
+        anomalies = tuple(replace(anomaly, detail=message) for anomaly in result.anomalies)
+        return replace(outline, failure=replace(result, anomalies=anomalies))
 
     def _learn(self, diagnosis: Diagnosis) -> None:
         """Steers around a cause from now on."""
