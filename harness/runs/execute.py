@@ -52,6 +52,7 @@ from harness.runs.homes import remove, tidy_homes
 from harness.runs.judge.descriptions import described
 from harness.runs.judge.full_disk import keep_sound, with_full_disk
 from harness.runs.judge.live_check import InlineLiveChecker, live_checker
+from harness.runs.judge.quorums import with_unread_nodes
 from harness.runs.judge.run_checks import run_checks
 from harness.runs.judge.verdict import ending, with_doubt
 from harness.runs.permission import confirm_run
@@ -315,6 +316,7 @@ def _judge(
         proven = unexplained.pop(result.checker, result)
         result = result if result.verdict is Verdict.INVALID else proven
         result = result if record.noticed else unless_unfinished(result, done.results)
+        result = with_unread_nodes(result, record, done.results)
         results.append(result)
         observer(Checked(now_ns, result))
 

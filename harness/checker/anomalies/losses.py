@@ -40,6 +40,9 @@ READ_BACK = 3
 LOAD_READS = 10
 """With this number of earlier reads, the last reads may be just the end of the load."""
 
+FOR_GOOD = "gone for good"
+"""What a sentence says about data that no final read has returned."""
+
 KINDS = VIOLATES_EVERY_LEVEL | {MISSING, WRONG_BALANCES}
 """The ids of the findings about losses.
 
@@ -150,7 +153,7 @@ def loss_words(
         least: whether the total of the losses is only a minimum.
     """
 
-    gone = "gone for good" if all(it.final for it in last) else "missing at the end"
+    gone = FOR_GOOD if all(it.final for it in last) else "missing at the end"
 
     def words(_kind: str, total: int, where: str) -> str:
         what = f"{MISSING} ({where})" if where else gone

@@ -13,7 +13,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
-from harness.checker.anomalies.losses import Loss, last_reads, node_of, summed
+from harness.checker.anomalies.losses import FOR_GOOD, Loss, last_reads, node_of, summed
 from harness.checker.anomalies.results import anomaly, of_key
 from harness.core import findings
 from harness.core.history.columns import between, by_key, distinct, having, of_form, samples
@@ -95,7 +95,7 @@ def losses(keys: Mapping[Value, Sequence[Operation]]) -> tuple[Loss, ...]:
         of = f"of {total:,} of {changed:,} keys {'is' if total == 1 else 'are'}"
         if changed == 1:
             of = "is"
-        what = f"{findings.MISSING} ({where})" if kind == findings.MISSING else "gone for good"
+        what = f"{findings.MISSING} ({where})" if kind == findings.MISSING else FOR_GOOD
         return f"{writes} {of} {what}."
 
     return summed(found, words)

@@ -4,13 +4,19 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
+from dataclasses import replace
 
+from harness.analysis.service import called_node
+from harness.checker.anomalies.losses import FOR_GOOD
 from harness.checker.anomalies.results import listed
 from harness.core import findings
 from harness.core.errors import UsageError
+from harness.core.history.columns import of_form
+from harness.core.operations import is_answer
 from harness.core.protocols import Evidence, Limits
 from harness.core.run import RunRecord
 from harness.core.verdict import LINEARIZABLE, READ_AFTER_WRITE, CheckResult, Verdict
+from harness.engine.liveness.recovery import LIVENESS
 
 HINT_S = 2.0
 _REPLACED = frozenset({LINEARIZABLE, "set", "counter"})
@@ -21,14 +27,45 @@ def quorum_remarks(record: RunRecord, results: Sequence[CheckResult]) -> Iterato
     """Sentences about nodes that may still have lost data, and about a promise that holds."""
     anomalies = [anomaly for result in results for anomaly in result.anomalies]
     if any(findings.finding(one.kind).severity is findings.Severity.LOST for one in anomalies):
-        failed = (one for one in anomalies if one.kind == findings.DOES_NOT_START_AGAIN)
-        if nodes := sorted({node for one in failed for node in one.nodes}):
-            yield f"The data may still be in the files of {listed(nodes)}, which did not start."
+        if nodes := _unread_nodes(record, results):
+            yield (
+                f"The data may still be in the files of {listed(nodes)}, which answered no "
+                "final read."
+            )
     elif _keeps_read_after_write(record, results):
         yield (
             "Each read reflects the writes that were acknowledged before it. If the system "
             f"promises only that, as quorum stores do, pass --promise {READ_AFTER_WRITE}."
         )
+
+
+def with_unread_nodes(
+    result: CheckResult, record: RunRecord, of_engine: Sequence[CheckResult]
+) -> CheckResult:
+    """Withdraws the claim that lost data is gone for good, if a node may still have it."""
+    if not (result.anomalies and _unread_nodes(record, of_engine)):
+        return result
+
+    def milder(words: str) -> str:
+        return words.replace(FOR_GOOD, "missing at each node that answered")
+
+    anomalies = tuple(replace(one, sentence=milder(one.sentence)) for one in result.anomalies)
+    return replace(result, reason=milder(result.reason), anomalies=anomalies)
+
+
+def _unread_nodes(record: RunRecord, results: Sequence[CheckResult]) -> list[str]:
+    """The nodes without an answer to a final read, if the cluster has not recovered.
+
+    After a recovery, such a node is a follower that leaves all reads to its leader.
+    """
+    liveness = next((result for result in results if result.checker == LIVENESS), None)
+    if liveness is None or liveness.verdict is Verdict.VALID or record.plan is None:
+        return []
+    finals = of_form(record.history.operations, lambda call: call.final)
+    answered = {called_node(read) for read in finals if is_answer(read.outcome, read.error)}
+    failed = (one for one in liveness.anomalies if one.kind == findings.DOES_NOT_START_AGAIN)
+    nodes = {*record.plan.called_nodes, *(node for one in failed for node in one.nodes)}
+    return sorted(nodes - answered)
 
 
 def _keeps_read_after_write(record: RunRecord, results: Sequence[CheckResult]) -> bool:

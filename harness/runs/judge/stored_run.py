@@ -20,6 +20,7 @@ from harness.core.verdict import LINEARIZABLE
 from harness.engine.liveness.operations import in_hindsight
 from harness.engine.liveness.overload import unless_unfinished
 from harness.runs.judge.descriptions import described
+from harness.runs.judge.quorums import with_unread_nodes
 from harness.runs.judge.run_checks import Choices, Judged, run_timed
 from harness.runs.judge.verdict import ending_again
 from harness.runs.plan import plugins
@@ -64,6 +65,7 @@ def judge_run(path: Path, record: RunRecord, choices: Choices) -> Judged:
     results, check_ms, explain_ms = run_timed(checkers, evidence, choices)
     if not record.noticed:
         results = tuple(unless_unfinished(result, record.results) for result in results)
+    results = tuple(with_unread_nodes(result, record, record.results) for result in results)
     # Checks of the live cluster, such as liveness, cannot be repeated.
     judged = {result.checker for result in results} | set(CHECKERS)
     results += tuple(in_hindsight(it, record) for it in record.results if it.checker not in judged)

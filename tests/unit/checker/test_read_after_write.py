@@ -13,7 +13,7 @@ from harness.core.errors import UsageError
 from harness.core.operations import FIRST_FINAL, History
 from harness.core.protocols import Evidence, Limits
 from harness.core.verdict import READ_AFTER_WRITE, Anomaly, CheckResult, Verdict
-from harness.runs.judge.quorums import quorum_remarks
+from harness.runs.judge.quorums import quorum_remarks, with_unread_nodes
 from tests.oracles.quorum_oracle import RESULTS, possible_results
 from tests.unit.checker.make import FAIL, INFO, OK, history, judged, kinds, operation, record
 from tests.unit.runs.home_made import as_json, call, check
@@ -116,3 +116,26 @@ def test_a_node_that_does_not_start_may_have_lost_data():
     dead = CheckResult("liveness", Verdict.INVALID, "", (anomaly,))
     assert not [*quorum_remarks(record(()), [lost])]
     assert "n3" in " ".join(quorum_remarks(record(()), [lost, dead]))
+
+
+@pytest.mark.parametrize(
+    ("recovery", "nodes", "is_for_good"),
+    [
+        (Verdict.INVALID, ("n1", "n2"), False),
+        (Verdict.UNKNOWN, ("n1", "n2"), False),
+        (Verdict.INVALID, ("n1", "n2", "n3"), True),
+        (Verdict.VALID, ("n1",), True),
+    ],
+)
+def test_data_is_not_gone_for_good_beside_a_node_that_is_not_back(recovery, nodes, is_for_good):
+    reads = (
+        replace(operation("read", (), 3, 4, index=number), process=FIRST_FINAL + number, node=node)
+        for number, node in enumerate(nodes, 1)
+    )
+    run = record([operation("add", 1, 1, 2), *reads])
+    lost = CHECKERS["set"].check(Evidence(run.history), Limits())
+    liveness = CheckResult("liveness", recovery, "")
+    result = with_unread_nodes(lost, run, [liveness])
+    assert kinds(result) == {findings.LOST_ELEMENT}
+    assert ("for good" in f"{result.reason} {result.anomalies[0].sentence}") is is_for_good
+    assert ("files of n3" in " ".join(quorum_remarks(run, [result, liveness]))) is not is_for_good
