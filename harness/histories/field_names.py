@@ -79,7 +79,9 @@ _CONDITIONS = (
 """Names of fields with the version that a call requires."""
 _ABSENT = ("ifnonematch", "ifabsent", "ifnotexists", "nx")
 """Names of fields with ``*`` or true if the object must not exist, which is version 0."""
-_UNIMPORTANT = re.compile(r"(latency|duration|elapsed|took|time|timestamp|ts|level|logger|of)@?")
+_UNIMPORTANT = re.compile(
+    r"(latency|duration|elapsed|took|time|timestamp|ts|level|logger|of|endprocess)@?"
+)
 _CLOCK = _MOMENT | {"stamp", "when", "now", "date", "clock", "wall", "mono", "monotonic", "event"}
 """Words in the names of fields with the time of an event."""
 _FOUND, _NOT_FOUND = ("value", "some"), ("nil", "null", "none")

@@ -45,7 +45,7 @@ UNRECORDED = "unrecorded-polls"
 _STEPS = (SEND, POLL, f":{SEND}", f":{POLL}")
 _IGNORED = ("crash", "debug-topic-partitions")
 _REWINDS = "seek-to-beginning?"
-_REBALANCES = "rebalance-log"
+REBALANCES = "rebalance-log"
 
 
 def is_kafka(reading: Reading) -> bool:
@@ -116,9 +116,7 @@ def operations(reading: Reading) -> Iterator[Assumption]:
             kept.append((call, end))
     reading.pairs, reading.processes = kept, numbers
     names = (name for event in reading.events for name, _ in event.others)
-    reading.ignored += [
-        name for name in dict.fromkeys(names) if name not in (_REWINDS, _REBALANCES)
-    ]
+    reading.ignored += [name for name in dict.fromkeys(names) if name not in (_REWINDS, REBALANCES)]
     words = "consumers that subscribe may continue anywhere in their next call, as in a rebalance"
     yield Assumption(KAFKA, words if any(it.subscribes for it in consumers.values()) else "")
 
@@ -198,7 +196,7 @@ def _steps(
 
 
 def _rebalanced(end: Entry) -> set[Value]:
-    events = dict(end.others).get(_REBALANCES)
+    events = dict(end.others).get(REBALANCES)
     maps = [it for it in events if isinstance(it, Record)] if isinstance(events, tuple) else []
     named = (it.get(":keys") or it.get("keys") for it in maps)
     return {key for some in named if isinstance(some, tuple) for key in some}

@@ -162,3 +162,46 @@ def test_a_write_of_nil_may_answer_with_a_status_or_a_version(verdict, answers):
 @pytest.mark.parametrize(("f", "g", "result"), [("add", "read", [5]), ("enqueue", "dequeue", 5)])
 def test_an_element_may_be_only_in_its_answer(verdict, f, g, result):
     assert verdict(as_edn(timed(call(0, f, result=5) + call(1, g, result=result)))) == PASSED
+
+
+def kafka(process, f, value, result=..., **fields):
+    events = call(process, f, value, result=result, **fields)
+    return [{name: event[name] for name in event if name != "key"} for event in events]
+
+
+def send(value, offset, **fields):
+    return kafka(0, "send", [["send", "k", value]], [["send", "k", [offset, value]]], **fields)
+
+
+def poll(*records, **fields):
+    return kafka(1, "poll", [["poll"]], [["poll", {"k": [*records]}]], **fields)
+
+
+@pytest.mark.parametrize("write", [as_edn, as_json])
+@pytest.mark.parametrize(
+    ("of_others", "of_send", "expected"),
+    [
+        ({}, {"zzz": "timed-out"}, UNDECIDED),
+        ({"zzz": 0}, {"zzz": 7}, UNDECIDED),
+        ({"zzz": 0}, {"zzz": 0}, BROKEN),
+        ({}, {}, BROKEN),
+    ],
+    ids=str,
+)
+def test_a_field_may_be_the_outcome_of_a_send(verdict, write, of_others, of_send, expected):
+    events = send(1, 0, **of_others) + send(2, 0, **of_send) + send(3, 1, **of_others)
+    assert verdict(write(timed(events + poll([0, 1], [1, 3], **of_others)))) == expected
+
+
+@pytest.mark.parametrize(("field", "expected"), [("zzz", UNDECIDED), ("end-process?", BROKEN)])
+def test_a_failed_send_may_have_taken_effect(verdict, field, expected):
+    events = send(1, None, type="fail", **{field: True}) + poll([0, 1])
+    assert verdict(as_edn(timed(events))) == expected
+
+
+@pytest.mark.parametrize(("code", "expected"), [(200, BROKEN), (503, UNDECIDED)])
+def test_a_consumer_may_move_in_a_poll_whose_outcome_is_in_doubt(verdict, code, expected):
+    events = [event for value in range(3) for event in send(value, value, zzz=200)]
+    events += kafka(1, "assign", ["k"], zzz=200) + poll([0, 0], zzz=200)
+    events += poll(zzz=code) + poll([2, 2], zzz=200)
+    assert verdict(as_edn(timed(events))) == expected
