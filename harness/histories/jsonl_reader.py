@@ -158,6 +158,8 @@ def _ignored(lines: list[Line], fields: list[dict[str, Any]]) -> IgnoredAnswers:
         for name, value in of_line.get(id(end), {}).items():
             if not is_too_deep([value]) and of_line.get(id(call), {}).get(name) != value:
                 found.add(call.index, [(name, frozen(value))])
+            if of_line.get(id(call), {}).get(name):
+                found.of_calls.add(name)
     return found
 
 

@@ -78,11 +78,11 @@ class IgnoredAnswers:
 
     Attributes:
         fields: the values of each one, by the index of the operation.
-        has_outcomes: whether another field states the outcomes.
+        of_calls: those to which the calls give other values, as to a counter of events.
     """
 
     fields: dict[str, dict[int, Value]] = field(default_factory=dict)
-    has_outcomes: bool = True
+    of_calls: set[str] = field(default_factory=set)
 
     def add(self, index: int | None, fields: Iterable[tuple[str, Value]]) -> None:
         """Keeps the names and values of one operation's fields."""

@@ -18,7 +18,7 @@ from typing import TypeAlias
 
 from harness.core.operations import History, Operation, Outcome, function, written
 from harness.core.values import Record, Value, show
-from harness.histories.field_names import is_unimportant, version_names
+from harness.histories.field_names import is_unimportant, operation_fields, version_names
 from harness.histories.guesses.fences import has_token
 from harness.histories.guesses.function_names import usual_name
 from harness.histories.guesses.outcomes import WITHOUT_ARGUMENT, unanswered
@@ -33,6 +33,7 @@ MOST_CODES = 8
 _WORD = re.compile(r"\w[\w.-]*")
 _RESULT_ADVICE = "If it is, name it `value`, and record only the data in it. Otherwise, remove it."
 _NO_ERROR = ("", "0", "false", "true")
+_PARTIES = ("process", "node")
 
 _Values: TypeAlias = Mapping[int, Value]
 """The values of a field, by the index of the operation."""
@@ -56,14 +57,12 @@ def fields_within_answers(reading: Reading) -> None:
 def fields_beside_answers(reading: Reading) -> None:
     """Keeps the fields that no guess has taken. What a call already has is no answer."""
     found = reading.ignored_answers
-    found.has_outcomes = not reading.answers or any(
-        name in answer.fields for answer in reading.answers for name in ("status", "code", "ok")
-    )
     for call, end in reading.pairs:
         if reading.records:
             found.add(call.index, call.others)
         elif end.others and end.type != "info":
             found.add(call.index, (field for field in end.others if field not in call.others))
+            found.of_calls.update(name for name, value in call.others if value)
 
 
 def may_be_answers(names: Collection[str], content: bytes) -> bool:
@@ -137,12 +136,13 @@ def _other_outcomes(
         )
         return Doubt(f"the field {name} is not the outcome", advice, other)
 
-    successes = _Successes(history.operations, is_stated=ignored.has_outcomes)
+    successes = _Successes(history.operations)
     failed = [op for op in history.operations if op.outcome is Outcome.FAIL]
     likeliest: dict[str, frozenset[int]] = {}
     for name, values in fields.items():
+        has_meaning = name in ignored.of_calls or bool(operation_fields([name]).keys() & _PARTIES)
         unsure = _indefinite(failed, ignored.fields.get(name, {}))
-        groups = (*successes.in_doubt(values), unsure)
+        groups = (*successes.in_doubt(values, has_meaning=has_meaning), unsure)
         for indexes in dict.fromkeys(unsure | group for group in groups if group):
             likeliest.setdefault(name, indexes)
             yield doubt(name, indexes)
@@ -160,10 +160,9 @@ def _indefinite(failed: Iterable[Operation], values: _Values) -> frozenset[int]:
 
 
 class _Successes:
-    """The operations that count as successful. ``is_stated``: whether the file says so."""
+    """The operations that count as successful."""
 
-    def __init__(self, operations: Sequence[Operation], *, is_stated: bool) -> None:
-        self._is_stated = is_stated
+    def __init__(self, operations: Sequence[Operation]) -> None:
         self._all = [op for op in operations if op.outcome is Outcome.OK]
         self._changes = [op for op in self._all if not _is_read(op.call.f)]
         data = _Data(operations)
@@ -171,30 +170,35 @@ class _Successes:
         self._swaps = [op for op in self._changes if usual_name(op.call.f) == "cas"]
         self._data = data
 
-    def in_doubt(self, values: _Values) -> Iterator[set[int]]:
-        """For each way to take a field as the outcome, the calls that may not have succeeded."""
+    def in_doubt(self, values: _Values, *, has_meaning: bool) -> Iterator[set[int]]:
+        """For each way to take a field as the outcome, the calls that may not have succeeded.
+
+        If it ``has_meaning``, such as the client or a counter, only usual codes cause a doubt.
+        """
         if not any(op.index in values for op in self._all):
             return
         codes = {op.index: _code(values.get(op.index)) for op in self._all}
-        yield from self._with_other_codes(codes)
+        yield from self._with_other_codes(codes, has_meaning=has_meaning)
         shapes = _without_numbers(codes)
         of_functions = {(op.call.f, shapes[op.index]) for op in self._all}
         varies = len(of_functions) > len({f for f, _ in of_functions})
         if shapes != codes and (varies or "" not in shapes.values()):
-            yield from self._with_other_codes(shapes)
+            yield from self._with_other_codes(shapes, has_meaning=has_meaning)
         yield self._found_other_values(values)
 
-    def _with_other_codes(self, codes: Mapping[int, str]) -> Iterator[set[int]]:
+    def _with_other_codes(
+        self, codes: Mapping[int, str], *, has_meaning: bool
+    ) -> Iterator[set[int]]:
         counts = Counter(codes.values())
         has_success = any(not code or _says_success(code) for code in counts)
         errors = {code for code in counts if _says_unknown(code)}
         errors |= {code for code in counts if has_success and _says_failure(code)}
         yield {index for index, code in codes.items() if code in errors}
-        for good in self._codes_of_success(codes, counts):
+        for good in self._codes_of_success(codes, counts, has_meaning=has_meaning):
             yield {index for index, code in codes.items() if code not in good or code in errors}
 
     def _codes_of_success(
-        self, codes: Mapping[int, str], counts: Counter[str]
+        self, codes: Mapping[int, str], counts: Counter[str], *, has_meaning: bool
     ) -> Iterator[set[str]]:
         has_many = len(counts) > MOST_CODES
         # Among many numbers, one is 200 by chance.
@@ -207,7 +211,7 @@ class _Successes:
         usual = (*_NO_ERROR, "1") if counts.keys() <= {"", "0", "1"} else _NO_ERROR
         choices = [*sorted(named)[:1]] or [code for code in usual if code in counts]
         is_of_requests = len(of_changes) == 1 and (counts - of_changes).keys() == {""}
-        if not (named or self._is_stated or is_of_requests or len(counts) == len(codes)):
+        if not (named or has_meaning or is_of_requests or len(counts) == len(codes)):
             least = 1 if len(of_changes) <= 2 else len(self._changes) / 2
             common = [code for code, count in of_changes.items() if count >= least]
             choices += sorted(proven & of_changes.keys())[:1] or common

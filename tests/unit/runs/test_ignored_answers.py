@@ -118,6 +118,14 @@ def test_fields_of_events(verdict, write, of_write, of_read, expected):
     assert verdict(write(timed(events))) == expected
 
 
+@pytest.mark.parametrize("write", [*FORMATS, as_own_format])
+@pytest.mark.parametrize(("good", "bad"), [("A", "T"), (3, 7)])
+def test_a_call_that_is_ok_may_have_failed_by_another_code(verdict, write, good, bad):
+    events = call(0, "write", 1, zzz=good) + call(1, "read", result=1, zzz=good)
+    events += call(0, "write", 2, zzz=bad) + call(1, "read", result=1, zzz=good)
+    assert verdict(write(timed(events))) == UNDECIDED
+
+
 def test_a_field_of_the_call_is_no_answer(verdict):
     final = [event | {"zzz": True} for event in call(1, "read")]
     assert verdict(as_edn(timed(call(0, "write", 1) + final))) == BROKEN
