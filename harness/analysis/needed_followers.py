@@ -2,7 +2,8 @@
 
 If a follower refuses reads or passes them on, no answer shows that it has fallen behind. It shows
 only when another follower leaves, because the leader then takes no write. That proves no violation,
-because an arbiter or an asynchronous replica looks the same.
+because an arbiter or an asynchronous replica looks the same. So does a quorum store that asks only
+its nearest peers, until it notices that one is missing.
 """
 
 from __future__ import annotations
@@ -32,9 +33,10 @@ def lag_words(needed: Collection[str], spare: Collection[str], *, are_followers:
         return ""
     suspects = " or ".join(sorted(spare))
     return (
-        f"{suspects} may never have caught up. The cluster took writes without {suspects}, but "
-        f"none without {' or '.join(sorted(needed))}. Read the log of {suspects}. If the nodes "
-        f"have fixed roles, aim the faults, as in kill@{min(spare)}"
+        f"{suspects} may never have caught up, or the cluster is slow to notice a missing node. It "
+        f"took writes without {suspects}, but none without {' or '.join(sorted(needed))}. Read the "
+        f"log of {suspects}, or wait longer with --recovery-timeout or a fault's for=. If the "
+        f"nodes have fixed roles, aim the faults, as in kill@{min(spare)}"
     )
 
 

@@ -348,6 +348,7 @@ def test_a_majority_that_no_longer_serves_is_a_violation(tmp_path, monkeypatch):
     record = walked(tmp_path, WITHOUT_EACH * 2, recovery_timeout=3)
     assert record.ending.exit_code is ExitCode.VIOLATION
     assert "had served without it" in record.ending.sentence
+    assert "raise --recovery-timeout" in record.ending.sentence
 
 
 @pytest.mark.parametrize("bug", [[], ["transfer-never-ends"]])

@@ -27,8 +27,8 @@ def with_majorities(
     waited = show_ms(tally.gave_up_ns - tally.lost_ns)
     words = f"the other nodes took no write for {waited} without {tally.lost}"
     sentence = (
-        f"The cluster was healed, but {words}. They had served without it earlier in the run, "
-        "so the cluster no longer survives the loss of one node."
+        f"The cluster was healed, but {words}. They had served without it earlier in the run. "
+        "If the cluster may need longer to notice a missing node, raise --recovery-timeout."
     )
     if tally.is_lost_by_transfer:
         sentence = (

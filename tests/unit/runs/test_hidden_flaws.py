@@ -86,6 +86,7 @@ def test_a_cluster_that_needs_only_some_followers_is_doubted(needed, leader, len
     roles = (RoleSpan(leader, "leader", 1, 0, 99 * SECOND),) if leader else ()
     doubt = lag_doubt(replace(record(writes, faults), roles=roles))
     assert doubt.startswith("n3 may never have caught up") if is_doubted else not doubt
+    assert ("--recovery-timeout" in doubt) is is_doubted
 
 
 STORE, API = Service("kv", NODES, talks_to=NODES), Service("api", ("api",))
