@@ -77,7 +77,7 @@ def status(failure: Failure) -> str:
         Novelty.CHANGED: f"new: not in {runs}",
         Novelty.UNCOMPARED: "new: no earlier suite tested these options",
         Novelty.UNCERTAIN: f"first seen, but may be old: {runs} could have missed it",
-        Novelty.UNCHANGED: "first seen, but not caused by a change: the same code ran before",
+        Novelty.UNCHANGED: "first seen, but not caused by a change of the code, which ran before",
         Novelty.KNOWN: f"known since {started(failure.since)}",
     }[failure.origin.novelty]
 

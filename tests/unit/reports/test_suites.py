@@ -174,7 +174,7 @@ def test_a_new_failure_names_its_commits(project: Project) -> None:
 @pytest.mark.parametrize(
     ("now", "words"),
     [
-        (OLD, "first seen, but not caused by a change"),
+        (OLD, "first seen, but not caused by a change of the code"),
         (replace(OLD, changes="1"), "first with it: aaaaaaaaaa with uncommitted changes"),
         (replace(OLD, files="1"), "began    files have changed"),
         (replace(OLD, harness="2"), "began    the harness has changed from 1 to 2"),
