@@ -89,15 +89,23 @@ def other_answers(history: History, ignored: IgnoredAnswers) -> Iterator[Doubt]:
     # If a field is all that the reads have, it is rather their result than their outcome.
     for name in (name for name in fields if _is_only_answer(history.operations, fields[name])):
         yield Doubt(f"the field {name} is not the result", _RESULT_ADVICE, None)
+    # A field that makes the history pass as its results is hardly the outcome.
+    for name, other in _other_results(history, fields):
+        yield Doubt(f"the field {name} is not the result", _RESULT_ADVICE, other, unlikely=True)
     yield from _other_outcomes(history, fields, ignored)
+    for name, other in _other_results(history, fields):
+        rest = {field: found for field, found in fields.items() if field != name}
+        for doubt in _other_outcomes(other, rest, ignored):
+            assumption = f"the field {name} is not the result"
+            yield Doubt(assumption, _RESULT_ADVICE, doubt.otherwise, unlikely=True)
+
+
+def _other_results(
+    history: History, fields: Mapping[str, _Values]
+) -> Iterator[tuple[str, History]]:
     for name, values in fields.items():
-        assumption = f"the field {name} is not the result"
         for operations in _with_results(history.operations, values):
-            other = replace(history, operations=operations)
-            yield Doubt(assumption, _RESULT_ADVICE, other, unlikely=True)
-            rest = {field: found for field, found in fields.items() if field != name}
-            for doubt in _other_outcomes(other, rest, ignored):
-                yield Doubt(assumption, _RESULT_ADVICE, doubt.otherwise, unlikely=True)
+            yield name, replace(history, operations=operations)
 
 
 def _flattened(fields: Mapping[str, _Values]) -> dict[str, dict[int, Value]]:

@@ -126,6 +126,11 @@ def test_a_call_that_is_ok_may_have_failed_by_another_code(verdict, write, good,
     assert verdict(write(timed(events))) == UNDECIDED
 
 
+def test_a_field_with_the_data_is_not_called_the_outcome(tmp_path):
+    events = call(0, "add", 1) + call(1, "read", result=[], zzz=[1])
+    assert "zzz is not the result" in str(check(tmp_path, as_json(timed(events))))
+
+
 def test_a_field_of_the_call_is_no_answer(verdict):
     final = [event | {"zzz": True} for event in call(1, "read")]
     assert verdict(as_edn(timed(call(0, "write", 1) + final))) == BROKEN
