@@ -5,7 +5,7 @@ success. These are the values of the reads that returned data, and one more. All
 have an unknown outcome. So ids, measurements and labels of clients rarely cause a doubt.
 
 A field may be the result if the history passes with its values as the results, or if only reads
-have it and none has a result.
+have it and none has a result. In transactions, which may also write, it must be a list or a map.
 """
 
 from __future__ import annotations
@@ -16,7 +16,9 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence, S
 from dataclasses import replace
 from typing import TypeAlias
 
+from harness.core.history.steps import READING, as_steps
 from harness.core.operations import History, Operation, Outcome, function, written
+from harness.core.transactions import TXN
 from harness.core.values import Record, Value, show
 from harness.histories.field_names import is_unimportant, operation_fields, version_names
 from harness.histories.guesses.fences import has_token
@@ -87,8 +89,9 @@ def other_answers(history: History, ignored: IgnoredAnswers) -> Iterator[Doubt]:
     if not (fields := _flattened(ignored.fields)):
         return
     # If a field is all that the reads have, it is rather their result than their outcome.
-    for name in (name for name in fields if _is_only_answer(history.operations, fields[name])):
-        yield Doubt(f"the field {name} is not the result", _RESULT_ADVICE, None)
+    for name, values in fields.items():
+        if _is_only_answer(history.operations, values) or _is_only_rows(history.operations, values):
+            yield Doubt(f"the field {name} is not the result", _RESULT_ADVICE, None)
     # A field that makes the history pass as its results is hardly the outcome.
     for name, other in _other_results(history, fields):
         yield Doubt(f"the field {name} is not the result", _RESULT_ADVICE, other, unlikely=True)
@@ -295,6 +298,18 @@ def _is_only_answer(operations: Sequence[Operation], values: _Values) -> bool:
     answers = [value for index, value in given.items() if reads[index].outcome is Outcome.OK]
     is_option = len(answers) > FEW and len({*answers}) == 1
     return not is_option and any(not isinstance(value, bool | float) for value in answers)
+
+
+def _is_only_rows(operations: Sequence[Operation], values: _Values) -> bool:
+    """Whether no transaction has read anything, but the field has different lists or maps."""
+    rows = set[Value]()
+    for op in (op for op in operations if op.call.f == TXN and op.outcome is Outcome.OK):
+        reads = [value for f, _, value in as_steps(op.result) if f in READING]
+        if any(value not in (None, ()) for value in reads):
+            return False
+        if reads and isinstance(value := values.get(op.index), tuple | Record):
+            rows.add(value)
+    return len(rows) > 1
 
 
 def _is_read(f: str) -> bool:

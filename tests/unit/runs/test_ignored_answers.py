@@ -44,6 +44,11 @@ def records(steps, **columns):
     ]
 
 
+def without_key(process, f, value, result=..., **fields):
+    events = call(process, f, value, result=result, **fields)
+    return [{name: event[name] for name in event if name != "key"} for event in events]
+
+
 @pytest.fixture
 def verdict(tmp_path):
     return lambda text: check(tmp_path, text)["exit_code"]
@@ -131,6 +136,15 @@ def test_a_field_with_the_data_is_not_called_the_outcome(tmp_path):
     assert "zzz is not the result" in str(check(tmp_path, as_json(timed(events))))
 
 
+@pytest.mark.parametrize(("shape", "expected"), [(list, UNDECIDED), (len, BROKEN)])
+def test_a_field_may_have_the_reads_of_transactions(verdict, shape, expected):
+    events = []
+    for value in range(6):
+        steps = [["r", 1, None], ["append", 1, value]]
+        events += without_key(0, "txn", steps, zzz=shape(range(value)))
+    assert verdict(as_edn(timed(events))) == expected
+
+
 def test_a_field_of_the_call_is_no_answer(verdict):
     final = [event | {"zzz": True} for event in call(1, "read")]
     assert verdict(as_edn(timed(call(0, "write", 1) + final))) == BROKEN
@@ -177,17 +191,14 @@ def test_an_element_may_be_only_in_its_answer(verdict, f, g, result):
     assert verdict(as_edn(timed(call(0, f, result=5) + call(1, g, result=result)))) == PASSED
 
 
-def kafka(process, f, value, result=..., **fields):
-    events = call(process, f, value, result=result, **fields)
-    return [{name: event[name] for name in event if name != "key"} for event in events]
-
-
 def send(value, offset, **fields):
-    return kafka(0, "send", [["send", "k", value]], [["send", "k", [offset, value]]], **fields)
+    return without_key(
+        0, "send", [["send", "k", value]], [["send", "k", [offset, value]]], **fields
+    )
 
 
 def poll(*records, **fields):
-    return kafka(1, "poll", [["poll"]], [["poll", {"k": [*records]}]], **fields)
+    return without_key(1, "poll", [["poll"]], [["poll", {"k": [*records]}]], **fields)
 
 
 @pytest.mark.parametrize("write", [as_edn, as_json])
@@ -215,6 +226,6 @@ def test_a_failed_send_may_have_taken_effect(verdict, field, expected):
 @pytest.mark.parametrize(("code", "expected"), [(200, BROKEN), (503, UNDECIDED)])
 def test_a_consumer_may_move_in_a_poll_whose_outcome_is_in_doubt(verdict, code, expected):
     events = [event for value in range(3) for event in send(value, value, zzz=200)]
-    events += kafka(1, "assign", ["k"], zzz=200) + poll([0, 0], zzz=200)
+    events += without_key(1, "assign", ["k"], zzz=200) + poll([0, 0], zzz=200)
     events += poll(zzz=code) + poll([2, 2], zzz=200)
     assert verdict(as_edn(timed(events))) == expected
