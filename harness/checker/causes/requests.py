@@ -80,12 +80,13 @@ def sent_again(record: RunRecord, anomaly: Anomaly) -> Cause | None:
         return inf if item.end is None else item.end - item.start
 
     found = [it for result in record.results for it in result.anomalies if it.kind == anomaly.kind]
-    adds = [
-        [it for it in named_by(record, one) if it.call.function.blind] for one in found or [anomaly]
-    ]
+    # An anomaly names only the first addition of an element that was added several times.
+    named = [{it.call for it in named_by(record, one)} for one in found or [anomaly]]
+    blind = [it for it in record.history.operations if it.call.function.blind]
+    adds = [[it for it in blind if it.call in calls] for calls in named]
     longest = [max(map(waited_ns, some)) for some in adds if some]
     least = min(longest, default=0)
-    waits = [waited_ns(it) for it in record.history.operations if it.call.function.blind]
+    waits = [*map(waited_ns, blind)]
     share = sum(it >= least for it in waits) / max(1, len(waits))
     if least < RETRY_NS or share ** len(longest) > ACCIDENT:
         return None

@@ -407,6 +407,9 @@ def test_elements_that_waited_long_and_are_there_twice_were_sent_again() -> None
     twice = Anomaly("duplicate element", "Process 2 read 100 twice.", (100, 101), 101, key="k")
     assert named(record, twice) == (ids.APPLIED_TWICE, None)
     assert has_only_early_answers(record, replace(twice, operations=(50, 101)))
+    again = replace(slow, call=quick[50].call)
+    record = replace(record, history=History([*quick, again, read]))
+    assert named(record, replace(twice, operations=(50, 101))) == (ids.APPLIED_TWICE, None)
 
 
 # -- what went wrong inside a node -----------------------------------------------------------------
