@@ -12,7 +12,7 @@ import asyncio
 from collections import Counter
 from dataclasses import dataclass, field, replace
 
-from harness.analysis.crash_log import quoted, telling_line
+from harness.analysis.crash_log import crash_line, quoted, telling_line
 from harness.analysis.exits import CRASH, EXPECTED, UNEXPLAINED, Exited, Setting, kind_of
 from harness.core import findings
 from harness.core.cluster import ExplainsExits, Supervised
@@ -62,6 +62,8 @@ class Exit:
     def __str__(self) -> str:
         did = "crashed" if self.kind == CRASH else "exited"
         said = self.exited.message
+        if self.exited.is_bug and self.exited.lines and crash_line(self.exited.lines) is None:
+            said = f"after it had logged “{self.exited.line}”"  # The line may be much older.
         if self.reason:  # The last line of a server that was killed explains nothing.
             is_telling = self.kind == CRASH and self.exited.lines
             said = f"{said} ({self.reason})" if is_telling else f"({self.reason})"

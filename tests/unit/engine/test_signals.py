@@ -103,3 +103,14 @@ def test_damage_excuses_only_its_node_and_later_outages(kind, nodes, at_ns, verd
     judged = unless_refused(result, during(MAY_EXIT_LATER))
     assert judged
     assert judged.verdict is verdict
+
+
+@pytest.mark.parametrize(
+    ("log", "words"),
+    [("serving", "after it had logged “serving”"), ("panic: nil map", "with “panic: nil map”")],
+)
+def test_an_ordinary_last_line_is_not_the_message_of_a_crash(tmp_path, log, words):
+    (tmp_path / "log.txt").write_text(log)
+    exits = Exits(during("a partition", (), tmp_path), exact=False)
+    exits.add("n1", exit_code=-11)
+    assert words in str(exits.found[0])
