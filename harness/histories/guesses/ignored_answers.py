@@ -5,7 +5,7 @@ success. These are the values of the reads that returned data, and one more. All
 have an unknown outcome. So ids, measurements and labels of clients rarely cause a doubt.
 
 A field may be the result if the history passes with its values as the results, or if only reads
-have it and none has a result.
+have it and none has a result. In transactions, which may also write, it must be a list or a map.
 """
 
 from __future__ import annotations
@@ -16,9 +16,11 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence, S
 from dataclasses import replace
 from typing import TypeAlias
 
+from harness.core.history.steps import READING, as_steps
 from harness.core.operations import History, Operation, Outcome, function, written
+from harness.core.transactions import TXN
 from harness.core.values import Record, Value, show
-from harness.histories.field_names import is_unimportant, version_names
+from harness.histories.field_names import is_unimportant, operation_fields, version_names
 from harness.histories.guesses.fences import has_token
 from harness.histories.guesses.function_names import usual_name
 from harness.histories.guesses.outcomes import WITHOUT_ARGUMENT, unanswered
@@ -33,6 +35,7 @@ MOST_CODES = 8
 _WORD = re.compile(r"\w[\w.-]*")
 _RESULT_ADVICE = "If it is, name it `value`, and record only the data in it. Otherwise, remove it."
 _NO_ERROR = ("", "0", "false", "true")
+_PARTIES = ("process", "node")
 
 _Values: TypeAlias = Mapping[int, Value]
 """The values of a field, by the index of the operation."""
@@ -56,14 +59,12 @@ def fields_within_answers(reading: Reading) -> None:
 def fields_beside_answers(reading: Reading) -> None:
     """Keeps the fields that no guess has taken. What a call already has is no answer."""
     found = reading.ignored_answers
-    found.has_outcomes = not reading.answers or any(
-        name in answer.fields for answer in reading.answers for name in ("status", "code", "ok")
-    )
     for call, end in reading.pairs:
         if reading.records:
             found.add(call.index, call.others)
         elif end.others and end.type != "info":
             found.add(call.index, (field for field in end.others if field not in call.others))
+            found.of_calls.update(name for name, value in call.others if value)
 
 
 def may_be_answers(names: Collection[str], content: bytes) -> bool:
@@ -88,17 +89,26 @@ def other_answers(history: History, ignored: IgnoredAnswers) -> Iterator[Doubt]:
     if not (fields := _flattened(ignored.fields)):
         return
     # If a field is all that the reads have, it is rather their result than their outcome.
-    for name in (name for name in fields if _is_only_answer(history.operations, fields[name])):
-        yield Doubt(f"the field {name} is not the result", _RESULT_ADVICE, None)
-    yield from _other_outcomes(history, fields, ignored)
     for name, values in fields.items():
-        assumption = f"the field {name} is not the result"
+        if _is_only_answer(history.operations, values) or _is_only_rows(history.operations, values):
+            yield Doubt(f"the field {name} is not the result", _RESULT_ADVICE, None)
+    # A field that makes the history pass as its results is hardly the outcome.
+    for name, other in _other_results(history, fields):
+        yield Doubt(f"the field {name} is not the result", _RESULT_ADVICE, other, unlikely=True)
+    yield from _other_outcomes(history, fields, ignored)
+    for name, other in _other_results(history, fields):
+        rest = {field: found for field, found in fields.items() if field != name}
+        for doubt in _other_outcomes(other, rest, ignored):
+            assumption = f"the field {name} is not the result"
+            yield Doubt(assumption, _RESULT_ADVICE, doubt.otherwise, unlikely=True)
+
+
+def _other_results(
+    history: History, fields: Mapping[str, _Values]
+) -> Iterator[tuple[str, History]]:
+    for name, values in fields.items():
         for operations in _with_results(history.operations, values):
-            other = replace(history, operations=operations)
-            yield Doubt(assumption, _RESULT_ADVICE, other, unlikely=True)
-            rest = {field: found for field, found in fields.items() if field != name}
-            for doubt in _other_outcomes(other, rest, ignored):
-                yield Doubt(assumption, _RESULT_ADVICE, doubt.otherwise, unlikely=True)
+            yield name, replace(history, operations=operations)
 
 
 def _flattened(fields: Mapping[str, _Values]) -> dict[str, dict[int, Value]]:
@@ -137,12 +147,13 @@ def _other_outcomes(
         )
         return Doubt(f"the field {name} is not the outcome", advice, other)
 
-    successes = _Successes(history.operations, is_stated=ignored.has_outcomes)
+    successes = _Successes(history.operations)
     failed = [op for op in history.operations if op.outcome is Outcome.FAIL]
     likeliest: dict[str, frozenset[int]] = {}
     for name, values in fields.items():
+        has_meaning = name in ignored.of_calls or bool(operation_fields([name]).keys() & _PARTIES)
         unsure = _indefinite(failed, ignored.fields.get(name, {}))
-        groups = (*successes.in_doubt(values), unsure)
+        groups = (*successes.in_doubt(values, has_meaning=has_meaning), unsure)
         for indexes in dict.fromkeys(unsure | group for group in groups if group):
             likeliest.setdefault(name, indexes)
             yield doubt(name, indexes)
@@ -160,10 +171,9 @@ def _indefinite(failed: Iterable[Operation], values: _Values) -> frozenset[int]:
 
 
 class _Successes:
-    """The operations that count as successful. ``is_stated``: whether the file says so."""
+    """The operations that count as successful."""
 
-    def __init__(self, operations: Sequence[Operation], *, is_stated: bool) -> None:
-        self._is_stated = is_stated
+    def __init__(self, operations: Sequence[Operation]) -> None:
         self._all = [op for op in operations if op.outcome is Outcome.OK]
         self._changes = [op for op in self._all if not _is_read(op.call.f)]
         data = _Data(operations)
@@ -171,30 +181,35 @@ class _Successes:
         self._swaps = [op for op in self._changes if usual_name(op.call.f) == "cas"]
         self._data = data
 
-    def in_doubt(self, values: _Values) -> Iterator[set[int]]:
-        """For each way to take a field as the outcome, the calls that may not have succeeded."""
+    def in_doubt(self, values: _Values, *, has_meaning: bool) -> Iterator[set[int]]:
+        """For each way to take a field as the outcome, the calls that may not have succeeded.
+
+        If it ``has_meaning``, such as the client or a counter, only usual codes cause a doubt.
+        """
         if not any(op.index in values for op in self._all):
             return
         codes = {op.index: _code(values.get(op.index)) for op in self._all}
-        yield from self._with_other_codes(codes)
+        yield from self._with_other_codes(codes, has_meaning=has_meaning)
         shapes = _without_numbers(codes)
         of_functions = {(op.call.f, shapes[op.index]) for op in self._all}
         varies = len(of_functions) > len({f for f, _ in of_functions})
         if shapes != codes and (varies or "" not in shapes.values()):
-            yield from self._with_other_codes(shapes)
+            yield from self._with_other_codes(shapes, has_meaning=has_meaning)
         yield self._found_other_values(values)
 
-    def _with_other_codes(self, codes: Mapping[int, str]) -> Iterator[set[int]]:
+    def _with_other_codes(
+        self, codes: Mapping[int, str], *, has_meaning: bool
+    ) -> Iterator[set[int]]:
         counts = Counter(codes.values())
         has_success = any(not code or _says_success(code) for code in counts)
         errors = {code for code in counts if _says_unknown(code)}
         errors |= {code for code in counts if has_success and _says_failure(code)}
         yield {index for index, code in codes.items() if code in errors}
-        for good in self._codes_of_success(codes, counts):
+        for good in self._codes_of_success(codes, counts, has_meaning=has_meaning):
             yield {index for index, code in codes.items() if code not in good or code in errors}
 
     def _codes_of_success(
-        self, codes: Mapping[int, str], counts: Counter[str]
+        self, codes: Mapping[int, str], counts: Counter[str], *, has_meaning: bool
     ) -> Iterator[set[str]]:
         has_many = len(counts) > MOST_CODES
         # Among many numbers, one is 200 by chance.
@@ -207,7 +222,7 @@ class _Successes:
         usual = (*_NO_ERROR, "1") if counts.keys() <= {"", "0", "1"} else _NO_ERROR
         choices = [*sorted(named)[:1]] or [code for code in usual if code in counts]
         is_of_requests = len(of_changes) == 1 and (counts - of_changes).keys() == {""}
-        if not (named or self._is_stated or is_of_requests or len(counts) == len(codes)):
+        if not (named or has_meaning or is_of_requests or len(counts) == len(codes)):
             least = 1 if len(of_changes) <= 2 else len(self._changes) / 2
             common = [code for code, count in of_changes.items() if count >= least]
             choices += sorted(proven & of_changes.keys())[:1] or common
@@ -283,6 +298,18 @@ def _is_only_answer(operations: Sequence[Operation], values: _Values) -> bool:
     answers = [value for index, value in given.items() if reads[index].outcome is Outcome.OK]
     is_option = len(answers) > FEW and len({*answers}) == 1
     return not is_option and any(not isinstance(value, bool | float) for value in answers)
+
+
+def _is_only_rows(operations: Sequence[Operation], values: _Values) -> bool:
+    """Whether no transaction has read anything, but the field has different lists or maps."""
+    rows = set[Value]()
+    for op in (op for op in operations if op.call.f == TXN and op.outcome is Outcome.OK):
+        reads = [value for f, _, value in as_steps(op.result) if f in READING]
+        if any(value not in (None, ()) for value in reads):
+            return False
+        if reads and isinstance(value := values.get(op.index), tuple | Record):
+            rows.add(value)
+    return len(rows) > 1
 
 
 def _is_read(f: str) -> bool:

@@ -44,6 +44,11 @@ def records(steps, **columns):
     ]
 
 
+def without_key(process, f, value, result=..., **fields):
+    events = call(process, f, value, result=result, **fields)
+    return [{name: event[name] for name in event if name != "key"} for event in events]
+
+
 @pytest.fixture
 def verdict(tmp_path):
     return lambda text: check(tmp_path, text)["exit_code"]
@@ -118,6 +123,28 @@ def test_fields_of_events(verdict, write, of_write, of_read, expected):
     assert verdict(write(timed(events))) == expected
 
 
+@pytest.mark.parametrize("write", [*FORMATS, as_own_format])
+@pytest.mark.parametrize(("good", "bad"), [("A", "T"), (3, 7)])
+def test_a_call_that_is_ok_may_have_failed_by_another_code(verdict, write, good, bad):
+    events = call(0, "write", 1, zzz=good) + call(1, "read", result=1, zzz=good)
+    events += call(0, "write", 2, zzz=bad) + call(1, "read", result=1, zzz=good)
+    assert verdict(write(timed(events))) == UNDECIDED
+
+
+def test_a_field_with_the_data_is_not_called_the_outcome(tmp_path):
+    events = call(0, "add", 1) + call(1, "read", result=[], zzz=[1])
+    assert "zzz is not the result" in str(check(tmp_path, as_json(timed(events))))
+
+
+@pytest.mark.parametrize(("shape", "expected"), [(list, UNDECIDED), (len, BROKEN)])
+def test_a_field_may_have_the_reads_of_transactions(verdict, shape, expected):
+    events = []
+    for value in range(6):
+        steps = [["r", 1, None], ["append", 1, value]]
+        events += without_key(0, "txn", steps, zzz=shape(range(value)))
+    assert verdict(as_edn(timed(events))) == expected
+
+
 def test_a_field_of_the_call_is_no_answer(verdict):
     final = [event | {"zzz": True} for event in call(1, "read")]
     assert verdict(as_edn(timed(call(0, "write", 1) + final))) == BROKEN
@@ -162,3 +189,43 @@ def test_a_write_of_nil_may_answer_with_a_status_or_a_version(verdict, answers):
 @pytest.mark.parametrize(("f", "g", "result"), [("add", "read", [5]), ("enqueue", "dequeue", 5)])
 def test_an_element_may_be_only_in_its_answer(verdict, f, g, result):
     assert verdict(as_edn(timed(call(0, f, result=5) + call(1, g, result=result)))) == PASSED
+
+
+def send(value, offset, **fields):
+    return without_key(
+        0, "send", [["send", "k", value]], [["send", "k", [offset, value]]], **fields
+    )
+
+
+def poll(*records, **fields):
+    return without_key(1, "poll", [["poll"]], [["poll", {"k": [*records]}]], **fields)
+
+
+@pytest.mark.parametrize("write", [as_edn, as_json])
+@pytest.mark.parametrize(
+    ("of_others", "of_send", "expected"),
+    [
+        ({}, {"zzz": "timed-out"}, UNDECIDED),
+        ({"zzz": 0}, {"zzz": 7}, UNDECIDED),
+        ({"zzz": 0}, {"zzz": 0}, BROKEN),
+        ({}, {}, BROKEN),
+    ],
+    ids=str,
+)
+def test_a_field_may_be_the_outcome_of_a_send(verdict, write, of_others, of_send, expected):
+    events = send(1, 0, **of_others) + send(2, 0, **of_send) + send(3, 1, **of_others)
+    assert verdict(write(timed(events + poll([0, 1], [1, 3], **of_others)))) == expected
+
+
+@pytest.mark.parametrize(("field", "expected"), [("zzz", UNDECIDED), ("end-process?", BROKEN)])
+def test_a_failed_send_may_have_taken_effect(verdict, field, expected):
+    events = send(1, None, type="fail", **{field: True}) + poll([0, 1])
+    assert verdict(as_edn(timed(events))) == expected
+
+
+@pytest.mark.parametrize(("code", "expected"), [(200, BROKEN), (503, UNDECIDED)])
+def test_a_consumer_may_move_in_a_poll_whose_outcome_is_in_doubt(verdict, code, expected):
+    events = [event for value in range(3) for event in send(value, value, zzz=200)]
+    events += without_key(1, "assign", ["k"], zzz=200) + poll([0, 0], zzz=200)
+    events += poll(zzz=code) + poll([2, 2], zzz=200)
+    assert verdict(as_edn(timed(events))) == expected
