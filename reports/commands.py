@@ -14,6 +14,7 @@ from harness.core.operations import Outcome
 from harness.core.plan import VM, Plan, RunSpec
 from harness.core.results.crash_findings import START_FILE
 from harness.core.results.outcome import RunOutcome
+from harness.core.results.setup import REPLAYS
 from harness.core.run import RunRecord
 from harness.core.verdict import Verdict
 from harness.core.walks import story_of
@@ -55,7 +56,7 @@ def commands_for(record: RunRecord, *, has_cause: bool) -> tuple[Command, ...]:
             )
     wanted = ["crash", "setting", "seeds", "more", "shrink", "again", "check"]
     if plan is not None and plan.shrunk_from:
-        wanted = ["explain", "again"]
+        wanted = ["confirm", "explain", "again"]
     elif plan is not None and plan.simulated and not has_cause:
         # On real nodes, this command needs many runs, each with a new cluster.
         wanted.insert(0, "explain")
@@ -113,6 +114,14 @@ def _offered(record: RunRecord) -> dict[str, Command]:
         if (script := folder / START_FILE).is_file():
             command = clean(shlex.join(("sh", path_words(script))))
             found["start"] = Command("Start on its data", command, "Only starts the server.")
+    if (
+        outcome is RunOutcome.BROKEN
+        and plan
+        and plan.shrunk_from
+        and REPLAYS in record.repeats.counts
+    ):
+        words = "Repeats the run often enough to tell whether the violation is gone."
+        found["confirm"] = Command("Confirm a fix", folder_command("confirm", folder), words)
     if record.history.operations:
         found["check"] = _check_again(record, folder)
         # The other commands know only the promise and the model of the stored run.

@@ -18,7 +18,7 @@ from harness.core.run import RunRecord
 from harness.core.units import show_ms
 from harness.core.verdict import IDLE, TAKEN_OVER, Verdict
 from harness.privacy.public import public, redactor_for
-from harness.reports import crashes, findings, sequence, story
+from harness.reports import crashes, findings, reduction, sequence, story
 from harness.reports.counterexample import Counterexample
 from harness.reports.isolation import Proof
 from harness.reports.model import ISSUE_FILE, UNCLEAR, Report, fault_summary, report_path
@@ -107,7 +107,9 @@ def details(
 
 def _findings(report: Report, room: int = sys.maxsize) -> list[str]:
     """Each finding with its cause. They share ``room`` lines, and the longest ones are cut."""
-    texts = [f"{report.cause_label}: {report.short_cause}"] if report.causes else []
+    small = report.reduction if report.has_small_run else None
+    texts = [": ".join(reduction.cause(small))] if small else []
+    texts += [f"{report.cause_label}: {report.short_cause}"] if report.causes else []
     texts += [note for note in report.notes if note == UNCLEAR]
     if report.not_accepted:  # The accepted cause would only distract.
         texts = []

@@ -23,9 +23,10 @@ from harness.core.isolation import ISOLATION_LEVELS
 from harness.core.nemeses.names import FaultName, fault_name
 from harness.core.operations import History, Operation
 from harness.core.plan import Plan
-from harness.core.results.causes import TITLES, Cause
+from harness.core.results.causes import EXITS, TITLES, UNKNOWN, Cause
 from harness.core.results.defects import Defect, leading_violation
 from harness.core.results.outcome import RunOutcome
+from harness.core.results.reduction import Reduction
 from harness.core.results.settings import Settings
 from harness.core.run import RunRecord
 from harness.core.units import show_ms
@@ -166,14 +167,26 @@ class Report:
         return self.record.ending.own
 
     @property
+    def reduction(self) -> Reduction | None:
+        """What the reduction of a walk has found. In its small run, the steps are the run's own."""
+        return self.record.repeats.reduction if self.anomaly else None
+
+    @property
+    def has_small_run(self) -> bool:
+        """Whether the cause is that of :attr:`reduction`, and :attr:`causes` only add to it."""
+        return _small_run(self.record) is not None
+
+    @property
     def cause_label(self) -> str:
         """The words before the cause, which say whether it was tested."""
-        return cause_label(self.defect)
+        cause = self.record.ending.cause or Cause()
+        is_guess = cause.id not in ("", EXITS) and not (self.defect and self.defect.is_tested)
+        return "Also seen" if self.has_small_run and not is_guess else cause_label(self.defect)
 
     @property
     def short_cause(self) -> str:
         """The cause for summaries. :attr:`causes` may have further sentences."""
-        own = clean(self.defect.cause) if self.defect else ""
+        own = clean(self.defect.cause) if self.defect and not self.has_small_run else ""
         return own or " ".join(self.causes)
 
     @property
@@ -292,6 +305,9 @@ def build(run: RunRecord | Report) -> Report:
     # Suites name a cause by its title, even if it has no evidence beyond the violation.
     title = TITLES.get(cause.id)
     evidence = cause.evidence or ((f"{title[0].upper()}{title[1:]}.",) if title else ())
+    if small := _small_run(run):
+        told = small.missing_sync.words if small.missing_sync else ""
+        evidence = tuple(one.removeprefix(f"{UNKNOWN} ") for one in evidence if one != told)
     found = (*map(clean, evidence), *_needed_faults(run)) if anomaly else ()
     commands = commands_for(run, has_cause=bool(found))
     settings, unknown_settings = _settings(run)
@@ -331,6 +347,11 @@ def build(run: RunRecord | Report) -> Report:
     focus_ns = report.marked_ns or run.duration_ns
     facts: Facts = attempt("list of each step's facts", lambda: facts_of(run, story, focus_ns), {})
     return replace(report, facts=facts)
+
+
+def _small_run(record: RunRecord) -> Reduction | None:
+    reduction = record.repeats.reduction
+    return reduction if reduction and not reduction.obstacle else None
 
 
 def _without_healing(fault: FaultRecord) -> FaultRecord:
@@ -518,7 +539,12 @@ def _notes(
             if record.noticed is not None:
                 notes.append(noticed_words(record.noticed))
             is_known = found_causes or (record.ending.cause and record.ending.cause.id)
-            if anomaly and not is_known and plan and (single or record.faults):
+            if (
+                anomaly
+                and not (is_known or _small_run(record))
+                and plan
+                and (single or record.faults)
+            ):
                 notes.append(UNCLEAR)
             if plan and plan.promise:
                 notes.append(clean(f"{plan.spec.target} promises {plan.promise}."))

@@ -49,6 +49,13 @@ def lines(reduction: Reduction, *, facts: bool = True) -> list[str]:
     return found
 
 
+def with_cause(reduction: Reduction | None) -> list[str]:
+    """The :func:`lines`, and then the cause and its evidence."""
+    if reduction is None or reduction.obstacle:
+        return lines(reduction) if reduction else []
+    return [*lines(reduction), ": ".join(cause(reduction)), *filter(None, [evidence(reduction)])]
+
+
 def to_data(reduction: Reduction) -> dict[str, object]:
     """A reduction for ``--json``."""
     return {

@@ -4,8 +4,7 @@ from __future__ import annotations
 
 from enum import Enum, auto
 
-from harness.core.results.defects import Sighting
-from harness.core.results.likeness import likeness
+from harness.core.results.likeness import Likeness, is_repetition
 from harness.core.run import RunRecord
 from harness.core.verdict import UNJUDGED, ExitCode, Verdict
 
@@ -27,13 +26,19 @@ def recurrence(kind: str, record: RunRecord | None) -> Result:
     """
     if record is None:
         return Result.UNCLEAR
-    code, known = record.ending.command_exit_code, Sighting(kind)
+    code = record.ending.command_exit_code
     if code is ExitCode.VIOLATION:
         kinds = {anomaly.kind for result in record.results for anomaly in result.anomalies}
-        related = (likeness(known, new) or likeness(new, known) for new in map(Sighting, kinds))
-        return Result.FAILED if any(related) else Result.UNCLEAR
+        return Result.FAILED if any(are_related(kind, new) for new in kinds) else Result.UNCLEAR
     is_pass = code is ExitCode.VALID or (code is ExitCode.INADEQUATE and _is_only_small(record))
     return Result.PASSED if is_pass else Result.UNCLEAR
+
+
+def are_related(one: str, other: str) -> bool:
+    """Whether one of two kinds of violations repeats the other, or can follow from it."""
+    return is_repetition(one, other, Likeness.FOLLOWS) or is_repetition(
+        other, one, Likeness.FOLLOWS
+    )
 
 
 def _is_only_small(record: RunRecord) -> bool:

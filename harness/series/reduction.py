@@ -11,14 +11,15 @@ from tempfile import TemporaryDirectory
 
 from harness.core.plan import VM, Plan
 from harness.core.results.defects import Defect, Harm
+from harness.core.results.likeness import is_repetition
 from harness.core.results.reduction import Reduction, SmallStep
 from harness.core.results.setup import Repeats
 from harness.core.run import RunRecord
 from harness.core.units import SECOND
 from harness.core.walks import story_of, walks_of
-from harness.debug.recurrence import Result, recurrence
+from harness.debug.recurrence import Result, are_related, recurrence
 from harness.debug.repeats import note_shrunk, note_unreduced
-from harness.debug.shrink.shrink import TRIALS, Signature, first_failure
+from harness.debug.shrink.shrink import TRIALS, Signature, first_failure, worst_violation
 from harness.debug.shrink.shrinking import Failure
 from harness.debug.shrink.smallest import as_result, copy_run, write_views
 from harness.debug.shrink.walk_needs import ROUNDS, Needs
@@ -126,7 +127,7 @@ def reduce_walk(
     if patience_s < recovery_s:
         evidence.append(f"These runs waited {patience_s:g} s for a recovery, not {recovery_s:g} s.")
     reduction = Reduction(
-        folder=record.folder.name,
+        folder=str(record.folder.relative_to(out)),
         missing_sync=needs.missing_sync,
         cause=needs.cause,
         evidence=tuple(evidence),
@@ -149,9 +150,10 @@ def _steps(record: RunRecord, failure: Failure) -> tuple[SmallStep, ...]:
 
 def _with_finding(record: RunRecord, order: Order, accepted: Accepted) -> RunRecord:
     """Guesses vary between runs, so the small run keeps the id that the user already knows."""
+    record = replace(record, ending=replace(record.ending, cause=None, defects=()))
     record = triage(record, accepted, SERIES)
     own, known = record.ending.own, order.finding or order.original.ending.own
-    if own and known and not own.is_tested:
+    if own and known and not own.is_tested and is_repetition(known.symptom, own.symptom):
         other_ids = tuple(sorted({own.id, *own.other_ids} - {known.id}))
         same = replace(own, id=known.id, title=known.title, other_ids=other_ids)
         others = (one for one in record.ending.defects if one.id not in (own.id, known.id))
@@ -229,6 +231,11 @@ class _Reducer:
         self._pending[id(trial.plan)] = trial
         return trial.plan
 
+    def _is_example(self, record: RunRecord) -> bool:
+        """Whether a run has the wanted violation, and its headline is about the same defect."""
+        worst, wanted = worst_violation(record), self._wanted
+        return bool(worst and wanted.anomalies(record) and are_related(worst.kind, wanted.kind))
+
     def _is_over(self) -> bool:
         limit_s = self._effort.limit_s
         return time.monotonic() - self._began > max(limit_s, self._closed_s + TESTS_SHARE * limit_s)
@@ -243,7 +250,7 @@ class _Reducer:
             result = Result.UNCLEAR
         elif result is Result.UNCLEAR and not run.cut:
             self._error = run.sentence
-        if record and result is Result.FAILED and self._wanted.anomalies(record):
+        if record and result is Result.FAILED and self._is_example(record):
             found = self._wanted.failure(plan, record)
             self._records.append((found, record))
         self.search.learn(trial, result, found)

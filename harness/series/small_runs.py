@@ -84,5 +84,4 @@ class SmallRuns:
             return SmallRun(reduced.reduction)
         steps = counted(reduced.failure.sizes().get("step", 0), "step")
         self.say(f"Reduced it to {steps} in {counted(reduced.trials, 'trial')}.")
-        folder = str(record.folder.relative_to(self.out))
-        return SmallRun(reduced.reduction, folder, record.ending.sentence, record.ending.own)
+        return SmallRun(reduced.reduction, record.ending.sentence, record.ending.own)

@@ -24,13 +24,12 @@ class SmallRun:
     """The reduction of a finding, without secrets.
 
     Attributes:
-        folder: that of the small run, relative to the folder of all runs. Empty if there is none.
-        sentence: its headline.
-        defect: its finding. If a test has named a missing sync, this replaces the suite's guess.
+        sentence: the headline of the small run. Empty if there is none.
+        defect: its finding. It replaces that of the suite if a test has named a missing sync, or if
+            the same steps have shown the worse violation that explains it.
     """
 
     reduction: Reduction
-    folder: str = ""
     sentence: str = ""
     defect: Defect | None = None
 
@@ -59,9 +58,9 @@ def with_small_runs(db: sqlite3.Connection, suite: int, found: Iterable[Failure]
 
 def _reduced(failure: Failure, small: SmallRun) -> Failure:
     failure = replace(failure, reduction=small.reduction)
-    if not (small.folder and small.defect and failure.defect):
+    if not (small.defect and failure.defect):
         return failure
-    first = replace(failure.first, folder=small.folder, sentence=small.sentence)
+    first = replace(failure.first, folder=small.reduction.folder, sentence=small.sentence)
     failure = replace(failure, first=first, shown=(*failure.shown, small.defect))
     if small.defect.id == failure.defect.id and not small.defect.is_tested:
         return failure

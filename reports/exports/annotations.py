@@ -9,7 +9,7 @@ from typing import TextIO
 from harness.core.results.outcome import RunOutcome
 from harness.core.run import RunRecord
 from harness.core.verdict import severity
-from harness.reports import findings
+from harness.reports import findings, reduction
 from harness.reports.final import lines
 from harness.reports.model import Report, build, run_name
 from harness.reports.words import clean, shorten
@@ -85,7 +85,8 @@ def _lines(level: str, reports: Sequence[Report]) -> list[str]:
         rest = f"\nand {more} more" if number == PER_KIND and more > 0 else ""
         cause = "".join(f"\n{report.cause_label}: {words}" for words in report.causes[:1])
         again = "".join(f"\n{item.label}: {item.text}" for item in report.commands[:1])
-        facts = [report.headline, *filter(None, [report.level_line])]
+        facts = [report.headline, *reduction.with_cause(report.reduction)]
+        facts += filter(None, [report.level_line])
         if report.proof is not None:
             facts += report.proof.lines
         if any(defect.accepted or defect.outside for defect in report.record.ending.defects):

@@ -16,11 +16,12 @@ from harness.analysis.crash_log import quoted
 from harness.core.effects import Effect
 from harness.core.findings import finding
 from harness.core.plan import FLAGS, VM, Plan
+from harness.core.results.reduction import Reduction
 from harness.core.results.settings import HIDDEN
 from harness.core.results.setup import CLIENT, REPLAYS, SEEDS, SERVER, SHRUNK, SUITE, Setup, Source
 from harness.core.units import SECOND
 from harness.core.verdict import REMARK, Anomaly
-from harness.reports import crashes, sequence, steps
+from harness.reports import crashes, reduction, sequence, steps
 from harness.reports.exports import log_excerpt, markdown
 from harness.reports.model import Report
 from harness.reports.story import Story
@@ -128,18 +129,28 @@ class _Issue:
         title = f"{self.plan.spec.subject(self.release or name)}: {kind}"
         yield f"# {self._prose(title)}"
         yield markdown.prose(shorten(self._relative(self.record.ending.sentence), 1000))
+        if report.reduction:
+            yield from self._reduction(report.reduction)
         yield self._prose(report.wait_words)
         yield self._prose(report.level_line)
         if (check := report.failed_check) and check.description:
             yield f"**Expected:** {self._prose(check.description)}"
         if self.plan.promise and not self.plan.spec.client:
             yield self._prose(f"{name} promises {self.plan.promise}.")
-        if (story := report.story) and story.near:
+        if (story := report.story) and story.near and not report.has_small_run:
             yield f"**{story.heading}:** {self._prose(story.words)}"
         if report.causes:
             cause = _without_advice(" ".join(report.causes))
             yield f"**{report.cause_label}:** {self._prose(cause)}"
             yield self._prose(report.trace)
+
+    def _reduction(self, small: Reduction) -> Iterator[str]:
+        if small.obstacle:
+            yield self._prose(reduction.obstacle(small))
+            return
+        label, cause = reduction.cause(small)
+        yield self._block(reduction.lines(small))
+        yield f"**{label}:** {self._prose(f'{cause} {reduction.evidence(small)}'.strip())}"
 
     def _system(self) -> Iterator[str]:
         plan, setup, known = self.plan, self.setup, self.plan.versions
@@ -264,9 +275,15 @@ class _Issue:
 
     def _smallest(self) -> Iterator[str]:
         repeats = self.record.repeats
+        if self.plan.shrunk_from and self.report.has_small_run:
+            return  # The text begins with it.
         yield "## The smallest run"
         if repeats.smallest:
-            yield self._block(_cut(repeats.steps))
+            yield (
+                "Its steps are above."
+                if self.report.has_small_run
+                else self._block(_cut(repeats.steps))
+            )
             folder = Path(Path(repeats.smallest).name)
             yield f"{markdown.code(folder_command('replay', folder))} repeats it."
         elif self.plan.shrunk_from:

@@ -261,6 +261,7 @@ def _details(failure: Failure, suite: Suite, out: Path) -> Iterator[str]:
     yield from (f"  {text}" for text in texts if text)
     rows = [*facts(failure, suite), ("bisect", bisect_command(failure, out))]
     rows += [("scope", outside(failure)), ("accept", accept_command(failure, out))]
+    rows.append(("fixed?", confirm_command(failure, out)))
     for name, example in examples(failure):
         rows += [(name, command_for(failure, example, out)), ("report", report_of(example, out))]
     if failure.first.folder and (issue := out / failure.first.folder / ISSUE_FILE).is_file():
@@ -273,6 +274,11 @@ def command_for(failure: Failure, example: Example, out: Path) -> str:
     if small_run(failure) and example is failure.first:
         return folder_command("replay", out / example.folder)
     return repeat_command(example, out)
+
+
+def confirm_command(failure: Failure, out: Path) -> str:
+    """The command that tests a fix. Empty if the failure has no small run."""
+    return folder_command("confirm", out / failure.first.folder) if small_run(failure) else ""
 
 
 def repeat_command(example: Example, out: Path) -> str:
@@ -306,9 +312,8 @@ def to_markdown(suite: Suite, out: Path) -> str:
             outside(one),
         )
         rows.append(f"- {inline('; '.join(filter(None, parts)))}")
-        if lines := steps(one):
-            text = "\n".join([*lines, *filter(None, (cause(one), evidence(one)))])
-            rows += ["", textwrap.indent(fenced(text), "  "), ""]
+        if lines := reduction.with_cause(one.reduction):
+            rows += ["", textwrap.indent(fenced("\n".join(lines)), "  "), ""]
     rows += [f"- {inline(words)}" for words in notices(suite)]
     rows += [f"- Covered {name}: {inline(text)}" for name, text in coverage(suite).items()]
     if suite.covered:

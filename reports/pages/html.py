@@ -12,6 +12,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import replace
 from functools import cache, partial
 from importlib.resources import files
+from urllib.parse import quote
 
 from jinja2 import Environment, PackageLoader, StrictUndefined
 from markupsafe import Markup
@@ -23,7 +24,7 @@ from harness.core.isolation import describe_level
 from harness.core.nemeses.names import fault_name
 from harness.core.units import show_ms
 from harness.core.verdict import Anomaly, CheckResult
-from harness.reports import crashes, final, findings, waits, words
+from harness.reports import crashes, final, findings, reduction, waits, words
 from harness.reports.copies import copies_of, count_words, name_in
 from harness.reports.counterexample import LEFT_OUT, decisive, segment_words
 from harness.reports.exports import issue
@@ -75,6 +76,8 @@ def _whole(report: Report, bug_report: str) -> str:
         step_table=report.story and StepTable.of(report, report.story),
         opening=opening(record),
         lead_up=lead_up(report),
+        reduction=reduction,
+        small_page=_small_page(report),
         copies=copies_of(record),
         red_line=_red_line(report),
         has_nodes=any(call.node for call in found.rows),
@@ -111,6 +114,12 @@ def _whole(report: Report, bug_report: str) -> str:
         proofs=_proofs(report),
         level_words=LEVEL_WORDS,
     )
+
+
+def _small_page(report: Report) -> str:
+    """The link from a walk to the report of its small run. Empty if that is elsewhere."""
+    page = f"../../{report.reduction.folder}/report.html" if report.reduction else ""
+    return quote(page, errors="replace") if (report.record.folder / page).is_file() else ""
 
 
 def _before_tear_down(report: Report, events: Sequence[Event]) -> Sequence[Event]:

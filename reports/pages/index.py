@@ -13,6 +13,7 @@ from harness.core.findings import Severity, finding
 from harness.core.results.outcome import ACCEPTED, RunOutcome
 from harness.core.run import Listed
 from harness.core.verdict import LEVELS, Verdict
+from harness.reports import reduction
 from harness.reports.exports import checklist, suites
 from harness.reports.pages.html import page
 from harness.reports.words import count, counted
@@ -90,6 +91,7 @@ def render(index: Index, base: Path, *, live: bool = False) -> str:
         suites=suites,
         suite=suite,
         checklist=checklist.lines(suite) if suite else (),
+        reduction=reduction,
         sections={"Findings": [*filter(suites.is_failure, every)], "Without a verdict": unclear},
         broken=BROKEN,
         refuted=_refuted(suite, failures) if suite else (),

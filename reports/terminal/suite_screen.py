@@ -238,8 +238,8 @@ class Summary:
             yield "Next: Test the other SQL", f"add {option} to the command"
         elif command := suites.bisect_command(worst, self.out):
             yield f"Next: Bisect {which}", command
-        elif suites.small_run(worst):
-            yield "Next: Confirm a fix", folder_command("confirm", self.out / worst.first.folder)
+        elif command := suites.confirm_command(worst, self.out):
+            yield "Next: Confirm a fix", command
         elif worst.first.folder and self._violations:
             yield f"Next: Repeat {which}", folder_command("replay", self.out / worst.first.folder)
         else:

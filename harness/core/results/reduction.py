@@ -22,7 +22,7 @@ class Reduction:
 
     Attributes:
         obstacle: why there is no small run, as a sentence. All other fields are then empty.
-        folder: the name of the small run's folder.
+        folder: that of the small run, relative to the folder of all runs.
         steps: those before its violation.
         missing_sync: the cause, if the violation was gone when the disk added a sync.
         cause: a sentence with the steps that the violation needs. Empty if no test has shown any.

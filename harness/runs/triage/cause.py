@@ -58,9 +58,11 @@ def cause_of(
 
 
 def own_diagnosis(record: RunRecord) -> Diagnosis | None:
-    """What a search has found out about the violation of this run."""
+    """What a search, or the tests of a small run, have found out about this run's violation."""
     if record.ending.cause and record.ending.cause.id == SEPARATE_NODES:
         return None  # The search has assumed that the nodes are one cluster.
+    if record.plan and record.plan.shrunk_from and record.repeats.reduction:
+        return record.repeats.reduction.missing_sync
     own = (found.diagnosis for found in listed_findings(record.results) if not found.folder)
     return next(own, None) or (record.crash.diagnosis if record.crash else None)
 
