@@ -24,7 +24,7 @@ FEW, RARE_SHARE = 3, 0.1
 QUIET = 6
 """If a node logs at most this number of messages in a period, usual ones are chosen too."""
 RISES = 3
-"""A number grows if it rises at least this many times as often as it does not."""
+"""A number grows if it rises at least this many times for each time that it does not."""
 MOST_COMPARED = 2000
 """The numbers of a message with more lines are not compared."""
 
