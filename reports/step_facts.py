@@ -27,7 +27,10 @@ MOST_NAMES = 2
 LATE_NS = 20 * MILLISECOND
 """A line that has arrived this soon after the last step still belongs to it."""
 
-_HARMS = {Effect.POWER_LOST: "lost {} in the power loss", Effect.DISK_DAMAGED: "got damage: {}"}
+_HARMS = {
+    Effect.POWER_LOST: "had a power loss that undid {}",
+    Effect.DISK_DAMAGED: "got damage: {}",
+}
 
 
 class Fact(NamedTuple):

@@ -104,8 +104,9 @@ def message_of(line: str) -> str:
             words = [str(fields.pop(key)) for key in _MESSAGE_KEYS if key in fields]
             words += [f"{key}={value}" for key, value in fields.items() if key not in _ROUTINE_KEYS]
             return " ".join(words) or line
-    stamp = _STAMP.search(line[:_STAMP_REACH])
-    return (line[: stamp.start()] + line[stamp.end() :] if stamp else line).strip()
+    if stamp := _STAMP.search(line[:_STAMP_REACH]):
+        line = f"{line[: stamp.start()].rstrip()} {line[stamp.end() :]}"
+    return line.strip()
 
 
 class _Line(NamedTuple):

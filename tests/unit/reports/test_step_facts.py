@@ -114,6 +114,10 @@ def test_a_line_is_shown_without_its_time(line: str) -> None:
     assert message_of(line) == "voted term=3"
 
 
+def test_the_words_around_a_time_stay_apart() -> None:
+    assert message_of("raft2027/01/04 01:14:30 INFO: voted") == "raft INFO: voted"
+
+
 def test_a_time_within_a_message_and_broken_json_stay() -> None:
     for line in ("the lease ends at 01:14:30", '{"msg": "cut'):
         assert message_of(line) == line
@@ -186,7 +190,7 @@ def test_a_server_that_does_not_start_is_down_from_its_first_failed_start() -> N
     table = StepTable.of(report, report.story)
     assert {row.cells[0].words for row in table.rows[50:135]} == {"down"}
     assert table.at_violation[0].words == "down"
-    assert step_of(record, 51).facts == ("n1 lost 7 bytes of wal in the power loss",)
+    assert step_of(record, 51).facts == ("n1 had a power loss that undid 7 bytes of wal",)
     assert step_of(record, 53).facts == ("n1 exited",)
 
 
