@@ -24,7 +24,7 @@ FEW, RARE_SHARE = 3, 0.1
 QUIET = 6
 """If a node logs at most this number of messages in a period, usual ones are chosen too."""
 RISES = 3
-"""A number grows if it rises at least this many times as often as it does not."""
+"""A number grows if it rises at least this many times for each time that it does not."""
 MOST_COMPARED = 2000
 """The numbers of a message with more lines are not compared."""
 
@@ -104,8 +104,9 @@ def message_of(line: str) -> str:
             words = [str(fields.pop(key)) for key in _MESSAGE_KEYS if key in fields]
             words += [f"{key}={value}" for key, value in fields.items() if key not in _ROUTINE_KEYS]
             return " ".join(words) or line
-    stamp = _STAMP.search(line[:_STAMP_REACH])
-    return (line[: stamp.start()] + line[stamp.end() :] if stamp else line).strip()
+    if stamp := _STAMP.search(line[:_STAMP_REACH]):
+        line = f"{line[: stamp.start()].rstrip()} {line[stamp.end() :]}"
+    return line.strip()
 
 
 class _Line(NamedTuple):
