@@ -82,6 +82,6 @@ class SmallRuns:
         self.is_interrupted = reduced.is_interrupted
         if not (record := reduced.record):
             return SmallRun(reduced.reduction)
-        steps = counted(reduced.failure.sizes().get("step", 0), "step")
+        steps = counted(len(reduced.reduction.steps), "step")
         self.say(f"Reduced it to {steps} in {counted(reduced.trials, 'trial')}.")
         return SmallRun(reduced.reduction, record.ending.sentence, record.ending.own)

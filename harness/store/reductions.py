@@ -57,14 +57,14 @@ def with_small_runs(db: sqlite3.Connection, suite: int, found: Iterable[Failure]
 
 
 def _reduced(failure: Failure, small: SmallRun) -> Failure:
-    failure = replace(failure, reduction=small.reduction)
-    if not (small.defect and failure.defect):
+    known, failure = failure.defect, replace(failure, reduction=small.reduction)
+    if not (small.defect and known):
         return failure
     first = replace(failure.first, folder=small.reduction.folder, sentence=small.sentence)
     failure = replace(failure, first=first, shown=(*failure.shown, small.defect))
-    if small.defect.id == failure.defect.id and not small.defect.is_tested:
+    if small.defect.id == known.id and not small.defect.is_tested:
         return failure
-    harm = min(small.defect.harm, failure.defect.harm, key=lambda harm: harm.rank)
+    harm = min(small.defect.harm, known.harm, key=lambda harm: harm.rank)
     return replace(failure, defect=replace(small.defect, harm=harm), title=small.defect.title)
 
 

@@ -19,7 +19,7 @@ from harness.debug.shrink.walk_shrinking import REPETITION
 from harness.debug.shrink.walk_trials import Counts, WalkTrial, WalkTrials
 from harness.debug.shrink.walk_variations import Variations
 from harness.nemesis.walk.steps import Step
-from harness.reports.words import counted
+from harness.reports.words import counted, joined
 
 REPETITIONS = 5
 """The least number of runs that measure how often the small walk fails."""
@@ -170,7 +170,8 @@ class Needs:
             if not proofs:
                 untested.append(str(step.number))
         if untested:
-            yield f"There were too few runs to tell whether it needs step {' or '.join(untested)}."
+            numbers = joined(tuple(untested), "or", len(untested))
+            yield f"There were too few runs to tell whether it needs step {numbers}."
 
     def _passes(self, test: _Test) -> str:
         return f"0 of {counted(self._trials.counts(test.plan).passed, 'run')} failed"

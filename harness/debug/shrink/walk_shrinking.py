@@ -103,9 +103,11 @@ class WalkSearch:
     def learn(self, trial: WalkTrial, result: Result, found: Failure | None) -> None:
         """``found`` is the trial's failure, if it may replace the original one."""
         trial.result = result
-        if self.is_closed:
+        if found and self._is_shorter_example(trial, found):
+            self._found[-1] = found
+        elif self.is_closed:
             return
-        if found and self._is_progress(trial, found):
+        elif found and self._is_progress(trial, found):
             trial.is_chosen = True
             self._found.append(found)
             self._chosen.append(trial)
@@ -114,6 +116,12 @@ class WalkSearch:
             counts = self.trials.counts(Variations(self.failure).same())
             if counts.passed >= DOUBTS and not counts.failed:
                 self._give_up_last()
+
+    def _is_shorter_example(self, trial: WalkTrial, found: Failure) -> bool:
+        """Whether it has the same steps, but fewer of those that only follow the violation."""
+        same = self.trials.of(Variations(self.failure).same()) if self.has_repeated else []
+        is_same = trial in same and self.trials.of(Variations(found).same()) is same
+        return is_same and found.sizes().get("step", 0) < self.failure.sizes().get("step", 0)
 
     def _is_progress(self, trial: WalkTrial, found: Failure) -> bool:
         if not self.has_repeated and not steps_in(self.failure.plan, self.failure.walk):

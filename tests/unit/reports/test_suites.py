@@ -14,6 +14,8 @@ import pytest
 
 from harness.core.plan import RunSpec
 from harness.core.results import causes
+from harness.core.results.defects import Defect, Harm
+from harness.core.results.reduction import Reduction, SmallStep
 from harness.core.run import Listed
 from harness.core.verdict import ExitCode
 from harness.reports.exports import suites
@@ -21,6 +23,7 @@ from harness.reports.pages import index
 from harness.reports.terminal.suite_screen import Summary
 from harness.runs.judge.verdict import of_suite
 from harness.series.suite_log import SuiteLog
+from harness.store.reductions import SmallRun
 from harness.store.results import Results
 from harness.suite_results.campaign import Combination, Example, RunSummary, Suite
 from harness.suite_results.grouping import Signs
@@ -271,3 +274,50 @@ def test_the_advice_names_the_users_option(project: Project, seeds: int, flag: s
     (place,) = project.results.combinations(number)
     project.results.add(place, replace(TOO_LITTLE, sentence="Raise --time-limit."))
     assert project.results.suite(number).failures[0].first.sentence == f"Raise {flag}."
+
+
+STEPS = SmallStep(41, "n3 was killed.", ("n3 logged “<b>”",)), SmallStep(42, "n3 restarted.")
+NEEDS = "It needs a kill of n3 (step 41)."
+SMALL = Reduction("", "a/small", STEPS, None, NEEDS, ("Without step 41, 0 of 4 runs failed.",), 5, 5)
+
+
+def guessed(run: RunSummary) -> RunSummary:
+    return replace(run, defect=Signs("shop", run.word, run.kind, run.symptom, run.cause).guess("X."))
+
+
+def with_small_run(project: Project, small: SmallRun, *runs: RunSummary) -> Suite:
+    """Stores the small run for the last finding of a suite."""
+    suite = project.suite(OLD, *runs)
+    project.results.add_small_run(suite.number, suite.failures[-1], small)
+    return project.results.suite(suite.number)
+
+
+def test_each_view_of_a_reduced_finding_has_its_steps_and_no_guess(project: Project) -> None:
+    run = guessed(DISCARDED)
+    suite = with_small_run(project, SmallRun(SMALL, "Gone again.", run.defect), run)
+    page = index.render(index.Index([], suite), OUT)
+    junit = ET.fromstring(suites.to_junit(suite, (), OUT)).findtext(".//failure") or ""
+    for text in ("\n".join(printed(suite)), suites.to_markdown(suite, OUT), junit, page):
+        assert text.index("in 5 of 5 runs") < text.index("n3 was killed.") < text.index(NEEDS)
+        assert "a guess" not in text
+    assert "“&lt;b&gt;”" in page
+    assert printed(suite)[-1].endswith("harness confirm runs/a/small")
+    assert suite.failures[0].quickest.folder == "run0"
+
+
+def test_a_failed_reduction_keeps_the_original_and_says_so(project: Project) -> None:
+    small = SmallRun(Reduction("The reduction was interrupted."))
+    suite = with_small_run(project, small, guessed(DISCARDED))
+    assert "This walk was not reduced. The reduction was interrupted." in "".join(printed(suite))
+    assert suite.failures[0].first.folder == "run0"
+
+
+def test_a_walk_with_the_missing_sync_of_a_search_is_no_second_finding(project: Project) -> None:
+    sync = Defect("0123abc", "a missing sync of snap", Harm.LOST, "lost element", is_tested=True)
+    search = replace(LOSS, cause=sync.title, defect=sync)
+    walk = guessed(replace(STALE, cause=causes.OLD_LEADER))
+    assert len(project.suite(OLD, search, walk).failures) == 2
+    small = SmallRun(SMALL, "Old.", replace(sync, harm=Harm.INCONSISTENT))
+    (failure,) = with_small_run(project, small, search, walk).failures
+    assert (failure.defect, failure.share.found) == (sync, 2)
+    assert walk.defect in failure.shown

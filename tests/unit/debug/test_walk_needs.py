@@ -1,0 +1,194 @@
+"""Tests the search and the tests of a walk's cause together, with made-up trials side by side."""
+
+from collections import deque
+from dataclasses import replace
+from functools import cache
+from itertools import combinations, count
+
+from hypothesis import given
+from hypothesis import strategies as st
+
+from harness.analysis.chances import chance_of_none, passes_needed
+from harness.core.effects import Undone
+from harness.core.plan import RunSpec, Script
+from harness.core.units import SECOND
+from harness.core.walks import ROUNDS
+from harness.debug.recurrence import Result
+from harness.debug.shrink.shrinking import Failure
+from harness.debug.shrink.walk_needs import Needs
+from harness.debug.shrink.walk_plans import steps_in, with_steps
+from harness.debug.shrink.walk_shrinking import WalkSearch
+from harness.debug.shrink.walk_variations import Variations
+from harness.nemesis.walk.steps import Compact, CrashInWrites, Heal, Miss, Stop
+from harness.runs.crashes.diagnoses import unsynced
+from harness.runs.plan.prepare import prepare
+from tests.support.walks import hop, numbered
+
+
+@cache
+def real_plan():
+    plan = prepare(RunSpec(runtime="sim", nemeses=("walk",), nodes=3, time_limit_s=60)).plan
+    (walk,) = plan.schedule
+    params = {**walk.fault.params, "ways": (*walk.fault.params["ways"], "hold", "stall")}
+    walk = replace(walk, fault=replace(walk.fault, params=params))
+    return replace(plan, runtime="netns", simulated=False, schedule=(walk,))
+
+
+def failure_of(plan):
+    numbers = tuple(step.number for step in steps_in(plan, "WK1"))
+    walk = "WK1" if numbers else ""
+    return Failure(plan, SECOND, Script((), ()), walk=walk, before_violation=numbers)
+
+
+def reduced(steps, result_of, *, jobs=4, syncs=(), closes=False):
+    """Takes the trials in turn, as on real nodes. ``closes`` ends the search at its first find."""
+    first = failure_of(with_steps(real_plan(), "WK1", numbered(steps)))
+    search, running = WalkSearch(first, 1, lambda *_: None, repeats=True), deque()
+
+    def needs():
+        return Needs(search.failure, search.trials, syncs)
+
+    while True:
+        while len(running) < jobs and (
+            trial := search.next() or (search.has_repeated and needs().next())
+        ):
+            running.append(trial)
+        if not running:
+            return search, needs()
+        trial = running.popleft()
+        result = result_of(steps_in(trial.plan, "WK1"), trial.plan)
+        result = {True: Result.FAILED, False: Result.PASSED}.get(result, result)
+        search.learn(trial, result, failure_of(trial.plan) if result is Result.FAILED else None)
+        search.is_closed = closes and search.has_repeated
+
+
+def numbers(search):
+    return [step.number for step in Variations(search.failure).steps]
+
+
+ELECTION = [Compact(nodes=(0,)), hop(0, 2, winner=2), Stop(nodes=(2,), way="power"), Heal()]
+
+
+def forgets_its_term(steps, _plan):
+    return {2, 3} <= {step.number for step in steps}
+
+
+def loses_unsynced_data(steps, _plan):
+    return any(step.way == "power" for step in steps)
+
+
+def test_the_cause_is_the_mildest_form_of_the_needed_steps():
+    search, needs = reduced(ELECTION, forgets_its_term)
+    assert numbers(search) == [2, 3]
+    assert needs.cause == (
+        "It needs a majority of n1 and n3, with n3 as its leader (step 2), "
+        "and then a clean restart of n3 (step 3)."
+    )
+    assert [*needs.evidence()] == [
+        "Without step 2, 0 of 4 runs failed.",
+        "Without step 3, 0 of 4 runs failed.",
+    ]
+    assert (needs.rate.failed, needs.rate.tried) == (5, 5)
+
+
+def test_a_milder_step_that_passes_is_the_evidence():
+    _, needs = reduced(ELECTION, loses_unsynced_data)
+    assert needs.cause == "It needs a power loss of n3 (step 3)."
+    assert [*needs.evidence()] == ["When step 3 was only a kill of n3, 0 of 4 runs failed."]
+
+
+def test_a_step_that_the_search_had_no_time_for_is_not_called_needed():
+    def fails(steps, _plan):
+        return any(step.way in ("kill", "power") for step in steps)
+
+    search, needs = reduced(ELECTION, fails, jobs=1, closes=True)
+    assert numbers(search) == [1, 2, 3]
+    assert needs.cause == "It needs a kill of n3 (step 3)."
+    assert "It also failed without step 1." in needs.evidence()
+    assert "In step 3, a kill of n3 is enough." in needs.evidence()
+
+
+def test_runs_without_a_verdict_prove_no_cause():
+    def result_of(steps, _plan):
+        return steps == numbered(ELECTION) or Result.UNCLEAR
+
+    search, needs = reduced(ELECTION, result_of)
+    assert needs.cause == ""
+    assert [*needs.evidence()] == ["There were too few runs to tell whether it needs step 1, 2 or 3."]
+    assert len(search.trials.every) < 40
+
+
+def test_a_violation_that_never_returns_has_no_cause():
+    turns = count()
+    _, needs = reduced(ELECTION, lambda *_: next(turns) == 0)
+    assert (needs.cause, needs.rate.failed) == ("", 0)
+
+
+def test_a_rare_violation_is_tested_with_several_rounds():
+    turns = count()
+
+    def fails(steps, plan):
+        is_lucky = next(turns) == 0 or (steps and ROUNDS in plan.schedule[0].fault.params)
+        return bool(is_lucky) and loses_unsynced_data(steps, plan)
+
+    _, needs = reduced([Stop(nodes=(1,), way="power"), Heal()], fails, jobs=1)
+    assert needs.cause == "It needs a power loss of n2 (step 1)."
+    assert (needs.rate.failed, needs.rate.tried) == (5, 5)
+
+
+def test_a_smaller_plan_that_has_failed_by_luck_is_given_up():
+    lucky = []
+
+    def fails(steps, plan):
+        if [step.number for step in steps] == [1, 3, 4] and not lucky:
+            lucky.append(plan)
+            return True
+        return {1, 2, 3} <= {step.number for step in steps} and loses_unsynced_data(steps, plan)
+
+    search, needs = reduced(ELECTION, fails, jobs=1)
+    assert lucky
+    assert numbers(search) == [1, 2, 3]
+    assert needs.rate.failed == needs.rate.tried
+
+
+def test_only_the_sync_that_removes_the_violation_is_missing():
+    idle, missing = (unsynced(Undone("rename", f"{name}/*", name)) for name in ("wal", "snap"))
+
+    def fails(steps, plan):
+        return loses_unsynced_data(steps, plan) and plan.added_syncs != missing.added_syncs
+
+    assert reduced(ELECTION, fails, syncs=[idle, missing])[1].missing_sync == missing
+    assert reduced(ELECTION, fails, syncs=[idle])[1].missing_sync is None
+
+
+def test_a_power_loss_during_work_is_told_from_one_at_rest():
+    def is_at_work(step):
+        plan = with_steps(real_plan(), "WK1", numbered([step]))
+        return Variations(failure_of(plan)).loses_power_at_work
+
+    assert is_at_work(CrashInWrites(nodes=(1,), way="power", point="sync wal"))
+    assert is_at_work(Stop(nodes=(1,), way="power", writes=3))
+    assert not is_at_work(Stop(nodes=(1,), way="power"))
+    assert not is_at_work(CrashInWrites(nodes=(1,), way="kill", point="sync wal"))
+
+
+@given(st.sets(st.integers(1, 30), min_size=1, max_size=3), st.integers(1, 6))
+def test_any_number_of_jobs_finds_exactly_the_needed_steps(needed, jobs):
+    steps = [*(Miss(nodes=(1,), way="hold") for _ in range(30)), Heal()]
+    search, needs = reduced(
+        steps, lambda kept, _: needed <= {step.number for step in kept}, jobs=jobs
+    )
+    assert numbers(search) == sorted(needed)
+    assert needs.cause.count("(step") == len(needed)
+
+
+@given(st.integers(0, 4), st.integers(0, 4), st.integers(0, 4))
+def test_the_chance_of_only_passes_is_that_of_all_placements(failed, more, passed):
+    tried = failed + more
+    placements = [*combinations(range(tried + passed), failed)]
+    early = sum(max(places, default=-1) < tried for places in placements)
+    assert chance_of_none(failed, tried, passed) == early / len(placements)
+
+
+def test_a_rarer_violation_needs_more_passes():
+    assert [passes_needed(failed, 5, 0.01, 100) for failed in (5, 3, 1, 0)] == [4, 15, None, None]
