@@ -148,8 +148,8 @@ class Mount:
                 disk.tree.sync_all()
         if request.opcode in (Op.FSYNC, Op.FSYNCDIR):
             self._begin_sync(request)
-        elif disk.tree.moment != moment and (inode := disk.needing_sync()):
-            self._add_sync(request, inode, answer)
+        elif disk.tree.moment != moment and (changed := disk.needing_sync()):
+            self._add_sync(request, changed, answer)
         else:
             self._reply(request.unique, answer)
 

@@ -259,8 +259,9 @@ class NodeDisk(Device):
         ]
         sizes = {file: file.content.size for file in tree.dirty}
         renamed = {inode for change in undone for inode in change.inodes()}
+        lasting = _without_scratch_files(undone)
         remains = loss.inflict(tree)
-        self._operations = _kinds_of(undone, remains)
+        self._operations = _kinds_of(lasting, remains)
         for file, left in remains.items():
             if file.names and (writes := [step for step in left.lost if step.size]):
                 self._lost[file.path] = sum(step.size for step in writes), writes[0].moment
@@ -373,6 +374,12 @@ class NodeDisk(Device):
         )
         self.tree.sync(file, self.tree.moment)
         self._recount("damage to the disk", [file])
+
+
+def _without_scratch_files(changes: list[Change]) -> list[Change]:
+    """A file that was created and removed again is gone with or without these changes."""
+    scratch = {change.inode for change in changes if change.initial and not change.inode.names}
+    return [change for change in changes if not change.inodes() <= scratch]
 
 
 def _kinds_of(undone: list[Change], remains: Mapping[Inode, Remains]) -> list[tuple[str, str, str]]:

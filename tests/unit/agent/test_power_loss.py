@@ -141,6 +141,8 @@ def test_a_power_loss_lists_its_operations_by_the_paths_that_they_had(monkeypatc
     tree = (disk := NodeDisk(random.Random(1))).tree
     log = create(tree, "log", b"old")
     tree.sync_all()
+    create(tree, "scratch", b"gone")
+    tree.remove(tree.root, "scratch")
     new = create(tree, "new-1", b"new")
     tree.rename(tree.root, "new-1", tree.root, "state")
     tree.resize(log, 0)
