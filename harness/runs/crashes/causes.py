@@ -33,7 +33,7 @@ def is_violation(timeline: Timeline) -> bool:
     """Data that is missing counts too, until a patient life has waited for it."""
     if not timeline.failure:
         return False
-    result, is_certain, _ = timeline.failure
+    result, is_certain, *_ = timeline.failure
     return result.verdict is Verdict.INVALID or not (is_certain or result.checker == LIVENESS)
 
 
