@@ -10,7 +10,7 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
 from harness.core.nemeses.names import parse_fault
-from harness.core.plan import VM, RunSpec
+from harness.core.plan import VM, Plan, RunSpec
 from harness.core.walks import walks_of
 
 if TYPE_CHECKING:
@@ -71,6 +71,13 @@ def mode_of(spec: RunSpec) -> Mode:
     is_cluster = nodes >= 3 and not (spec.services or spec.is_remote or spec.containers)
     fits = is_cluster or (nodes == 1 and asked is CRASH_STATES)
     return asked if fits and spec.runtime not in ("sim", VM) and not spec.lasting else SCHEDULE
+
+
+def simulated_fix(plan: Plan) -> str:
+    """A sentence about the syncs that the disks of a run add. Empty if they add none."""
+    if not plan.added_syncs or mode_of(plan.spec).tries_many_states:
+        return ""
+    return f"The disks simulate a fix that the system lacks: “{'; '.join(plan.added_syncs)}”."
 
 
 def mode_of_run(record: RunRecord) -> Mode:

@@ -16,7 +16,7 @@ from harness.core.capabilities.power import AddsSyncs, tracker_of
 from harness.core.clients.client_watch import ClientWatch, Stuck
 from harness.core.cluster import Cluster, Provision, SeesConnections
 from harness.core.errors import HarnessError, NodeFailure, UsageError
-from harness.core.modes import mode_of
+from harness.core.modes import simulated_fix
 from harness.core.nemeses.names import parse_fault
 from harness.core.nemesis_values import needed_by_values
 from harness.core.operations import Operation
@@ -91,10 +91,9 @@ async def set_up(run: PreparedRun, cluster: Cluster, journal: Journal) -> SetUp:
 
 async def _add_syncs(plan: Plan, cluster: Cluster, note: Callable[[str], None]) -> None:
     disks = getattr(cluster, "disks", None)
-    is_wanted = plan.added_syncs and not mode_of(plan.spec).tries_many_states
-    if is_wanted and isinstance(disks, AddsSyncs):
+    if (words := simulated_fix(plan)) and isinstance(disks, AddsSyncs):
         await disks.add_syncs(plan.added_syncs)
-        note(f"The disks simulate a fix that the system lacks: “{'; '.join(plan.added_syncs)}”.")
+        note(words)
 
 
 def with_time_to_recover(

@@ -16,6 +16,7 @@ from harness.checker.anomalies.results import listed
 from harness.core import findings
 from harness.core.application import INVARIANTS, MODEL
 from harness.core.isolation import READ_COMMITTED, REPEATABLE_READ, SNAPSHOT_ISOLATION
+from harness.core.modes import simulated_fix
 from harness.core.operations import Outcome
 from harness.core.run import RunRecord
 from harness.core.units import SECOND
@@ -43,6 +44,7 @@ def remarks(record: RunRecord, results: Sequence[CheckResult]) -> tuple[str, ...
         found += _early_exception(record)
     found += _documented_weakness(record, results)
     found += quorum_remarks(record, results)
+    found += [simulated_fix(record.plan)] if record.plan else []
     for tally in tallies_of(record.faults) if not anomalies else ():
         found += [f"In the walk, {words}."] if (words := slow_elections(tally)) else []
     logged = [*_alarms(record)]

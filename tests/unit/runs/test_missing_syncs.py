@@ -6,7 +6,7 @@ import asyncio
 from contextlib import closing
 from dataclasses import asdict, replace
 from pathlib import Path
-from unittest.mock import Mock
+from unittest.mock import AsyncMock, Mock, call
 
 import pytest
 
@@ -20,6 +20,7 @@ from harness.core.results.defects import Defect, Harm, id_of
 from harness.core.run import RunRecord
 from harness.core.values import freeze
 from harness.core.verdict import Anomaly, CheckResult, ExitCode, Verdict
+from harness.engine.set_up import _add_syncs
 from harness.reports.findings import absent_words
 from harness.runs.crashes.cases import Case
 from harness.runs.crashes.description import Outline
@@ -28,6 +29,7 @@ from harness.runs.crashes.search import Search
 from harness.runs.crashes.suspects import suspected_syncs
 from harness.runs.crashes.timeline import START, DiskLog, Failure, Life, Timeline
 from harness.runs.execute import going_on
+from harness.runs.judge.remarks import remarks
 from harness.runs.judge.verdict import ending
 from harness.runs.plan.prepare import prepare
 from harness.runs.triage.steps import STORED, triage
@@ -297,3 +299,15 @@ def test_only_a_missing_sync_gets_the_message_of_an_exit() -> None:
     causes = unsynced(RENAME), Diagnosis("a guess", "key", "", is_tested=False)
     outlines = (asyncio.run(search._described(last, cause)) for cause in causes)
     assert [one.failure.anomalies[0].detail for one in outlines] == [EXIT.detail, ""]
+
+
+@pytest.mark.parametrize(
+    ("fault", "is_added"), [("walk", True), ("crash:copies", True), ("crash:every", False)]
+)
+def test_all_runs_except_searches_add_the_syncs_and_say_so(fault, is_added) -> None:
+    plan = replace(records.PLAN, spec=RunSpec(nemeses=(fault,), nodes=3)).with_syncs([FIX])
+    cluster, notes = Mock(disks=Mock(add_syncs=AsyncMock())), list[str]()
+    asyncio.run(_add_syncs(plan, cluster, notes.append))
+    assert cluster.disks.add_syncs.await_args_list == ([call((FIX,))] if is_added else [])
+    verdict = remarks(replace(records.valid(), plan=plan), [])
+    assert [FIX in " ".join(words) for words in (notes, verdict)] == [is_added, is_added]
