@@ -131,7 +131,7 @@ class Defect:
 class Absent:
     """An accepted finding that did not show. ``is_sought`` if some runs could have shown it.
 
-    ``is_gone`` if these were so many that its absence is unlikely by chance.
+    ``is_gone`` if its absence from these runs is unlikely by chance.
     """
 
     id: str
