@@ -72,7 +72,10 @@ def copies_words(suite: Suite) -> str:
             "acknowledgement."
         )
     if counts[rows.COUNTED_WRITES]:
-        return f"Each of {writes} was synced on a majority before its acknowledgement."
+        return (
+            f"Each of {writes} was synced on a majority before its acknowledgement. The count sees "
+            "values, but not the records that commit them."
+        )
     if counts[rows.UNSEEN_COPIES]:
         return "The copies of the writes could not be seen on the disks."
     return (

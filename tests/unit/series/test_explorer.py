@@ -352,6 +352,11 @@ def test_a_cluster_whose_writes_all_lack_copies_does_not_pass(suite, short, code
     assert ended == code and f"{short} of 261" in text
 
 
+def test_a_full_count_of_copies_names_its_limit(suite):
+    _, _, text = suite(lambda _: 0, budget_s=50, reaches=without("", **{rows.COUNTED_WRITES: 261}))
+    assert "not the records that commit them" in " ".join(text.split())
+
+
 def test_a_broken_suite_is_not_called_inconclusive(suite):
     code, _, text = suite(lambda _: 1, budget_s=50, reaches=lambda _: {})
     assert code == 1 and "inconclusive" not in text
