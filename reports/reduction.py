@@ -12,11 +12,11 @@ UNKNOWN = "Cause"
 def heading(reduction: Reduction) -> str:
     """Says how many steps repeat the violation, and how often."""
     count = len(reduction.steps)
-    steps = f"{counted(count, 'step')} {'repeats' if count == 1 else 'repeat'} it"
-    words = steps if count else "It repeats without any step"
-    if not reduction.tried:
-        return f"{words}, at an unknown rate"
-    return f"{words} in {reduction.failed} of {counted(reduction.tried, 'run')}"
+    words = f"It repeats with {counted(count, 'step')}" if count else "It repeats without a step"
+    runs = counted(reduction.tried, "run")
+    if reduction.rounds > 1:
+        runs += f" of {reduction.rounds} rounds"
+    return f"{words}, in {reduction.failed} of {runs}" if reduction.tried else words
 
 
 def cause(reduction: Reduction) -> tuple[str, str]:
@@ -61,6 +61,7 @@ def to_data(reduction: Reduction) -> dict[str, object]:
     return {
         "not_reduced": reduction.obstacle or None,
         "steps": [step.sentence for step in reduction.steps],
+        "rounds": reduction.rounds,
         "needs": reduction.cause or None,
         "evidence": [*reduction.evidence],
         "failed": reduction.failed,

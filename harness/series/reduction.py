@@ -22,11 +22,12 @@ from harness.debug.repeats import note_shrunk, note_unreduced
 from harness.debug.shrink.shrink import TRIALS, Signature, first_failure, worst_violation
 from harness.debug.shrink.shrinking import Failure
 from harness.debug.shrink.smallest import as_result, copy_run, write_views
-from harness.debug.shrink.walk_needs import ROUNDS, Needs
+from harness.debug.shrink.walk_needs import Needs
 from harness.debug.shrink.walk_plans import steps_in, with_steps
 from harness.debug.shrink.walk_shrinking import GUESS, WalkSearch
 from harness.debug.shrink.walk_trials import WalkTrial
-from harness.debug.shrink.walk_variations import Variations
+from harness.debug.shrink.walk_variations import MOST_ROUNDS
+from harness.nemesis.walk.steps import stride_of
 from harness.reports.told_steps import told_steps
 from harness.reports.words import counted, path_words
 from harness.runs.crashes.suspects import suspected_syncs
@@ -124,10 +125,17 @@ def reduce_walk(
         plan = as_result(_waiting(_repeating(failure), recovery_s), path_words(original.folder))
         record = copy_run(reducer.smallest.folder, plan, out, order.began)
     evidence = [*needs.evidence()]
+    if reducer.search.variations.is_late:
+        stride = stride_of(steps_in(plan, failure.walk))
+        evidence.append(
+            f"This run failed in round {max(failure.before_violation) // stride + 1}. "
+            f"Each round adds {stride} to the numbers of its steps."
+        )
     if patience_s < recovery_s:
         evidence.append(f"These runs waited {patience_s:g} s for a recovery, not {recovery_s:g} s.")
     reduction = Reduction(
         folder=str(record.folder.relative_to(out)),
+        rounds=reducer.search.variations.rounds(),
         missing_sync=needs.missing_sync,
         cause=needs.cause,
         evidence=tuple(evidence),
@@ -144,7 +152,9 @@ def reduce_walk(
 
 
 def _steps(record: RunRecord, failure: Failure) -> tuple[SmallStep, ...]:
-    told = (step for step in told_steps(record) if step.number in failure.before_violation)
+    """Earlier rounds are left out."""
+    shown = [number for number in failure.before_violation if number >= failure.offset]
+    told = (step for step in told_steps(record) if step.number in shown)
     return tuple(SmallStep(step.number, step.sentence, step.facts) for step in told)
 
 
@@ -176,7 +186,7 @@ def _waiting(plan: Plan, recovery_s: float) -> Plan:
 
 def _repeating(failure: Failure) -> Plan:
     steps = steps_in(failure.plan, failure.walk)
-    return with_steps(failure.plan, failure.walk, steps, ROUNDS) if steps else failure.plan
+    return with_steps(failure.plan, failure.walk, steps, MOST_ROUNDS) if steps else failure.plan
 
 
 class _Reducer:
@@ -204,10 +214,10 @@ class _Reducer:
         """None until a trial has failed."""
         if not self.search.has_repeated:
             return None
-        failure, record = self.search.failure, self.smallest
-        is_at_work = Variations(failure).loses_power_at_work
+        varied, record = self.search.variations, self.smallest
+        is_at_work = varied.loses_power_at_work
         syncs = suspected_syncs(record, self._wanted.anomalies(record)[0], only_folders=is_at_work)
-        return Needs(failure, self.search.trials, syncs)
+        return Needs(varied, self.search.trials, syncs)
 
     def obstacle(self) -> str:
         """Why no trial has failed."""

@@ -25,7 +25,7 @@ from harness.nemesis.network.ports import used_ports
 from harness.nemesis.walk.dealer import REFUSALS, Dealer
 from harness.nemesis.walk.episodes import Episodes
 from harness.nemesis.walk.old_steps import BRIDGE, Translation, read_old_steps
-from harness.nemesis.walk.steps import Heal, Step, Without, read_steps, stored_steps
+from harness.nemesis.walk.steps import Heal, Step, Without, read_steps, stored_steps, stride_of
 from harness.nemesis.walk.walker import Walker
 from harness.nemesis.walk.ways import EMPTY, NEED_DISKS, PORT, STALL, WAYS
 
@@ -115,8 +115,9 @@ class WalkFault:
         for done in range(1, self.rounds):
             if not walker.is_healed:
                 yield Heal()
-            for step in self._given:
-                yield (step.freer(walker) if done % 2 else step).but(number=0)
+            for place, step in enumerate(self._given, 1):
+                number = done * stride_of(self._given) + (step.number or place)
+                yield (step.freer(walker) if done % 2 else step).but(number=number)
 
     def _usable_ways(self, context: FaultContext) -> list[str]:
         has_disks = not any(

@@ -15,14 +15,14 @@ from tests.cli.commands import harness, last_json, need
 from tests.programs.example_store import SERVER, STORE
 from tests.support.walks import walked
 
-SIMULATED = "--runtime sim --nodes 3 --nemesis none --time-limit 2 --rate 30 --seed 1".split()
+SIMULATED = "--runtime=sim", "--nodes=3", "--nemesis=none", "--time-limit=1", "--seed=1"
 
 
 @pytest.fixture(scope="module")
 def broken(tmp_path_factory):
     """A simulated run whose bug shows with each seed."""
     folder = tmp_path_factory.mktemp("broken")
-    bug = "--bug", "local-read-follower", "--rate", "400", "--time-limit", "1"
+    bug = "--bug", "local-read-follower", "--rate", "400"
     assert harness("run", *SIMULATED, *bug, cwd=folder).returncode == ExitCode.VIOLATION
     return (folder / "runs" / "latest").resolve()
 

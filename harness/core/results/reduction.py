@@ -24,6 +24,7 @@ class Reduction:
         obstacle: why there is no small run, as a sentence. All other fields are then empty.
         folder: that of the small run, relative to the folder of all runs.
         steps: those before its violation.
+        rounds: how often its repetitions have taken the steps.
         missing_sync: the cause, if the violation was gone when the disk added a sync.
         cause: a sentence with the steps that the violation needs. Empty if no test has shown any.
         evidence: sentences about the tests.
@@ -33,6 +34,7 @@ class Reduction:
     obstacle: str = ""
     folder: str = ""
     steps: tuple[SmallStep, ...] = ()
+    rounds: int = 1
     missing_sync: Diagnosis | None = None
     cause: str = ""
     evidence: tuple[str, ...] = ()

@@ -61,6 +61,7 @@ class Failure:
         before_violation: the numbers of the steps that this walk began before the violation.
         likely: parts of these that may be enough. The most likely one is first.
         orders: for each of its steps, the nodes by their place. Only repetitions have them.
+        offset: what the round with the violation has added to the numbers of the plan's steps.
     """
 
     plan: Plan
@@ -74,6 +75,7 @@ class Failure:
     before_violation: tuple[int, ...] = field(default=(), kw_only=True)
     likely: tuple[tuple[int, ...], ...] = field(default=(), kw_only=True)
     orders: Mapping[int, Sequence[str]] = field(default_factory=dict, kw_only=True)
+    offset: int = field(default=0, kw_only=True)
 
     def counts(self) -> dict[str, int]:
         """The number of each kind of part in the run."""

@@ -2,15 +2,21 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import replace
 from typing import Any
 
+from harness.analysis.operation_context import named_by
 from harness.analysis.walk_suspects import likely_starts, scenes_before
+from harness.core.faults import FaultRecord
+from harness.core.points import STEPS
 from harness.core.run import RunRecord
 from harness.core.verdict import Anomaly
-from harness.core.walks import ORDERS, story_of, walks_of
+from harness.core.walks import ORDERS, Scene, story_of, walks_of
 from harness.debug.shrink.shrinking import Failure
+from harness.debug.shrink.walk_plans import rounds_in, steps_in, with_steps
 from harness.engine.faults.failovers import with_visited_points
+from harness.nemesis.walk.steps import read_steps, stride_of
 
 
 def with_walk(failure: Failure, record: RunRecord, anomaly: Anomaly) -> Failure:
@@ -22,7 +28,7 @@ def with_walk(failure: Failure, record: RunRecord, anomaly: Anomaly) -> Failure:
     scenes = scenes_before(record, anomaly, story_of([walk]))
     numbers = tuple(scene.step for scene in scenes)
     orders: Any = walk.took_effect.figures.get(ORDERS, ())
-    return replace(
+    failure = replace(
         failure,
         plan=with_visited_points(failure.plan, walks),
         walk=walk.id,
@@ -30,3 +36,29 @@ def with_walk(failure: Failure, record: RunRecord, anomaly: Anomaly) -> Failure:
         likely=tuple(numbers[start:] for start in likely_starts(record, anomaly, scenes)),
         orders=dict(orders),
     )
+    if rounds_in(failure.plan, walk.id) == 1 or not scenes:
+        return failure
+    first_ns = min((call.start for call in named_by(record, anomaly)), default=scenes[-1].began_ns)
+    return _of_one_round(failure, walk, scenes, first_ns)
+
+
+def _of_one_round(
+    failure: Failure, walk: FaultRecord, scenes: Sequence[Scene], proof_ns: int
+) -> Failure:
+    """The failure with its given steps, as they went in the round that has led to the violation.
+
+    That is the round before the last one if the proof has begun by then.
+    """
+    given = steps_in(failure.plan, walk.id)
+    stride = stride_of(given)
+    offset = scenes[-1].step // stride * stride
+    is_late = offset > 0
+    if is_late and proof_ns < min(scene.began_ns for scene in scenes if scene.step >= offset):
+        offset -= stride
+    taken = read_steps(walk.took_effect.figures.get(STEPS, ()))
+    steps = [step for step in taken if step.number < stride]
+    if is_late:
+        went = {step.number - offset: step for step in taken}
+        steps = [went.get(step.number, step).but(number=step.number) for step in given]
+        failure = replace(failure, likely=())
+    return replace(failure, plan=with_steps(failure.plan, walk.id, steps), offset=offset)

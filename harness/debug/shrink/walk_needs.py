@@ -14,7 +14,6 @@ from dataclasses import dataclass
 from harness.analysis.chances import chance_of_none
 from harness.core.plan import Plan
 from harness.core.results.crash_findings import Diagnosis
-from harness.debug.shrink.shrinking import Failure
 from harness.debug.shrink.walk_shrinking import REPETITION
 from harness.debug.shrink.walk_trials import Counts, WalkTrial, WalkTrials
 from harness.debug.shrink.walk_variations import Variations
@@ -30,10 +29,6 @@ UNLIKELY, VERY_UNLIKELY = 0.05, 0.01
 A missing sync needs the second, because it gives the finding its id.
 """
 MOST_SYNCS = 3
-ROUNDS = 5
-"""How often a repetition takes the steps at most. The tests do so only for a rare violation."""
-RARE = 2
-"""A violation is rare if this number of repetitions with one round have passed."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,10 +45,8 @@ class Needs:
     ``syncs`` are those that its server may lack, the most likely first.
     """
 
-    def __init__(self, failure: Failure, trials: WalkTrials, syncs: Sequence[Diagnosis]) -> None:
-        self._failure, self._trials = failure, trials
-        is_rare = trials.counts(Variations(failure).same()).passed >= RARE
-        self._varied = Variations(failure, ROUNDS if is_rare else 1)
+    def __init__(self, varied: Variations, trials: WalkTrials, syncs: Sequence[Diagnosis]) -> None:
+        self._varied, self._failure, self._trials = varied, varied.failure, trials
         self._tests = {step: [*self._tests_of(step)] for step in self._varied.steps}
         self._fixes = {
             sync: _Test(self._varied.same().with_syncs(sync.added_syncs))
@@ -61,14 +54,12 @@ class Needs:
         }
 
     def _tests_of(self, step: Step) -> Iterator[_Test]:
-        """A milder step is of no use if the cause could not say how it differs."""
-        for milder, plan in self._varied.simpler(step):
-            if self._subject(milder) != self._subject(step):
-                yield _Test(plan, milder)
+        yield from (_Test(plan, milder) for milder, plan in self._varied.softer(step))
         yield _Test(self._varied.without(step))
 
-    def _subject(self, step: Step) -> str:
-        return step.subject(self._failure.orders.get(step.number, self._failure.plan.nodes))
+    def _number(self, step: Step) -> int:
+        """That of the step in the round with the violation."""
+        return self._failure.offset + step.number
 
     @property
     def rate(self) -> Counts:
@@ -140,7 +131,7 @@ class Needs:
         if not self._failure.plan.schedule:
             return "It needs no fault."
         needed = [
-            f"{self._subject(self._mildest(step))} (step {step.number})"
+            f"{self._varied.subject(self._mildest(step))} (step {self._number(step)})"
             for step in self._tests
             if self._proofs(step)
         ]
@@ -156,19 +147,19 @@ class Needs:
             yield f"When the disk added the missing sync, {self._passes(self._fixes[sync])}."
         untested = []
         for step, tests in self._tests.items():
-            name = f"step {step.number}"
+            name = f"step {self._number(step)}"
             if self._has_failed(tests[-1]):
                 yield f"It also failed without {name}."
                 continue
             if (mildest := self._mildest(step)) is not step:
-                yield f"In {name}, {self._subject(mildest)} is enough."
+                yield f"In {name}, {self._varied.subject(mildest)} is enough."
             for test in (proofs := self._proofs(step)):
                 change = f"Without {name}"
                 if test.milder:
-                    change = f"When {name} was only {self._subject(test.milder)}"
+                    change = f"When {name} was only {self._varied.subject(test.milder)}"
                 yield f"{change}, {self._passes(test)}."
             if not proofs:
-                untested.append(str(step.number))
+                untested.append(str(self._number(step)))
         if untested:
             numbers = joined(tuple(untested), "or", len(untested))
             yield f"There were too few runs to tell whether it needs step {numbers}."

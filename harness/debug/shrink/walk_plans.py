@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import replace
+from typing import cast
 
 from harness.core.faults import FaultStep
 from harness.core.plan import Plan
@@ -27,6 +28,12 @@ def steps_in(plan: Plan, walk: str) -> list[Step]:
     planned = planned_walk(plan, walk)
     given = planned.fault.params.get(STEPS, ()) if planned else ()
     return [] if read_old_steps(given) else read_steps(given)
+
+
+def rounds_in(plan: Plan, walk: str) -> int:
+    """How often a walk takes its steps at most."""
+    planned = planned_walk(plan, walk)
+    return cast(int, planned.fault.params.get(ROUNDS, 1)) if planned else 1
 
 
 def with_steps(plan: Plan, walk: str, steps: Sequence[Step], rounds: int = 1) -> Plan:

@@ -22,7 +22,7 @@ from operator import mul
 from harness.core.plan import Plan
 from harness.debug.recurrence import Result
 from harness.debug.shrink.shrinking import Failure, Observer, Trial
-from harness.debug.shrink.walk_plans import steps_in
+from harness.debug.shrink.walk_plans import rounds_in, steps_in
 from harness.debug.shrink.walk_trials import WalkTrial, WalkTrials
 from harness.debug.shrink.walk_variations import Variations
 from harness.nemesis.walk.steps import Step
@@ -33,10 +33,8 @@ USUALLY_NEEDED = 3
 """The number of steps that a violation is expected to need."""
 UNSUSPECTED, SPARED, CERTAIN = 0.3, 0.02, 0.9
 """A factor for the chance of a step that is not suspected, and the bounds of all chances."""
-USUAL_RATE = 0.8
-"""The assumed chance that a run with all needed steps fails."""
-DOUBTS = 2
-"""If a plan passes in this number of repetitions, and fails in none, it has failed by luck."""
+USUAL_RATE, RARE_RATE = 0.8, 0.3
+"""The assumed chances that one round of all needed steps fails."""
 GUESS, REPETITION = "the likely steps", "a repetition"
 
 
@@ -56,45 +54,40 @@ class WalkSearch:
     """Chooses smaller plans, and keeps the smallest failure.
 
     A plan gets up to ``each`` runs, but all get their first run before any gets its second, because
-    most plans that can fail do so at once. If the search ``repeats``, it makes sure that a plan of
-    few steps fails again, and otherwise returns to the previous one.
+    most plans that can fail do so at once. If the search ``repeats``, it also finds out whether the
+    violation is rare.
 
     Attributes:
-        is_closed: if this is set, it chooses no more plans, and keeps its failure.
+        failure: the smallest one so far. Its plan has the steps that were really taken.
+        has_repeated: whether that is the failure of a trial.
+        is_rare: whether a run with all needed steps has passed them once.
+        is_closed: if this is set, it chooses no more plans, and keeps the steps of its failure.
     """
 
     def __init__(
         self, first: Failure, each: int, observer: Observer, *, repeats: bool = False
     ) -> None:
-        self.trials = WalkTrials(first.walk)
-        self.is_closed = False
+        self.failure, self.trials = first, WalkTrials(first.walk)
+        self.has_repeated = self.is_rare = self.is_closed = False
         self._each, self._observer, self._repeats = each, observer, repeats
-        self._found = [first]
-        self._chosen: list[WalkTrial] = []
         self._bases: dict[WalkTrial, Failure] = {}
-        self._lucky: list[WalkTrial] = []
 
     @property
-    def failure(self) -> Failure:
-        """The smallest failure so far. Its plan has the steps that were really taken."""
-        return self._found[-1]
-
-    @property
-    def has_repeated(self) -> bool:
-        """Whether :attr:`failure` is that of a trial."""
-        return len(self._found) > 1
+    def variations(self) -> Variations:
+        """Nothing is known about the rate before the first trial has failed."""
+        is_open = self._repeats and not self.has_repeated
+        return Variations(self.failure, self.is_rare or is_open)
 
     @property
     def is_small(self) -> bool:
-        return self.has_repeated and _is_small(self.failure)
+        return self.has_repeated and len(self.variations.steps) < FEW  # One more step heals.
 
     def next(self) -> WalkTrial | None:
         """Begins a trial. None if none is left, at least until another one has ended."""
         if self.is_closed or not self.failure.walk:
             return None
         for change, plan, runs in self._candidates():
-            earlier = self.trials.of(plan)
-            if len(earlier) < runs and not any(one in self._lucky for one in earlier):
+            if len(self.trials.of(plan)) < runs:
                 trial = self.trials.begin(plan, change)
                 self._bases[trial] = self.failure
                 return trial
@@ -103,45 +96,26 @@ class WalkSearch:
     def learn(self, trial: WalkTrial, result: Result, found: Failure | None) -> None:
         """``found`` is the trial's failure, if it may replace the original one."""
         trial.result = result
-        if found and self._is_shorter_example(trial, found):
-            self._found[-1] = found
-        elif self.is_closed:
-            return
-        elif found and self._is_progress(trial, found):
-            trial.is_chosen = True
-            self._found.append(found)
-            self._chosen.append(trial)
+        is_repetition = self.has_repeated and trial in self.trials.of(self.variations.same())
+        if not found:
+            self.is_rare |= self._repeats and is_repetition and result is Result.PASSED
+        elif is_repetition and _size(found) == _size(self.failure):
+            self.failure = min(self.failure, found, key=_length)
+        elif not self.is_closed and self._is_progress(trial, found):
+            self.failure, self.has_repeated, trial.is_chosen = found, True, True
+            self.is_rare |= Variations(found).is_late
             self._observer(trial.change, found)
-        elif self._is_doubted():
-            counts = self.trials.counts(Variations(self.failure).same())
-            if counts.passed >= DOUBTS and not counts.failed:
-                self._give_up_last()
-
-    def _is_shorter_example(self, trial: WalkTrial, found: Failure) -> bool:
-        """Whether it has the same steps, but fewer of those that only follow the violation."""
-        same = self.trials.of(Variations(self.failure).same()) if self.has_repeated else []
-        is_same = trial in same and self.trials.of(Variations(found).same()) is same
-        return is_same and found.sizes().get("step", 0) < self.failure.sizes().get("step", 0)
 
     def _is_progress(self, trial: WalkTrial, found: Failure) -> bool:
         if not self.has_repeated and not steps_in(self.failure.plan, self.failure.walk):
             return True
         old, new = _size(self.failure), _size(found)
-        is_variation = self._bases.get(trial) is self.failure and trial.change != REPETITION
+        is_variation = self._bases.get(trial) is self.failure
         return new < old or (new == old and (is_variation or not self.has_repeated))
-
-    def _is_doubted(self) -> bool:
-        """Whether the smallest failure has to fail again, because the previous one would do."""
-        return self._repeats and len(self._found) > 2 and _is_small(self._found[-2])
-
-    def _give_up_last(self) -> None:
-        self._lucky.append(self._chosen.pop())
-        self._found.pop()
-        self._observer("back to a plan that fails more often", self.failure)
 
     def _candidates(self) -> Iterator[tuple[str, Plan, int]]:
         """Each change with its plan, and the number of runs that this may have had."""
-        failure, varied = self.failure, Variations(self.failure)
+        failure, varied = self.failure, self.variations
         steps = varied.steps
         if not steps:  # A run that was cut short has none, and one of 0.5.0 has others.
             yield "recorded steps", failure.plan, self._each
@@ -150,15 +124,20 @@ class WalkSearch:
             yield "no walk", varied.only(()), 1
         if not self.has_repeated:
             yield from self._guesses(varied)
-        elif self._is_doubted():
-            counts = self.trials.counts(varied.same())
-            if not (counts.failed or counts.pending) and counts.begun < DOUBTS:
-                yield REPETITION, varied.same(), len(self.trials.of(varied.same())) + 1
+        elif self._repeats and not (self.is_rare or self.trials.counts(varied.same()).begun):
+            yield REPETITION, varied.same(), len(self.trials.of(varied.same())) + 1
         chances = self._chances(steps)
         unlikely = sorted(steps, key=chances.__getitem__)
         for runs in range(1, self._each + 1):
             for change, plan in _changes(varied, unlikely, _best_count(unlikely, chances)):
                 yield change, plan, runs
+            yield from (("a simpler step", plan, runs) for plan in self._simpler(varied))
+
+    def _simpler(self, varied: Variations) -> Iterator[Plan]:
+        """A detail that a violation does not need may still make it more likely."""
+        forms = varied.softer if self._repeats else varied.simpler
+        for step in () if self.is_rare else varied.steps:
+            yield from (plan for _, plan in forms(step))
 
     def _guesses(self, varied: Variations) -> Iterator[tuple[str, Plan, int]]:
         """Each guess gets about the same time, so a short one is repeated before a long one."""
@@ -172,7 +151,8 @@ class WalkSearch:
             for numbers in (*self.failure.likely, *last)
         ]
         turns = [(steps, runs) for runs in range(1, self._each + 1) for steps in guesses if steps]
-        for steps, runs in sorted(turns, key=lambda turn: len(turn[0]) * turn[1]):
+        turns.sort(key=lambda turn: len(turn[0]) * varied.rounds(len(turn[0])) * turn[1])
+        for steps, runs in turns:
             yield GUESS, varied.only(steps), runs
 
     def _chances(self, steps: list[Step]) -> dict[Step, float]:
@@ -185,10 +165,12 @@ class WalkSearch:
         }
         for trial in self.trials.every:
             missing = [step for step in steps if step.number not in trial.numbers]
-            if trial.result is Result.FAILED and trial not in self._lucky:
+            if trial.result is Result.FAILED:
                 chances |= dict.fromkeys(missing, SPARED)
             elif trial.plan.nodes == self.failure.plan.nodes:
-                passing = 1 - USUAL_RATE * prod(1 - chances[step] for step in missing)
+                rounds = rounds_in(trial.plan, self.trials.walk)
+                rate = 1 - (1 - RARE_RATE) ** rounds if self.is_rare else USUAL_RATE
+                passing = 1 - rate * prod(1 - chances[step] for step in missing)
                 chances |= {step: min(CERTAIN, chances[step] / passing) for step in missing}
         return chances
 
@@ -204,8 +186,6 @@ def _changes(varied: Variations, unlikely: list[Step], count: int) -> Iterator[t
     if sum(bool(step.ways) for step in unlikely) <= 1 or plan.schedule[1:]:
         yield "no walk", varied.only(())
     yield from (("fewer nodes", fewer) for fewer in varied.fewer_nodes())
-    for step in varied.steps:
-        yield from (("a simpler step", simpler) for _, simpler in varied.simpler(step))
 
 
 def _best_count(unlikely: list[Step], chances: dict[Step, float]) -> int:
@@ -215,8 +195,9 @@ def _best_count(unlikely: list[Step], chances: dict[Step, float]) -> int:
     return max(gains, key=gains.__getitem__, default=0)
 
 
-def _is_small(failure: Failure) -> bool:
-    return len(Variations(failure).steps) < FEW  # The walk adds a step that heals.
+def _length(failure: Failure) -> tuple[int, int]:
+    """Of runs with the same steps, the best example has the earliest violation and end."""
+    return len(failure.before_violation), failure.sizes().get("step", 0)
 
 
 def _size(failure: Failure) -> tuple[int, int, int]:

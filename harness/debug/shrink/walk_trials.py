@@ -6,9 +6,8 @@ from collections.abc import Hashable
 from dataclasses import dataclass, field, replace
 
 from harness.core.plan import Plan
-from harness.core.walks import ROUNDS
 from harness.debug.recurrence import Result
-from harness.debug.shrink.walk_plans import planned_walk, steps_in
+from harness.debug.shrink.walk_plans import rounds_in, steps_in
 from harness.nemesis.walk.steps import Heal, Hop, Step
 
 
@@ -67,11 +66,9 @@ class WalkTrials:
 
     def of(self, plan: Plan) -> list[WalkTrial]:
         """The trials with the same faults and nodes as a plan."""
-        planned = planned_walk(plan, self.walk)
-        params = {**planned.fault.params} if planned else {}
         steps = tuple(map(_without_winner, needless_heal_removed(steps_in(plan, self.walk))))
         faults = tuple(step.id for step in plan.schedule)
-        key = steps, params.get(ROUNDS), faults, plan.nodes, plan.added_syncs
+        key = steps, rounds_in(plan, self.walk), faults, plan.nodes, plan.added_syncs
         return self._by_plan.setdefault(key, [])
 
     def counts(self, plan: Plan) -> Counts:

@@ -18,24 +18,39 @@ from harness.debug.shrink.shrinking import (
 from harness.debug.shrink.walk_plans import planned_walk, steps_in, with_steps
 from harness.debug.shrink.walk_trials import needless_heal_removed
 from harness.nemesis.walk import Walk
-from harness.nemesis.walk.steps import Step, Stop
+from harness.nemesis.walk.steps import Step, Stop, stride_of
 from harness.nemesis.walk.steps.crashes import CrashStep
 from harness.nemesis.walk.ways import POWER
 
 NODE_GUESSES = 3
+MOST_ROUNDS, STEPS_OF_TRIAL = 5, 20
 
 
 @dataclass(frozen=True)
 class Variations:
-    """Makes the plans. Their walks take their steps up to ``rounds`` times."""
+    """Makes the plans. If the violation ``is_rare``, their walks take their steps several times.
+
+    That is cheaper than more runs, because the start of a cluster costs as much as many steps.
+    """
 
     failure: Failure
-    rounds: int = 1
+    is_rare: bool = False
 
     @cached_property
     def _before_violation(self) -> list[Step]:
         taken = steps_in(self.failure.plan, self.failure.walk)
         return [step for step in taken if step.number in self.failure.before_violation] or taken
+
+    @property
+    def is_late(self) -> bool:
+        """Whether the violation has shown only after the first round."""
+        taken = steps_in(self.failure.plan, self.failure.walk)
+        return max(self.failure.before_violation, default=0) >= stride_of(taken)
+
+    def rounds(self, steps: int = 0) -> int:
+        """The rounds of a trial with this number of steps, by default with all."""
+        fitting = STEPS_OF_TRIAL // ((steps or len(self.steps)) + 1)
+        return max(1, min(MOST_ROUNDS, fitting)) if self.is_rare else 1
 
     @cached_property
     def steps(self) -> list[Step]:
@@ -47,7 +62,9 @@ class Variations:
         plan, walk = self.failure.plan, self.failure.walk
         if steps:
             last = self._before_violation[len(self.steps) :]
-            return with_steps(plan, walk, needless_heal_removed([*steps]) + last, self.rounds)
+            # A test of one step needs the same rounds as the run with which it is compared.
+            rounds = self.rounds(len(steps) if len(steps) + 1 < len(self.steps) else 0)
+            return with_steps(plan, walk, needless_heal_removed([*steps]) + last, rounds)
         schedule = tuple(planned for planned in plan.schedule if planned.id != walk)
         spec = replace(plan.spec, time_limit_s=float(self.failure.at_ns // SECOND + 1))
         return without_idle_nemeses(replace(plan, spec=spec, schedule=schedule))
@@ -65,6 +82,16 @@ class Variations:
         for simpler in step.simpler():
             if isinstance(allowed, tuple) and simpler.ways <= {*allowed}:
                 yield simpler, self.only([simpler if one == step else one for one in self.steps])
+
+    def softer(self, step: Step) -> Iterator[tuple[Step, Plan]]:
+        """Those of :meth:`simpler` whose difference a cause can name."""
+        subject = self.subject(step)
+        return (pair for pair in self.simpler(step) if self.subject(pair[0]) != subject)
+
+    def subject(self, step: Step) -> str:
+        """What a step is, with the names that its nodes had in the round with the violation."""
+        failure = self.failure
+        return step.subject(failure.orders.get(failure.offset + step.number, failure.plan.nodes))
 
     @property
     def loses_power_at_work(self) -> bool:
@@ -90,7 +117,7 @@ class Variations:
         while len(plan.nodes) > Walk.least_nodes:
             plan = without_node(plan, plan.nodes[-1])
         for steps in filter(None, guesses[:NODE_GUESSES]):
-            yield with_steps(plan, self.failure.walk, steps)
+            yield with_steps(plan, self.failure.walk, steps, self.rounds())
 
 
 def _is_idle(step: Step) -> bool:

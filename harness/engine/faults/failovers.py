@@ -24,7 +24,7 @@ from harness.core.operations import Operation
 from harness.core.plan import Plan, RunSpec
 from harness.core.points import STEPS
 from harness.core.units import MILLISECOND, SECOND, show_ms
-from harness.core.walks import AS_CHOSEN, STORY
+from harness.core.walks import AS_CHOSEN, ROUNDS, STORY
 from harness.engine.journal import Journal
 
 POLL_S = 0.05
@@ -86,6 +86,8 @@ def _aimed(step: FaultStep, fault: FaultRecord | None, plan: Plan) -> FaultStep:
         return step
     if not isinstance(steps, tuple) or not isinstance(step.fault.params.get(STEPS, ()), tuple):
         return step  # A plug-in has a figure or a parameter of its own with this name.
+    if STORY in fault.took_effect.figures and ROUNDS in step.fault.params:
+        return step  # Its record has the steps of all rounds.
     params = {**step.fault.params, STEPS: steps}
     if plan.simulated and STORY in fault.took_effect.figures and STEPS not in step.fault.params:
         params[AS_CHOSEN] = True  # The proof of a walk is a part of the run's digest.

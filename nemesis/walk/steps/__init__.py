@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 
 import msgspec
 
@@ -45,6 +45,7 @@ __all__ = [
     "Without",
     "read_steps",
     "stored_steps",
+    "stride_of",
 ]
 
 _Stored = (
@@ -75,6 +76,12 @@ _Stored = (
 def stored_steps(steps: Iterable[Step]) -> Value:
     """The steps as plain data, without the values that are defaults."""
     return freeze(msgspec.to_builtins([*steps]))
+
+
+def stride_of(steps: Sequence[Step]) -> int:
+    """What each further round adds to the numbers of these steps. Step 12 is then step 112."""
+    highest = max(len(steps), *(step.number for step in steps), 0) + 1  # The last one heals.
+    return int(10 ** max(2, len(str(highest))))
 
 
 def read_steps(stored: Value) -> list[Step]:

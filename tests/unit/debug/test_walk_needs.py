@@ -46,7 +46,7 @@ def reduced(steps, result_of, *, jobs=4, syncs=(), closes=False):
     search, running = WalkSearch(first, 1, lambda *_: None, repeats=True), deque()
 
     def needs():
-        return Needs(search.failure, search.trials, syncs)
+        return Needs(search.variations, search.trials, syncs)
 
     while True:
         while len(running) < jobs and (
@@ -114,7 +114,9 @@ def test_runs_without_a_verdict_prove_no_cause():
 
     search, needs = reduced(ELECTION, result_of)
     assert needs.cause == ""
-    assert [*needs.evidence()] == ["There were too few runs to tell whether it needs step 1, 2 or 3."]
+    assert [*needs.evidence()] == [
+        "There were too few runs to tell whether it needs step 1, 2 or 3."
+    ]
     assert len(search.trials.every) < 40
 
 
@@ -134,21 +136,6 @@ def test_a_rare_violation_is_tested_with_several_rounds():
     _, needs = reduced([Stop(nodes=(1,), way="power"), Heal()], fails, jobs=1)
     assert needs.cause == "It needs a power loss of n2 (step 1)."
     assert (needs.rate.failed, needs.rate.tried) == (5, 5)
-
-
-def test_a_smaller_plan_that_has_failed_by_luck_is_given_up():
-    lucky = []
-
-    def fails(steps, plan):
-        if [step.number for step in steps] == [1, 3, 4] and not lucky:
-            lucky.append(plan)
-            return True
-        return {1, 2, 3} <= {step.number for step in steps} and loses_unsynced_data(steps, plan)
-
-    search, needs = reduced(ELECTION, fails, jobs=1)
-    assert lucky
-    assert numbers(search) == [1, 2, 3]
-    assert needs.rate.failed == needs.rate.tried
 
 
 def test_only_the_sync_that_removes_the_violation_is_missing():

@@ -278,11 +278,15 @@ def test_the_advice_names_the_users_option(project: Project, seeds: int, flag: s
 
 STEPS = SmallStep(41, "n3 was killed.", ("n3 logged “<b>”",)), SmallStep(42, "n3 restarted.")
 NEEDS = "It needs a kill of n3 (step 41)."
-SMALL = Reduction("", "a/small", STEPS, None, NEEDS, ("Without step 41, 0 of 4 runs failed.",), 5, 5)
+SMALL = Reduction(
+    "", "a/small", STEPS, 1, None, NEEDS, ("Without step 41, 0 of 4 runs failed.",), 5, 5
+)
 
 
 def guessed(run: RunSummary) -> RunSummary:
-    return replace(run, defect=Signs("shop", run.word, run.kind, run.symptom, run.cause).guess("X."))
+    return replace(
+        run, defect=Signs("shop", run.word, run.kind, run.symptom, run.cause).guess("X.")
+    )
 
 
 def with_small_run(project: Project, small: SmallRun, *runs: RunSummary) -> Suite:
