@@ -4,11 +4,10 @@ from __future__ import annotations
 
 from harness.core import findings
 from harness.core.results.causes import Cause
-from harness.core.run import RunRecord
 from harness.core.verdict import Anomaly
 
 
-def failed_assertion(_record: RunRecord, anomaly: Anomaly) -> Cause | None:
+def failed_assertion(anomaly: Anomaly) -> Cause | None:
     """Rule: each assertion stands for a defect of its own, so that it gets its own id."""
     if anomaly.kind != findings.FAILED_ASSERTION:
         return None

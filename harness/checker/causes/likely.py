@@ -124,7 +124,7 @@ _LOST_OR_DOUBLED = (Family.LOST, Family.DIFFERENT, Family.DOUBLED, Family.DELIVE
 
 RULES = (
     Row(Basis.TESTED, _crash_state),
-    Row(Basis.STATED, failed_assertion),
+    Row(Basis.STATED, lambda _record, anomaly: failed_assertion(anomaly)),
     Row(Basis.STATED, weaker_than_promised, is_final=True),
     Row(Basis.STATED, published),
     Row(Basis.TRACES, _first_breach),

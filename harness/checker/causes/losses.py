@@ -7,9 +7,12 @@ from dataclasses import dataclass, replace
 
 from harness.analysis.operation_context import (
     acknowledged_changes,
+    circumstances,
+    culprit_of,
     end_of,
     how_ended,
     leaders_at,
+    shows_data,
 )
 from harness.analysis.quorum_watch import HELD_SYNCS, watches
 from harness.analysis.reachability import isolations
@@ -98,7 +101,8 @@ def discarded_writes(record: RunRecord, anomaly: Anomaly) -> Cause | None:
 def acknowledged_while_cut_off(record: RunRecord, anomaly: Anomaly) -> Cause | None:
     """Rule: a leader without a path to a majority acknowledged a write before the anomaly.
 
-    This shows the cause of :func:`discarded_writes` even if the run ended before the loss.
+    This shows the cause of :func:`discarded_writes` even if the run ended before the loss. If
+    the same leader gave the wrong answer at that time, the evidence describes this answer.
     """
     if anomaly.transactions:  # Any transaction would count as a write.
         return None
@@ -124,6 +128,10 @@ def acknowledged_while_cut_off(record: RunRecord, anomaly: Anomaly) -> Cause | N
                 f"run, but acknowledged {number} more write{'s' if writes[1:] else ''} as "
                 "leader. The system does not wait until a majority has stored a write."
             )
+            read = culprit_of(record, anomaly)
+            if read and shows_data(read) and read.node == period.node:
+                is_cut_off = period.since <= read.start and end_of(read) <= period.until
+                words = circumstances(record, read)[0] if is_cut_off else words
             return Cause(causes.UNREPLICATED, period.node, writes[0].end, (words,))
     return None
 

@@ -306,8 +306,7 @@ def reading(node: str, at_ms: float) -> tuple[RunRecord, Anomaly]:
 
 def test_old_data_from_a_node_that_could_not_know_better() -> None:
     # The old leader also accepted writes, so its stale read is only a symptom.
-    assert stated(*reading("n2", 23_345)) == (ids.UNREPLICATED, "n2", "n2 22 1")
-    assert stated(*read_at_the_old_leader()) == (ids.OLD_LEADER, "n2", "n2 1.3 3 n4 4")
+    assert stated(*reading("n2", 23_345)) == (ids.UNREPLICATED, "n2", "n2 1.3 3 n4 4")
     # Several causes fit a stale read at a new leader, so there is no id.
     assert stated(*reading("n4", 22_420)) == ("", "n4", "n4 10")
     # The new leader long after its election, the old leader before the partition, and a follower.
@@ -333,6 +332,15 @@ def test_a_follower_answers_from_its_own_copy() -> None:
     # Another node was leader when the write was acknowledged. The new leader may lack the write.
     early = (replace(it, start=ms(15e3), end=ms(15e3)) for it in (first, second))
     assert not reported(replace(record, history=records.history(*early, read)), stale)
+
+
+def test_a_follower_is_not_blamed_for_a_write_that_is_lost() -> None:
+    record, stale = read_at_a_follower()
+    final = op(900, FIRST_FINAL, Call("read", "k7"), 60_000, 60_001, result=0, node="n2")
+    calls = [call for call in record.history.operations if call.call.key == "k7"]
+    record = replace(record, history=History([*calls, final]))
+    assert stated(replace(record, faults=()), stale)[0] == ids.LAGGING_FOLLOWER
+    assert not reported(replace(record, faults=(DISK,)), stale)
 
 
 def test_a_node_is_not_called_a_follower_of_itself() -> None:
@@ -408,6 +416,17 @@ def test_elements_that_waited_long_and_are_there_twice_were_sent_again() -> None
     twice = Anomaly("duplicate element", "Process 2 read 100 twice.", (100, 101), 101, key="k")
     assert named(record, twice) == (ids.APPLIED_TWICE, None)
     assert has_only_early_answers(record, replace(twice, operations=(50, 101)))
+
+
+@pytest.mark.parametrize(("refused", "is_named"), [(100, False), (99, True)])
+def test_a_refused_call_can_be_the_second_copy(refused: int, *, is_named: bool) -> None:
+    quick = [op(n, 1, Call("append", "k", n), 100 * n, 100 * n + 5) for n in range(99)]
+    refusal = op(99, 1, Call("append", "k", refused), 22_000, 22_005, outcome=Outcome.FAIL)
+    slow = op(100, 1, Call("append", "k", 100), 23_000, 24_200)
+    history = History([*quick, refusal, slow, op(101, 2, Call("read", "k"), 31_000, 31_002)])
+    record = replace(records.stale_read(), history=history, results=())
+    cause = likely_cause(record, Anomaly("duplicate element", "", (100, 101), 101, key="k"))
+    assert (cause.id == ids.APPLIED_TWICE, "refused" in cause.words) == (is_named, not is_named)
 
 
 # -- what went wrong inside a node -----------------------------------------------------------------
@@ -544,7 +563,6 @@ def test_the_wording_of_causes() -> None:
         (in_memory, LOST),
         (replace(in_memory, faults=(killed,), roles=(alone,)), LOST),
         reading("n2", 23_345),
-        read_at_the_old_leader(),
         reading("n4", 22_420),
         read_at_a_follower(),
         dirty_read(),
