@@ -34,6 +34,7 @@ from harness.core.history.payloads import EMPTY, LARGE, Payloads
 from harness.core.results import causes
 from harness.core.results.causes import Cause
 from harness.core.results.crash_findings import Diagnosis
+from harness.core.results.likeness import Likeness, is_repetition
 from harness.core.run import RunRecord
 from harness.core.units import show_ms
 from harness.core.verdict import Anomaly, gravest
@@ -105,7 +106,8 @@ def _first_violation(record: RunRecord, anomaly: Anomaly) -> Cause | None:
     """Rule: the traces show no such step, but violate an invariant no later than the anomaly."""
     until_ns = (anomaly.at_ns or 0) + record.uncertainty_ns
     for first in in_traces(record):
-        at_ns, is_same = first.at_ns or 0, first.kind == anomaly.kind
+        at_ns = first.at_ns or 0
+        is_same = is_repetition(first.kind, anomaly.kind, Likeness.SAME_KIND)
         # An election without a pre-vote only disturbs the leader, so it explains nothing else.
         if is_same or (at_ns <= until_ns and first.kind != findings.NO_PRE_VOTE):
             evidence: list[str] = []
