@@ -286,6 +286,19 @@ def test_a_suite_names_each_defect_of_one_run(tmp_path: Path) -> None:
     assert {one.first.folder for one in failures} == {"run"}
 
 
+def test_the_example_of_a_suite_has_the_cause_that_the_suite_names(tmp_path: Path) -> None:
+    runs = {"loss": violation(), "stale": violation(findings.STALE_READ, causes.UNREPLICATED)}
+    job = SuiteJob(tmp_path, until=0)
+    with closing(Results(tmp_path, make=True)) as results:
+        number = results.begin([Combination(records.PLAN.spec)], 0, 2)
+        for seed, (name, anomaly) in enumerate(runs.items()):
+            record, spec = judge(run(anomaly)), replace(records.PLAN.spec, seed=seed)
+            summary = job.complete(replace(record, folder=tmp_path), summary_of(record, spec, 0))
+            results.add(min(results.combinations(number)), summary, tmp_path / name)
+        (failure,) = results.suite(number).failures
+    assert (failure.cause, failure.first.folder) == (causes.UNREPLICATED, "stale")
+
+
 def test_a_replay_follows_the_worst_violation_and_keeps_its_id() -> None:
     stale = violation(findings.STALE_READ, at_ns=BEFORE_FAULTS)
     then = judge(run(violation(cause=causes.NOT_ON_DISK), stale))
