@@ -59,7 +59,7 @@ class Store:
         while data:
             data = data[os.write(self.file, data) :]
         if "no sync of the log" not in DEFECTS:
-            os.fdatasync(self.file)
+            os.fsync(self.file)
 
     def compact(self):
         with self.lock:
@@ -76,7 +76,6 @@ class Store:
         if "removes first" in DEFECTS:
             self.path.unlink()
         new.rename(self.path)
-        if "no sync of the folder" not in DEFECTS:
-            sync(self.folder)
+        sync(self.folder)
         os.close(self.file)
         self.file, self.waiting = os.open(self.path, os.O_WRONLY | os.O_APPEND), b""

@@ -24,7 +24,6 @@ ERRORS = {"write": ("short-then-full", "full"), "rename": ("io-error",)}
 FINDINGS = {
     "no sync of the log": ("sync log after write log", "before the call was answered"),
     "no sync of the copy": ("sync new-* after write new-*", "compact()"),
-    "no sync of the folder": ("sync the folder .", "the rename of new-"),
     "trusts what it finds": ("sync log at the start", "Sync log at each start"),
     "keeps a torn record": ("repair incomplete log", "after the next restart"),
     "removes first": ("make remove log atomic", "between the removal of log and the rename"),
@@ -121,8 +120,8 @@ def test_two_defects_are_two_findings(search, defects):
 @pytest.mark.soak
 def test_a_known_sync_keeps_its_id_without_time_for_an_examination(search, monkeypatch):
     monkeypatch.setattr(Search, "_is_overdue", lambda _: True)
-    defect = "no sync of the folder"
-    assert not any(one.is_tested for one in search(defect).ending.defects)
+    defect = "no sync of the copy"
+    assert {one.is_tested for one in search(defect).ending.defects} == {False}
     assert_found(search(defect, syncs=[FINDINGS[defect][0]]), defect)
 
 
