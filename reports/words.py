@@ -16,6 +16,7 @@ from harness.core.faults import PART_OF, FaultRecord
 from harness.core.findings import finding
 from harness.core.nemeses.names import fault_name
 from harness.core.plan import Option, Plan, RunSpec
+from harness.core.results.causes import UNKNOWN
 from harness.core.results.defects import Defect
 from harness.core.results.outcome import ACCEPTED, RunOutcome
 from harness.core.run import Noticed
@@ -105,6 +106,8 @@ TESTED = "Cause (tested)"
 
 def cause_label(defect: Defect | None) -> str:
     """The words before the cause of a finding. A cause that was not tested is called a guess."""
+    if defect and defect.cause.startswith(UNKNOWN):
+        return "Evidence"
     return TESTED if defect and defect.is_tested else "Likely cause (a guess)"
 
 

@@ -5,9 +5,9 @@ from __future__ import annotations
 from dataclasses import dataclass
 from enum import Enum
 
-from harness.analysis.chances import passes_needed
 from harness.core.results.setup import REPLAYS
 from harness.core.run import RunRecord
+from harness.core.util.chances import passes_needed
 from harness.core.verdict import ExitCode
 
 LUCK = 0.01

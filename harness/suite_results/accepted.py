@@ -25,14 +25,15 @@ from __future__ import annotations
 import json
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, fields, replace
-from math import comb
 
+from harness.core.findings import Family, family_of
 from harness.core.modes import mode_of
 from harness.core.nemeses.names import fault_name
 from harness.core.plan import RunSpec
 from harness.core.results.causes import RACE
 from harness.core.results.defects import Absent, Defect, Harm, Sighting, id_of
-from harness.suite_results.grouping import OF_APPLICATIONS, stands_for
+from harness.core.results.likeness import Likeness, is_milder, likeness
+from harness.core.util.chances import chance_of_none
 
 FILE = "harness-accepted.toml"
 ANY = "any"
@@ -123,14 +124,11 @@ class Entry:
         )
 
     def chance_to_miss(self, runs: int) -> float:
-        """The chance that this many runs lack a finding whose rate has not changed.
-
-        This is Fisher's exact test. It allows for the few runs from which the rate is known.
-        """
+        """The chance that this many runs lack a finding whose rate has not changed."""
         if not self.rate:
             return 1.0
         found, tried = map(int, self.rate.split("/"))
-        return comb(tried, found) / comb(tried + runs, found)
+        return chance_of_none(found, tried, runs)
 
     def text(self) -> str:
         """The entry as TOML."""
@@ -236,6 +234,14 @@ def _in_order(nemeses: str) -> str:
     return ",".join(sorted(fault_name(name.strip()) for name in nemeses.split(",") if name))
 
 
+def stands_for(symptom: str, seen: Sighting) -> bool:
+    """Whether a symptom in a scope covers a sighting. Another one needs a known cause."""
+    known = Sighting(symptom, seen.cause)
+    return likeness(known, seen) is Likeness.SAME_KIND or bool(
+        seen.cause and is_milder(known, seen)
+    )
+
+
 def entries_for(
     system: str, finding: Defect, shown: Sequence[Defect], reason: str, faults: Sequence[str] = ()
 ) -> list[Entry]:
@@ -274,7 +280,7 @@ _MERGED = ("found_with", "suspects", "symptoms", "rules", "faults", "workloads",
 def _with_scope(entry: Entry, seen: Sighting, faults: Sequence[str]) -> Entry:
     """A likely cause is part of the id. Without one, only the options of the run are known."""
     kind = seen.symptom.partition(": ")[0]
-    needs_workload = kind in OF_APPLICATIONS or not (
+    needs_workload = family_of(kind) == Family.APPLICATION or not (
         seen.cause or faults or Harm.of(kind) is Harm.NO_SERVICE
     )
     entry = replace(

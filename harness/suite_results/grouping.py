@@ -11,12 +11,11 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 
 from harness.core import findings
-from harness.core.findings import Family, Severity, family_of, finding
+from harness.core.findings import Severity, finding
 from harness.core.results import causes
 from harness.core.results.defects import Defect, Harm, Sighting, guess_key, harm_name, id_of
-from harness.core.results.likeness import Likeness, depth_of, is_milder, likeness
+from harness.core.results.likeness import Likeness, depth_of, likeness
 
-OF_APPLICATIONS = tuple(kind for kind in findings.BUILT_IN if family_of(kind) == Family.APPLICATION)
 _NOT_RECOVERED = (findings.DOES_NOT_START_AGAIN, findings.NO_PROGRESS_AFTER_THE_HEAL)
 _OF_ANY_FILE = (causes.NOT_ON_DISK, causes.EXITS)
 """Guesses that fit any mistake with files."""
@@ -213,14 +212,6 @@ def each_id_once(groups: Iterable[Group]) -> list[Group]:
         key = (one.system, one.defect.id) if any(signs.defect for signs in one.signs) else number
         joined.setdefault(key, Group(one.system, one.cause)).signs.extend(one.signs)
     return [*joined.values()]
-
-
-def stands_for(symptom: str, seen: Sighting) -> bool:
-    """Whether a symptom in a scope covers a sighting. Another one needs a known cause."""
-    known = Sighting(symptom, seen.cause)
-    return likeness(known, seen) is Likeness.SAME_KIND or bool(
-        seen.cause and is_milder(known, seen)
-    )
 
 
 def _rank(signs: Signs) -> tuple[int, Severity, str, str, bool, int, list[str]]:

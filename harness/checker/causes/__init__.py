@@ -1,1 +1,1 @@
-"""Finds the likely cause of a violation (docs/debugging.md). ``likely`` lists the rules."""
+"""Finds the likely cause of a violation (docs/verdicts.md). ``likely`` lists the rules."""

@@ -13,7 +13,7 @@ from harness.core import findings
 
 @dataclass(frozen=True, slots=True)
 class Cause:
-    """The likely cause of a violation (docs/debugging.md). ``Cause()`` is an unknown one.
+    """The likely cause of a violation (docs/verdicts.md). ``Cause()`` is an unknown one.
 
     Attributes:
         id: empty if the evidence fits several causes.

@@ -11,9 +11,9 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
-from harness.analysis.chances import chance_of_none
 from harness.core.plan import Plan
 from harness.core.results.crash_findings import Diagnosis
+from harness.core.util.chances import chance_of_none
 from harness.debug.shrink.walk_shrinking import REPETITION
 from harness.debug.shrink.walk_trials import Counts, WalkTrial, WalkTrials
 from harness.debug.shrink.walk_variations import Variations

@@ -8,10 +8,10 @@ from itertools import combinations, count
 from hypothesis import given
 from hypothesis import strategies as st
 
-from harness.analysis.chances import chance_of_none, passes_needed
 from harness.core.effects import Undone
 from harness.core.plan import RunSpec, Script
 from harness.core.units import SECOND
+from harness.core.util.chances import chance_of_none, passes_needed
 from harness.core.walks import ROUNDS
 from harness.debug.recurrence import Result
 from harness.debug.shrink.shrinking import Failure
