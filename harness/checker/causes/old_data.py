@@ -154,7 +154,9 @@ def _new_leader(record: RunRecord, culprit: Operation) -> str:
     """
 
     def newest(item: Operation) -> RoleSpan | None:
-        return max(leaders_at(record, end_of(item)), key=lambda span: span.start, default=None)
+        # A span that is not sure begins with the leader's last report, and not with its election.
+        elected = (span for span in leaders_at(record, end_of(item)) if span.sure)
+        return max(elected, key=lambda span: span.start, default=None)
 
     def since_election(item: Operation) -> int | None:
         span = newest(item)

@@ -304,6 +304,15 @@ def reading(node: str, at_ms: float) -> tuple[RunRecord, Anomaly]:
     return record, replace(STALE, operations=(4001, 4101, 9_999), culprit=9_999, at_ns=ms(at_ms))
 
 
+def test_the_last_report_of_a_leader_is_no_election() -> None:
+    record, stale = reading("n4", 50_010)
+    roles = (
+        RoleSpan("n4", "leader", 0, ms(22_410), ms(50_000)),
+        RoleSpan("n4", "leader", 0, ms(50_000), ms(50_200), sure=False),
+    )
+    assert "had become leader" not in likely_cause(replace(record, roles=roles), stale).words
+
+
 def test_old_data_from_a_node_that_could_not_know_better() -> None:
     # The old leader also accepted writes, so its stale read is only a symptom.
     assert stated(*reading("n2", 23_345)) == (ids.UNREPLICATED, "n2", "n2 1.3 3 n4 4")
