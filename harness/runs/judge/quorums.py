@@ -16,7 +16,6 @@ from harness.core.operations import is_answer
 from harness.core.protocols import Evidence, Limits
 from harness.core.run import RunRecord
 from harness.core.verdict import LINEARIZABLE, READ_AFTER_WRITE, CheckResult, Verdict
-from harness.engine.liveness.recovery import LIVENESS
 
 HINT_S = 2.0
 _REPLACED = frozenset({LINEARIZABLE, "set", "counter"})
@@ -58,8 +57,12 @@ def _unread_nodes(record: RunRecord, results: Sequence[CheckResult]) -> list[str
 
     After a recovery, such a node is a follower that leaves all reads to its leader.
     """
+    if record.plan is None:
+        return []
+    from harness.engine.liveness.recovery import LIVENESS  # Checking a file needs no engine.
+
     liveness = next((result for result in results if result.checker == LIVENESS), None)
-    if liveness is None or liveness.verdict is Verdict.VALID or record.plan is None:
+    if liveness is None or liveness.verdict is Verdict.VALID:
         return []
     finals = of_form(record.history.operations, lambda call: call.final)
     answered = {called_node(read) for read in finals if is_answer(read.outcome, read.error)}
