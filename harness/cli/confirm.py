@@ -31,7 +31,7 @@ _SIGNS = {Answer.FIXED: "valid", Answer.STILL_THERE: "invalid", Answer.CANNOT_TE
 def confirm_command(run: Path, jobs: int, yes: bool, out: Path, as_json: bool) -> int:
     """Test whether a fix has removed the violation of RUN.
 
-    Repeats RUN as often as its measured rate needs. The answer is "fixed" (exit code 0), "still
+    The number of trials follows from the measured rate of RUN. The answer is "fixed" (exit code 0), "still
     there" (1) or "cannot tell" (4). Suites and `harness shrink` measure the rate of a small run.
     For any other run, call this command once before the fix.
 

@@ -40,8 +40,8 @@ from harness.suite_results.accepted import Accepted
 from harness.suite_results.campaign import RunSummary, Share
 
 INTERRUPTED = "The reduction was interrupted."
-TESTS_SHARE = 0.45
-"""The share of the time for the tests. If the run is not small by then, they get it on top."""
+TESTS_SHARE, TESTABLE = 0.45, 4
+"""The share of the time for the tests. If more steps are left by then, the tests get it on top."""
 PATIENCE, LEAST_PATIENCE_S = 3, 5.0
 """Trials wait for a recovery this many times as long as the slowest step that has passed."""
 
@@ -228,7 +228,8 @@ class _Reducer:
 
     def next(self) -> Plan | None:
         search, effort, used_s = self.search, self._effort, time.monotonic() - self._began
-        search_s = effort.limit_s * (1 - TESTS_SHARE if search.is_small else 1)
+        is_small = len(search.variations.steps) <= TESTABLE
+        search_s = effort.limit_s * (1 - TESTS_SHARE if is_small else 1)
         if not search.is_closed and search.has_repeated and used_s > search_s:
             search.is_closed, self._closed_s = True, used_s
         if self._is_over() or 0 < effort.most <= len(search.trials.every):

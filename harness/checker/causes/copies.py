@@ -53,7 +53,14 @@ LAST_WRITES = 10
 def wrong_step(record: RunRecord, anomaly: Anomaly) -> Cause | None:
     """Rule: the copies show an early answer, a wrong election or a repeated request."""
     cause = fate(record, anomaly)
-    return cause if cause and cause.id in _WRONG_STEPS else None
+    return cause if cause and _is_wrong_step(cause, anomaly) else None
+
+
+def _is_wrong_step(cause: Cause, anomaly: Anomaly) -> bool:
+    """A leader without a write takes it from the others too. Otherwise only this node is wrong."""
+    if cause.id == causes.LEADER_WITHOUT_WRITE:
+        return family_of(anomaly.kind) == Family.LOST
+    return cause.id in _WRONG_STEPS
 
 
 def fate(record: RunRecord, anomaly: Anomaly) -> Cause | None:
@@ -67,7 +74,7 @@ def story(record: RunRecord, anomaly: Anomaly) -> Cause | None:
     if (followed := _followed(record, anomaly)) is None:
         return None
     write, copies, at_ns, found = followed
-    facts = found.evidence if found and found.id not in _WRONG_STEPS else ()
+    facts = found.evidence if found and not _is_wrong_step(found, anomaly) else ()
     return Cause(evidence=(" ".join(_story(write, copies, at_ns, anomaly)), *facts))
 
 

@@ -18,6 +18,7 @@ from harness.debug.shrink.walk_shrinking import REPETITION
 from harness.debug.shrink.walk_trials import Counts, WalkTrial, WalkTrials
 from harness.debug.shrink.walk_variations import Variations
 from harness.nemesis.walk.steps import Step
+from harness.nemesis.walk.ways import CUT, HOLD, RESET
 from harness.reports.words import counted, joined
 
 REPETITIONS = 5
@@ -71,12 +72,18 @@ class Needs:
         """Begins a trial. None if none is left, at least until another one has ended."""
         same = self._varied.same()
         rate = self._trials.counts(same)
-        test = next(self._due(rate), None) if rate.begun >= REPETITIONS else None
+        due = self._due(rate) if rate.begun >= REPETITIONS else ()
+        test = next(filter(self._has_room, due), None)
         if test and self._trials.counts(test.plan).begun < rate.begun:
             return self._trials.begin(test.plan, "a test")
         if rate.begun < (MOST_RUNS if test else REPETITIONS):
             return self._trials.begin(same, REPETITION)
         return None
+
+    def _has_room(self, test: _Test) -> bool:
+        """One failure ends a test, so its further runs wait until the first one has passed."""
+        counts = self._trials.counts(test.plan)
+        return bool(counts.passed) or not counts.pending
 
     def _due(self, rate: Counts) -> Iterator[_Test]:
         """First one test of each step, and then all. Pending runs count as if they succeeded."""
@@ -85,13 +92,15 @@ class Needs:
             counts = self._trials.counts(test.plan)
             failed, tried = rate.failed + rate.pending, rate.tried + rate.pending
             chance = chance_of_none(failed, tried, counts.passed + counts.pending)
-            is_in_vain = counts.unclear > counts.passed + 1
-            return counts.begun < MOST_RUNS and chance > enough and not is_in_vain
+            is_in_vain = counts.unclear > counts.passed + 1 or counts.begun >= MOST_RUNS
+            return chance > enough and not is_in_vain
 
         fixes = (test for test in self._fixes.values() if not self._has_failed(test))
-        if (fix := next(fixes, None)) and is_open(fix, VERY_UNLIKELY):
-            yield fix
-        possible = [*filter(None, map(self._possible, self._tests))]
+        if not self.missing_sync:
+            yield from (fix for fix in fixes if is_open(fix, VERY_UNLIKELY))
+        # The time may not suffice for all steps. Late ones that harm a server say the most.
+        steps = sorted(reversed(self._tests), key=lambda step: step.ways <= {HOLD, CUT, RESET})
+        possible = [*filter(None, map(self._possible, steps))]
         for tests in possible:
             if all(is_open(test, UNLIKELY) for test in tests):
                 yield tests[0]
@@ -149,7 +158,7 @@ class Needs:
         for step, tests in self._tests.items():
             name = f"step {self._number(step)}"
             if self._has_failed(tests[-1]):
-                yield f"It also failed without {name}."
+                yield f"A run without {name} failed too."
                 continue
             if (mildest := self._mildest(step)) is not step:
                 yield f"In {name}, {self._varied.subject(mildest)} is enough."

@@ -27,8 +27,8 @@ from harness.debug.shrink.walk_trials import WalkTrial, WalkTrials
 from harness.debug.shrink.walk_variations import Variations
 from harness.nemesis.walk.steps import Step
 
-FEW = 8
-"""A reader can follow this number of steps."""
+FEWEST_LAST = 8
+"""If the likely steps are not enough, the last steps are tried: this many, twice as many, …"""
 USUALLY_NEEDED = 3
 """The number of steps that a violation is expected to need."""
 UNSUSPECTED, SPARED, CERTAIN = 0.3, 0.02, 0.9
@@ -77,10 +77,6 @@ class WalkSearch:
         """Nothing is known about the rate before the first trial has failed."""
         is_open = self._repeats and not self.has_repeated
         return Variations(self.failure, self.is_rare or is_open)
-
-    @property
-    def is_small(self) -> bool:
-        return self.has_repeated and len(self.variations.steps) < FEW  # One more step heals.
 
     def next(self) -> WalkTrial | None:
         """Begins a trial. None if none is left, at least until another one has ended."""
@@ -142,7 +138,7 @@ class WalkSearch:
     def _guesses(self, varied: Variations) -> Iterator[tuple[str, Plan, int]]:
         """Each guess gets about the same time, so a short one is repeated before a long one."""
         before = self.failure.before_violation
-        last, count = [before], FEW
+        last, count = [before], FEWEST_LAST
         while count < len(before):
             last.append(before[-count:])
             count *= 2

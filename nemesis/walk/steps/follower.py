@@ -79,7 +79,7 @@ class Miss(NodeStep, frozen=True, kw_only=True, tag="miss"):
     def subject(self, order: Sequence[str]) -> str:
         node = self.names(order)
         if self.unanswered:
-            return f"writes that {node} passes on, but for which it gets no answer"
+            return f"writes that {node} passes on without getting an answer"
         writes = "a write" if self.writes == 1 else f"{self.writes} writes"
         kind = ", with updates and deletions," if self.overwrites else ""
         return f"{writes}{kind} that {node} misses"

@@ -71,7 +71,7 @@ def test_every_arrangement_gives_the_same_history(text: str) -> None:
     ],
 )
 def test_names_may_have_colons_and_capitals(names: dict[str, object]) -> None:
-    assert summary(read(json.dumps(names))) == [(3, "write", "info")]
+    assert summary(read(json.dumps(names | {"value": 1}))) == [(3, "write 1", "info")]
 
 
 def test_a_completion_may_have_its_result_in_another_field() -> None:
