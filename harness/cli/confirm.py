@@ -31,9 +31,9 @@ _SIGNS = {Answer.FIXED: "valid", Answer.STILL_THERE: "invalid", Answer.CANNOT_TE
 def confirm_command(run: Path, jobs: int, yes: bool, out: Path, as_json: bool) -> int:
     """Test whether a fix has removed the violation of RUN.
 
-    The number of trials follows from the measured rate of RUN. The answer is "fixed" (exit code 0), "still
-    there" (1) or "cannot tell" (4). Suites and `harness shrink` measure the rate of a small run.
-    For any other run, call this command once before the fix.
+    The answer is "fixed" (exit code 0), "still there" (1) or "cannot tell" (4). The number of
+    trials follows from the measured rate of RUN. Suites and `harness shrink` measure the rate of a
+    small run. For any other run, call this command once before the fix.
 
     This executes the commands that RUN names, such as its --server. Repeat only runs that you
     trust.

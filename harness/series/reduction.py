@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass, replace
 from datetime import datetime
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
+from harness.core.findings import Family, family_of
 from harness.core.plan import VM, Plan
 from harness.core.results.defects import Defect, Harm
 from harness.core.results.likeness import is_repetition
@@ -16,6 +17,7 @@ from harness.core.results.reduction import Reduction, SmallStep
 from harness.core.results.setup import Repeats
 from harness.core.run import RunRecord
 from harness.core.units import SECOND
+from harness.core.verdict import FRESH_READS
 from harness.core.walks import story_of, walks_of
 from harness.debug.recurrence import Result, are_related, recurrence
 from harness.debug.repeats import note_shrunk, note_unreduced
@@ -26,7 +28,7 @@ from harness.debug.shrink.walk_needs import Needs
 from harness.debug.shrink.walk_plans import steps_in, with_steps
 from harness.debug.shrink.walk_shrinking import GUESS, WalkSearch
 from harness.debug.shrink.walk_trials import WalkTrial
-from harness.debug.shrink.walk_variations import MOST_ROUNDS
+from harness.debug.shrink.walk_variations import MOST_ROUNDS, Variations
 from harness.nemesis.walk.steps import stride_of
 from harness.reports.told_steps import told_steps
 from harness.reports.words import counted, path_words
@@ -43,7 +45,9 @@ INTERRUPTED = "The reduction was interrupted."
 TESTS_SHARE, TESTABLE = 0.45, 4
 """The share of the time for the tests. If more steps are left by then, the tests get it on top."""
 PATIENCE, LEAST_PATIENCE_S = 3, 5.0
-"""Trials wait for a recovery this many times as long as the slowest step that has passed."""
+"""Trials wait for a recovery this many times as long as a slow step of the original walk."""
+SLOW_STEP = 0.75
+"""The share of the steps that are quicker. The slowest ones may already suffer from the defect."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -124,18 +128,18 @@ def reduce_walk(
             return Reduced(reduction, None, failure, trials, is_interrupted)
         plan = as_result(_waiting(_repeating(failure), recovery_s), path_words(original.folder))
         record = copy_run(reducer.smallest.folder, plan, out, order.began)
-    evidence = [*needs.evidence()]
-    if reducer.search.variations.is_late:
-        stride = stride_of(steps_in(plan, failure.walk))
+    evidence = [*needs.evidence(), *_round_words(failure)]
+    share = Share(needs.rate.failed, needs.rate.tried)
+    if patience_s < recovery_s and family_of(wanted.kind) == Family.OUTAGE:
+        share = Share(0, 0)  # With more time the cluster may recover, which would look like a fix.
         evidence.append(
-            f"This run failed in round {max(failure.before_violation) // stride + 1}. "
-            f"Each round adds {stride} to the numbers of its steps."
+            f"These runs waited {patience_s:g} s for a recovery, not {recovery_s:g} s. "
+            "So call `harness confirm` once before the fix."
         )
-    if patience_s < recovery_s:
-        evidence.append(f"These runs waited {patience_s:g} s for a recovery, not {recovery_s:g} s.")
+    evidence += [INTERRUPTED] if is_interrupted else []
     reduction = Reduction(
         folder=str(record.folder.relative_to(out)),
-        rounds=reducer.search.variations.rounds(),
+        rounds=needs.rounds,
         missing_sync=needs.missing_sync,
         cause=needs.cause,
         evidence=tuple(evidence),
@@ -147,8 +151,15 @@ def reduce_walk(
     record = replace(record, repeats=Repeats(reduction=reduction))
     save(record.folder, record.repeats)
     write_views(record)
-    note_shrunk(original, record, Share(reduction.failed, reduction.tried))
+    note_shrunk(original, record, share)
     return Reduced(reduction, record, failure, trials, is_interrupted)
+
+
+def _round_words(failure: Failure) -> Iterator[str]:
+    if Variations(failure).is_late:
+        stride = stride_of(steps_in(failure.plan, failure.walk))
+        yield f"This run failed in round {max(failure.before_violation) // stride + 1}."
+        yield f"Each round adds {stride} to the numbers of its steps."
 
 
 def _steps(record: RunRecord, failure: Failure) -> tuple[SmallStep, ...]:
@@ -173,11 +184,16 @@ def _with_finding(record: RunRecord, order: Order, accepted: Accepted) -> RunRec
 
 
 def _patience_s(original: RunRecord, wanted: Signature) -> float:
-    """Otherwise each trial that repeats an outage would use up most of the time."""
+    """Otherwise each trial whose cluster stops serving would use up most of the time.
+
+    Under a weak promise, the same limit is also the time in which the copies have to agree.
+    """
     lengths_ns = sorted(scene.ended_ns - scene.began_ns for scene in story_of(original.faults)[:-1])
-    if Harm.of(wanted.kind) is not Harm.NO_SERVICE or not lengths_ns:
+    is_strong = original.plan is not None and original.plan.spec.promise in FRESH_READS
+    if not lengths_ns or not (is_strong or Harm.of(wanted.kind) is Harm.NO_SERVICE):
         return float("inf")
-    return max(LEAST_PATIENCE_S, round(PATIENCE * lengths_ns[-1] / SECOND))
+    slow_ns = lengths_ns[int(SLOW_STEP * len(lengths_ns))]
+    return max(LEAST_PATIENCE_S, round(PATIENCE * slow_ns / SECOND))
 
 
 def _waiting(plan: Plan, recovery_s: float) -> Plan:
@@ -252,11 +268,8 @@ class _Reducer:
         return time.monotonic() - self._began > max(limit_s, self._closed_s + TESTS_SHARE * limit_s)
 
     def learn(self, plan: Plan, run: RunSummary, record: RunRecord | None) -> bool:
-        trial, result, found = (
-            self._pending.pop(id(plan)),
-            recurrence(self._wanted.kind, record),
-            None,
-        )
+        trial, found = self._pending.pop(id(plan)), None
+        result = recurrence(self._wanted.kind, record)
         if result is Result.PASSED and run.cut:
             result = Result.UNCLEAR
         elif result is Result.UNCLEAR and not run.cut:

@@ -77,7 +77,7 @@ class SmallRuns:
         except KeyboardInterrupt:
             self.is_interrupted = True
             return SmallRun(Reduction(INTERRUPTED))
-        except HarnessError as error:
+        except (HarnessError, OSError) as error:
             return SmallRun(Reduction(f"Its trials could not run: {error}"))
         self.is_interrupted = reduced.is_interrupted
         if not (record := reduced.record):

@@ -63,7 +63,7 @@ def run_trials(
         KeyboardInterrupt: the user interrupted the runs.
         DiskFull: a run could not be stored.
     """
-    job = _TrialJob(scratch, budget.until, yes=like.spec.yes, accepted=accepted)
+    job = _TrialJob(scratch, budget.until, accepted=accepted)
     spec = replace(like.spec, runtime=like.runtime)
     # A search of crash states uses all cores itself.
     jobs = 1 if like.searches_crashes else jobs or PER_CORE * cores()

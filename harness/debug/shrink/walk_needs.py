@@ -63,10 +63,20 @@ class Needs:
         return self._failure.offset + step.number
 
     @property
+    def _measured(self) -> Variations:
+        """The time may have ended before a repetition with several rounds."""
+        has_runs = self._trials.counts(self._varied.same()).tried
+        return self._varied if has_runs else Variations(self._failure)
+
+    @property
     def rate(self) -> Counts:
         """The repetitions of the small walk."""
-        counts = self._trials.counts(self._varied.same())
-        return counts if counts.tried else self._trials.counts(Variations(self._failure).same())
+        return self._trials.counts(self._measured.same())
+
+    @property
+    def rounds(self) -> int:
+        """Those of the runs in :attr:`rate`."""
+        return self._measured.rounds()
 
     def next(self) -> WalkTrial | None:
         """Begins a trial. None if none is left, at least until another one has ended."""
@@ -99,7 +109,7 @@ class Needs:
         if not self.missing_sync:
             yield from (fix for fix in fixes if is_open(fix, VERY_UNLIKELY))
         # The time may not suffice for all steps. Late ones that harm a server say the most.
-        steps = sorted(reversed(self._tests), key=lambda step: step.ways <= {HOLD, CUT, RESET})
+        steps = sorted(self._tests, key=lambda one: (one.ways <= {HOLD, CUT, RESET}, -one.number))
         possible = [*filter(None, map(self._possible, steps))]
         for tests in possible:
             if all(is_open(test, UNLIKELY) for test in tests):
@@ -160,8 +170,8 @@ class Needs:
             if self._has_failed(tests[-1]):
                 yield f"A run without {name} failed too."
                 continue
-            if (mildest := self._mildest(step)) is not step:
-                yield f"In {name}, {self._varied.subject(mildest)} is enough."
+            if (mildest := self._varied.subject(self._mildest(step))) != self._varied.subject(step):
+                yield f"In {name}, {mildest} is enough."
             for test in (proofs := self._proofs(step)):
                 change = f"Without {name}"
                 if test.milder:

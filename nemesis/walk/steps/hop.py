@@ -123,7 +123,7 @@ class Hop(Step, frozen=True, kw_only=True, tag="hop"):
         elif self.ending:
             traits.append(_ENDINGS[self.ending.after])
         words = f"a majority of {self.names(order)}"
-        return f"{words}, with {' and '.join(traits)}" if traits else words
+        return f"{words}, with {listed(traits)}" if traits else words
 
     def freer(self, walker: Walker) -> Self:  # noqa: ARG002
         return self.but(winner=None)
