@@ -16,6 +16,8 @@ def heading(reduction: Reduction) -> str:
     runs = counted(reduction.tried, "run")
     if reduction.rounds > 1:
         runs += f" of {reduction.rounds} rounds"
+    if reduction.tried and not reduction.failed:
+        return f"It failed once with {counted(count, 'step')}, but not in {runs} after that"
     return f"{words}, in {reduction.failed} of {runs}" if reduction.tried else words
 
 

@@ -35,6 +35,8 @@ UNSUSPECTED, SPARED, CERTAIN = 0.3, 0.02, 0.9
 """A factor for the chance of a step that is not suspected, and the bounds of all chances."""
 USUAL_RATE, RARE_RATE = 0.8, 0.3
 """The assumed chances that one round of all needed steps fails."""
+LUCKY = 4
+"""If this many repetitions pass and none fails, the search returns to the plan before."""
 GUESS, REPETITION = "the likely steps", "a repetition"
 
 
@@ -71,6 +73,7 @@ class WalkSearch:
         self.has_repeated = self.is_rare = self.is_closed = False
         self._each, self._observer, self._repeats = each, observer, repeats
         self._bases: dict[WalkTrial, Failure] = {}
+        self._larger: list[Failure] = []
 
     @property
     def variations(self) -> Variations:
@@ -95,12 +98,24 @@ class WalkSearch:
         is_repetition = self.has_repeated and trial in self.trials.of(self.variations.same())
         if not found:
             self.is_rare |= self._repeats and is_repetition and result is Result.PASSED
+            self._undo_lucky_change()
         elif is_repetition and _size(found) == _size(self.failure):
             self.failure = min(self.failure, found, key=_length)
         elif not self.is_closed and self._is_progress(trial, found):
+            if self.has_repeated and _size(found) < _size(self.failure):
+                self._larger.append(self.failure)
             self.failure, self.has_repeated, trial.is_chosen = found, True, True
             self.is_rare |= Variations(found).is_late
             self._observer(trial.change, found)
+
+    def _undo_lucky_change(self) -> None:
+        """A step that a violation does not need may still make it far more likely."""
+        if not (self._repeats and self._larger):
+            return
+        counts = self.trials.counts(self.variations.same())
+        if counts.passed >= LUCKY and not counts.failed:
+            self.failure, self.is_closed = self._larger.pop(), True
+            self._observer("back, because it did not fail again", self.failure)
 
     def _is_progress(self, trial: WalkTrial, found: Failure) -> bool:
         if not self.has_repeated and not steps_in(self.failure.plan, self.failure.walk):

@@ -179,3 +179,16 @@ def test_the_chance_of_only_passes_is_that_of_all_placements(failed, more, passe
 
 def test_a_rarer_violation_needs_more_passes():
     assert [passes_needed(failed, 5, 0.01, 100) for failed in (5, 3, 1, 0)] == [4, 15, None, None]
+
+
+def test_a_smaller_plan_that_failed_only_by_luck_is_given_up():
+    luck = iter([True])
+
+    def fails(steps, _plan):
+        taken = {step.number for step in steps}
+        return 3 in taken and (2 in taken or next(luck, False))
+
+    search, needs = reduced(ELECTION, fails, jobs=1)
+    assert next(luck, None) is None
+    assert numbers(search) == [2, 3]
+    assert needs.rate.failed == needs.rate.tried >= 5
