@@ -155,6 +155,16 @@ def reduce_walk(
     return Reduced(reduction, record, failure, trials, is_interrupted)
 
 
+def is_example(record: RunRecord, wanted: Signature) -> bool:
+    """Whether a run has the wanted violation, and its report is about the same defect.
+
+    The worst violation may differ from the finding: a server that does not start has also crashed.
+    """
+    own, worst = record.ending.own, worst_violation(record)
+    leading = filter(None, (own and own.symptom, worst and worst.kind))
+    return bool(wanted.anomalies(record)) and any(are_related(it, wanted.kind) for it in leading)
+
+
 def _round_words(failure: Failure) -> Iterator[str]:
     if Variations(failure).is_late:
         stride = stride_of(steps_in(failure.plan, failure.walk))
@@ -258,11 +268,6 @@ class _Reducer:
         self._pending[id(trial.plan)] = trial
         return trial.plan
 
-    def _is_example(self, record: RunRecord) -> bool:
-        """Whether a run has the wanted violation, and its headline is about the same defect."""
-        worst, wanted = worst_violation(record), self._wanted
-        return bool(worst and wanted.anomalies(record) and are_related(worst.kind, wanted.kind))
-
     def _is_over(self) -> bool:
         limit_s = self._effort.limit_s
         return time.monotonic() - self._began > max(limit_s, self._closed_s + TESTS_SHARE * limit_s)
@@ -274,7 +279,7 @@ class _Reducer:
             result = Result.UNCLEAR
         elif result is Result.UNCLEAR and not run.cut:
             self._error = run.sentence
-        if record and result is Result.FAILED and self._is_example(record):
+        if record and result is Result.FAILED and is_example(record, self._wanted):
             found = self._wanted.failure(plan, record)
             self._records.append((found, record))
         self.search.learn(trial, result, found)
