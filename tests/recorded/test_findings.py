@@ -14,10 +14,12 @@ from pathlib import Path
 
 import pytest
 
-from harness.core.results.defects import Defect
+from harness.core.results.defects import Defect, leading_violation
 from harness.core.run import RunRecord
+from harness.debug.shrink.shrink import Signature
 from harness.runs.triage.steps import STORED, triage
 from harness.series.job import effective_faults
+from harness.series.reduction import is_example
 from harness.store import load_run
 from harness.suite_results.accepted import NOTHING, Accepted, entries_for, system_of
 from harness.suite_results.grouping import Signs, each_id_once, group
@@ -61,11 +63,26 @@ def lines_of(folder: Path) -> Iterator[str]:
         yield f"  finding {failure.defect.id}: {failure.title}"
 
 
-def test_the_causes_ids_and_groups_of_stored_runs(tmp_path: Path) -> None:
+@pytest.fixture(scope="module")
+def stores(tmp_path_factory):
+    folder = tmp_path_factory.mktemp("stores")
     with tarfile.open(ARCHIVE) as archive:
         archive.extraction_filter = getattr(tarfile, "data_filter", None)  # since Python 3.11.4
-        archive.extractall(tmp_path)
+        archive.extractall(folder)
+    return folder
+
+
+def test_a_reduction_would_take_a_run_as_an_example_of_its_own_finding(stores: Path) -> None:
+    kinds = set()
+    for record in map(load_run, stores.glob("real/*/*")):
+        if shown := leading_violation(record.ending.own, record.results):
+            assert is_example(record, Signature(shown[0].checker, shown[1].kind)), record.folder
+            kinds.add(shown[1].kind)
+    assert "does not start again" in kinds
+
+
+def test_the_causes_ids_and_groups_of_stored_runs(stores: Path) -> None:
     lines = []
-    for folder in sorted(tmp_path.glob("*/*")):
-        lines += [str(folder.relative_to(tmp_path)), *lines_of(folder)]
+    for folder in sorted(stores.glob("*/*")):
+        lines += [str(folder.relative_to(stores)), *lines_of(folder)]
     golden.check("findings.txt", "".join(f"{line}\n" for line in lines))
