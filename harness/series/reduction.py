@@ -11,8 +11,8 @@ from tempfile import TemporaryDirectory
 
 from harness.core.findings import Family, family_of
 from harness.core.plan import VM, Plan
-from harness.core.results.defects import Defect, Harm
-from harness.core.results.likeness import is_repetition
+from harness.core.results.defects import Defect, Harm, Sighting
+from harness.core.results.likeness import Likeness, is_repetition, likeness
 from harness.core.results.reduction import Reduction, SmallStep
 from harness.core.results.setup import Repeats
 from harness.core.run import RunRecord
@@ -158,11 +158,12 @@ def reduce_walk(
 def is_example(record: RunRecord, wanted: Signature) -> bool:
     """Whether a run has the wanted violation, and its report is about the same defect.
 
-    The worst violation may differ from the finding: a server that does not start has also crashed.
+    The worst violation may follow from it: a server that does not start has also crashed.
     """
-    own, worst = record.ending.own, worst_violation(record)
-    leading = filter(None, (own and own.symptom, worst and worst.kind))
-    return bool(wanted.anomalies(record)) and any(are_related(it, wanted.kind) for it in leading)
+    if not (wanted.anomalies(record) and (worst := worst_violation(record))):
+        return False
+    near = likeness(Sighting(wanted.kind), Sighting(worst.kind), in_one_run=True)
+    return near >= Likeness.FOLLOWS or are_related(worst.kind, wanted.kind)
 
 
 def _round_words(failure: Failure) -> Iterator[str]:
