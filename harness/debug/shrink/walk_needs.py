@@ -150,11 +150,17 @@ class Needs:
         if not self._failure.plan.schedule:
             return "It needs no fault."
         needed = [
-            f"{self._varied.subject(self._mildest(step))} (step {self._number(step)})"
+            f"{self._varied.subject(self._mildest(step))} ({self._name(step)})"
             for step in self._tests
             if self._proofs(step)
         ]
         return f"It needs {', and then '.join(needed)}." if needed else ""
+
+    def _name(self, step: Step) -> str:
+        """A needed step may have details that no test has shown to matter."""
+        milder = (test for test in self._possible(step) if test.milder)
+        is_open = any(self._chance(test) > UNLIKELY for test in milder)
+        return f"step {self._number(step)}{', or a milder form of it' if is_open else ''}"
 
     def _mildest(self, step: Step) -> Step:
         enough = (test.milder for test in self._tests[step] if self._has_failed(test))

@@ -192,3 +192,12 @@ def test_a_smaller_plan_that_failed_only_by_luck_is_given_up():
     assert next(luck, None) is None
     assert numbers(search) == [2, 3]
     assert needs.rate.failed == needs.rate.tried >= 5
+
+
+def test_details_of_a_step_are_not_called_needed_without_a_test():
+    def fails(steps, _plan):
+        ways = {step.way for step in steps if step.number == 3}
+        return "power" in ways or (Result.UNCLEAR if ways else False)
+
+    _, needs = reduced(ELECTION, fails)
+    assert needs.cause == "It needs a power loss of n3 (step 3, or a milder form of it)."
