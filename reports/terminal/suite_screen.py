@@ -11,7 +11,7 @@ from pathlib import Path
 from harness.core.results.causes import Cause
 from harness.core.results.outcome import RunOutcome
 from harness.core.verdict import ExitCode
-from harness.reports import findings
+from harness.reports import findings, reduction
 from harness.reports.exports import checklist, suites
 from harness.reports.screen import HEIGHT, height, title_line, wrapped
 from harness.reports.textline import WIDTH
@@ -34,6 +34,8 @@ from harness.suite_results.campaign import Combination, Failure, Suite
 MOST_ROWS = 32
 SMALL_RUN_ROWS = 24
 """The steps of a finding are worth more than a summary that fits on one screen."""
+MOST_STEPS = 12
+"""More steps would take the room of the violation and its cause."""
 LISTED = 5
 """The maximum number of combinations that each list of gaps has."""
 
@@ -194,7 +196,10 @@ class Summary:
     def _small_run(self, failure: Failure, detail: Detail) -> Iterator[str]:
         """The page has the symptoms and the faults of the original runs."""
         yield from self._wrapped(f"  {shorten(failure.first.sentence)}")
-        for line in suites.steps(failure, facts=detail > Detail.CAUSE):
+        lines = suites.steps(failure, facts=detail > Detail.CAUSE)
+        if failure.reduction and len(failure.reduction.steps) > MOST_STEPS:
+            lines = [f"{reduction.heading(failure.reduction)}. The report lists them."]
+        for line in lines:
             yield from self._wrapped(f"  {line}", 8)
         yield from self._wrapped(f"  {suites.cause(failure)}")
         if detail is Detail.ALL and (evidence := suites.evidence(failure)):

@@ -183,7 +183,7 @@ class Needs:
                 if test.milder:
                     change = f"When {name} was only {self._varied.subject(test.milder)}"
                 yield f"{change}, {self._passes(test)}."
-            if not proofs:
+            if not proofs and self._number(step) in self._failure.before_violation:
                 untested.append(str(self._number(step)))
         if untested:
             numbers = joined(tuple(untested), "or", len(untested))

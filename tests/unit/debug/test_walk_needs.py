@@ -20,6 +20,7 @@ from harness.debug.shrink.walk_plans import steps_in, with_steps
 from harness.debug.shrink.walk_shrinking import WalkSearch
 from harness.debug.shrink.walk_variations import Variations
 from harness.nemesis.walk.steps import Compact, CrashInWrites, Heal, Miss, Stop
+from harness.nemesis.walk.steps.hop import Late
 from harness.runs.crashes.diagnoses import unsynced
 from harness.runs.plan.prepare import prepare
 from tests.support.walks import hop, numbered
@@ -196,8 +197,9 @@ def test_a_smaller_plan_that_failed_only_by_luck_is_given_up():
 
 def test_details_of_a_step_are_not_called_needed_without_a_test():
     def fails(steps, _plan):
-        ways = {step.way for step in steps if step.number == 3}
-        return "power" in ways or (Result.UNCLEAR if ways else False)
+        has_tail = any(getattr(step, "tail", 0) for step in steps)
+        return has_tail and (bool(steps[0].late) or Result.UNCLEAR)
 
-    _, needs = reduced(ELECTION, fails)
-    assert needs.cause == "It needs a power loss of n3 (step 3, or a milder form of it)."
+    _, needs = reduced([hop(0, 2, tail=1, late=(Late(0, 2),)), Heal()], fails)
+    assert "old messages" in needs.cause
+    assert needs.cause.endswith("(step 1, or a milder form of it).")

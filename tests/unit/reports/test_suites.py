@@ -309,6 +309,13 @@ def test_each_view_of_a_reduced_finding_has_its_steps_and_no_guess(project: Proj
     assert suite.failures[0].quickest.folder == "run0"
 
 
+def test_many_steps_do_not_push_the_violation_off_the_screen(project: Project) -> None:
+    run, steps = guessed(DISCARDED), tuple(SmallStep(n, "n3 was killed.") for n in range(60))
+    small = SmallRun(replace(SMALL, steps=steps), "Gone again.", run.defect)
+    text = "\n".join(printed(with_small_run(project, small, run)))
+    assert text.index("Gone again.") < text.index("with 60 steps") < text.index(NEEDS)
+
+
 def test_a_failed_reduction_keeps_the_original_and_says_so(project: Project) -> None:
     small = SmallRun(Reduction("The reduction was interrupted."))
     suite = with_small_run(project, small, guessed(DISCARDED))
