@@ -147,7 +147,8 @@ def reduce_walk(
         tried=needs.rate.tried,
     )
     record = _with_finding(replace(record, repeats=Repeats(reduction=reduction)), order, accepted)
-    reduction = replace(reduction, steps=_steps(record, failure))
+    evidence += _doubts(record.ending.own, order.finding)
+    reduction = replace(reduction, steps=_steps(record, failure), evidence=tuple(evidence))
     record = replace(record, repeats=Repeats(reduction=reduction))
     save(record.folder, record.repeats)
     write_views(record)
@@ -171,6 +172,12 @@ def _round_words(failure: Failure) -> Iterator[str]:
         stride = stride_of(steps_in(failure.plan, failure.walk))
         yield f"This run failed in round {max(failure.before_violation) // stride + 1}."
         yield f"Each round adds {stride} to the numbers of its steps."
+
+
+def _doubts(own: Defect | None, known: Defect | None) -> Iterator[str]:
+    """If a system has several defects with one symptom, fewer steps may show another of them."""
+    if own and known and known.id == own.id and known.cause_id not in ("", own.cause_id):
+        yield "The title is a guess from the original run. These steps may show another defect."
 
 
 def _steps(record: RunRecord, failure: Failure) -> tuple[SmallStep, ...]:
