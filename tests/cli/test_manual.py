@@ -76,10 +76,9 @@ def installed(tmp_path_factory: pytest.TempPathFactory) -> Path:
 @pytest.mark.parametrize("name", TUTORIALS)
 def test_a_tutorial_has_complete_files_and_goes_from_a_bug_to_ci(name: str, tmp_path: Path) -> None:
     shown = [key_lines(output) for _, output in follow(name, tmp_path)]
-    unrecorded = TUTORIALS[name].read_text().count("<!-- record:")
-    assert shown.count(set()) <= unrecorded
+    assert all(shown)
     assert any("✕ BROKEN (exit code 1)" in lines for lines in shown)
-    assert "✓ PASSED (exit code 0)" in shown[-1] or (unrecorded and not shown[-1])
+    assert "✓ PASSED (exit code 0)" in shown[-1]
     for path in tmp_path.glob("*.py"):
         compile(path.read_text(), path.name, "exec")
     assert "target" in tomllib.loads((tmp_path / "harness.toml").read_text())
