@@ -92,15 +92,17 @@ def test_a_node_that_returns_the_write_had_a_hidden_copy() -> None:
     story.append(2, "n3 n2")
     story.read("n2", 1, 2)
     story.read("n3", 1, 2)
-    assert story.cause(findings.STALE_READ, missed, stale).id == ""
+    assert story.cause(findings.LOST_ELEMENT, missed, stale).id == ""
 
 
 def test_a_new_leader_can_be_seen_after_its_first_answer() -> None:
     story = Story()
     missed, stale = story.append(1, "n1 n2"), story.read("n3")
     roles = (RoleSpan("n3", "leader", 0, stale.end + 100, END),)
-    cause = story.cause(findings.STALE_READ, missed, stale, roles=roles)
+    cause = story.cause(findings.LOST_ELEMENT, missed, stale, roles=roles)
     assert cause.id == causes.LEADER_WITHOUT_WRITE
+    assert story.cause(findings.LOST_ELEMENT, missed, stale).id == ""
+    assert story.cause(findings.STALE_READ, missed, stale, roles=roles).id == ""
 
 
 def test_an_unanswered_write_can_be_read_only_after_later_ones() -> None:
@@ -119,7 +121,7 @@ def test_an_old_leader_has_won_no_election() -> None:
         RoleSpan("n3", "leader", 0, 0, stale.start),
         RoleSpan("n3", "leader", 0, stale.start, END),
     )
-    assert story.cause(findings.STALE_READ, missed, stale, roles=roles).id == ""
+    assert story.cause(findings.LOST_ELEMENT, missed, stale, roles=roles).id == ""
 
 
 @pytest.mark.parametrize(("later", "differ"), [((1, 2), True), ((2,), False)])
