@@ -7,7 +7,6 @@ from collections.abc import AsyncIterator, Callable, Collection, Iterable, Mappi
 from contextlib import asynccontextmanager, suppress
 from functools import partial
 from itertools import count
-from pathlib import Path
 
 from harness.analysis.exits import Exited
 from harness.analysis.restarts import START_PAUSE_S, STARTS, Serving, bring_all_back
@@ -21,6 +20,7 @@ from harness.core.util.tasks import cancel_all
 from harness.nemesis.admin.rejoin import changed_nodes, start_exited
 from harness.nemesis.faults import REFUSED, in_state, until
 from harness.nemesis.servers import RESTART_LIMIT_S, is_free, listens
+from harness.nemesis.walk.files import Files
 
 MOMENT_S = 0.005
 """The time in which a call or a message usually reaches a server."""
@@ -49,8 +49,10 @@ class Conditions:
         elected: the leaders that had another role or a lower term when they last answered.
     """
 
-    def __init__(self, context: FaultContext, is_stopped: Callable[[], bool]) -> None:
+    def __init__(self, context: FaultContext, files: Files, is_stopped: Callable[[], bool]) -> None:
         self._context = context
+        self._files = files
+        self._makes_files = True
         self._is_stopped = is_stopped
         self._seen = context.seen
         self._calls = context.seen.own_calls
@@ -310,34 +312,23 @@ class Conditions:
     async def flood(self, present: Sequence[str], least: int = MANY_WRITES) -> int:
         """Writes until a server has made a new file, such as a snapshot or a part of its log.
 
-        Returns the number of writes.
+        If one flood has waited for this in vain, later ones do not. Returns the number of writes.
         """
         context, since_ns = self._context, self._seen.now()
         running = await in_state(context, present, "running")
-        folders = [context.cluster.home(node) / "data" for node in running]
-        before = await self._files(folders)
+        before = await self._files.now_on(running if self._makes_files else ())
         writes, is_new = 0, not before
 
         async def is_enough() -> bool:
             nonlocal writes, is_new
             writes = len([*self._seen.acknowledged(present, since_ns)])
             if writes >= least:
-                is_new = is_new or bool(await self._files(folders) - before)
+                is_new = is_new or bool(await self._files.now_on(running) - before)
             if not self.can_be_quiet:
                 context.burst(self._writers(present, since_ns)[0], 2, 16)
             return (is_new and writes >= least) or writes >= MOST_WRITES or self._is_stopped()
 
         async with self.writing(present, FLOOD_WRITERS):
             await until(is_enough, FLOOD_S, POLL_S)
+        self._makes_files &= is_new or writes < least
         return writes
-
-    async def _files(self, folders: Sequence[Path]) -> set[tuple[Path, int]]:
-        """Each with its inode, because a new file may replace one of the same name."""
-
-        def files() -> set[tuple[Path, int]]:
-            with suppress(OSError):  # A server may remove a folder meanwhile.
-                paths = (path for folder in folders for path in folder.rglob("*"))
-                return {(path, path.lstat().st_ino) for path in paths}
-            return set()
-
-        return await asyncio.to_thread(files) if self._seen.sets_pace else set()

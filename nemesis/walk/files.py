@@ -56,6 +56,14 @@ class Files:
         if self._looks:
             await asyncio.wait(self._looks.values(), timeout=wait_s)
 
+    async def now_on(self, nodes: Collection[str]) -> set[tuple[str, str, int]]:
+        """The node, the path and the inode of each file that these nodes have now."""
+        found: set[tuple[str, str, int]] = set()
+        for node in sorted(self._nodes.intersection(nodes)):
+            with suppress(HarnessError, OSError):
+                found.update((node, *file) for file in (await self._list(node)).items())
+        return found
+
     async def _look_at(self, node: str, step: int) -> None:
         loop = asyncio.get_running_loop()
         until_s = loop.time() + LATE_S

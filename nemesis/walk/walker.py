@@ -82,7 +82,9 @@ class Walker:
         seed: int,
     ) -> None:
         self.context, self.parts, self.now = context, parts, context.seen.now
-        self.conditions = Conditions(context, parts.is_stopped)
+        logged = order if context.seen.sets_pace else ()
+        self.files = Files(context.cluster, logged)
+        self.conditions = Conditions(context, self.files, parts.is_stopped)
         self.gates = Gates(context, are_allowed=HOLD in ways)
         self.usual_way = HOLD if self.gates.exist else CUT if CUT in ways else ""
         self.order, self.majority = [*order], [*order]
@@ -98,9 +100,7 @@ class Walker:
         self.evidence = Evidence(self.tally.reached)
         self.traps = Traps(context, Random(seed), self.tally.crash_points)
         self.sees_points, self.has_hit_point = STALL in ways, False
-        logged = order if context.seen.sets_pace else ()
         self.snapshots = Snapshots([*map(context.cluster.home, logged)])
-        self.files = Files(context.cluster, logged)
         self.far_behind: set[str] = set()
         self.catch_ups_ns: list[int] = []
         self.story: list[walks.Scene] = []

@@ -10,7 +10,8 @@ from typing import Any
 import pytest
 
 from harness.core.walks import FileChanges
-from harness.nemesis.walk import files
+from harness.nemesis.walk import conditions, files
+from harness.nemesis.walk.conditions import Conditions
 from harness.nemesis.walk.files import Files
 
 PATIENT_S = 60
@@ -63,3 +64,37 @@ def test_a_step_does_not_wait_for_a_slow_disk(monkeypatch: pytest.MonkeyPatch) -
 
     asyncio.run(walk())
     assert watched.changes == [FileChanges(3, 0, "n1", [], ["wal"], [])]
+
+
+@pytest.mark.parametrize(("snapshot_after", "expected"), [(200, [200, 200]), (10**6, [400, 100])])
+def test_a_flood_waits_for_a_new_file_on_the_disks(monkeypatch, snapshot_after, expected) -> None:
+    monkeypatch.setattr(conditions, "FLOOD_S", PATIENT_S)
+    monkeypatch.setattr(conditions, "MOST_WRITES", 400)
+    writes: list[Any] = []
+
+    async def inodes(_node):
+        return {"snapshot": len(writes) // snapshot_after}
+
+    async def state(_node):
+        return SimpleNamespace(state="running")
+
+    cluster: Any = SimpleNamespace(
+        disks=SimpleNamespace(inodes=inodes), processes=SimpleNamespace(state=state), home=Path
+    )
+    seen = SimpleNamespace(
+        own_calls=None,
+        now=lambda: len(writes),
+        acknowledged=lambda _nodes, since: iter(writes[since:]),
+    )
+
+    def burst(_node, threads, _calls):
+        writes.extend([None] * (50 if threads == 2 else 0))
+
+    context: Any = SimpleNamespace(cluster=cluster, seen=seen, burst=burst)
+    waits = Conditions(context, Files(cluster, ["n1"]), lambda: False)
+
+    async def flood():
+        del writes[:]
+        return await waits.flood(["n1"], least=100)
+
+    assert [asyncio.run(flood()) for _ in expected] == expected
