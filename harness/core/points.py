@@ -23,7 +23,7 @@ LONE_START = "lone start"
 OF_STATES = CRASH_POINT, LONE_START
 LONE_STARTS = "lone_starts"
 """A figure of a search: how many of its visits to each point were of this kind."""
-DURING = ", during "
+DURING, MIDDLE = ", during ", "the middle of "
 LOAD, RECOVERY = "", "the recovery"
 CATCH_UPS = SHORT_CATCH_UP, LONG_CATCH_UP, FORMER_LEADER, NEEDED = (
     "a short catch-up",
@@ -108,6 +108,16 @@ class Points:
 def events_of(point: str) -> tuple[str, ...]:
     """The event at which a server stops, and the one before it."""
     return tuple(point.partition(DURING)[0].split(", after "))
+
+
+def point_words(point: str) -> str:
+    """The name of a crash point as the end of a sentence: ``between “write a” and “sync a”``."""
+    event, *earlier = events_of(point)
+    words = f"between “{earlier[0]}” and “{event}”" if earlier else f"just before “{event}”"
+    if event.startswith(MIDDLE):
+        words = f"in the middle of “{event.removeprefix(MIDDLE)}”"
+    activity = point.partition(DURING)[2]
+    return words if activity in (LOAD, NEEDED) else f"{words}{DURING}{activity}"
 
 
 def visits_of(

@@ -149,6 +149,17 @@ def as_ordinary(fault: FaultRecord) -> FaultRecord:
     return replace(fault, kind=str(fault.resolved[LIKE])) if LIKE in fault.resolved else fault
 
 
+def short_name(fault: FaultRecord) -> str:
+    """The id of a fault. A part of a walk has its step instead, which the reader can look up."""
+    return f"step {fault.resolved[STEP]}" if STEP in fault.resolved else fault.id
+
+
+def long_name(fault: FaultRecord) -> str:
+    """For example ``kill K1``, or ``the kill fault of step 4``."""
+    kind, name = as_ordinary(fault).kind, short_name(fault)
+    return f"the {kind} fault of {name}" if STEP in fault.resolved else f"{kind} {name}"
+
+
 def ordinary_faults(faults: Sequence[FaultRecord]) -> tuple[FaultRecord, ...]:
     """The faults without whole walks, which do nothing themselves. See :func:`as_ordinary`."""
     wholes = {walk.id for walk in walks_of(faults)}

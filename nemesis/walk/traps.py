@@ -10,7 +10,7 @@ from random import Random
 from typing import cast
 
 from harness.core.cluster.disks import Aim, AimsAtPoints, CountsPoints
-from harness.core.points import DURING, events_of
+from harness.core.points import DURING, events_of, point_words
 from harness.core.protocols import FaultContext
 from harness.nemesis.disk import disks_of
 
@@ -70,6 +70,11 @@ class Trap:
     passed: int = 0
     _aim: Aim | None = None
     _due: list[str] = field(default_factory=list)
+
+    @property
+    def words(self) -> str:
+        """Where the server has stalled, as the end of a sentence. Simulated disks say it so."""
+        return point_words(self.point) if self.point and self.traps.can_aim else self.point
 
     @property
     def _disks(self) -> CountsPoints:

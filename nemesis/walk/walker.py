@@ -120,6 +120,10 @@ class Walker:
     def others(self, node: str) -> list[str]:
         return [other for other in self.order if other != node]
 
+    def called(self, node: str) -> str:
+        """A node for the story. Only in a healed cluster is it certain who leads."""
+        return f"{node} (the leader)" if self.is_healed and node == self.leader else node
+
     def is_down_alone(self, node: str) -> bool:
         return [*self.stopped] == [node] and self.stopped[node].means != PAUSE
 
@@ -236,12 +240,13 @@ class Walker:
             self.say(words if has_effect else f"The step had no effect: {reasons[-1]}.")
         return has_effect
 
-    async def stop(self, nodes: Sequence[str], way: str) -> None:
-        """Pauses or ends servers, until :meth:`wake` gets one of them."""
+    async def stop(self, nodes: Sequence[str], way: str, when: str = "") -> None:
+        """Pauses or ends servers, until :meth:`wake` gets one of them. The story adds ``when``."""
         fault = Absence(nodes=tuple(sorted(nodes)), way=way, leader=self.leader)
         if part := await self.inject(fault, way):
             self.stopped |= dict.fromkeys(nodes, part)
-            self.say(f"{'Each of ' if nodes[1:] else ''}{listed(nodes)} {WAYS[way].words}.")
+            subject = f"Each of {listed(nodes)}" if nodes[1:] else self.called(nodes[0])
+            self.say(f"{subject} {WAYS[way].words} {when}".rstrip() + ".")
             self.is_healed = False
             self.is_serving &= {*nodes}.isdisjoint(self.majority)
             if way != PAUSE and self.failing in nodes:
@@ -353,7 +358,7 @@ class Walker:
         if self.is_over:
             return
         if not await conditions.await_recovery(self.order, self.parts.recovery_s, self.leader):
-            exited = " ".join(conditions.exited)
+            exited = listed(conditions.exited) if conditions.exited else ""
             self.tally.stalled_ns = 0 if exited else since_ns
             self.obstacle = (
                 f"{exited} exited at each start" if exited else "the nodes did not serve in time"

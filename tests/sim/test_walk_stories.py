@@ -129,7 +129,7 @@ def test_a_failing_walk_shrinks_to_its_needed_step(
     printed = " ".join(capsys.readouterr().out.split())
     assert "The run repeated exactly" in printed
     assert "The 2 steps before the violation" in printed
-    assert "followed power WK1.5" in printed
+    assert "followed the power fault of step 5" in printed
 
 
 def test_the_fault_of_a_step_gives_a_cause_without_traces() -> None:
@@ -138,7 +138,7 @@ def test_the_fault_of_a_step_gives_a_cause_without_traces() -> None:
     record = run_quietly(prepare_again(plan), Path("first"), checkers=["set"])
     cause = likely_cause(replace(record, traces={}))
     assert cause.id == UNREPLICATED
-    assert "during partition WK1.1." in " ".join(cause.evidence)
+    assert "during the partition fault of step 1." in " ".join(cause.evidence)
 
 
 @pytest.mark.parametrize(

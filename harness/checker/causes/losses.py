@@ -34,6 +34,7 @@ from harness.core.results.causes import Cause
 from harness.core.run import RoleSpan, RunRecord
 from harness.core.units import SECOND, show_ms
 from harness.core.verdict import Anomaly
+from harness.core.walks import long_name, short_name
 
 ACCIDENT = 0.02
 """A cause is shown only if the chance of a coincidence is at most this."""
@@ -55,7 +56,7 @@ def without_majority(record: RunRecord, anomaly: Anomaly) -> Cause | None:
         if fitting := [
             it for it in lost if watch.since_ns <= it.start <= end_of(it) <= watch.until_ns
         ]:
-            words = f"{_share(fitting, lost)} while {watch.condition} ({fault.id})."
+            words = f"{_share(fitting, lost)} while {watch.condition} ({short_name(fault)})."
             if fault.took_effect.figures.get(HELD_SYNCS) == 0:
                 words += f" No sync began at {listed(fault.nodes_with(Effect.SYNCS_HELD))}."
                 return Cause(causes.NOT_ON_DISK, None, fitting[0].end, (words,))
@@ -88,11 +89,13 @@ def discarded_writes(record: RunRecord, anomaly: Anomaly) -> Cause | None:
     who = f"{first.node} remained leader and accepted writes"
     if first.other:
         who = f"{listed(sorted((first.node, first.other)))} were both leader"
-    names = tuple(dict.fromkeys(it.fault.id for it in shown if it.fault is not first.fault))
+    names = tuple(
+        dict.fromkeys(short_name(it.fault) for it in shown if it.fault is not first.fault)
+    )
     again = f" The same happened during {listed(names)}." if names else ""
     share = f" {_share(fitting, lost)} during this time." if len(lost) > 1 else ""
     words = (
-        f"{who} during {first.fault.kind} {first.fault.id}. When it ended, the "
+        f"{who} during {long_name(first.fault)}. When it ended, the "
         f"writes that {first.node} had accepted were discarded.{again}{share}"
     )
     return Cause(causes.UNREPLICATED, first.node, first.start, (words,))
@@ -152,7 +155,7 @@ def not_on_disk(record: RunRecord, anomaly: Anomaly) -> Cause | None:
         crashes = crash_that_emptied_all(record, anomaly.at_ns or record.duration_ns)
     if not crashes:
         return None
-    how = f"{how_ended(crashes[0])} ({', '.join(it.id for it in crashes)})"
+    how = f"{how_ended(crashes[0])} ({', '.join(map(short_name, crashes))})"
     leader, at_ns = only_leader(record), crashes[0].began_ns
     if leader and any(it.nodes_with(Effect.DOWN) == (leader,) for it in crashes):
         words = (
@@ -200,7 +203,9 @@ def crash_before_replication(record: RunRecord, anomaly: Anomaly) -> Cause | Non
         )
     ]
     nodes = sorted({node for _, node in shown})
-    how = f"{how_ended(shown[0][0])} ({', '.join(dict.fromkeys(it.id for it, _ in shown))})"
+    how = (
+        f"{how_ended(shown[0][0])} ({', '.join(dict.fromkeys(short_name(it) for it, _ in shown))})"
+    )
     verb, pronoun, plural = ("was", "it", "") if len(nodes) == 1 else ("were", "they", "s")
     before = f"in the last {show_ms(longest)} before"
     when = f"by {listed(nodes)} {before} {pronoun}"

@@ -23,6 +23,7 @@ from harness.core.results.causes import Cause
 from harness.core.run import RoleSpan, RunRecord
 from harness.core.units import SECOND, show_ms
 from harness.core.verdict import Anomaly, gravity
+from harness.core.walks import long_name
 
 RARE = 0.05
 """A new leader explains a wrong read only if few reads came as soon after an election.
@@ -91,9 +92,9 @@ def _missed_the_write(record: RunRecord, anomaly: Anomaly, culprit: Operation) -
         if apart and fault.in_force(end_of(newer)) and since <= CATCHING_UP_NS:
             state = f"had ended {show_ms(since)} before the read" if since > 0 else "still lasted"
             return (
-                f"The answer came from {node}. When “{newer.words()}” was answered, {fault.kind} "
-                f"{fault.id} separated {node} from {listed(apart)}, and it {state}. So {node} "
-                "answered from a copy that had not got the write."
+                f"The answer came from {node}. When “{newer.words()}” was answered, "
+                f"{long_name(fault)} separated {node} from {listed(apart)}, and it {state}. "
+                f"So {node} answered from a copy that had not got the write."
             )
     # After a crash, a node may have lost data. After a partition, writes may have been discarded.
     if faults or newer.node == node or any(it.role == "leader" for it in record.roles):

@@ -29,6 +29,7 @@ from harness.core.run import RunRecord
 from harness.core.units import SECOND, show_ms
 from harness.core.values import Value
 from harness.core.verdict import REPEATED, Anomaly, Verdict
+from harness.core.walks import long_name, short_name
 
 TWICE = (findings.SURPLUS, findings.DUPLICATE_ELEMENT, findings.DUPLICATE, findings.DELIVERED_TWICE)
 """Findings that occur when a request takes effect twice."""
@@ -61,7 +62,7 @@ def applied_twice(record: RunRecord, anomaly: Anomaly) -> Cause | None:
         first, second = pair if isinstance(pair, tuple) else (None, None)
         item = next((places[it] for it in (second, first) if it in places), None)
         if item is not None and item.start <= (anomaly.at_ns or 0):
-            active = [f"{it.kind} {it.id}" for it in record.faults if it.in_force(item.start)]
+            active = [long_name(it) for it in record.faults if it.in_force(item.start)]
             during = f" during {listed(active)}" if active else ""
             words = (
                 f"“{item.words()}” was sent again after no answer had come{during}. The log has it "
@@ -174,7 +175,7 @@ def _hidden(record: RunRecord, fault: FaultRecord) -> str:
     if failed >= destroyed:
         return ""
     return (
-        f"The client or its driver seems to retry: {fault.id} destroyed "
+        f"The client or its driver seems to retry: {short_name(fault)} destroyed "
         f"{counted(destroyed, 'answer')}, but {counted(failed, 'call')} failed."
     )
 

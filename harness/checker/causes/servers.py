@@ -22,6 +22,7 @@ from harness.core.results.causes import Cause
 from harness.core.run import RunRecord
 from harness.core.units import show_ms
 from harness.core.verdict import Anomaly
+from harness.core.walks import short_name
 
 LAST_WORDS = 180
 """A cause quotes at most this many characters of a line in a server's log."""
@@ -41,8 +42,8 @@ def lost_disk(record: RunRecord, anomaly: Anomaly) -> Cause | None:
     if not (lost := [it for it in emptied if node not in it.nodes_with(Effect.VOTE_LOST)]):
         return None
     words = (
-        f"{node} lost its disk ({lost[-1].id}) and rejoined as the same member, not as a new one. "
-        "The votes and entries that it had confirmed before are gone."
+        f"{node} lost its disk ({short_name(lost[-1])}) and rejoined as the same member, not as "
+        "a new one. The votes and entries that it had confirmed before are gone."
     )
     return Cause(causes.LOST_DISK, node, at_ns, (words,))
 
@@ -78,13 +79,13 @@ def _harm_to_files(record: RunRecord, anomaly: Anomaly) -> Iterator[str]:
     """
     node, dead_ns = _node(anomaly), dead_since(record, anomaly) or anomaly.at_ns or 0
     losses = sorted(
-        (span.start_ns, fault.id, span.detail)
+        (span.start_ns, short_name(fault), span.detail)
         for fault in record.faults
         for span in fault.spans(Effect.POWER_LOST, node=node)
         if span.detail and span.start_ns <= dead_ns
     )
-    for _, fault_id, detail in losses[-MOST_LOSSES:]:
-        yield f"The power loss of {node} ({fault_id}) undid {detail}."
+    for _, name, detail in losses[-MOST_LOSSES:]:
+        yield f"The power loss of {node} ({name}) undid {detail}."
 
 
 def logged_error(record: RunRecord, anomaly: Anomaly) -> Cause | None:
@@ -117,7 +118,7 @@ def counter_in_memory(record: RunRecord, anomaly: Anomaly) -> Cause | None:
         return None
     crashed = listed(sorted(crash.nodes_with(Effect.DOWN)))
     words = (
-        f"In between, {crashed} crashed ({crash.id}), and no other node took "
+        f"In between, {crashed} crashed ({short_name(crash)}), and no other node took "
         "over. The servers keep their counter only in memory, or do not sync it to disk."
     )
     return Cause(causes.NOT_ON_DISK, None, crash.began_ns, (words,))

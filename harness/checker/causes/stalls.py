@@ -14,6 +14,7 @@ from harness.core.faults import Effect, FaultRecord
 from harness.core.history.steps import only_reads
 from harness.core.operations import Outcome
 from harness.core.run import RunRecord
+from harness.core.walks import short_name
 
 
 def last_crash(record: RunRecord) -> str:
@@ -35,7 +36,8 @@ def last_crash(record: RunRecord) -> str:
 
 def _end_words(fault: FaultRecord) -> str:
     nodes = sorted(fault.nodes_with(Effect.DOWN))
-    return f"{listed(nodes)} {'were' if nodes[1:] else 'was'} {how_ended(fault)} ({fault.id})"
+    verb = "were" if nodes[1:] else "was"
+    return f"{listed(nodes)} {verb} {how_ended(fault)} ({short_name(fault)})"
 
 
 def _changed_files(record: RunRecord, crashes: list[FaultRecord]) -> Iterator[str]:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from harness.checker.anomalies.results import listed
 from harness.core.faults import Effect, EffectSpan, FaultRecord
 from harness.core.run import RunRecord
+from harness.core.walks import long_name, short_name
 
 DESTROYED = {Effect.DISK_EMPTIED: "emptied", Effect.DISK_DAMAGED: "damaged"}
 
@@ -44,7 +45,7 @@ def fault_words(fault: FaultRecord) -> str:
     """Names a fault: ``kill K1``, or ``disk F2 (flip)``."""
     # A fault with many steps needs its description, because its variant says too little.
     how = fault.words if fault.spans(Effect.INTERRUPTED) else fault.resolved.get("how")
-    return f"{fault.kind} {fault.id}" + (f" ({how})" if how else "")
+    return long_name(fault) + (f" ({how})" if how else "")
 
 
 def before_start(
@@ -88,7 +89,7 @@ def ignored_sync(record: RunRecord, node: str, at_ns: int) -> str:
     for fault, _ in _begun(record, node, at_ns, Effect.SYNC_LOST):
         if fault.took_effect.holds and node not in fault.nodes_with(Effect.RESTARTED):
             return (
-                f"Earlier, a sync of {node} had failed and lost its data ({fault.id}), and the "
-                "server had continued as if the data was saved."
+                f"Earlier, a sync of {node} had failed and lost its data ({short_name(fault)}), "
+                "and the server had continued as if the data was saved."
             )
     return ""

@@ -16,7 +16,7 @@ from harness.core.faults import Effect, FaultRecord
 from harness.core.units import SECOND
 from harness.core.util.reference_counts import MAY_EXIT_LATER
 from harness.core.verdict import Anomaly, CheckResult, Verdict
-from harness.core.walks import as_ordinary
+from harness.core.walks import long_name
 from harness.engine.clients.fresh_clients import FreshClients
 from harness.engine.faults.injection import Injector
 
@@ -194,7 +194,7 @@ async def _no_recovery(
         steps = steps or (f"{node} had exited.", _last_words(Exited.at(cluster, node)))
         if exited := await _next_exit(cluster, node, watch_s):
             kind, nodes = findings.DOES_NOT_START_AGAIN, (node,)
-            hit = [f"{as_ordinary(one).kind} {one.id}" for one in records if _has_ended(one, node)]
+            hit = [long_name(one) for one in records if _has_ended(one, node)]
             after = f" after {hit[-1]}" if hit else ""
             sentence = f"{node} {kind}{after}"
             said = _last_words(exited) if exited.lines else "its last start logged nothing"

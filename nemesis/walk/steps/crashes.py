@@ -9,7 +9,7 @@ from typing import Self
 
 from harness.core import checklist as rows
 from harness.core.operators import actions_of
-from harness.core.points import LOAD
+from harness.core.points import LOAD, point_words
 from harness.core.util.tasks import cancel_all
 from harness.nemesis.faults import REFUSED, until
 from harness.nemesis.walk.conditions import MOMENT_S, WAITING_S
@@ -51,17 +51,15 @@ class CrashStep(NodeStep, frozen=True, kw_only=True):
             row = await self.cause(walker, trap)
             walker.has_hit_point = bool(trap.point)
             if trap.point:
-                walker.say(f"{node} reached the point “{trap.point}”.")
                 walker.evidence.note(row, node)
             if self.way:
-                await walker.stop([node], self.way)
+                await walker.stop([node], self.way, trap.words)
                 walker.majority = [other for other in walker.majority if other != node]
         return self.but(point=trap.point) if self.point is None else self
 
     def crash_words(self, order: Sequence[str], during: str) -> str:
         """The subject of a step that crashes its node ``during`` some work."""
-        is_named = isinstance(self.point, str) and self.point
-        when = f"at the point “{self.point}”" if is_named else during
+        when = point_words(self.point) if isinstance(self.point, str) and self.point else during
         return f"{WAYS[self.way].noun} of {self.names(order)} {when}"
 
     def simpler(self) -> Iterator[Self]:

@@ -295,12 +295,11 @@ class _Hopping:
                 self._calls.keep_calling(self._nodes, self._links.began_ns, writes=True)
                 await asyncio.sleep(2 * MOMENT_S)
                 await trap.look()
-            until = f" until {node} reached the point “{trap.point}”" if trap.point else ""
-            walker.say(f"{listed(self._nodes)} met{until}.")
+            walker.say(f"{listed(self._nodes)} met.")
             if trap.point:
                 walker.evidence.note(rows.IN_ELECTION, node)
             walker.leader = ""
-            await walker.stop([node], crash.way)
+            await walker.stop([node], crash.way, trap.words)
         walker.leader = await self._calls.leader({*self._nodes} - {node}, ASK_S[:1])
 
     async def _first_answer(self, until_ns: int) -> str:

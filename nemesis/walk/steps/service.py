@@ -113,6 +113,7 @@ async def serves_without(walker: Walker, node: str, way: str, limit_s: float) ->
     the firewall takes over from the gates, and the time limit then begins again.
     """
     others, led, since_ns = walker.others(node), walker.leader, walker.now()
+    name = walker.called(node)
     walker.conditions.set_quiet(is_quiet=True)
     walker.conditions.overwrites = False  # A refused cas is an answer, but no write.
     held_s = min(limit_s, RETRY_SHARE * walker.parts.recovery_s)
@@ -129,7 +130,7 @@ async def serves_without(walker: Walker, node: str, way: str, limit_s: float) ->
         walker.tally.failover_ns = max(walker.tally.failover_ns, waited_ns)
         walker.note_write(others, led)
     result = "took a write" if has_served else f"took no write within {waited_ns / SECOND:.1f} s"
-    walker.say(f"{node} was taken away, and the others {result}.")
+    walker.say(f"{name} was taken away, and the others {result}.")
     return has_served
 
 
