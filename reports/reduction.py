@@ -34,6 +34,11 @@ def evidence(reduction: Reduction) -> str:
     return clean(" ".join(reduction.evidence))
 
 
+def observed(reduction: Reduction) -> str:
+    """What the logs and the copies show, with a label. A run's own report has this anyway."""
+    return reduction.facts and clean(f"Evidence: {reduction.facts}")
+
+
 def obstacle(reduction: Reduction) -> str:
     """Says why the original run is shown. Empty if there is a small run."""
     return reduction.obstacle and clean(f"This walk was not reduced. {reduction.obstacle}")
@@ -55,7 +60,8 @@ def with_cause(reduction: Reduction | None) -> list[str]:
     """The :func:`lines`, and then the cause and its evidence."""
     if reduction is None or reduction.obstacle:
         return lines(reduction) if reduction else []
-    return [*lines(reduction), ": ".join(cause(reduction)), *filter(None, [evidence(reduction)])]
+    paragraphs = ": ".join(cause(reduction)), evidence(reduction), observed(reduction)
+    return [*lines(reduction), *filter(None, paragraphs)]
 
 
 def to_data(reduction: Reduction) -> dict[str, object]:
@@ -66,6 +72,7 @@ def to_data(reduction: Reduction) -> dict[str, object]:
         "rounds": reduction.rounds,
         "needs": reduction.cause or None,
         "evidence": [*reduction.evidence],
+        "facts": reduction.facts or None,
         "failed": reduction.failed,
         "tried": reduction.tried,
     }

@@ -51,8 +51,8 @@ def told_steps(
     if not (story := report.story):
         return []
     of_proof = defaultdict[int | None, list[tuple[int, str]]](list)
-    for at_ns, words in _proof(report):
-        of_proof[story.place_at(at_ns)].append((at_ns, clean(words)))
+    for at_ns, words in proof_events(report):
+        of_proof[story.place_at(at_ns)].append((at_ns, words))
     states, nodes, steps = NodeStates(report.record), story.nodes, []
     for place, scene in enumerate(story.scenes):
         weighty = [fact for fact in report.facts.get(place, ()) if fact.weight >= least]
@@ -70,6 +70,11 @@ def told_steps(
             )
         )
     return steps
+
+
+def proof_events(report: Report) -> list[tuple[int, str]]:
+    """When each call of the proof ended, and each node lost its write, in printable words."""
+    return sorted((at_ns, clean(words)) for at_ns, words in _proof(report))
 
 
 def _proof(report: Report) -> Iterator[tuple[int, str]]:

@@ -15,7 +15,8 @@ from harness.debug.shrink.shrink import Signature
 from harness.privacy.public import public, redactor_for
 from harness.reports.exports.suites import title
 from harness.reports.words import counted
-from harness.series.reduction import INTERRUPTED, Effort, Order, is_reducible, reduce_walk
+from harness.series.reducer import Effort, Order
+from harness.series.reduction import INTERRUPTED, is_reducible, reduce_walk
 from harness.store import load_run
 from harness.store.reductions import SmallRun
 from harness.store.results import Results

@@ -121,9 +121,7 @@ class _TrialJob(Job):
                 raise
             return without_run(spec, error)
         is_cut = deadline.has_cut() or deadline.is_set()
-        if self.accepted.concerns(spec) or run.plan.searches_crashes:
-            record = triage(record, self.accepted, SERIES)
-        how = record.ending
+        how = triage(record, self.accepted, SERIES).ending
         return RunSummary(
             spec,
             how.word,

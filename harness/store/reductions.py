@@ -25,8 +25,8 @@ class SmallRun:
 
     Attributes:
         sentence: the headline of the small run. Empty if there is none.
-        defect: its finding. It replaces that of the suite if a test has named a missing sync, or if
-            the same steps have shown the worse violation that explains it.
+        defect: its finding, which replaces that of the suite. It has another id if a test has named
+            a missing sync, or if the same steps have shown the worse violation that explains it.
     """
 
     reduction: Reduction
@@ -62,8 +62,6 @@ def _reduced(failure: Failure, small: SmallRun) -> Failure:
         return failure
     first = replace(failure.first, folder=small.reduction.folder, sentence=small.sentence)
     failure = replace(failure, first=first, shown=(*failure.shown, small.defect))
-    if small.defect.id == known.id and not small.defect.is_tested:
-        return failure
     harm = min(small.defect.harm, known.harm, key=lambda harm: harm.rank)
     return replace(failure, defect=replace(small.defect, harm=harm), title=small.defect.title)
 

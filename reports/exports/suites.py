@@ -206,9 +206,10 @@ def steps(failure: Failure, *, facts: bool = True) -> list[str]:
     return reduction.lines(failure.reduction, facts=facts) if failure.reduction else []
 
 
-def evidence(failure: Failure) -> str:
-    """The results of the tests of a failure's cause."""
-    return reduction.evidence(failure.reduction) if failure.reduction else ""
+def evidence(failure: Failure) -> list[str]:
+    """The results of the tests of a failure's cause, and then what its small run has shown."""
+    small = failure.reduction
+    return [*filter(None, (reduction.evidence(small), reduction.observed(small)))] if small else []
 
 
 def outside(failure: Failure) -> str:
@@ -257,7 +258,7 @@ def report_of(example: Example, out: Path) -> str:
 
 
 def _details(failure: Failure, suite: Suite, out: Path) -> Iterator[str]:
-    texts = shorten(failure.first.sentence), *steps(failure), cause(failure), evidence(failure)
+    texts = shorten(failure.first.sentence), *steps(failure), cause(failure), *evidence(failure)
     yield from (f"  {text}" for text in texts if text)
     rows = [*facts(failure, suite), ("bisect", bisect_command(failure, out))]
     rows += [("scope", outside(failure)), ("accept", accept_command(failure, out))]

@@ -202,7 +202,7 @@ class Summary:
         for line in lines:
             yield from self._wrapped(f"  {line}", 8)
         yield from self._wrapped(f"  {suites.cause(failure)}")
-        if detail is Detail.ALL and (evidence := suites.evidence(failure)):
+        for evidence in suites.evidence(failure) if detail is Detail.ALL else ():
             yield from self._wrapped(f"  {evidence}")
 
     def _verdict(self) -> Iterator[str]:

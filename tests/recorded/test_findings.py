@@ -19,7 +19,7 @@ from harness.core.run import RunRecord
 from harness.debug.shrink.shrink import Signature
 from harness.runs.triage.steps import STORED, triage
 from harness.series.job import effective_faults
-from harness.series.reduction import is_example
+from harness.series.reducer import is_example
 from harness.store import load_run
 from harness.suite_results.accepted import NOTHING, Accepted, entries_for, system_of
 from harness.suite_results.grouping import Signs, each_id_once, group

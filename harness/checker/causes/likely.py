@@ -51,6 +51,12 @@ def likely_cause(record: RunRecord, anomaly: Anomaly | None = None, *further: Ro
     return choose(record, anomaly, (*further, *RULES))
 
 
+def known_facts(record: RunRecord, anomaly: Anomaly) -> str:
+    """What the log of a dead server says, and what became of the copies of a write."""
+    rows = Row(Basis.STATED, servers.exits), Row(Basis.HINT, copies.story)
+    return choose(record, anomaly, rows).words.removeprefix(causes.UNKNOWN).strip()
+
+
 def withdrawn_cause(record: RunRecord, anomaly: Anomaly) -> str:
     """The id from the rules that version 0.6.0 trusted more. Accepted findings may have it."""
     return choose(record, anomaly, _WITHDRAWN).id

@@ -29,6 +29,7 @@ class Reduction:
         cause: a sentence with the steps that the violation needs. Empty if no test has shown any.
         evidence: sentences about the tests.
         failed, tried: how many of its repetitions have failed.
+        facts: sentences about the copies of its write, or about the log of its dead server.
     """
 
     obstacle: str = ""
@@ -40,3 +41,4 @@ class Reduction:
     evidence: tuple[str, ...] = ()
     failed: int = 0
     tried: int = 0
+    facts: str = ""

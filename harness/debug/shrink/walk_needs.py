@@ -3,6 +3,9 @@
 A step is needed if no run failed without it, and if chance is an unlikely reason for this. If only
 a milder form of the step passes, that proves the same, and says more.
 
+Runs are slow, so those of the search count too, if they had all steps of a test and further ones.
+But further steps may hide a violation, so the test itself must also have passed once.
+
 If the run passes on a disk that makes a further sync, the server lacks this sync.
 """
 
@@ -10,6 +13,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
+from typing import NamedTuple
 
 from harness.core.plan import Plan
 from harness.core.results.crash_findings import Diagnosis
@@ -34,10 +38,18 @@ MOST_SYNCS = 3
 
 @dataclass(frozen=True, slots=True)
 class _Test:
-    """A plan with ``milder`` in the place of a step, or else without the step."""
+    """A plan with ``milder`` in the place of ``step``, or else without it, or with a sync."""
 
     plan: Plan
+    step: Step | None = None
     milder: Step | None = None
+
+
+class _Outcome(NamedTuple):
+    """How likely the passes of a test are if its change does not matter, and their number."""
+
+    chance: float
+    passed: int = 0
 
 
 class Needs:
@@ -55,8 +67,8 @@ class Needs:
         }
 
     def _tests_of(self, step: Step) -> Iterator[_Test]:
-        yield from (_Test(plan, milder) for milder, plan in self._varied.softer(step))
-        yield _Test(self._varied.without(step))
+        yield from (_Test(plan, step, milder) for milder, plan in self._varied.softer(step))
+        yield _Test(self._varied.without(step), step)
 
     def _number(self, step: Step) -> int:
         """That of the step in the round with the violation."""
@@ -82,7 +94,7 @@ class Needs:
         """Begins a trial. None if none is left, at least until another one has ended."""
         same = self._varied.same()
         rate = self._trials.counts(same)
-        due = self._due(rate) if rate.begun >= REPETITIONS else ()
+        due = self._due() if rate.begun >= REPETITIONS else ()
         test = next(filter(self._has_room, due), None)
         if test and self._trials.counts(test.plan).begun < rate.begun:
             return self._trials.begin(test.plan, "a test")
@@ -95,15 +107,13 @@ class Needs:
         counts = self._trials.counts(test.plan)
         return bool(counts.passed) or not counts.pending
 
-    def _due(self, rate: Counts) -> Iterator[_Test]:
-        """First one test of each step, and then all. Pending runs count as if they succeeded."""
+    def _due(self) -> Iterator[_Test]:
+        """First one test of each step, and then all."""
 
         def is_open(test: _Test, enough: float) -> bool:
             counts = self._trials.counts(test.plan)
-            failed, tried = rate.failed + rate.pending, rate.tried + rate.pending
-            chance = chance_of_none(failed, tried, counts.passed + counts.pending)
             is_in_vain = counts.unclear > counts.passed + 1 or counts.begun >= MOST_RUNS
-            return chance > enough and not is_in_vain
+            return not is_in_vain and self._outcome(test, hopes=True).chance > enough
 
         fixes = (test for test in self._fixes.values() if not self._has_failed(test))
         if not self.missing_sync:
@@ -134,9 +144,30 @@ class Needs:
         return [test for test in proofs if test.milder] or proofs
 
     def _chance(self, test: _Test) -> float:
-        """How likely its passes are if its change does not matter."""
-        rate, counts = map(self._trials.counts, (self._varied.same(), test.plan))
-        return 1 if counts.failed else chance_of_none(rate.failed, rate.tried, counts.passed)
+        return self._outcome(test).chance
+
+    def _outcome(self, test: _Test, *, hopes: bool = False) -> _Outcome:
+        """If it ``hopes``, pending runs count as if they supported the claim."""
+
+        def compared(failed: int, rate: Counts, changed: Counts) -> _Outcome:
+            passed = changed.passed + (changed.pending if hopes else 0)
+            more = rate.pending if hopes else 0
+            if changed.failed:
+                return _Outcome(1)
+            return _Outcome(chance_of_none(failed + more, rate.tried + more, passed), passed)
+
+        trials, same = self._trials, self._varied.same()
+        rate = trials.counts(same)
+        exact = compared(rate.failed, rate, trials.counts(test.plan))
+        if not (test.step and (exact.passed or trials.has_passed(test.plan))):
+            return exact
+        # These runs differ in their numbers of rounds, so only the first round is compared.
+        whole = [trial for trial in trials.with_all_of(same) if not trial.is_chosen]
+        prompt = sum(trial.is_prompt for trial in whole)
+        changed = trials.with_all_of(test.plan, lacking=test.step)
+        if any(trial.is_chosen for trial in changed):
+            return exact
+        return min(exact, compared(prompt, Counts.of(whole), Counts.of(changed)))
 
     @property
     def missing_sync(self) -> Diagnosis | None:
@@ -159,12 +190,15 @@ class Needs:
     def _name(self, step: Step) -> str:
         """A needed step may have details that no test has shown to matter."""
         milder = (test for test in self._possible(step) if test.milder)
-        is_open = any(self._chance(test) > UNLIKELY for test in milder)
+        is_open = any(self._chance(test) > UNLIKELY for test in milder) or self._enough(step)[1:]
         return f"step {self._number(step)}{', or a milder form of it' if is_open else ''}"
 
     def _mildest(self, step: Step) -> Step:
-        enough = (test.milder for test in self._tests[step] if self._has_failed(test))
-        return next(filter(None, enough), step)
+        return min(self._enough(step) or [step], key=lambda one: len(self._varied.subject(one)))
+
+    def _enough(self, step: Step) -> list[Step]:
+        """The milder forms with which a run has failed."""
+        return [test.milder for test in self._tests[step] if test.milder and self._has_failed(test)]
 
     def evidence(self) -> Iterator[str]:
         """A sentence for each test with a result, and one for the steps that have none."""
@@ -176,8 +210,8 @@ class Needs:
             if self._has_failed(tests[-1]):
                 yield f"A run without {name} failed too."
                 continue
-            if (mildest := self._varied.subject(self._mildest(step))) != self._varied.subject(step):
-                yield f"In {name}, {mildest} is enough."
+            if enough := [*map(self._varied.subject, self._enough(step))]:
+                yield f"A run failed too when {name} was only {', or '.join(enough)}."
             for test in (proofs := self._proofs(step)):
                 change = f"Without {name}"
                 if test.milder:
@@ -190,4 +224,4 @@ class Needs:
             yield f"There were too few runs to tell whether it needs step {numbers}."
 
     def _passes(self, test: _Test) -> str:
-        return f"0 of {counted(self._trials.counts(test.plan).passed, 'run')} failed"
+        return f"0 of {counted(self._outcome(test).passed, 'run')} failed"

@@ -95,6 +95,7 @@ class WalkSearch:
     def learn(self, trial: WalkTrial, result: Result, found: Failure | None) -> None:
         """``found`` is the trial's failure, if it may replace the original one."""
         trial.result = result
+        trial.is_prompt = found is not None and not Variations(found).is_late
         is_repetition = self.has_repeated and trial in self.trials.of(self.variations.same())
         if not found:
             self.is_rare |= self._repeats and is_repetition and result is Result.PASSED
@@ -176,7 +177,7 @@ class WalkSearch:
         }
         for trial in self.trials.every:
             missing = [step for step in steps if step.number not in trial.numbers]
-            if trial.result is Result.FAILED:
+            if trial.result is Result.FAILED and not trial.is_other:
                 chances |= dict.fromkeys(missing, SPARED)
             elif trial.plan.nodes == self.failure.plan.nodes:
                 rounds = rounds_in(trial.plan, self.trials.walk)

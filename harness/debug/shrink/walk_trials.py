@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Hashable
+from collections.abc import Hashable, Iterable
 from dataclasses import dataclass, field, replace
+from typing import NamedTuple
 
 from harness.core.plan import Plan
 from harness.debug.recurrence import Result
@@ -19,6 +20,8 @@ class WalkTrial:
         change: how the plan differs from the smallest one, for the user.
         numbers: those of its steps.
         is_chosen: whether its failure became the smallest one. It then says nothing about the rate.
+        is_prompt: whether it is known to have failed in its first round.
+        is_other: whether its violation may be that of another defect.
     """
 
     plan: Plan
@@ -26,6 +29,8 @@ class WalkTrial:
     numbers: frozenset[int]
     result: Result = Result.PENDING
     is_chosen: bool = False
+    is_prompt: bool = False
+    is_other: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,6 +42,16 @@ class Counts:
     pending: int
     unclear: int
 
+    @classmethod
+    def of(cls, trials: Iterable[WalkTrial]) -> Counts:
+        results = [trial.result for trial in trials if not trial.is_chosen]
+        return cls(
+            failed=results.count(Result.FAILED),
+            passed=results.count(Result.PASSED),
+            pending=results.count(Result.PENDING),
+            unclear=results.count(Result.UNCLEAR),
+        )
+
     @property
     def tried(self) -> int:
         return self.failed + self.passed
@@ -46,13 +61,19 @@ class Counts:
         return self.tried + self.pending + self.unclear
 
 
+class _Key(NamedTuple):
+    steps: tuple[Step, ...]
+    rounds: int
+    setting: Hashable
+
+
 @dataclass(slots=True)
 class WalkTrials:
     """All trials of the walk with the id ``walk``, in the order of their start."""
 
     walk: str
     every: list[WalkTrial] = field(default_factory=list)
-    _by_plan: dict[Hashable, list[WalkTrial]] = field(default_factory=dict)
+    _by_plan: dict[_Key, list[WalkTrial]] = field(default_factory=dict)
 
     def begin(self, plan: Plan, change: str) -> WalkTrial:
         """Adds a trial. Each further run of a plan gets another seed."""
@@ -66,19 +87,35 @@ class WalkTrials:
 
     def of(self, plan: Plan) -> list[WalkTrial]:
         """The trials with the same faults and nodes as a plan."""
-        steps = tuple(map(_without_winner, needless_heal_removed(steps_in(plan, self.walk))))
-        faults = tuple(step.id for step in plan.schedule)
-        key = steps, rounds_in(plan, self.walk), faults, plan.nodes, plan.added_syncs
-        return self._by_plan.setdefault(key, [])
+        return self._by_plan.setdefault(self._key(plan), [])
+
+    def with_all_of(self, plan: Plan, lacking: Step | None = None) -> list[WalkTrial]:
+        """The trials with all steps of a plan, and perhaps with others, except ``lacking``."""
+        wanted = self._key(plan)
+        return [
+            trial
+            for key, trials in self._by_plan.items()
+            if key.setting == wanted.setting and {*wanted.steps} <= {*key.steps}
+            if not (lacking and _without_winner(lacking) in key.steps)
+            for trial in trials
+        ]
+
+    def has_passed(self, plan: Plan) -> bool:
+        """Whether a trial with just these steps has passed, with any number of rounds."""
+        wanted = self._key(plan)
+        return any(
+            Counts.of(trials).passed
+            for key, trials in self._by_plan.items()
+            if key._replace(rounds=wanted.rounds) == wanted
+        )
 
     def counts(self, plan: Plan) -> Counts:
-        results = [trial.result for trial in self.of(plan) if not trial.is_chosen]
-        return Counts(
-            failed=results.count(Result.FAILED),
-            passed=results.count(Result.PASSED),
-            pending=results.count(Result.PENDING),
-            unclear=results.count(Result.UNCLEAR),
-        )
+        return Counts.of(self.of(plan))
+
+    def _key(self, plan: Plan) -> _Key:
+        steps = tuple(map(_without_winner, needless_heal_removed(steps_in(plan, self.walk))))
+        others = tuple(step.id for step in plan.schedule if step.id != self.walk)
+        return _Key(steps, rounds_in(plan, self.walk), (others, plan.nodes, plan.added_syncs))
 
 
 def needless_heal_removed(steps: list[Step]) -> list[Step]:

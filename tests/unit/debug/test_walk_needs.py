@@ -4,6 +4,7 @@ from collections import deque
 from dataclasses import replace
 from functools import cache
 from itertools import combinations, count
+from types import SimpleNamespace
 
 from hypothesis import given
 from hypothesis import strategies as st
@@ -18,11 +19,13 @@ from harness.debug.shrink.shrinking import Failure
 from harness.debug.shrink.walk_needs import Needs
 from harness.debug.shrink.walk_plans import steps_in, with_steps
 from harness.debug.shrink.walk_shrinking import WalkSearch
+from harness.debug.shrink.walk_trials import WalkTrials
 from harness.debug.shrink.walk_variations import Variations
 from harness.nemesis.walk.steps import Compact, CrashInWrites, Heal, Miss, Stop
 from harness.nemesis.walk.steps.hop import Late
 from harness.runs.crashes.diagnoses import unsynced
 from harness.runs.plan.prepare import prepare
+from harness.series import reducer
 from tests.support.walks import hop, numbered
 
 
@@ -95,7 +98,7 @@ def test_the_cause_is_the_mildest_form_of_the_needed_steps():
 def test_a_milder_step_that_passes_is_the_evidence():
     _, needs = reduced(ELECTION, loses_unsynced_data)
     assert needs.cause == "It needs a power loss of n3 (step 3)."
-    assert [*needs.evidence()] == ["When step 3 was only a kill of n3, 0 of 4 runs failed."]
+    assert [*needs.evidence()] == ["When step 3 was only a kill of n3, 0 of 3 runs failed."]
 
 
 def test_a_step_that_the_search_had_no_time_for_is_not_called_needed():
@@ -106,7 +109,7 @@ def test_a_step_that_the_search_had_no_time_for_is_not_called_needed():
     assert numbers(search) == [1, 2, 3]
     assert needs.cause == "It needs a kill of n3 (step 3)."
     assert "A run without step 1 failed too." in needs.evidence()
-    assert "In step 3, a kill of n3 is enough." in needs.evidence()
+    assert "A run failed too when step 3 was only a kill of n3." in needs.evidence()
 
 
 def test_runs_without_a_verdict_prove_no_cause():
@@ -203,3 +206,77 @@ def test_details_of_a_step_are_not_called_needed_without_a_test():
     _, needs = reduced([hop(0, 2, tail=1, late=(Late(0, 2),)), Heal()], fails)
     assert "old messages" in needs.cause
     assert needs.cause.endswith("(step 1, or a milder form of it).")
+
+
+def trials_with(*runs):
+    """Each run is the numbers of its steps, its rounds, and the round that failed, or 0."""
+    steps = numbered([Miss(nodes=(1,), way="hold") for _ in range(4)])
+    trials = WalkTrials("WK1")
+
+    def plan_of(kept, rounds=1):
+        return with_steps(real_plan(), "WK1", [steps[number - 1] for number in kept], rounds)
+
+    for kept, rounds, failed_round in runs:
+        trial = trials.begin(plan_of(kept, rounds), "")
+        trial.result = Result.FAILED if failed_round else Result.PASSED
+        trial.is_prompt = failed_round == 1
+    return Needs(Variations(failure_of(plan_of([1, 2]))), trials, ())
+
+
+def test_runs_of_the_search_support_a_test_that_has_passed_once():
+    whole = [([1, 2], 1, 1), ([1, 2, 3], 1, 1), ([1, 2, 4], 1, 1), ([1, 2, 3, 4], 1, 1)]
+    without, test = [([2, 3], 1, 0), ([2, 3, 4], 1, 0)], ([2], 1, 0)
+    needs = trials_with(*whole, *without, test)
+    assert needs.cause == "It needs a write that n2 misses (step 1)."
+    assert "Without step 1, 0 of 3 runs failed." in needs.evidence()
+    assert not trials_with(*whole, *without, ([2, 4], 1, 0)).cause
+    assert not trials_with(*whole, *without, test, ([2, 4], 1, 1)).cause
+    assert not trials_with(*whole, ([3], 1, 0), ([3, 4], 1, 0), test).cause
+
+
+def test_a_failure_in_a_late_round_says_nothing_about_a_run_of_one_round():
+    late = [([1, 2, 3], 5, 4)] * 6
+    assert not trials_with(*late, ([2, 3], 1, 0), ([2, 3, 4], 1, 0), ([2], 1, 0)).cause
+
+
+def test_a_detail_is_not_named_if_a_run_without_it_has_failed():
+    crash = CrashInWrites(nodes=(1,), way="power", point="sync wal, after write wal")
+    _, needs = reduced([crash, Heal()], lambda steps, _: bool(steps), jobs=1, closes=True)
+    assert (
+        needs.cause == "It needs a power loss of n2 during writes (step 1, or a milder form of it)."
+    )
+    assert "only a kill of n2 between “write wal” and “sync wal”, or" in next(needs.evidence())
+
+
+def reduced_by_cause(monkeypatch, cause_of):
+    """The steps that are left of a walk whose likely cause is "disk". Any step loses data."""
+    monkeypatch.setattr(reducer, "is_example", lambda *_: True)
+    monkeypatch.setattr(reducer, "suspected_syncs", lambda *_, **__: ())
+    monkeypatch.setattr(reducer, "recurrence", lambda _kind, record: record.result)
+    wanted = SimpleNamespace(
+        kind="lost write", failure=lambda plan, _: failure_of(plan), anomalies=lambda _: [None]
+    )
+    order = reducer.Order(None, wanted, SimpleNamespace(cause_id="disk"))
+    first = failure_of(with_steps(real_plan(), "WK1", numbered(ELECTION)))
+    first = replace(first, likely=((2,),))
+    reduction = reducer.Reducer(first, order, reducer.Effort(limit_s=10**6), lambda *_: None)
+    while plan := reduction.next():
+        steps = steps_in(plan, "WK1")
+        record = SimpleNamespace(
+            result=Result.FAILED if steps else Result.PASSED,
+            ending=SimpleNamespace(defects=[SimpleNamespace(cause_id=cause_of(steps))]),
+        )
+        reduction.learn(plan, SimpleNamespace(cut=""), record)
+    assert reduction.search.has_repeated
+    return [(step.number, step.way) for step in reduction.search.variations.steps]
+
+
+def test_a_reduction_does_not_slide_to_another_defect(monkeypatch):
+    def cause_of(steps):
+        return "disk" if loses_unsynced_data(steps, None) else ""
+
+    assert reduced_by_cause(monkeypatch, cause_of) == [(3, "power")]
+
+
+def test_a_likely_cause_that_never_returns_does_not_stop_a_reduction(monkeypatch):
+    assert [number for number, _ in reduced_by_cause(monkeypatch, lambda _: "")] == [2]
