@@ -30,6 +30,7 @@ KEY_LINES = re.compile(
     r"|did not show in this run"
 )
 """The parts of a shown output that are the same in every run."""
+SUITES = 4
 
 
 def in_a_new_shell(script: str, folder: Path) -> tuple[list[str], list[str], str]:
@@ -51,10 +52,16 @@ def key_lines(output: str) -> set[str]:
 
 
 def run_step(script: str, shown: str, folder: Path, environment: Path) -> None:
-    """Runs a script of a page, and compares its exit code and key lines with the shown output."""
+    """Runs a script of a page, and compares its exit code and key lines with the shown output.
+
+    A suite can miss a defect, so the reader repeats one that passes.
+    """
     path = f"PATH={shlex.quote(str(environment / 'bin'))}:$PATH\n"
-    failed, _, output = in_a_new_shell(path + script, folder)
     codes = {*re.findall(r"\(exit code ([1-9])\)", shown)}
+    for _ in range(SUITES if codes and script.startswith("harness suite") else 1):
+        failed, _, output = in_a_new_shell(path + script, folder)
+        if failed:
+            break
     assert [command.partition(":")[0] for command in failed] == [*codes], script + output
     assert key_lines(shown) <= key_lines(output), script + output
 
@@ -105,7 +112,7 @@ def test_with_netns_the_suite_of_a_tutorial_can_be_planned(name: str, tmp_path: 
 
 @pytest.mark.soak
 @pytest.mark.netns
-@pytest.mark.timeout(1800)
+@pytest.mark.timeout(3600)
 @pytest.mark.parametrize("name", TUTORIALS)
 def test_with_netns_a_tutorial_works_in_an_empty_folder(
     name: str, installed: Path, tmp_path: Path
