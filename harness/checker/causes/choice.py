@@ -7,6 +7,7 @@ from dataclasses import dataclass, replace
 from enum import IntEnum
 from functools import cache
 
+from harness.checker.causes.copies import was_on_majority
 from harness.checker.causes.transactions import in_single_steps
 from harness.core.findings import Family, family_of
 from harness.core.results.causes import UNKNOWN, Cause
@@ -37,6 +38,8 @@ class Row:
         rule: returns None if it has no evidence. A cause without an id only adds its sentences.
         families: those that the rule can explain. Empty if the rule decides this itself.
         refuted_by: the check of traces whose pass refutes the rule.
+        blames_early_answer: whether the rule says that a write was not on the disks of a majority.
+            The copies can refute this.
         reads_keys: whether the rule must know which calls have read and written a key. It then
             gets the single steps of transactions, and explains no rule of an application.
         is_final: whether weaker rules stay silent even if the result has no id.
@@ -48,6 +51,7 @@ class Row:
     refuted_by: str = ""
     reads_keys: bool = False
     is_final: bool = False
+    blames_early_answer: bool = False
 
     def fits(self, record: RunRecord, anomaly: Anomaly) -> bool:
         """Whether the rule may explain an anomaly."""
@@ -68,7 +72,9 @@ def choose(record: RunRecord, anomaly: Anomaly, rows: Iterable[Row]) -> Cause:
     single_steps = cache(lambda: in_single_steps(record, anomaly))
 
     def result_of(row: Row) -> Cause | None:
-        return row.rule(*single_steps()) if row.reads_keys else row.rule(record, anomaly)
+        cause = row.rule(*single_steps()) if row.reads_keys else row.rule(record, anomaly)
+        is_refuted = cause and row.blames_early_answer and was_on_majority(record, anomaly)
+        return None if is_refuted else cause
 
     fitting = [row for row in rows if row.fits(record, anomaly)]
     rules = [row for row in fitting if row.basis is not Basis.HINT]

@@ -78,6 +78,13 @@ def story(record: RunRecord, anomaly: Anomaly) -> Cause | None:
     return Cause(evidence=(" ".join(_story(write, copies, at_ns, anomaly)), *facts))
 
 
+def was_on_majority(record: RunRecord, anomaly: Anomaly) -> bool:
+    """Whether a majority of a cluster had synced each suspected write before its answer."""
+    copies = _on_disks(record)
+    writes = _suspects(record, anomaly, copies) if copies and copies.nodes[1:] else ()
+    return bool(writes) and not any(write.is_short for write in writes)
+
+
 def election_before_stall(record: RunRecord, _anomaly: Anomaly) -> Cause | None:
     """Rule: a leader lacked one of the last writes. Followers then refuse to drop this write."""
     if (copies := _on_disks(record)) is None:

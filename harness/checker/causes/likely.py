@@ -62,6 +62,12 @@ def withdrawn_cause(record: RunRecord, anomaly: Anomaly) -> str:
     return choose(record, anomaly, _WITHDRAWN).id
 
 
+def refuted_cause(record: RunRecord, anomaly: Anomaly) -> str:
+    """The id that version 0.6.0 guessed from times, although the copies contradict it."""
+    is_refuted = copies.was_on_majority(record, anomaly)
+    return choose(record, anomaly, _EARLY_ANSWERS).id if is_refuted else ""
+
+
 def diagnosed(record: RunRecord, diagnosis: Diagnosis) -> Cause:
     """What a search of crash states has found out."""
     return Cause(diagnosis.title, evidence=(diagnosis.words, *_crash_details(record)))
@@ -129,6 +135,13 @@ def _first_violation(record: RunRecord, anomaly: Anomaly) -> Cause | None:
 
 
 _LOST_OR_DOUBLED = (Family.LOST, Family.DIFFERENT, Family.DOUBLED, Family.DELIVERY)
+_EARLY_ANSWERS = (
+    Row(Basis.TIMES, losses.discarded_writes, refuted_by="majority-commit", reads_keys=True),
+    Row(Basis.TIMES, losses.not_on_disk, refuted_by="leader-completeness", reads_keys=True),
+    Row(
+        Basis.TIMES, losses.crash_before_replication, refuted_by="majority-commit", reads_keys=True
+    ),
+)
 
 RULES = (
     Row(Basis.TESTED, _crash_state),
@@ -147,11 +160,7 @@ RULES = (
     Row(Basis.TIMES, races.race, (Family.APPLICATION,)),
     Row(Basis.TIMES, watches.compacted_too_much, reads_keys=True),
     Row(Basis.TIMES, losses.without_majority, reads_keys=True),
-    Row(Basis.TIMES, losses.discarded_writes, refuted_by="majority-commit", reads_keys=True),
-    Row(Basis.TIMES, losses.not_on_disk, refuted_by="leader-completeness", reads_keys=True),
-    Row(
-        Basis.TIMES, losses.crash_before_replication, refuted_by="majority-commit", reads_keys=True
-    ),
+    *(replace(row, blames_early_answer=True) for row in _EARLY_ANSWERS),
     Row(Basis.TIMES, requests.applied_twice, reads_keys=True),
     Row(Basis.TIMES, requests.sent_again, reads_keys=True),
     Row(Basis.TIMES, servers.exits),

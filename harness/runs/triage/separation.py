@@ -16,7 +16,7 @@ from math import inf
 from typing import TYPE_CHECKING
 
 from harness.analysis.operation_context import in_traces
-from harness.checker.causes.likely import withdrawn_cause
+from harness.checker.causes.likely import refuted_cause, withdrawn_cause
 from harness.core import findings
 from harness.core.findings import Severity
 from harness.core.results.causes import Cause
@@ -61,9 +61,10 @@ class Part:
         from harness.store.old_findings import was_preferred  # Checking a file needs no store.
 
         withdrawn = withdrawn_cause(record, self.anomaly)
-        if not was_preferred(withdrawn, self.cause.id, self.anomaly.kind):
-            return self
-        return replace(self, withdrawn_cause=withdrawn)
+        refuted = "" if self.cause.id else refuted_cause(record, self.anomaly)
+        if not was_preferred(withdrawn, self.cause.id or refuted, self.anomaly.kind):
+            withdrawn = ""
+        return replace(self, withdrawn_cause=withdrawn or refuted)
 
 
 def separate(record: RunRecord, worst: Part, context: Context) -> list[Part]:

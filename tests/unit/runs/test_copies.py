@@ -9,6 +9,8 @@ import pytest
 
 from harness.agent.disk.marks import MARKS
 from harness.analysis.copies import NOT_FOUND, copies_on_disks
+from harness.checker.causes import likely
+from harness.checker.causes.choice import Basis, Row, choose
 from harness.checker.causes.likely import likely_cause, withdrawn_cause
 from harness.core import findings
 from harness.core.capabilities.marks import MARKS_FILE, DiskMarks, SeenMarks, Sighting, label_of
@@ -26,6 +28,7 @@ from harness.runs.execute import run_quietly
 from harness.runs.judge.copies import copies_remark
 from harness.runs.plan.options import spec_from
 from harness.runs.plan.prepare import prepare
+from harness.runs.triage.separation import Part
 from harness.store.copies import StoredCopies, save_marks
 from harness.store.load import load_run
 
@@ -182,3 +185,17 @@ def test_an_earlier_loss_of_unsynced_writes_explains_a_later_one(lost_ns, expect
     record = replace(record, read_copies=StoredCopies(record))
     anomaly = Anomaly(findings.LOST_ELEMENT, "", (0, READ.index), READ.index, key="k")
     assert likely_cause(record, anomaly).id == expected
+
+
+@pytest.mark.parametrize(
+    ("first", "is_refuted"), [((SYNCED, SYNCED), True), ((SYNCED, UNSYNCED), False)]
+)
+def test_synced_copies_refute_a_guess_from_times(first, is_refuted, tmp_path, monkeypatch) -> None:
+    anomaly = Anomaly(findings.LOST_ELEMENT, "", (0, READ.index), READ.index, key="k")
+    record = record_of(tmp_path, marks_of(first))
+    guess = Row(Basis.TIMES, lambda *_: causes.Cause(causes.NOT_ON_DISK))
+    cause = choose(record, anomaly, [replace(guess, blames_early_answer=True)])
+    assert cause.id == ("" if is_refuted else causes.NOT_ON_DISK)
+    # An accepted finding may have the id of the guess.
+    monkeypatch.setattr(likely, "_EARLY_ANSWERS", [guess])
+    assert Part(anomaly, cause).with_withdrawn_cause(record).withdrawn_cause == causes.NOT_ON_DISK
