@@ -9,7 +9,7 @@ from datetime import datetime
 
 from harness.core.plan import Plan
 from harness.core.results.defects import Defect, Sighting
-from harness.core.results.likeness import Likeness, likeness
+from harness.core.results.likeness import Likeness, is_milder, likeness
 from harness.core.run import RunRecord
 from harness.debug.recurrence import Result, are_related, recurrence
 from harness.debug.shrink.shrink import TRIALS, Signature, worst_violation
@@ -26,7 +26,7 @@ TESTS_SHARE, TESTABLE = 0.45, 4
 READABLE, LONG_SHARE = 8, 1.25
 """While more steps are left, the search gets this share of the time, and the tests get the rest."""
 STRICT_SHARE = 0.4
-"""For this share of the time, the search waits for a trial with the original's likely cause."""
+"""For this share of the time, the search insists on the original's symptom and cause."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -75,7 +75,11 @@ class Reducer:
     """First searches, and then tests. The tests also use the processes that the search leaves.
 
     If a system has several defects with one symptom, fewer steps may show another of them. So a
-    trial replaces the original only if it has its likely cause, unless no trial has that.
+    trial replaces the original only if it has its symptom and its likely cause, unless no trial has
+    these.
+
+    Attributes:
+        wanted: the violation of the small run. It may become a related one.
     """
 
     def __init__(
@@ -86,9 +90,9 @@ class Reducer:
         observer: Callable[[str, Failure], None],
     ) -> None:
         self.search = WalkSearch(first, effort.each, observer, repeats=True)
-        self._wanted, self._effort, known = order.wanted, effort, order.known
+        self.wanted, self._effort, known = order.wanted, effort, order.known
         self._cause = known.cause_id if known else ""
-        self._others: list[tuple[WalkTrial, Failure]] = []
+        self._others: list[tuple[WalkTrial, Signature, Failure]] = []
         self._began, self._closed_s = time.monotonic(), 0.0
         self._pending: dict[int, WalkTrial] = {}
         self._records: list[tuple[Failure, RunRecord]] = []
@@ -104,27 +108,42 @@ class Reducer:
             return None
         varied, record = self.search.variations, self.smallest
         is_at_work = varied.loses_power_at_work
-        syncs = suspected_syncs(record, self._wanted.anomalies(record)[0], only_folders=is_at_work)
+        syncs = suspected_syncs(record, self.wanted.anomalies(record)[0], only_folders=is_at_work)
         return Needs(varied, self.search.trials, syncs)
 
     def obstacle(self) -> str:
         """Why no trial has failed."""
         results = [trial.result for trial in self.search.trials.every]
+        if Result.FAILED in results:
+            return "Shorter runs showed only other violations."
         if passed := results.count(Result.PASSED):
             return f"The violation did not show in {counted(passed, 'shorter run')}."
         return f"No shorter run had a verdict. {self._error or 'The time was too short.'}"
 
     def settle_for_others(self) -> None:
-        """Takes the failures with another cause or none, unless a trial had the wanted one."""
-        if self._cause and not self.search.has_repeated:
-            self._cause = ""
-            for trial, found in self._others:
+        """Takes the failures with another cause, or else with a related symptom, if need be."""
+        if self.search.has_repeated or not self._others:
+            return
+        shown = [signature for _, signature, _ in self._others]
+        self.wanted = self.wanted if self.wanted in shown else shown[0]
+        self._cause = ""
+        for trial, signature, found in self._others:
+            if signature == self.wanted:
                 trial.is_other = False
                 self.search.learn(trial, Result.FAILED, found)
 
+    def _shown_in(self, record: RunRecord) -> Signature | None:
+        """The violation of which a failed run is an example. A milder one would hide the harm."""
+        if is_example(record, self.wanted):
+            return self.wanted
+        worst = None if self.search.has_repeated else worst_violation(record)
+        if not worst or is_milder(Sighting(self.wanted.kind), Sighting(worst.kind)):
+            return None
+        return worst if are_related(worst.kind, self.wanted.kind) else None
+
     def next(self) -> Plan | None:
         search, effort, used_s = self.search, self._effort, time.monotonic() - self._began
-        if self._others and used_s > STRICT_SHARE * effort.limit_s:
+        if used_s > STRICT_SHARE * effort.limit_s:
             self.settle_for_others()
         steps = len(search.variations.steps)
         share = 1 - TESTS_SHARE if steps <= TESTABLE else 1 if steps <= READABLE else LONG_SHARE
@@ -152,16 +171,17 @@ class Reducer:
 
     def learn(self, plan: Plan, run: RunSummary, record: RunRecord | None) -> bool:
         trial, found = self._pending.pop(id(plan)), None
-        result = recurrence(self._wanted.kind, record)
+        result = recurrence(self.wanted.kind, record)
         if result is Result.PASSED and run.cut:
             result = Result.UNCLEAR
         elif result is Result.UNCLEAR and not run.cut:
             self._error = run.sentence
-        if record and result is Result.FAILED and is_example(record, self._wanted):
-            found = self._wanted.failure(plan, record)
+        if record and result is Result.FAILED and (shown := self._shown_in(record)):
+            found = shown.failure(plan, record)
             self._records.append((found, record))
-            if self._cause and all(one.cause_id != self._cause for one in record.ending.defects):
-                self._others.append((trial, found))
+            causes = {"", *(defect.cause_id for defect in record.ending.defects)}
+            if shown != self.wanted or self._cause not in causes:
+                self._others.append((trial, shown, found))
                 trial.is_other, found = True, None
         self.search.learn(trial, result, found)
         # A long guess is of no use any more once the time is over.

@@ -92,6 +92,7 @@ def reduce_walk(
         except KeyboardInterrupt:
             is_interrupted = True
         reducer.settle_for_others()
+        wanted = reducer.wanted
         failure, trials = reducer.search.failure, len(reducer.search.trials.every)
         if not (needs := reducer.needs()):
             reduction = Reduction(INTERRUPTED if is_interrupted else reducer.obstacle())

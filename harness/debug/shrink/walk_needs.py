@@ -194,7 +194,7 @@ class Needs:
         return f"step {self._number(step)}{', or a milder form of it' if is_open else ''}"
 
     def _mildest(self, step: Step) -> Step:
-        return min(self._enough(step) or [step], key=lambda one: len(self._varied.subject(one)))
+        return next(iter(self._enough(step)), step)
 
     def _enough(self, step: Step) -> list[Step]:
         """The milder forms with which a run has failed."""

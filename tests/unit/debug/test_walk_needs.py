@@ -1,7 +1,7 @@
 """Tests the search and the tests of a walk's cause together, with made-up trials side by side."""
 
 from collections import deque
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from functools import cache
 from itertools import combinations, count
 from types import SimpleNamespace
@@ -9,6 +9,7 @@ from types import SimpleNamespace
 from hypothesis import given
 from hypothesis import strategies as st
 
+from harness.core import findings
 from harness.core.effects import Undone
 from harness.core.plan import RunSpec, Script
 from harness.core.units import SECOND
@@ -239,24 +240,34 @@ def test_a_failure_in_a_late_round_says_nothing_about_a_run_of_one_round():
     assert not trials_with(*late, ([2, 3], 1, 0), ([2, 3, 4], 1, 0), ([2], 1, 0)).cause
 
 
-def test_a_detail_is_not_named_if_a_run_without_it_has_failed():
+def test_a_detail_is_not_called_needed_if_a_run_without_it_has_failed():
     crash = CrashInWrites(nodes=(1,), way="power", point="sync wal, after write wal")
     _, needs = reduced([crash, Heal()], lambda steps, _: bool(steps), jobs=1, closes=True)
-    assert (
-        needs.cause == "It needs a power loss of n2 during writes (step 1, or a milder form of it)."
-    )
+    assert needs.cause.startswith("It needs a kill of n2 between “write wal” and “sync wal”")
+    assert needs.cause.endswith("(step 1, or a milder form of it).")
     assert "only a kill of n2 between “write wal” and “sync wal”, or" in next(needs.evidence())
 
 
-def reduced_by_cause(monkeypatch, cause_of):
-    """The steps that are left of a walk whose likely cause is "disk". Any step loses data."""
-    monkeypatch.setattr(reducer, "is_example", lambda *_: True)
+@dataclass(frozen=True)
+class Shown:
+    """Stands for the signature of a violation."""
+
+    kind: str
+
+    def failure(self, plan, _record):
+        return failure_of(plan)
+
+    def anomalies(self, _record):
+        return [None]
+
+
+def reducer_after(monkeypatch, cause_of=lambda _: "", kind=findings.LOST_WRITE):
+    """Reduces a lost write whose likely cause is "disk". With any step, a trial shows ``kind``."""
+    monkeypatch.setattr(reducer, "is_example", lambda _record, wanted: wanted.kind == kind)
+    monkeypatch.setattr(reducer, "worst_violation", lambda _record: Shown(kind))
     monkeypatch.setattr(reducer, "suspected_syncs", lambda *_, **__: ())
     monkeypatch.setattr(reducer, "recurrence", lambda _kind, record: record.result)
-    wanted = SimpleNamespace(
-        kind="lost write", failure=lambda plan, _: failure_of(plan), anomalies=lambda _: [None]
-    )
-    order = reducer.Order(None, wanted, SimpleNamespace(cause_id="disk"))
+    order = reducer.Order(None, Shown(findings.LOST_WRITE), SimpleNamespace(cause_id="disk"))
     first = failure_of(with_steps(real_plan(), "WK1", numbered(ELECTION)))
     first = replace(first, likely=((2,),))
     reduction = reducer.Reducer(first, order, reducer.Effort(limit_s=10**6), lambda *_: None)
@@ -267,16 +278,24 @@ def reduced_by_cause(monkeypatch, cause_of):
             ending=SimpleNamespace(defects=[SimpleNamespace(cause_id=cause_of(steps))]),
         )
         reduction.learn(plan, SimpleNamespace(cut=""), record)
-    assert reduction.search.has_repeated
-    return [(step.number, step.way) for step in reduction.search.variations.steps]
+    return reduction
 
 
 def test_a_reduction_does_not_slide_to_another_defect(monkeypatch):
     def cause_of(steps):
         return "disk" if loses_unsynced_data(steps, None) else ""
 
-    assert reduced_by_cause(monkeypatch, cause_of) == [(3, "power")]
+    steps = reducer_after(monkeypatch, cause_of).search.variations.steps
+    assert [(step.number, step.way) for step in steps] == [(3, "power")]
 
 
 def test_a_likely_cause_that_never_returns_does_not_stop_a_reduction(monkeypatch):
-    assert [number for number, _ in reduced_by_cause(monkeypatch, lambda _: "")] == [2]
+    assert numbers(reducer_after(monkeypatch).search) == [2]
+
+
+def test_a_related_violation_stands_in_unless_it_is_milder(monkeypatch):
+    related = reducer_after(monkeypatch, kind=findings.MISSING)
+    assert (numbers(related.search), related.wanted.kind) == ([2], findings.MISSING)
+    milder = reducer_after(monkeypatch, kind=findings.STALE_READ)
+    assert not milder.needs()
+    assert milder.obstacle() == "Shorter runs showed only other violations."
