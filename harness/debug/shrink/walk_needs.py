@@ -33,6 +33,8 @@ UNLIKELY, VERY_UNLIKELY = 0.05, 0.01
 
 A missing sync needs the second, because it gives the finding its id.
 """
+FEWEST_PASSES = 3
+"""A walk has many tests, so two passes in a row occur too often by chance."""
 MOST_SYNCS = 3
 
 
@@ -152,14 +154,15 @@ class Needs:
         def compared(failed: int, rate: Counts, changed: Counts) -> _Outcome:
             passed = changed.passed + (changed.pending if hopes else 0)
             more = rate.pending if hopes else 0
-            if changed.failed:
+            if changed.failed or passed < FEWEST_PASSES:
                 return _Outcome(1)
             return _Outcome(chance_of_none(failed + more, rate.tried + more, passed), passed)
 
         trials, same = self._trials, self._varied.same()
         rate = trials.counts(same)
         exact = compared(rate.failed, rate, trials.counts(test.plan))
-        if not (test.step and (exact.passed or trials.has_passed(test.plan))):
+        is_pending = hopes and trials.counts(test.plan).pending
+        if not (test.step and (is_pending or trials.has_passed(test.plan))):
             return exact
         # These runs differ in their numbers of rounds, so only the first round is compared.
         whole = [trial for trial in trials.with_all_of(same) if not trial.is_chosen]
