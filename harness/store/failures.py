@@ -94,13 +94,14 @@ class _Suite:
         return Tally(self.tested, min((it.at for it in runs), default=""), len(found), total)
 
     def runs_of(self, later: Group) -> list[_Failed]:
-        """The runs of this suite that had the failure of a later suite."""
-        return [
-            run
+        """The runs of this suite that had the failure of a later suite, each of them once."""
+        found = {
+            (run.combination, run.seed): run
             for earlier, runs in self.failures
             if later.continues(earlier) or was_stored_as(later, earlier)
             for run in runs
-        ]
+        }
+        return [*found.values()]
 
 
 def failures(

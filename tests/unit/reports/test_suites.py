@@ -27,7 +27,7 @@ from harness.store.reductions import SmallRun
 from harness.store.results import Results
 from harness.suite_results.campaign import Combination, Example, RunSummary, Suite
 from harness.suite_results.grouping import Signs
-from harness.suite_results.novelty import Tested
+from harness.suite_results.novelty import Novelty, Tested
 
 SET, REGISTER = (RunSpec(target="shop", workload=it) for it in ("set", "register"))
 OUT = Path("runs")
@@ -257,6 +257,15 @@ def test_two_findings_never_share_an_id(project: Project) -> None:
     stale = replace(STALE, defect=Signs("shop", "", "", STALE.symptom, "").guess())
     runs = (replace(stale, faults=(fault,)) for fault in ("kill", "partition"))
     assert [one.share.found for one in project.suite(OLD, *runs).failures] == [2]
+
+
+def test_a_run_with_two_findings_of_a_later_failure_counts_once(project: Project) -> None:
+    one, other = (
+        guessed(replace(STALE, cause=cause)) for cause in (causes.OLD_LEADER, causes.NEW_LEADER)
+    )
+    project.suite(OLD, replace(one, further={"second": replace(other, folder=Path("second"))}))
+    (failure,) = project.suite(NEW, STALE).failures
+    assert failure.origin.novelty is Novelty.KNOWN
 
 
 @pytest.mark.parametrize(("year", "tone"), [(2001, "good"), (2999, "bad")])
