@@ -257,7 +257,15 @@ def spec_command(spec: RunSpec) -> str:
     """
     config = ("--config", public_spec(spec).config) if spec.config else ()
     arguments = (word for pair in spec_options(spec) for word in _arguments(*pair))
-    return clean(shlex.join(("harness", "run", *config, *arguments)))
+    return clean(" ".join(map(_for_shell, ("harness", "run", *config, *arguments))))
+
+
+def _for_shell(word: str) -> str:
+    """A command is printed on one line, so a line break needs the quotes that have escapes."""
+    if "\n" not in word:
+        return shlex.quote(word)
+    escaped = word.replace("\\", "\\\\").replace("'", "\\'").replace("\n", "\\n")
+    return f"$'{escaped}'"
 
 
 def spec_options(spec: RunSpec) -> Iterator[tuple[Option, object]]:

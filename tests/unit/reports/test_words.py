@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import shlex
+import subprocess
 from dataclasses import replace
 from pathlib import Path
 
@@ -10,6 +11,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from harness.core.events import JudgedSoFar
+from harness.core.plan import RunSpec
 from harness.core.run import Noticed
 from harness.core.verdict import Verdict
 from harness.reports.words import (
@@ -27,6 +29,7 @@ from harness.reports.words import (
     shorten,
     so_far,
     span,
+    spec_command,
     split_words,
     stamp,
     started,
@@ -151,3 +154,12 @@ def test_a_violation_during_the_run_in_words() -> None:
     assert (
         continued == "The run's first violation was noticed 2.3 s into the run. The load continued."
     )
+
+
+def test_the_command_of_a_run_keeps_the_line_breaks_of_a_server() -> None:
+    server = "./kv --id {index}\n  --name 'a\\b'\n"
+    command = spec_command(RunSpec(server=server, client="client.py"))
+    script = f"harness() {{ printf '%s\\0' \"$@\"; }}; {command}"
+    words = subprocess.check_output(["bash", "-c", script], text=True).split("\0")
+    assert "\n" not in command
+    assert server in words
