@@ -14,6 +14,7 @@ from harness.core.results.setup import REPLAYS
 from harness.core.run import RunRecord
 from harness.core.verdict import ExitCode
 from harness.debug.confirmation import LUCK, Answer, runs_needed
+from harness.debug.shrink.shrink import signature_of
 from harness.reports.screen import wrapped
 from harness.reports.words import counted, outcome_style, path_words
 from harness.series.confirmation import Confirmed, confirm
@@ -69,6 +70,8 @@ def _reasons(original: RunRecord, result: Confirmed) -> Iterator[str]:
     if tally.answer is Answer.STILL_THERE:
         if result.failed:
             yield result.failed.ending.sentence
+            if not signature_of(original).anomalies(result.failed):
+                yield "This is another symptom, but it can have the same cause."
         if tally.needed is None and (needed := runs_needed(load_run(original.folder))):
             yield f"A fix will need {counted(needed, 'run')} without it."
     elif tally.answer is Answer.FIXED:

@@ -33,7 +33,7 @@ class Confirmed:
     """The result of a confirmation.
 
     Attributes:
-        failed: a stored run that has the violation, if there was one.
+        failed: a stored run that has the violation, or else another one, if there was any.
         doubt: why the last run without a verdict on the violation has none.
         is_unchanged: whether the runs have seen the same files and programs as the original.
     """
@@ -65,7 +65,7 @@ def confirm(
             run_trials(runs, plan, Path(scratch), accepted, jobs=jobs, say=say)
         except KeyboardInterrupt:
             is_interrupted = True
-        if (example := runs.example) and example.plan:
+        if (example := runs.example or runs.other) and example.plan:
             failed = triage(copy_run(example.folder, example.plan, out), accepted, SERIES)
             reports.write_if_possible(failed)
     tally = runs.tally
@@ -101,6 +101,7 @@ class _Repetitions:
     tally: Tally
     say: Callable[[str], None]
     example: RunRecord | None = None
+    other: RunRecord | None = None
     doubt: str = ""
     is_unchanged: bool = True
     _begun: int = 0
@@ -123,6 +124,7 @@ class _Repetitions:
         if result is Result.UNCLEAR:
             tally.unclear, self.doubt = tally.unclear + 1, doubt or run.sentence
             self.say(f"A run does not count: {self.doubt}")
+            self.other = record if run.exit_code is ExitCode.VIOLATION else self.other
         elif record:
             self.is_unchanged &= is_same_system(self.original, record)
             tally.failed += result is Result.FAILED

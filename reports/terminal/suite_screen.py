@@ -190,7 +190,8 @@ class Summary:
                 yield from self._wrapped(f"  {why}")
         if detail > Detail.TITLE and (outside := suites.outside(failure)):
             yield from self._wrapped(f"  {outside}")
-        if detail > Detail.CAUSE and (report := suites.report_of(failure.first, self.out)):
+        has_folder = detail > (Detail.TITLE if suites.small_run(failure) else Detail.CAUSE)
+        if has_folder and (report := suites.report_of(failure.first, self.out)):
             yield f"  {'report':<8} {report}"
 
     def _small_run(self, failure: Failure, detail: Detail) -> Iterator[str]:
