@@ -200,7 +200,7 @@ def test_a_node_crashes_at_each_point_of_its_catch_up(tmp_path):
     record = walked(tmp_path, steps)
     assert record.ending.exit_code is ExitCode.VALID, record.ending.sentence
     crashes = story_of(record.faults)[1::4]
-    assert len({scene.words.split("“")[1].split("”")[0] for scene in crashes}) > 1
+    assert len({scene.words.split(" lost its power between ")[1] for scene in crashes}) > 1
     losses = [part.id for part in parts(record) if part.resolved[LIKE] == "power" and part.proven]
     assert losses == [f"WK1.{scene.step}.2" for scene in crashes]
 
