@@ -51,6 +51,20 @@ async def task_group() -> AsyncIterator[asyncio.TaskGroup]:
         raise cause from group
 
 
+def start_unless_ending(
+    group: asyncio.TaskGroup, work: Coroutine[Any, Any, None]
+) -> asyncio.Task[None]:
+    """Starts work in a group, or skips it if the group is being cancelled.
+
+    A cancellation needs some turns of the loop to reach nested tasks, which may still ask for work.
+    """
+    try:
+        return group.create_task(work)
+    except RuntimeError:
+        work.close()
+        return asyncio.create_task(asyncio.sleep(0))
+
+
 async def together(*work: Coroutine[Any, Any, T]) -> list[T]:
     """Runs coroutines at the same time and returns their results in order.
 

@@ -19,6 +19,7 @@ from harness.analysis.service import called_node
 from harness.core.history.steps import changed_keys, only_reads, read_of
 from harness.core.operations import Call, Completion, Outcome, function, is_answer
 from harness.core.traits import WorkloadTraits
+from harness.core.util.tasks import start_unless_ending
 from harness.engine.clients.worker import Worker
 
 MOST_CLIENTS = 32
@@ -107,7 +108,7 @@ class SteadyClients:
             reads = (read_after(call, self.worker.workload.functions) for call in calls)
             await self._start(node, partial(self._read, _some(filter(None, reads))))
 
-        self.tasks.create_task(read_later())
+        start_unless_ending(self.tasks, read_later())
 
     def _start(self, node: str, work: Callable[[Send], Awaitable[None]]) -> asyncio.Future[None]:
         node = self.entry(node)
@@ -126,7 +127,7 @@ class SteadyClients:
             idle.append(send)
             self._busy[node] -= 1
 
-        return self.tasks.create_task(with_client())
+        return start_unless_ending(self.tasks, with_client())
 
     async def _read(self, reads: Sequence[Call], send: Send) -> None:
         for read in dict.fromkeys(reads):
