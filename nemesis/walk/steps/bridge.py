@@ -41,7 +41,8 @@ class Bridge(Step, frozen=True, kw_only=True, tag="bridge"):
         calls.read(running)
         await asyncio.sleep(POLL_S)
         walker.leader = await calls.leader(running, ASK_S[:1])
-        walker.say(f"{listed(bridges)} reached {listed(insiders)}, and also {listed(outsiders)}.")
+        cut = f"A partition separated {listed(insiders)} from {listed(outsiders)}"
+        walker.say(f"{cut}, but both sides reached {listed(bridges)}.")
 
     def subject(self, order: Sequence[str]) -> str:
         return f"a partition in which both sides reach {self.names(order)}"
