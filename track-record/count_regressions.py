@@ -49,7 +49,8 @@ def search(out: Path, work: str, seed: int, defect: str) -> Case:
     acts = folder / "acts.txt"
     environment = os.environ | {"WORK": work, "DEFECT": defect, "DEFECT_LOG": str(acts)}
     command = [sys.executable, "-m", "harness", "suite", "--budget", "5m", "--fail-fast"]
-    command += ["--runtime", "netns", "--seed", str(seed), "--out", str(folder / "runs")]
+    command += ["--no-shrink", "--runtime", "netns", "--seed", str(seed)]
+    command += ["--out", str(folder / "runs")]
     began = time.monotonic()
     with (folder / "output.txt").open("w") as output:
         code = subprocess.call(command, cwd=SET_UP, env=environment, stdout=output, stderr=output)

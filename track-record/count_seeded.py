@@ -83,7 +83,8 @@ def first_violation(
     (folder / "harness.toml").write_text(
         f"[target]\nserver = {json.dumps(server)}\n[client]\nfile = {json.dumps(str(client))}\n"
     )
-    command = [sys.executable, "-m", "harness", "suite", "--budget", "5m", "--seed", str(seed)]
+    command = [sys.executable, "-m", "harness", "suite", "--budget", "5m", "--no-shrink"]
+    command += ["--seed", str(seed)]
     began = time.monotonic()
     with (folder / "output.txt").open("w") as output:
         suite = subprocess.Popen(command, cwd=folder, stdout=output, stderr=output)

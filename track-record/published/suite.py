@@ -36,7 +36,7 @@ def search(version: Version, out: Path, budget_s: float, seed: int, enough: Sequ
     ):
         config.write(text.replace("{package}", str(package)).replace("{version}", version.number))
         config.flush()
-        command = [sys.executable, "-P", "-m", "harness", "suite", config.name]
+        command = [sys.executable, "-P", "-m", "harness", "suite", config.name, "--no-shrink"]
         command += [f"--budget={budget_s}", f"--seed={seed}", f"--out={out}", "--keep=1000"]
         suite = subprocess.Popen(
             command, cwd=version.folder, env=os.environ | env, stdout=output, stderr=output
