@@ -69,7 +69,8 @@ def test_the_reference_raft_passes_a_step_of_each_way(tmp_path):
     assert record.ending.exit_code is ExitCode.VALID, record.ending.sentence
     assert all(fault.undone for fault in record.faults)
     assert [scene.step for scene in story_of(record.faults)] == [*range(1, len(steps) + 1)]
-    assert re.search("was killed (between|in the middle of) “", story_of(record.faults)[6].words)
+    crash = story_of(record.faults)[6]
+    assert re.search("lost its power (between|in the middle of|just before) “", crash.words)
     assert any(tallies_of(record.faults)[0].crash_points.values())
     (at_port,) = [fault for fault in record.faults if fault.resolved.get("port") == PEER_PORT]
     assert at_port.proven and at_port.took_effect.figures["at_port"] > 0
