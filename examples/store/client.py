@@ -2,6 +2,7 @@
 
 import json
 from typing import Any
+from urllib.error import HTTPError
 from urllib.request import HTTPRedirectHandler, Request, build_opener
 
 import harness
@@ -47,5 +48,9 @@ class Store:
 
     def _ask(self, path: str, body: Any = None) -> Any:
         data = None if body is None else json.dumps(body).encode()
-        with HTTP.open(Request(self.url + path, data), timeout=4) as answer:
-            return json.loads(answer.read())
+        try:
+            with HTTP.open(Request(self.url + path, data), timeout=4) as answer:
+                return json.loads(answer.read())
+        except HTTPError as error:
+            error.close()  # It holds the connection.
+            raise
