@@ -3,8 +3,6 @@
 import os
 import select
 import signal
-import subprocess
-import sys
 from collections import Counter
 
 import pytest
@@ -18,7 +16,7 @@ from harness.runs.plan.options import spec_from
 from harness.runs.plan.prepare import prepare
 from harness.store import load_run
 from harness.store.load import load_meta
-from tests.cli.commands import need
+from tests.cli.commands import need, start
 from tests.programs import witness_client
 from tests.programs.example_store import SERVER, STORE
 from tests.support.load import load_until
@@ -97,8 +95,7 @@ def test_no_process_outlives_a_run_with_a_driver_that_hangs(tmp_path, number):
     """The signal 0 has no effect, so that the calls time out."""
     options = [f"--{name}={it}" for name, it in witness("Hanging", concurrency=2).items()]
     options += ["--client-processes=2", "--time-limit=2", "--operation-timeout=1"]
-    command = [sys.executable, "-m", "harness", "run", *options]
-    with subprocess.Popen(command, cwd=tmp_path, stdout=subprocess.PIPE, text=True) as process:
+    with start("run", *options, cwd=tmp_path) as process:
         lines = (it.split()[1:] for it in process.stdout or () if it.startswith("hangs"))
         started = [os.pidfd_open(int(it)) for it in (*next(lines), *next(lines))]
         process.send_signal(number)
