@@ -14,11 +14,10 @@ def heading(reduction: Reduction) -> str:
     count = len(reduction.steps)
     words = f"It repeats with {counted(count, 'step')}" if count else "It repeats without a step"
     runs = counted(reduction.tried, "run")
-    if reduction.rounds > 1:
-        runs += f" of {reduction.rounds} rounds"
+    rounds = f" (each had up to {reduction.rounds} rounds)" if reduction.rounds > 1 else ""
     if reduction.tried and not reduction.failed:
-        return f"It failed once with {counted(count, 'step')}, but not in {runs} after that"
-    return f"{words}, in {reduction.failed} of {runs}" if reduction.tried else words
+        return f"It failed once with {counted(count, 'step')}, but not in {runs} after that{rounds}"
+    return f"{words}, in {reduction.failed} of {runs}{rounds}" if reduction.tried else words
 
 
 def cause(reduction: Reduction) -> tuple[str, str]:

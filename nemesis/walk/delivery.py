@@ -62,7 +62,7 @@ class Delivery:
         walker, rest = self._walker, [node for node in self._nodes if node != centre]
         if len(rest) == 1:
             self.one_sided = OneSidedLink((centre, rest[0]), self._gates, walker.now)
-            walker.say(f"{rest[0]} could only answer {centre}.")
+            walker.say(f"{centre} could call {rest[0]}, which could only answer.")
         elif rest:
             walker.say(f"{listed(rest)} reached only {centre}.")
         return frozenset(link for link in self.inner if centre in link)

@@ -77,7 +77,10 @@ def copies_words(suite: Suite) -> str:
             "values, but not the records that commit them."
         )
     if counts[rows.UNSEEN_COPIES]:
-        return "The copies of the writes could not be seen on the disks."
+        return (
+            "The copies of the writes could not be seen on the disks. "
+            "Compression or an unusual encoding can hide them."
+        )
     return (
         "No run has counted the copies of writes on the disks." if suite.checklist.allowed else ""
     )

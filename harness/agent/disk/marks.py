@@ -32,7 +32,7 @@ _SEAM = 8
 _REMOVERS = {
     "truncate": "a truncation",
     "remove": "the removal of its file",
-    "rename": "the replacement of its file",
+    "rename": "a rename that replaced its file",
     "sync": "a failed sync",
 }
 
