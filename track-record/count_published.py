@@ -11,8 +11,9 @@ from __future__ import annotations
 
 import argparse
 from collections.abc import Iterable, Sequence
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import Executor, ThreadPoolExecutor
 from fnmatch import fnmatch
+from functools import partial
 from pathlib import Path
 from tempfile import mkdtemp
 
@@ -25,7 +26,7 @@ from published.judge import Judge
 from published.suite import search
 
 
-def count(bugs: Sequence[Bug], out: Path, budget_s: float, seed: int, jobs: int) -> list[Case]:
+def count(bugs: Sequence[Bug], out: Path, budget_s: float, pool: Executor, seed: int) -> list[Case]:
     """Gives one suite to each version with one of the bugs, and then to the fixed versions."""
     # In a new folder, a suite that does not start cannot inherit an earlier result.
     out.mkdir(parents=True, exist_ok=True)
@@ -47,8 +48,7 @@ def count(bugs: Sequence[Bug], out: Path, budget_s: float, seed: int, jobs: int)
 
     def run_all(versions: Iterable[Version]) -> None:
         due = [version for version in dict.fromkeys(versions) if judge.exit_code(version) is None]
-        with ThreadPoolExecutor(jobs) as pool:
-            list(pool.map(run, due))
+        list(pool.map(run, due))
 
     run_all(bug.affected for bug in bugs)
     run_all(bug.fixed for bug in bugs if bug.fixed and judge.found_s(bug) is not None)
@@ -78,11 +78,12 @@ def main() -> None:
     seeds = " ".join(map(str, given.seed))
     options = f"--list {given.list} --budget {given.budget:g}s --jobs {given.jobs} --seed {seeds}"
     begun = measurement.begin(__file__, options)
-    cases = []
-    for seed in given.seed:
-        for case in count(bugs, given.out / given.list, given.budget, seed, given.jobs):
-            print(f"{case.name}, seed {seed}: {case.outcome}. {case.remark}", flush=True)
-            cases.append(case)
+    # All seeds share the jobs, so that none is idle while a fixed version runs.
+    with ThreadPoolExecutor(given.jobs) as suites, ThreadPoolExecutor(len(given.seed)) as counts:
+        count_seed = partial(count, bugs, given.out / given.list, given.budget, suites)
+        cases = [case for counted in counts.map(count_seed, given.seed) for case in counted]
+    for case in cases:
+        print(f"{case.name}, seed {case.seed}: {case.outcome}. {case.remark}")
     if not given.versions:
         measurement.store(given.list, begun, cases)
 

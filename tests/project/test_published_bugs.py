@@ -3,6 +3,7 @@
 import json
 import re
 from collections import Counter
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from dataclasses import replace
 from pathlib import Path
@@ -67,7 +68,8 @@ def test_a_version_that_does_not_install_inherits_no_earlier_find(tmp_path, monk
 
     for suite, outcome in ((search, FOUND), (fail, NOT_RUN)):
         monkeypatch.setattr(count_published, "search", suite)
-        (case,) = count_published.count([LOSS], tmp_path, 600, seed=1, jobs=1)
+        with ThreadPoolExecutor(1) as pool:
+            (case,) = count_published.count([LOSS], tmp_path, 600, pool, seed=1)
         assert case.outcome == outcome
 
 
