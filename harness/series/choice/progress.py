@@ -11,7 +11,7 @@ from harness.core.checklist import ROWS
 from harness.series.choice.scenarios import Group
 from harness.suite_results.checklist import Checklist
 
-IN_VAIN = 0.5
+IN_VAIN = 2 / 3
 """A run that reaches nothing counts as this part of a visit, because a row may be out of reach."""
 MOST_TRIES = 3
 """A needed row gives a group the first place for at most this number of runs."""

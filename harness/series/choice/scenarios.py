@@ -165,12 +165,16 @@ CLUSTER = (
     WALKS,
     Group("small network walk", 2.8, (_SMALL_NETWORK_WALK,), rows=_OF_HOPS),
     Group("network walk", 1.8, (_NETWORK_WALK,), rows=_OF_HOPS),
-    Group("cluster states", 1.15, (_CLUSTER_STATES,), least_budget_s=120),
+    Group("cluster states", 1.8, (_CLUSTER_STATES,), least_budget_s=120),
     Group("cluster", 1.1, _CLUSTER_SCENARIOS),
     Group("states", 0.6, (STATES,)),
     Group("single node", 0.6, (_POWER, _RESTARTS, _LOST_SYNC, _SLOW_READERS, _IO_ERROR)),
 )
-"""For a system that can walk. The cheapest way to a needed row comes first."""
+"""For a system that can walk. The cheapest way to a needed row comes first.
+
+The network walks and the cluster's crash states begin before the third run of ``WALKS``, even if
+these reach few rows. On shared cores, a later start would leave them no run within five minutes.
+"""
 BESIDE_CLUSTER, BRIEFLY = 8, 0.5
 """The weight of a cluster's other services and of its isolation levels, and that of short runs."""
 

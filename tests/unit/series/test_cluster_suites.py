@@ -6,7 +6,7 @@ from itertools import islice
 
 import pytest
 
-from harness.core.checklist import CHECKLIST, FAILED_IN, HOP, RETURN
+from harness.core.checklist import ALL_LOSE_POWER, CHECKLIST, FAILED_IN, FAILOVER, HOP, RETURN
 from harness.core.points import CRASH_POINT
 from harness.core.results import causes
 from harness.core.server_assertions import ASSERTIONS, SATISFIED
@@ -68,6 +68,13 @@ def test_the_main_scenarios_come_first_and_all_runs_end_in_time(explorer, budget
     assert {"set", "register"} <= {turn.spec.workload for turn in made if turn.group == "walk"}
     assert 0.75 * budget_s <= sum(turn.wall_s for turn in made if turn.spec.nodes > 1)
     assert sum(turn.wall_s for turn in made) <= budget_s
+
+
+def test_the_main_scenarios_precede_the_third_walk_even_if_walks_reach_few_rows(explorer):
+    few = {"reached": {FAILOVER: 1, ALL_LOSE_POWER: 1, RETURN: 1}}
+    specs = specs_of(explorer(), 12, lambda _: few)
+    third = [place for place, spec in enumerate(specs) if spec.nemeses == ("walk",)][2]
+    assert kinds_of(specs[:third]) == MAIN
 
 
 def test_a_minute_has_a_whole_walk_and_no_search_that_could_not_end(explorer):
