@@ -119,10 +119,14 @@ def viewstamped() -> Iterator[str]:
 def regressions() -> Iterator[str]:
     yield from both_scores("regressions")
     rows = (
-        (f"`{case.name}`", outcomes("regressions-first", case.name), case.remark)
+        (
+            f"`{case.name}`",
+            f"{outcomes('regressions-first', case.name)} ({case.remark})",
+            f"{outcomes('regressions', case.name)} ({remarks(cases_of('regressions', case.name))})",
+        )
         for case in cases_of("regressions-first")
     )
-    yield table(("regression", "blind", "remarks"), rows)
+    yield table(("regression", "blind", "no longer blind"), rows)
 
 
 def blind_list() -> Iterator[str]:
