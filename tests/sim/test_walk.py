@@ -180,7 +180,8 @@ def test_of_two_nodes_only_the_centre_can_win(tmp_path, centre, seed):
     steps = [hop(0, 1, 2), hop(0, 1, 2, writes=0), hop(1, 2, centre=centre)]
     pair = story_of(walked(tmp_path, steps, seed=seed).faults)[2]
     (leader,) = (node for node, role in pair.roles.items() if role == "leader")
-    assert f"{leader} could call " in pair.words and "which could only answer." in pair.words
+    (other,) = (node for node, role in pair.roles.items() if role == "follower")
+    assert f"{leader} could call {other}, which could only answer." in pair.words
 
 
 def test_no_message_follows_the_first_acknowledgement(tmp_path):
