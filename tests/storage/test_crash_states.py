@@ -9,7 +9,7 @@ from io import BytesIO
 import pytest
 
 from harness import reports
-from harness.core.capabilities.crash_states import FileOperation
+from harness.core.capabilities.crash_states import NAMES, CrashState, FileOperation
 from harness.core.history.payloads import Payloads
 from harness.core.results.causes import NEVER_SYNCS
 from harness.core.results.crash_findings import CRASH_STATES, START_FILE
@@ -165,6 +165,43 @@ def add(self, key, element, add=Store.add, calls=[]):
 
 Store.add = add
 """
+STAGING = """
+def number(path):
+    return int(path.read_text()) if path.exists() else 0
+
+def size(path):
+    return sum(map(len, json.loads(path.read_text()).values())) if path.exists() else 0
+
+def put(path, text):
+    file = os.open(path, os.O_WRONLY | os.O_CREAT)
+    os.write(file, text.encode())
+    os.fsync(file)
+
+def add(self, key, element):
+    sets, folder = self.load(), self.folder
+    sets[key] = sorted({*sets.get(key, ()), element})
+    self.sync_folder()
+    (folder / "locks" / "lock").touch()
+    (folder / "locks" / "lock").unlink()
+    put(folder / "new", json.dumps(sets))
+    (folder / "new").rename(folder / "staged")
+    put(folder / "begun", str(size(folder / "staged")))
+    (folder / "staged").rename(folder / "sets")
+    put(folder / "ended", str(size(folder / "sets")))
+
+def start(self, node, start=Store.__init__):
+    folder = pathlib.Path(node.data)
+    if not (folder / "locks").exists():
+        (folder / "locks").mkdir()
+        put(folder / "begun", "0")
+        put(folder / "ended", "0")
+    if number(folder / "ended") < number(folder / "begun") > size(folder / "sets"):
+        (folder / "staged").rename(folder / "sets")
+    start(self, node)
+
+Store.add, Store.__init__ = add, start
+"""
+"""Each of two renames in a row lacks its sync. Before them, another folder has harmless changes."""
 DROPPING = 'Store.compact = lambda self: (self.folder / "sets").unlink()'
 IGNORING = """
 def add(self, key, element, add=Store.add):
@@ -319,6 +356,42 @@ def test_writes_beside_an_action_show_its_race(search, monkeypatch, defect, foun
     record = search(defect, settled=True)
     assert causes(record) == found
     assert record.ending.exit_code is (ExitCode.VIOLATION if found else ExitCode.VALID)
+
+
+@pytest.fixture
+def staging(monkeypatch):
+    """Lists only a crash after a write, which undoes all changes since one of the folder locks."""
+    monkeypatch.setattr(f"{__name__}.LIBRARY", LIBRARY + STAGING)
+    listed = runner.Search._crashes
+
+    def crashes(self, timeline, _states, before):
+        if timeline is not self.recording[0]:
+            return []
+        end = max(at for at, change in enumerate(timeline.files, 1) if change.path == "ended")
+        return listed(self, timeline, [CrashState(end, NAMES, "locks")], before)
+
+    monkeypatch.setattr(runner.Search, "_crashes", crashes)
+    monkeypatch.setattr("harness.runs.crashes.search.repetition", lambda *_: ())
+    monkeypatch.setattr("harness.runs.crashes.reduction.MOST_MILDER", 0)
+
+
+@pytest.mark.usefixtures("staging")
+def test_two_missing_syncs_in_a_row_are_both_tested(search):
+    record = search("none", settled=True)
+    repairs = {
+        load_run(folder).crash.diagnosis.repair
+        for folder in (record.folder, *record.folder.glob("findings/*"))
+    }
+    assert {*causes(record)} == {"a missing sync of the data folder"}
+    assert repairs == {"rename new", "rename staged"}
+
+
+@pytest.mark.usefixtures("staging")
+def test_a_guess_names_all_folders_that_have_lost_changes(search, monkeypatch):
+    monkeypatch.setattr(runner.Search, "_is_overdue", lambda _: True)
+    record = search("none", settled=True)
+    assert causes(record) == ["perhaps a missing sync of the folder locks"]
+    assert "changes of the folder locks and the data folder." in record.crash.advice[0]
 
 
 @pytest.mark.soak

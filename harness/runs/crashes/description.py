@@ -7,11 +7,14 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from io import BytesIO
 from itertools import pairwise
+from pathlib import PurePosixPath
 
+from harness.agent.disk.points import pattern_of
 from harness.core.capabilities.crash_states import (
     ASSUMPTIONS,
     CUT_WRITE,
     KILL,
+    NAMES,
     FileOperation,
 )
 from harness.core.faults import FaultRecord
@@ -19,7 +22,9 @@ from harness.core.operations import Complete, Event, Invoke
 from harness.core.results.crash_findings import CrashFinding, Diagnosis, Incident, Line
 from harness.core.verdict import CheckResult
 from harness.reports.words import counted, joined, shorten
+from harness.runs.crashes.causes import folder_words
 from harness.runs.crashes.lives import rewind
+from harness.runs.crashes.risks import OF_FOLDERS
 from harness.runs.crashes.servers import Servers
 from harness.runs.crashes.timeline import END, Output, Timeline
 
@@ -101,8 +106,11 @@ async def described(servers: Servers, last: Timeline, diagnosis: Diagnosis) -> O
     if empty := _emptied(data[node], undone) or _emptied(data[node], cut_off):
         noun = "files" if empty[1:] else "file"
         advice.append(f"The crash left the {noun} {joined(empty, 'and')} empty.")
+    is_guess_of_folder = not diagnosis.is_tested and last.life.state.kind == NAMES
     if diagnosis.repair:
         advice.append("With the missing sync added to the recording, this crash does no harm.")
+    elif is_guess_of_folder and len(folders := _folders(undone)) > 1:
+        advice.append(f"The disk lost changes of {joined(folders, 'and')}. Any may lack the sync.")
     earlier = [event for event in last.events if event.at_ns < last.steps[0][0]]
     crash = CrashFinding(
         cause=diagnosis.title,
@@ -140,6 +148,12 @@ def _in_context(
             later.append(Line(f"… {counted(more, 'operation')}"))
         shown[-1] = replace(shown[-1], lines=(*shown[-1].lines, *later))
     return shown
+
+
+def _folders(changes: Sequence[FileOperation]) -> tuple[str, ...]:
+    """A guess names only the folder of the first lost change, which takes along all later ones."""
+    paths = (PurePosixPath(change.path) for change in changes if change.verb in OF_FOLDERS)
+    return tuple(dict.fromkeys(folder_words(pattern_of(str(path.parent))) for path in paths))
 
 
 def _emptied(archive: bytes, changes: Sequence[FileOperation]) -> tuple[str, ...]:

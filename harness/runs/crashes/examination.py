@@ -5,7 +5,7 @@ is still needed decides which repairs are tried:
 
 - A power loss: a sync after each kind of lost operation. The least set that passes is missing, but
   only if a crash just before the added sync passes too. Otherwise no sync can help, and the loss
-  stands for a kill at an earlier moment, or for an incomplete write.
+  stands for a kill at an earlier moment, for an incomplete write, or for an earlier missing sync.
 - A kill: earlier moments. The event after the last harmless one has opened a window. That is a file
   operation which must be atomic with later ones, or an answer that came too early.
 - A disk error: a crash in the place of the server's reaction.
@@ -136,6 +136,11 @@ class Examination(Reduction):
                 return await self._of_kill(depth)
         if site.change.verb == "write":
             return diagnoses.incomplete_write(site, shows_later=shows_later)
+        # The search tries the state again with the earlier sync, and then finds this one.
+        sooner = replace(life, state=_just_after(site, life.state), is_early=False)
+        is_sooner = site.life is crashed and sooner.state.position < position
+        if is_sooner and await self.adopt(self.varied(depth, sooner)):
+            return await self._of_loss(depth)
         return None
 
     async def _lost(self, depth: int) -> list[Site]:
@@ -176,9 +181,7 @@ class Examination(Reduction):
             following = next(rest, None)
             is_in_sync = following is not None and files[following][1:3] == ("sync", change.path)
             return not (is_in_sync and (following or 0) >= site.life.position_of(life.state))
-        state = life.state._replace(position=site.position + 1)
-        if state.file and state.kind != NAMES:
-            state = state._replace(file=pattern_of(change.path))  # It may have been renamed since.
+        state = _just_after(site, life.state)
         early = replace(life, state=state, synced=life.synced | {change.name}, is_early=True)
         return await self.passes(self.varied(depth, early))
 
@@ -271,3 +274,10 @@ class Examination(Reduction):
             if not await self.adopt(Case(crashed, (kill,))):
                 return None
         return diagnoses.early_answer(next(iter(later), None))
+
+
+def _just_after(site: Site, state: CrashState) -> CrashState:
+    """The same loss, right after an operation. Its file may have been renamed since."""
+    state = state._replace(position=site.position + 1)
+    is_of_file = state.file and state.kind != NAMES
+    return state._replace(file=pattern_of(site.change.path)) if is_of_file else state
