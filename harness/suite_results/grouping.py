@@ -88,10 +88,19 @@ class Group:
         if not self._can_occur_with(signs.faults) and signs.symptom:
             return False
         if self._is_of_files and signs.symptom in _NOT_RECOVERED:
-            return (
-                True  # Chance decides whether a server refuses damaged files, or serves the rest.
-            )
+            # Chance decides whether a server refuses damaged files, or serves the rest.
+            return not self._is_ruled_out(signs)
         return self.likeness_of(signs) >= Likeness.FOLLOWS
+
+    def _is_ruled_out(self, signs: Signs) -> bool:
+        """Whether a server has another message, after a power loss that has undone other things."""
+        tested, suspected = self.defect.missing_syncs, signs.defect and signs.defect.missing_syncs
+        if not (signs.defect and tested and suspected):
+            return False
+        defects = (own.defect for own in self.signs if own.defect)
+        known = {seen.symptom for defect in defects for seen in defect.sightings}
+        is_known = any(seen.symptom in known for seen in signs.defect.sightings)
+        return not is_known and {*tested}.isdisjoint(suspected)
 
     def likeness_of(self, signs: Signs) -> Likeness:
         """How close the symptom of a run is to the nearest one of this failure."""

@@ -10,7 +10,7 @@ import pytest
 from harness.core import findings
 from harness.core.findings import COMMITTED_ENTRY_FORGOTTEN as FORGOTTEN
 from harness.core.results import causes
-from harness.core.results.defects import Defect, Harm
+from harness.core.results.defects import Defect, Harm, Sighting
 from harness.store.old_findings import was_stored_as
 from harness.suite_results.grouping import Signs, group
 
@@ -22,6 +22,15 @@ def run(symptom: str, cause: str = "", system: str = "shop", faults: str = "") -
 def searched(symptom: str, cause: str, harm: Harm, faults: str = "crash power") -> Signs:
     defect = Defect(cause, cause, harm, symptom, "Sync it.", True, faults=(*faults.split(),))
     return replace(run(symptom, cause, faults="crash"), defect=defect)
+
+
+def refusal(cause: str, message: str, *syncs: str) -> Signs:
+    """A server does not start. ``syncs`` are the tested fix, or those that may be missing."""
+    symptom, is_tested = findings.DOES_NOT_START_AGAIN, cause != causes.EXITS
+    signs = searched(symptom, cause, Harm.NO_SERVICE)
+    seen = Sighting(f"{symptom}: {message}", cause)
+    defect = replace(signs.defect, is_tested=is_tested, sightings=(seen,), missing_syncs=syncs)
+    return replace(signs, defect=defect)
 
 
 NO_SYNC = searched("lost write", "a missing sync of log", Harm.LOST)
@@ -43,6 +52,14 @@ FAILURES = {
         [run("lost write", causes.UNREPLICATED, faults="power")],
     ],
     "or be served": [[searched(causes.EXITS, "a missing sync", Harm.NO_SERVICE), UNSYNCED]],
+    "another message after the loss of other files": [
+        [
+            refusal("a missing sync of snap", "no snapshot", "sync snap"),
+            refusal(causes.EXITS, "no snapshot", "sync lock"),
+            refusal(causes.EXITS, "an old snapshot", "sync log", "sync snap"),
+        ],
+        [refusal(causes.EXITS, "a short log", "sync log")],
+    ],
     "two tested causes": [[NO_SYNC], [searched("lost write", "a missing sync of b", Harm.LOST)]],
     "a new node explains nothing": [
         [searched(causes.EXITS, "a missing sync of log", Harm.NEW_NODE)],
