@@ -32,7 +32,9 @@ LOG = Path(f"{FOLLOWER}/member/wal/{0:016}-{0:016}.wal")
 servers: dict[int, subprocess.Popen[bytes]] = {}
 
 
-def start(node: int, election_ms: int, output: int = subprocess.DEVNULL) -> None:
+def start(
+    node: int, election_ms: int, output: int = subprocess.DEVNULL, prefix: tuple[str, ...] = ()
+) -> None:
     members = ",".join(f"{other}=http://127.0.0.{other}:2380" for other in NODES)
     host = f"http://127.0.0.{node}"
     command = f"""etcd --name {node} --data-dir {node} --initial-cluster {members}
@@ -40,7 +42,7 @@ def start(node: int, election_ms: int, output: int = subprocess.DEVNULL) -> None
         --listen-client-urls {host}:2379 --advertise-client-urls {host}:2379
         --snapshot-count {SNAPSHOT_COUNT} --election-timeout {election_ms} --log-level error
         --initial-election-tick-advance=false"""
-    servers[node] = subprocess.Popen(command.split(), stderr=output)
+    servers[node] = subprocess.Popen([*prefix, *command.split()], stderr=output)
 
 
 def kill(*nodes: int) -> None:
