@@ -109,6 +109,7 @@ evidence-blind-3 evidence-tuned evidence-performance: evidence-servers
 
 # The scripts also fetch versions from Debian unstable, which does not keep old packages.
 SERVERS := etcd-server go-dqlite libunbound8 libxdp1 openvswitch-common redis-server socat zookeeper
+SERVERS += kmod qemu-system-x86
 evidence-servers:
 	dpkg --status $(SERVERS) >/dev/null 2>&1 || \
 	    { apt-get update && apt-get install --yes --no-install-recommends $(SERVERS); }
@@ -117,10 +118,12 @@ evidence-servers:
 ONE_ETCD := --target etcd --nodes 1 --runtime netns
 BENCHMARKS := 'checker.files --operations 1000000 --only "edn · unique values"' \
     'transactions --only edn' 'logs 1000000' 'watch 1000000' 'budget --target etcd' walk 'walk suite' \
-    crash_states 'crash_states $(ONE_ETCD)' cluster_states calls 'shapers --seconds 1 --rounds 3' \
+    crash_states 'crash_states $(ONE_ETCD)' cluster_states copies calls \
+    'shapers --seconds 1 --rounds 3' \
     threads 'threads $(ONE_ETCD)' 'simulation --runs 1' 'vm 1' 'engine --runs 3 --workload register' \
     $(if $(POSTGRESQL),'load "$(POSTGRESQL)"')
 evidence-performance: $(VENV)/.installed-dev
+	$(BIN)/harness get debian:linux@6.1
 	@$(if $(POSTGRESQL),,echo "Not run: benchmarks.load, which needs POSTGRESQL=URL.")
 	@status=0; for benchmark in $(BENCHMARKS); do echo "== $${benchmark%% *}"; \
 	    eval "$(BIN)/python -m benchmarks.$$benchmark" || status=1; done; exit $$status
