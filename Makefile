@@ -119,9 +119,8 @@ ONE_ETCD := --target etcd --nodes 1 --runtime netns
 BENCHMARKS := 'checker.files --operations 1000000 --only "edn · unique values"' \
     'transactions --only edn' 'logs 1000000' 'watch 1000000' 'budget --target etcd' walk 'walk suite' \
     crash_states 'crash_states $(ONE_ETCD)' cluster_states copies calls \
-    'shapers --seconds 1 --rounds 3' \
-    threads 'threads $(ONE_ETCD)' 'simulation --runs 1' 'vm 1' 'engine --runs 3 --workload register' \
-    $(if $(POSTGRESQL),'load "$(POSTGRESQL)"')
+    'shapers --seconds 1 --rounds 3' threads 'threads $(ONE_ETCD)' 'simulation --runs 1' 'vm 1' \
+    'engine --runs 3 --workload register' $(if $(POSTGRESQL),'load "$(POSTGRESQL)"')
 evidence-performance: $(VENV)/.installed-dev
 	$(BIN)/harness get debian:linux@6.1
 	@$(if $(POSTGRESQL),,echo "Not run: benchmarks.load, which needs POSTGRESQL=URL.")
