@@ -136,7 +136,7 @@ def test_the_plan_of_a_simulated_finding_fails_until_the_bug_is_gone(tmp_path):
 @pytest.mark.timeout(900)
 def test_with_netns_the_script_of_a_finding_fails_until_the_bug_is_gone(tmp_path):
     need("netns")
-    assert "system.inject(" in shrunk(tmp_path, "netns", "--time", "40", "--check", "linearizable")
+    assert "system.inject(" in shrunk(tmp_path, "netns", "--time", "120", "--check", "linearizable")
     assert "AssertionError: linearizable: " in run_pytest(tmp_path).stdout
     fix(tmp_path)
     assert "3 passed" in run_pytest(tmp_path).stdout

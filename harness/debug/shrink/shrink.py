@@ -5,7 +5,7 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Sequence
 from contextlib import suppress
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
@@ -43,12 +43,16 @@ class Signature:
 
     checker: str
     kind: str
+    is_named: bool = field(default=False, compare=False)
+    """Whether the user has named the check, so that no other check can stand for it."""
 
     def is_repeated_by(self, other: Signature, record: RunRecord) -> bool:
         """Whether a violation of a run counts as this one.
 
         On real nodes, chance decides which check sees a defect, and which name it gives to it.
         """
+        if self.is_named and self.checker != other.checker:
+            return False
         if record.plan and (record.plan.simulated or record.plan.runtime == VM):
             return self.checker == other.checker and is_repetition(
                 self.kind, other.kind, Likeness.SAME_KIND
@@ -210,7 +214,7 @@ def signature_of(record: RunRecord, check: str | None = None, task: str = "shrin
     if found is None:
         words = "no check found a violation" if check is None else f"{check} found no violation"
         raise UsageError(f"{record.folder}: nothing to {task}: {words}")
-    return found
+    return replace(found, is_named=check is not None)
 
 
 def worst_violation(record: RunRecord, check: str | None = None) -> Signature | None:

@@ -13,7 +13,7 @@ from harness.core.results.defects import Harm, Sighting
 from harness.core.results.likeness import Likeness, is_milder, likeness
 from harness.core.run import RunRecord
 from harness.core.verdict import Anomaly, Verdict
-from harness.debug.shrink.shrink import Signature
+from harness.debug.shrink.shrink import Signature, signature_of
 from harness.debug.shrink.walk_replays import ends_alike
 from tests.unit.reports import records
 
@@ -70,3 +70,10 @@ def test_a_lost_element_repeats_a_lost_write_unless_runs_are_exact(runtime, foun
     assert wanted.found_ns(failed(findings.LOST_ELEMENT, "set", runtime)) == found_ns
     assert wanted.found_ns(failed(findings.LOST_WRITE, runtime=runtime)) == 5
     assert wanted.found_ns(failed(findings.STALE_READ, runtime=runtime)) is None
+
+
+@pytest.mark.parametrize(("check", "found_ns"), [(None, 5), ("linearizable", None)])
+def test_no_other_check_stands_for_one_that_the_user_has_named(check, found_ns) -> None:
+    wanted = signature_of(failed(findings.LOST_WRITE), check)
+    assert wanted.found_ns(failed(findings.LOST_ELEMENT, "set", "netns")) == found_ns
+    assert wanted.found_ns(failed(findings.LOST_WRITE, runtime="netns")) == 5
