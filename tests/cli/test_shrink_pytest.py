@@ -1,6 +1,7 @@
 """``harness shrink --pytest`` writes a test that fails only on the flawed system."""
 
 import ast
+import re
 from dataclasses import replace
 from pathlib import Path
 from unittest.mock import Mock
@@ -137,6 +138,9 @@ def test_the_plan_of_a_simulated_finding_fails_until_the_bug_is_gone(tmp_path):
 def test_with_netns_the_script_of_a_finding_fails_until_the_bug_is_gone(tmp_path):
     need("netns")
     assert "system.inject(" in shrunk(tmp_path, "netns", "--time", "120", "--check", "linearizable")
+    # The number of attempts depends on how many repetitions the budget has left time for.
+    script = tmp_path / "test_old.py"
+    script.write_text(re.sub(r"range\(\d+\)", "range(3)", script.read_text()))
     assert "AssertionError: linearizable: " in run_pytest(tmp_path).stdout
     fix(tmp_path)
     assert "3 passed" in run_pytest(tmp_path).stdout
