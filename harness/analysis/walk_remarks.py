@@ -19,6 +19,18 @@ def missing_failover(tally: Tally) -> str:
     return f"without {without}, the other nodes took no write within {show_ms(tally.patience_ns)}"
 
 
+def excused_majorities(tally: Tally) -> str:
+    """A clause that says why the walk has not judged a silent majority. Empty if it has."""
+    if not tally.excuse or tally.needed:  # That the cluster did not fail over says more.
+        return ""
+    return f"only the majorities of a healed cluster had to serve, because {tally.excuse}"
+
+
+def broken_method(name: str, error: str) -> str:
+    """A clause about an operator's method that has never worked."""
+    return f"{name}() has never worked, so check the client and the set-up ({error})"
+
+
 def slow_elections(tally: Tally) -> str:
     """A clause about what a shorter time-out would gain. Empty if it would gain little."""
     share = tally.elections_ns / max(1, tally.duration_ns)

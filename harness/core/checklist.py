@@ -6,7 +6,7 @@ stores the counts as visits to points of the kind :data:`CHECKLIST`, under the i
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from typing import NamedTuple
 
 CHECKLIST = "checklist"
@@ -23,6 +23,9 @@ IN_COMPACTION, TWO_CRASHES = "crash-in-compaction", "power-loss-after-kill"
 AFTER_ELECTION, AFTER_COMPACTION = "restart-after-election", "restart-after-compaction"
 AFTER_MEMBERS, AFTER_REQUEST = "restart-after-members", "restart-after-request"
 DISK_ERROR, MEMBERS, TRANSFER = "disk-error", "members-change", "leader-transfer"
+CIRCLE, LAGGARD, STORM = "circle-of-majorities", "two-majorities-missed", "storm"
+ABSENT_REMOVED, LEADER_REMOVED = "absent-node-removed", "leader-removed"
+TWO_CHANGES = "two-changes-overlap"
 
 NO_FAILOVER, NEEDS_ALL = "no-failover", "needs-all-nodes"
 """Counts of walks that have waited for the whole ``--recovery-timeout``."""
@@ -31,21 +34,31 @@ COUNTED_WRITES, SHORT_WRITES = "counted-writes", "writes-without-majority"
 UNSEEN_COPIES = "runs-with-unseen-copies"
 FAILED_IN = "failed after a power loss in "
 """With the id of a row, it counts the walks that failed in this way."""
+LEARNT = "learnt: "
+"""With a key of ``Tally.learnt``, it passes this count on to the later walks of a suite."""
 
 
 class Row(NamedTuple):
-    """A situation.
+    """A situation, and how a walk gets there.
 
     Attributes:
+        episode: the method that draws the steps for it, in a module of
+            :mod:`harness.nemesis.walk.episodes`. Empty if other steps reach the row on their way.
+        weight: the percentage of the time that its episodes get, if all rows are possible.
         usual: about how often one walk on fast servers reaches it.
-        needs: the walk must be allowed all these ways. ``a|b`` means one of the two.
+        needs: the ways that the walk must be allowed, and the questions that the client must
+            answer: ``leader`` and ``members``. ``a|b`` means one of the two.
+        least_nodes: the smallest cluster in which it is possible.
         waived_by: a count that shows that the system cannot get there.
         waiver: says so.
     """
 
     words: str
+    episode: str = ""
+    weight: int = 0
     usual: int = 1
     needs: tuple[str, ...] = ()
+    least_nodes: int = 3
     waived_by: str = ""
     waiver: str = ""
 
@@ -55,57 +68,169 @@ _AT_POINT, _CHANGE = ("kill", "stall"), "remove|replace"
 ROWS: Mapping[str, Row] = {
     FAILOVER: Row(
         "A majority without the leader took a write",
-        8,
+        usual=8,
         waived_by=NO_FAILOVER,
         waiver="the cluster did not fail over",
     ),
     ALL_LOSE_POWER: Row(
         "All nodes lost their power just after a write",
+        "returns.all_lose_power",
+        weight=2,
         needs=("power",),
         waived_by=NO_FILES,
         waiver="the data folders were unused, so they were only killed",
     ),
-    ALL_KILLED: Row("All nodes were killed just after a write", needs=("kill",)),
+    ALL_KILLED: Row(
+        "All nodes were killed just after a write",
+        "returns.all_killed",
+        weight=1,
+        needs=("kill",),
+    ),
     RETURN: Row(
         "A follower missed writes, returned, and served",
-        20,
+        "returns.plain",
+        weight=2,
+        usual=20,
         waived_by=NEEDS_ALL,
         waiver="no write succeeded without a node",
     ),
     WITHOUT_EACH: Row("The cluster took a write without each node in turn"),
-    HOP: Row("A bare majority followed another one, and took a write", 10),
-    FORMER_LEADER: Row("A former leader returned, which got writes while cut off", 4),
-    SNAPSHOT: Row("A follower caught up by a snapshot, as a log tells", 4),
-    CUT_CATCH_UP: Row("A catch-up was cut after some of its messages", 4, ("hold",)),
-    IN_WRITE: Row("A node crashed at a file operation during writes", 3, _AT_POINT),
-    IN_LOAD: Row("A node crashed under a heavy load", 3, ("kill",)),
-    IN_CATCH_UP: Row("A node crashed at a file operation of its catch-up", 8, _AT_POINT),
-    IN_RECOVERY: Row("A node crashed at a file operation of its start", 3, _AT_POINT),
-    IN_ELECTION: Row("A node crashed at a file operation while a majority formed", 1, _AT_POINT),
+    CIRCLE: Row("Bare majorities took over from each other, so each one had to serve"),
+    HOP: Row(
+        "A bare majority followed another one, and took a write",
+        "hops.plain",
+        weight=8,
+        usual=10,
+    ),
+    FORMER_LEADER: Row(
+        "A former leader returned, which got writes while cut off",
+        "hops.repair",
+        weight=4,
+        usual=4,
+    ),
+    LAGGARD: Row(
+        "A follower missed the writes of two majorities, and then a third one needed it",
+        "hops.repair_with_laggard",
+        weight=4,
+        least_nodes=5,
+    ),
+    STORM: Row("Independent faults overlapped under load", "storms.storm", weight=8),
+    SNAPSHOT: Row("A follower caught up by a snapshot, as a log tells", usual=4),
+    CUT_CATCH_UP: Row(
+        "A catch-up was cut after some of its messages",
+        "returns.cut_catch_up",
+        weight=4,
+        usual=4,
+        needs=("hold",),
+    ),
+    IN_WRITE: Row(
+        "A node crashed at a file operation during writes",
+        "returns.crash_in_write",
+        weight=3,
+        usual=3,
+        needs=_AT_POINT,
+    ),
+    IN_LOAD: Row(
+        "A node crashed under a heavy load",
+        "returns.crash_under_load",
+        weight=3,
+        usual=3,
+        needs=("kill",),
+    ),
+    IN_CATCH_UP: Row(
+        "A node crashed at a file operation of its catch-up",
+        "returns.crash_in_catch_up",
+        weight=17,
+        usual=8,
+        needs=_AT_POINT,
+    ),
+    IN_RECOVERY: Row(
+        "A node crashed at a file operation of its start",
+        "returns.crash_in_recovery",
+        weight=2,
+        usual=3,
+        needs=_AT_POINT,
+    ),
+    IN_ELECTION: Row(
+        "A node crashed at a file operation while a majority formed",
+        "hops.crash_in_election",
+        weight=4,
+        needs=_AT_POINT,
+    ),
     IN_COMPACTION: Row(
         "A node crashed at a file operation of an operator's action",
-        2,
-        (*_AT_POINT, "compact|action"),
+        "returns.crash_in_action",
+        weight=3,
+        usual=2,
+        needs=(*_AT_POINT, "compact|action"),
     ),
     TWO_CRASHES: Row(
-        "A node was killed in a sync, and then lost its power", 1, (*_AT_POINT, "power")
+        "A node was killed in a sync, and then lost its power",
+        "hops.two_crashes",
+        weight=2,
+        needs=(*_AT_POINT, "power"),
     ),
-    AFTER_ELECTION: Row("A node restarted just after an election", 2, ("kill",)),
-    AFTER_COMPACTION: Row("A node restarted just after a compaction", 1, ("kill", "compact")),
-    AFTER_MEMBERS: Row("A node restarted just after a change of members", 1, ("kill", _CHANGE)),
-    AFTER_REQUEST: Row("A node restarted while a request had no answer", 1, ("kill", "hold")),
-    DISK_ERROR: Row("A disk failed for a moment", 1, ("io-error|full|lost-sync",)),
-    MEMBERS: Row("The members changed", 1, (_CHANGE,)),
-    TRANSFER: Row("The leader handed over to another node", 1, ("transfer",)),
+    AFTER_ELECTION: Row(
+        "A node restarted just after an election",
+        "hops.restart_after_election",
+        weight=7,
+        usual=2,
+        needs=("kill",),
+    ),
+    AFTER_COMPACTION: Row("A node restarted just after a compaction", needs=("kill", "compact")),
+    AFTER_MEMBERS: Row(
+        "A node restarted just after a change of members",
+        "operators.restart_after_change",
+        weight=3,
+        needs=("kill", _CHANGE),
+    ),
+    AFTER_REQUEST: Row(
+        "A node restarted while a request had no answer",
+        "returns.restart_after_request",
+        weight=3,
+        needs=("kill", "hold"),
+    ),
+    DISK_ERROR: Row(
+        "A disk failed for a moment",
+        "hops.disk_error",
+        weight=4,
+        needs=("io-error|full|lost-sync",),
+    ),
+    MEMBERS: Row("The members changed", "operators.change", weight=4, usual=3, needs=(_CHANGE,)),
+    ABSENT_REMOVED: Row(
+        "A node was removed while it was away, and returned with its old data",
+        "operators.remove_absent_node",
+        weight=4,
+        needs=(_CHANGE,),
+    ),
+    LEADER_REMOVED: Row(
+        "The leader was asked to remove itself under load",
+        "operators.remove_leader",
+        weight=4,
+        needs=(_CHANGE, "leader"),
+    ),
+    TWO_CHANGES: Row(
+        "Two requests to change the members overlapped",
+        "operators.two_changes",
+        weight=3,
+        needs=("remove", "leader", "members"),
+    ),
+    TRANSFER: Row(
+        "The leader handed over to another node",
+        "operators.transfer",
+        weight=1,
+        needs=("transfer",),
+    ),
 }
 
 
-def allowed_rows(ways: frozenset[str]) -> list[str]:
-    """The ids of the rows that a walk with these ways can reach."""
+def allowed_rows(means: Collection[str], nodes: int) -> list[str]:
+    """The ids of the rows that a walk with these ways and questions can reach."""
     return [
         name
         for name, row in ROWS.items()
-        if all(ways.intersection(need.split("|")) for need in row.needs)
+        if nodes >= row.least_nodes
+        and all(any(one in means for one in need.split("|")) for need in row.needs)
     ]
 
 

@@ -81,6 +81,7 @@ class Observations:
         sharded: the nodes of groups that had several leaders before the first fault.
         leader_turns: numbers the faults that have asked for one of these leaders, by their ids.
         entries: for each node that clients do not call, the nodes through which they use it.
+        has_added: whether a removed node is known to have become a member again.
     """
 
     operations: Sequence[Operation] = ()
@@ -100,6 +101,7 @@ class Observations:
     leader_turns: dict[str, int] = field(default_factory=dict)
     entries: Mapping[str, Sequence[str]] = field(default_factory=dict)
     own_calls: OwnCalls | None = None
+    has_added: bool = field(default=False, kw_only=True)
 
     def called_for(self, nodes: Collection[str]) -> list[str]:
         """The nodes that clients call in order to use these nodes."""

@@ -289,7 +289,8 @@ class CatchUp(Protocol):
 class Operator(Protocol):
     """Carries out actions on a system whose rules the harness does not know.
 
-    So a refused action is never a violation, and no node loses its data while it is a member.
+    So a refused action is a violation only if it has worked before, and no node loses its data
+    while it is a member.
 
     Attributes:
         named: the actions that only ``--nemesis action`` calls.

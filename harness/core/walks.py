@@ -2,15 +2,16 @@
 
 from __future__ import annotations
 
+import json
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass, field, fields, replace
-from typing import Any
+from dataclasses import asdict, dataclass, field, fields, replace
+from typing import Any, cast
 
 from harness.core.faults import PART_OF, FaultRecord
 from harness.core.points import visits_of
 from harness.core.units import SECOND
-from harness.core.values import thaw
+from harness.core.values import Value, freeze, thaw
 
 SITUATION = "situation"
 """The noun for what a walk visits, as a kind of point."""
@@ -23,6 +24,14 @@ They are no field of a scene, because earlier versions refuse scenes with unknow
 """
 TALLY = "tally"
 """A figure of a walk: its :class:`Tally`."""
+LESSONS = "walk_lessons"
+"""A figure with those fields of the tally that depend on a suite's earlier runs.
+
+A replay lacks these runs, so the digest leaves the figure out.
+"""
+_LESSONS = "learnt", "has_passed_circle", "excuse", "broken_methods"
+UNMET = "unmet"
+"""A figure of a walk that has ended at an :class:`Unmet` demand."""
 ORDERS = "orders"
 """A figure of a walk with given steps on real nodes: each step's number, and its nodes by place."""
 ROUNDS = "rounds"
@@ -33,6 +42,9 @@ LIKE = "like"
 """A key in ``FaultRecord.resolved``: the id of the ordinary nemesis that a step resembles."""
 STEP = "step"
 """A key in ``FaultRecord.resolved``: the number of the step that has begun a fault."""
+
+WORKED = "worked: "
+"""With the name of an operator's method, a key of :attr:`Tally.learnt` for its successes."""
 
 LEADER, FOLLOWER = "leader", "follower"
 AWAY = "away"
@@ -81,15 +93,16 @@ class Tally:
     Attributes:
         elections, elections_ns: how often the walk has waited for an election, and for how long.
         needed: the nodes without which the others never served, within ``patience_ns``.
-        lost: the node without which the others had served, but no longer did. The walk has waited
-            for them from ``lost_ns`` until ``gave_up_ns``.
         stalled_ns: when the walk healed the cluster, if its running servers then did not serve.
-        is_lost_by_transfer: whether the leader had been asked to hand over to the node ``lost``.
         failover_ns: the longest time until the others took a write without one node.
         opening_ns: how long it took to take each node away once.
         reached: how often it has reached each row of :mod:`harness.core.checklist`.
         crash_points: its crashes at each point that it has seen.
         power_losses: the time of each, and the row at which its episode aimed.
+        learnt: counts for the later walks of a suite, such as the time spent on each row.
+        has_passed_circle: whether each connected majority had to serve in the end.
+        excuse: why a majority did not have to serve between two heals. Empty if it had to.
+        broken_methods: the last error of each operator's method that has never worked.
     """
 
     hops: int = 0
@@ -98,22 +111,60 @@ class Tally:
     elections_ns: int = 0
     needed: Sequence[str] = ()
     patience_ns: int = 0
-    lost: str = ""
-    lost_ns: int = 0
-    gave_up_ns: int = 0
     stalled_ns: int = 0
-    is_lost_by_transfer: bool = False
     failover_ns: int = 0
     opening_ns: int = 0
     reached: dict[str, int] = field(default_factory=dict)
     crash_points: dict[str, int] = field(default_factory=dict)
     power_losses: list[tuple[int, str]] = field(default_factory=list)
+    learnt: dict[str, int] = field(default_factory=dict)
+    has_passed_circle: bool = False
+    excuse: str = ""
+    broken_methods: dict[str, str] = field(default_factory=dict)
+
+    def figures(self) -> dict[str, Value]:
+        """The stored form. The lessons are JSON in a text, which is easy to leave out."""
+        values = asdict(self)
+        lessons = {name: values.pop(name) for name in _LESSONS}
+        return {TALLY: freeze(values), LESSONS: json.dumps(lessons)}
+
+
+@dataclass(frozen=True, slots=True)
+class Unmet:
+    """Something that the system had done before, and did not do from one time until another.
+
+    Attributes:
+        words: what did not happen, as a clause.
+        facts: further sentences.
+        nodes: the connected nodes that took no write. Empty for an operator's request.
+        was_healed: whether the cluster was healed just before.
+        doubt: a clause that says why the system may not be to blame.
+    """
+
+    since_ns: int
+    until_ns: int
+    words: str
+    facts: str
+    nodes: Sequence[str] = ()
+    was_healed: bool = True
+    doubt: str = ""
+
+
+def unmet_of(faults: Iterable[FaultRecord]) -> Unmet | None:
+    """The demand at which a walk of a run has ended, if there is one."""
+    stored: list[Any] = [thaw(fault.took_effect.figures.get(UNMET)) for fault in faults]
+    return next((Unmet(**_known_fields(Unmet, one)) for one in stored if one), None)
 
 
 def tallies_of(faults: Iterable[FaultRecord]) -> list[Tally]:
     """The tally of each walk of a run. Walks of version 0.5.0 have none."""
-    stored: list[Any] = [thaw(fault.took_effect.figures.get(TALLY)) for fault in faults]
-    return [Tally(**_known_fields(Tally, one)) for one in stored if one]
+    figures: list[Any] = [fault.took_effect.figures for fault in faults]
+    stored = (
+        {**cast(Any, thaw(one[TALLY])), **json.loads(one.get(LESSONS, "{}"))}
+        for one in figures
+        if one.get(TALLY)
+    )
+    return [Tally(**_known_fields(Tally, one)) for one in stored]
 
 
 def _known_fields(kind: Any, stored: Mapping[str, Any]) -> dict[str, Any]:

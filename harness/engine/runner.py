@@ -53,7 +53,6 @@ from harness.engine.journal import Journal
 from harness.engine.lasting_delays import LastingDelays
 from harness.engine.liveness.earlier_wait import earlier_wait_s, time_left_s, with_earlier_wait
 from harness.engine.liveness.exits import Exits
-from harness.engine.liveness.majorities import with_majorities
 from harness.engine.liveness.operations import OperationLiveness
 from harness.engine.liveness.outages import Outages
 from harness.engine.liveness.overload import Starvation
@@ -67,6 +66,7 @@ from harness.engine.liveness.recovery import (
 )
 from harness.engine.liveness.refusals import unless_refused
 from harness.engine.liveness.stall_watch import StallWatch
+from harness.engine.liveness.unmet_demands import with_unmet_demand
 from harness.engine.prepared import Load, PreparedRun
 from harness.engine.set_up import fresh_clients, provisioned, set_up, watching_clients
 from harness.engine.style import REAL, Style
@@ -130,8 +130,11 @@ class Recording:
     def results(self) -> list[CheckResult]:
         """The results of the checks that need the live cluster. The most telling one is first."""
         found = [it for it in (self.crashes, self.liveness) if it is not None]
-        kinds = [anomaly.kind for it in found for anomaly in it.anomalies]
-        found = found[::-1] if findings.DOES_NOT_START_AGAIN in kinds else found
+        anomalies = [anomaly for result in found for anomaly in result.anomalies]
+        dead = [one for one in anomalies if one.kind == findings.DOES_NOT_START_AGAIN]
+        # If another node has crashed before, the dead one may only have suffered from that.
+        if dead and dead[0].nodes == anomalies[0].nodes:
+            found.reverse()
         ordered = self.assertions, *found, self.outages, self.data_folders, self.delays
         return [*filter(None, ordered)]
 
@@ -229,7 +232,7 @@ async def run_phases(
             if waited_s and (injector.is_delayed or await exited_nodes(cluster)):
                 waited_s = 0
             limit_s = time_left_s(plan.spec.recovery_timeout_s, waited_s)
-            recovered = await recover(injector, limit_s, exits.expected(), fresh)
+            recovered = await recover(injector, limit_s, exits, fresh)
             recovery_ns = since_ns, journal.now()
             recording.liveness = starvation.unless_starved(recovered, *recovery_ns)
             if await _can_be_read(injector, recovered, style):
@@ -260,9 +263,9 @@ async def run_phases(
                 await exits.await_reasons()
         finally:
             recording.crashes = exits.result()
-            recording.liveness = unless_refused(recording.liveness, injector)
             if liveness := recording.liveness:
-                liveness = with_majorities(liveness, injector.records.values(), starvation, doubt)
+                liveness = with_unmet_demand(liveness, injector.records.values(), starvation, doubt)
+                liveness = unless_refused(liveness, injector) or liveness
                 liveness = starvation.with_figures(liveness, unfinished_ns)
                 recording.liveness = fresh.evidence.with_remark(liveness)
             recording.outages = unless_refused(recording.outages, injector, plan.spec.max_outage_s)
@@ -405,7 +408,9 @@ async def _load(
             backlog = BacklogWatch(app, journal, client, spec.operation_timeout_s)
             watches.append(backlog.run(pace, run.plan.called_nodes, traits.leave_keys))
         if fresh.start is not None:
-            watches.append(StallWatch(fresh, run.plan, injector.records, workers).run())
+            stall_watch = StallWatch(fresh, run.plan, injector.records, workers)
+            injector.write_afresh = stall_watch.write_afresh
+            watches.append(stall_watch.run())
         if watching := [group.create_task(work, name="watch") for work in watches]:
             await asyncio.wait(tasks)
             for task in watching:

@@ -89,7 +89,10 @@ class Exploration:
     def _remember(self, choice: Choice, run: RunSummary) -> bool:
         """Learns from a run, and stores its turn. Returns whether the choice fits the system."""
         turn = Turn.of(choice.group, choice.scenario, run)
+        known = self._explorer.broken_methods
         fits = self._explorer.learn(turn)
+        for words in sorted(self._explorer.broken_methods - known):
+            self._log.say(f"{words}.", run)
         if not (fits and turn.is_error):  # The user may correct an error before --resume.
             self._log.results.add_turn(self._log.number, turn)
         return fits

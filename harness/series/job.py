@@ -59,7 +59,7 @@ from harness.store.layout import LOG, NODES
 from harness.store.results import pack
 from harness.suite_results.accepted import NOTHING, Accepted
 from harness.suite_results.campaign import RunSummary
-from harness.suite_results.checklist import counts_of
+from harness.suite_results.checklist import counts_of, learnt_in
 
 STOP_S = 0.3
 """How long servers without traces may take to stop at the end. No check depends on it."""
@@ -325,6 +325,8 @@ class SuiteJob(Job):
         tried = replace(tried, diskless=diskless, checks=checks, tally=tally)
         if tried.exit_code in (ExitCode.VALID, ExitCode.VIOLATION):
             tried = replace(tried, points=_visits(record, tried))
+        elif learnt := learnt_in(record):
+            tried = replace(tried, points={CHECKLIST: learnt})
         if tried.exit_code is ExitCode.VALID:
             kept = (it.reason for it in record.results if it.checker in ISOLATION_LEVELS)
             levels = (f" Isolation: {it}." for it in kept)

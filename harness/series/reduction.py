@@ -18,7 +18,7 @@ from harness.core.results.setup import Repeats
 from harness.core.run import RunRecord
 from harness.core.units import SECOND
 from harness.core.verdict import FRESH_READS
-from harness.core.walks import story_of, walks_of
+from harness.core.walks import story_of, tallies_of, walks_of
 from harness.debug.repeats import note_shrunk, note_unreduced
 from harness.debug.shrink.shrink import Signature, first_failure
 from harness.debug.shrink.shrinking import Failure
@@ -41,7 +41,7 @@ from harness.suite_results.campaign import Share
 
 INTERRUPTED = "The reduction was interrupted."
 PATIENCE, LEAST_PATIENCE_S = 3, 5.0
-"""Trials wait for a recovery this many times as long as a slow step of the original walk."""
+"""Trials wait for a recovery this many times as long as a slow step or a failover has taken."""
 SLOW_STEP = 0.75
 """The share of the steps that are quicker. The slowest ones may already suffer from the defect."""
 
@@ -178,7 +178,8 @@ def _patience_s(original: RunRecord, wanted: Signature) -> float:
     is_strong = original.plan is not None and original.plan.spec.promise in FRESH_READS
     if not lengths_ns or not (is_strong or Harm.of(wanted.kind) is Harm.NO_SERVICE):
         return float("inf")
-    slow_ns = lengths_ns[int(SLOW_STEP * len(lengths_ns))]
+    failovers_ns = (tally.failover_ns for tally in tallies_of(original.faults))
+    slow_ns = max(lengths_ns[int(SLOW_STEP * len(lengths_ns))], *failovers_ns, 0)
     return max(LEAST_PATIENCE_S, round(PATIENCE * slow_ns / SECOND))
 
 

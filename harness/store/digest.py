@@ -9,12 +9,14 @@ from pathlib import Path
 
 from harness.core.cluster.machine_clocks import READINGS
 from harness.core.errors import FormatError
+from harness.core.walks import LESSONS
 from harness.store.layout import FAULTS, HISTORY, NODES, SAMPLES
 from harness.store.load import find_traces, load_judgement
 from harness.traces.reader import without_messages
 
 _SENTENCE = re.compile(rb'"words":"(?:[^"\\]|\\.)*"')
 """A sentence about a fault. A later version of the harness may word it differently."""
+_LESSONS = re.compile(rb'"%s":"(?:[^"\\]|\\.)*"' % LESSONS.encode())
 _EFFECTS = re.compile(rb'("healing_ns":\w+),"effects":(?:null|\[.*\])')
 """The last field of a fault's record. Earlier versions did not store it."""
 
@@ -55,7 +57,7 @@ def _hash(folder: Path, *, every_byte: bool) -> str:
     for name, path in sorted(files.items()):
         content = path.read_bytes() if path.exists() else b""
         if name == FAULTS and not every_byte:
-            content = _SENTENCE.sub(b"", _EFFECTS.sub(rb"\1", content))
+            content = _SENTENCE.sub(b"", _EFFECTS.sub(rb"\1", _LESSONS.sub(b"", content)))
         elif name.startswith("trace/") and not every_byte:
             content = without_messages(content)
         # Without the lengths, bytes could move from one file to the next unnoticed.

@@ -10,7 +10,7 @@ from harness.core import checklist as rows
 from harness.core.modes import COPY_PROOF, mode_of_run
 from harness.core.results.crash_findings import CRASH_STATES
 from harness.core.run import RunRecord
-from harness.core.walks import Tally, tallies_of
+from harness.core.walks import Tally, tallies_of, unmet_of
 
 WITH_OVERWRITES = " with overwrites"
 """After the id of a row, it counts only the runs that overwrite and delete keys."""
@@ -53,9 +53,9 @@ class Checklist:
 def counts_of(record: RunRecord, failed_ns: int | None, *, overwrites: bool) -> Counter[str]:
     """What a run with a verdict has reached. ``failed_ns`` is the time of its first violation."""
     assert record.plan
-    counts: Counter[str] = Counter()
+    counts = learnt_in(record)
     for tally in tallies_of(record.faults):
-        counts.update(_of_walk(tally, failed_ns))
+        counts.update(_of_walk(tally, failed_ns, is_stuck=bool(unmet_of(record.faults))))
     for result in record.results if mode_of_run(record) is COPY_PROOF else ():
         if result.checker == CRASH_STATES and isinstance(tried := result.figures["tried"], int):
             counts[rows.ALL_LOSE_POWER] += tried
@@ -71,9 +71,18 @@ def counts_of(record: RunRecord, failed_ns: int | None, *, overwrites: bool) -> 
     return +counts
 
 
-def _of_walk(tally: Tally, failed_ns: int | None) -> Counter[str]:
+def learnt_in(record: RunRecord) -> Counter[str]:
+    """The counts that a run's walks pass on to later ones, even if the run has no verdict."""
+    counts: Counter[str] = Counter()
+    for tally in tallies_of(record.faults):
+        counts.update({rows.LEARNT + name: count for name, count in tally.learnt.items()})
+    return counts
+
+
+def _of_walk(tally: Tally, failed_ns: int | None, *, is_stuck: bool) -> Counter[str]:
     counts = Counter(tally.reached)
-    if tally.needed and not tally.lost:
+    counts[rows.CIRCLE] = int(tally.has_passed_circle)
+    if tally.needed and not is_stuck:
         counts[rows.NO_FAILOVER] = 1
         counts[rows.NEEDS_ALL] = int(not tally.failover_ns)
     if earlier := [row for at_ns, row in tally.power_losses if at_ns <= (failed_ns or 0)]:

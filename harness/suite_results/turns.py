@@ -59,7 +59,7 @@ class Turn:
             diskless=run.diskless,
             is_accepted=run.is_accepted,
             # The names of files may have secrets.
-            tally=run.tally and replace(run.tally, crash_points={}, power_losses=[]),
+            tally=run.tally and replace(run.tally, crash_points={}, power_losses=[], learnt={}),
             reached=dict(run.points.get(CHECKLIST, {})),
         )
 

@@ -23,7 +23,7 @@ from typing import Literal
 from harness.core.cluster import WipesData
 from harness.core.errors import EnvironmentFailure, NodeFailure, UsageError
 from harness.core.faults import NOT_DONE, Effect, Proof
-from harness.core.operators import ACTION_S, REMOVE
+from harness.core.operators import ACTION_S, ADD, REMOVE
 from harness.core.operators import MEMBERS as LIST_MEMBERS
 from harness.core.protocols import (
     FaultContext,
@@ -148,6 +148,8 @@ class MembersFault(ServerFault):
         matter, because the usual requests follow."""
         self.also: tuple[str, ...] = ()
         """Further nodes that ``interrupt`` may remove. Without it, they are removed in turn."""
+        self.is_away = False
+        """Whether another fault keeps the node away. It keeps its data until it is added again."""
 
     def is_safe(self, context: FaultContext, nodes: Collection[str]) -> bool:
         if self.how in ALONE:
@@ -165,7 +167,10 @@ class MembersFault(ServerFault):
         await _await_turn(context, self.how)
         if self.how in ALONE and not member_operator(context.target):
             await _note_voters(context)
-        await self.select(context, ("running",), DOWN)
+        if self.is_away:
+            self.nodes = self.order
+        else:
+            await self.select(context, ("running",), DOWN)
         context.claims.of(DAMAGED if self.how in ALONE else NO_VOTE).take(MEMBERS, self.nodes)
         if self.also:
             context.claims.of(NO_VOTE).take(MEMBERS, self.also)
@@ -192,9 +197,9 @@ class MembersFault(ServerFault):
             self.changed = dict.fromkeys(nodes, "removed")
             for node in () if interrupt else self.also:
                 await remove(node)
-        if empties_later:
+        if empties_later and not self.is_away:
             await on_all(context.cluster.processes.kill, nodes, "not killed")
-        elif self.how in ALONE:
+        elif self.how in ALONE and not empties_later:
             await self._empty(context)
         if self.how == "learner":
             for node in nodes:
@@ -260,6 +265,7 @@ class MembersFault(ServerFault):
             return await all_vote(context)
         try:
             proof = await all_vote(context)
+            context.seen.has_added |= proof.holds and "removed" in self.changed.values()
         finally:
             context.release(DOWN)  # Only now, so that no other fault hits a node while it joins.
         emptied = (it.nodes[0] for it in context.effects.spans if it.kind is Effect.DISK_EMPTIED)
@@ -435,9 +441,14 @@ async def all_vote(context: FaultContext) -> Proof:
     gone = await in_state(context, context.cluster.nodes, "gone")
     words = f"some nodes do not vote: {state}"
     if operator and not {*gone} - {*changed_nodes(context)}:
-        # The user's actions may be wrong, so this is not known to be a refusal by the system.
+        words = words.splitlines()[0]
+        if context.seen.has_added:
+            return Proof(
+                False, f"{words}. {ADD}() had worked before", {NOT_DONE: context.is_late()}
+            )
+        # The user's method may be wrong, so this is not known to be a refusal by the system.
         hint = "" if operator.rejoins_empty else ". If a node needs an empty disk, pass --rejoin"
-        return Proof(False, words.splitlines()[0] + hint)
+        return Proof(False, words + hint)
     return (not_back(gone, words) if gone else Proof(False, words)).plus("", **{NOT_DONE: True})
 
 

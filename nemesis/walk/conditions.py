@@ -160,16 +160,20 @@ class Conditions:
 
     async def leader(self, present: Collection[str], limits_s: Sequence[float] = ASK_S) -> str:
         """The present node that leads. Empty if there is none, or if the client cannot tell."""
-        context = self._context
-        for limit_s in limits_s if context.led and present else ():
-            assert isinstance(context.target, HasLeader)
-            with only_asking(present):
-                statuses = await context.target.statuses(context.cluster, limit_s)
-            answers = {node: statuses[node] for node in present if node in statuses}
-            self._note_elections(answers)
-            if leader := leader_of(answers):
+        for limit_s in limits_s if self._context.led and present else ():
+            if leader := leader_of(await self.statuses(present, limit_s)):
                 return leader.node
         return ""
+
+    async def statuses(self, nodes: Collection[str], limit_s: float) -> dict[str, NodeStatus]:
+        """Those of the nodes that answer. The target must be able to name its leader."""
+        context = self._context
+        assert isinstance(context.target, HasLeader)
+        with only_asking(nodes):
+            statuses = await context.target.statuses(context.cluster, limit_s)
+        answers = {node: statuses[node] for node in nodes if node in statuses}
+        self._note_elections(answers)
+        return answers
 
     def _note_elections(self, statuses: Mapping[str, NodeStatus]) -> None:
         for node, now in statuses.items():

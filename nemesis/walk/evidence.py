@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Collection, Iterable
 from dataclasses import dataclass, field
 
 from harness.core import checklist as rows
+from harness.nemesis.selectors import majority
 
 ANY_NODE = ""
 
@@ -25,16 +26,22 @@ class Evidence:
     with_tail: set[str] = field(default_factory=set)
     killed_in_sync: set[str] = field(default_factory=set)
     _unread: Counter[tuple[str, str]] = field(default_factory=Counter)
+    _missed: defaultdict[str, set[frozenset[str]]] = field(default_factory=lambda: defaultdict(set))
     _changes: dict[str, frozenset[str]] = field(default_factory=dict)
 
     def note(self, row: str, node: str = ANY_NODE) -> None:
         """Notes a situation, which counts when the node has been read."""
         self._unread[row, node] += 1
 
-    def note_write(self, present: Collection[str], absent: Iterable[str]) -> None:
+    def note_write(self, present: Collection[str], absent: Collection[str]) -> None:
         """Notes that some nodes have taken a write without the others."""
         self.killed_in_sync.difference_update(present)
+        is_needed = len(present) == majority(len(present) + len(absent))
+        for node in present:
+            if len(self._missed.pop(node, ())) > 1 and is_needed:
+                self.note(rows.LAGGARD, node)
         for node in absent:
+            self._missed[node].add(frozenset(present))
             self._unread[rows.RETURN, node] = 1
             if node in self.with_tail:
                 self._unread[rows.FORMER_LEADER, node] = 1
@@ -42,6 +49,10 @@ class Evidence:
     def note_change(self, row: str, nodes: Iterable[str]) -> None:
         """Notes a change of state. It is the situation ``row`` if one of the nodes stops next."""
         self._changes[row] = frozenset(nodes)
+
+    def note_heal(self) -> None:
+        self._missed.clear()
+        self.forget_changes()
 
     def forget_changes(self) -> None:
         self._changes.clear()

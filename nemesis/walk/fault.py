@@ -5,7 +5,8 @@ from __future__ import annotations
 import asyncio
 from collections import Counter
 from collections.abc import Iterable, Iterator
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, replace
+from functools import partial
 from random import Random
 
 import msgspec
@@ -17,17 +18,29 @@ from harness.core.points import POINT_KIND, POINTS, STEPS
 from harness.core.protocols import FaultContext, Parts, Resolved
 from harness.core.units import SECOND
 from harness.core.util.reference_counts import NO_NEW_CALLS
+from harness.core.util.tasks import cancel_all
 from harness.core.values import Value, freeze
-from harness.core.walks import FILES, ORDERS, SITUATION, STORY, TALLY
+from harness.core.walks import FILES, ORDERS, SITUATION, STORY, UNMET
+from harness.nemesis.admin.rejoin import changed_nodes
 from harness.nemesis.disk import disks_of
-from harness.nemesis.faults import having
+from harness.nemesis.faults import having, until
+from harness.nemesis.intact import ask_voters
 from harness.nemesis.network.ports import used_ports
-from harness.nemesis.walk.dealer import REFUSALS, Dealer
+from harness.nemesis.walk.abilities import REFUSALS
 from harness.nemesis.walk.episodes import Episodes
+from harness.nemesis.walk.episodes.dealer import Dealer
 from harness.nemesis.walk.old_steps import BRIDGE, Translation, read_old_steps
-from harness.nemesis.walk.steps import Heal, Step, Without, read_steps, stored_steps, stride_of
-from harness.nemesis.walk.walker import Walker
-from harness.nemesis.walk.ways import EMPTY, NEED_DISKS, PORT, STALL, WAYS
+from harness.nemesis.walk.steps import (
+    Disturbance,
+    Heal,
+    Step,
+    Without,
+    read_steps,
+    stored_steps,
+    stride_of,
+)
+from harness.nemesis.walk.walker import OPERATOR_S, STORM, Walker, listed
+from harness.nemesis.walk.ways import CHANGES, EMPTY, NEED_DISKS, PORT, STALL, WAYS
 
 FEWEST_STEPS = 3
 """A walk that chooses its steps proves too little unless majorities have served this often."""
@@ -81,14 +94,22 @@ class WalkFault:
         order = [node for node in self.order if node in context.cluster.nodes]
         walker = self._walker = Walker(context, parts, order, self._usable_ways(context), self.seed)
         ports, _ = await asyncio.gather(self._ports(context), walker.begin())
-        for step in self._steps(walker, ports, began_ns + round(duration_s * SECOND)):
-            if walker.is_over:
-                break
-            await self._take(walker, step)
+        try:
+            for step in self._steps(walker, ports, began_ns + round(duration_s * SECOND)):
+                if not isinstance(step, Disturbance):
+                    await self._end_storm(walker)
+                if walker.is_over:
+                    break
+                await self._take(walker, step)
+            await self._end_storm(walker)
+        finally:
+            await cancel_all([*walker.storm.tasks.values()] if walker.storm else [])
         if walker.is_over:
             await walker.heal()
+            await _doubt_voters(walker)
         elif not walker.is_healed:
             await self._take(walker, Heal())
+        walker.tally.has_passed_circle = walker.abilities.has_passed_circle
         walker.tally.duration_ns = walker.now() - began_ns
         walker.note_once("snapshots", walker.snapshots.advice())
         if walker.obstacle and not parts.is_stopped():
@@ -106,8 +127,9 @@ class WalkFault:
         if self.steps is not None:
             return Translation(walker).steps(self._old) if self._old else self._rounds(walker)
         ways = self._usable_ways(walker.context)
-        dealer = Dealer(Random(self.seed), walker, ways, ports, self._spent_ns)
-        return Episodes(dealer).steps(until_ns)
+        return Episodes(
+            Dealer(Random(self.seed), walker, ways, ports, self._spent_ns, until_ns)
+        ).steps()
 
     def _rounds(self, walker: Walker) -> Iterator[Step]:
         """Each second round leaves the winners and the missing points open."""
@@ -134,15 +156,24 @@ class WalkFault:
         number = step.number or max((taken.number for taken in self._taken), default=0) + 1
         self._taken.append(step.but(number=number))
         self._situations[step.situation(walker)] += 1
-        began_ns, walker.episode = walker.now(), step.episode
+        began_ns, walker.episode, walker.owed = walker.now(), step.episode, {*step.owed}
         if self.steps is not None and walker.context.seen.sets_pace:
             self._orders.append((number, tuple(walker.order)))
         async with walker.scene(number):
-            if taken := await step.take(walker):
-                self._taken[-1] = taken.but(number=number)
+            taken = await step.take(walker) or step
+            self._taken[-1] = taken.but(number=number, owed=tuple(sorted(walker.owed)))
         self._spent_ns[type(step)] += walker.now() - began_ns
         if [*self._spent_ns] == [Without]:
             walker.tally.opening_ns = self._spent_ns[Without]
+
+    async def _end_storm(self, walker: Walker) -> None:
+        """A demand in the background belongs to the step that has changed the members."""
+        if not walker.storm:
+            return
+        await walker.end_storm()
+        changes = (place for place, step in enumerate(self._taken) if step.way in CHANGES)
+        if walker.owed and (place := max(changes, default=None)) is not None:
+            self._taken[place] = self._taken[place].but(owed=tuple(walker.owed))
 
     async def prove(self, context: FaultContext) -> Proof:  # noqa: ARG002
         """Checks that enough faults took effect, and that the nodes served between them."""
@@ -151,10 +182,12 @@ class WalkFault:
         figures: dict[str, Value] = {
             STEPS: stored_steps(self._taken),
             STORY: freeze([asdict(scene) for scene in walker.story]),
-            TALLY: freeze(asdict(walker.tally)),
+            **walker.tally.figures(),
             POINTS: freeze(dict(self._situations)),
             POINT_KIND: SITUATION,
         }
+        if walker.unmet:
+            figures[UNMET] = freeze(asdict(walker.unmet))
         if self._orders:
             figures[ORDERS] = tuple(self._orders)
         if changes := walker.files.changes:
@@ -165,12 +198,12 @@ class WalkFault:
 
     def _doubt(self, walker: Walker) -> str:
         # A port may rightly be idle, such as that of elections.
-        failures = (some for means, some in walker.failures.items() if means.split()[0] != PORT)
-        reasons = [reason for some in failures for reason in some]
+        judged = (means for means in walker.failures if means.split()[0] not in (PORT, STORM))
+        reasons = [reason for means in judged for reason in walker.failures[means]]
         tries, failed = walker.tries.total(), len(reasons)
         if failed > max(REFUSALS, MOST_FAILED * tries) or failed == tries > 0:
             return f"{failed} of {tries} faults had no effect, such as: {reasons[0]}"
-        if walker.obstacle and not walker.tally.lost:
+        if walker.obstacle and not walker.unmet:
             return f"it ended early, because {walker.obstacle}"
         if not tries:
             return "no step was possible"
@@ -184,3 +217,15 @@ class WalkFault:
         if self._walker:
             await self._walker.gates.remove()
         return Proof(True, "each step was undone")
+
+
+async def _doubt_voters(walker: Walker) -> None:
+    """Some systems drop a member that is away. A majority of the nodes may then be no quorum."""
+    if not (walker.unmet and walker.unmet.nodes) or changed_nodes(walker.context):
+        return
+    voters = await ask_voters(walker.context)
+    if voters == ():  # The cluster may need a moment after the heal.
+        voters = await until(partial(ask_voters, walker.context), OPERATOR_S)
+    if voters and (dropped := {*walker.order} - {*voters}):
+        doubt = f"the system has taken the vote from {listed(dropped)}. Switch this feature off"
+        walker.unmet = replace(walker.unmet, doubt=doubt)

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Collection, Mapping
+from collections.abc import AsyncIterator, Callable, Collection, Iterable, Mapping
+from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from typing import cast
 
@@ -44,9 +45,19 @@ class Gates:
         self.waiting: Mapping[Link, int] = {}
 
     async def install(self) -> None:
+        await self._install_at(self.links)
+
+    async def _install_at(self, links: Iterable[Link]) -> None:
         if self.exist:
-            gated = dict.fromkeys(self.links, LinkBehaviour(gated=True))
+            gated = dict.fromkeys(links, LinkBehaviour(gated=True))
             await self._context.cluster.network.shape(self._context.id, gated)
+
+    @asynccontextmanager
+    async def bypassed(self, links: Collection[Link]) -> AsyncIterator[None]:
+        """Removes the gates of open links during the block."""
+        await self._install_at(link for link in self.links if link not in links)
+        yield
+        await self.install()
 
     async def remove(self) -> None:
         """Delivers all messages that still wait."""

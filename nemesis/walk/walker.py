@@ -13,7 +13,9 @@ from typing import NamedTuple
 from harness.core import checklist as rows
 from harness.core import points, walks
 from harness.core.cluster import SeesConnections
+from harness.core.faults import FaultRecord
 from harness.core.nemeses.names import parse_fault
+from harness.core.operators import ADD
 from harness.core.protocols import Fault, FaultContext, Parts
 from harness.core.units import SECOND
 from harness.core.values import Value
@@ -21,19 +23,23 @@ from harness.nemesis.admin.membership import MembersFault
 from harness.nemesis.network.ports import AtPort
 from harness.nemesis.network.shapes import between
 from harness.nemesis.selectors import majority
+from harness.nemesis.walk.abilities import Abilities, Learnt
 from harness.nemesis.walk.absence import Absence
-from harness.nemesis.walk.conditions import MOMENT_S, Conditions
+from harness.nemesis.walk.conditions import ASK_S, MOMENT_S, Conditions
 from harness.nemesis.walk.evidence import Evidence
 from harness.nemesis.walk.files import LATE_S, Files
 from harness.nemesis.walk.links import OPEN, Gates, Separation
 from harness.nemesis.walk.snapshots import Snapshots
+from harness.nemesis.walk.storm import Storm
 from harness.nemesis.walk.traps import Traps
-from harness.nemesis.walk.ways import CUT, HOLD, KILL, PAUSE, POWER, STALL, WAYS
+from harness.nemesis.walk.ways import CHANGES, CUT, HOLD, KILL, PAUSE, POWER, STALL, WAYS
 
 OPERATOR_S = 3.0
 """How long a step repeats a request that the system refuses."""
 CATCH_UP_PATIENCE = 2
 """A step waits this many times as long as a usual catch-up, but at least for a second."""
+STORM = "storm"
+"""The means of all faults in a storm. Each may rightly have no effect, because of the others."""
 
 
 class Part(NamedTuple):
@@ -64,12 +70,14 @@ class Walker:
         emptied: the node that has lost its disk, if no write has needed it since.
         removal: the change that has removed a member, until this is added again.
         spared: the nodes without which a healed cluster has served.
-        healed_ns, waking_ns: when the cluster last healed, and how long all restarts have taken.
+        healed_ns: when the cluster last healed.
         far_behind: the nodes that have missed a flood or a compaction.
         has_hit_point: whether the last crash in the middle of some work has met its point.
         episode: the row of the checklist at which the current steps aim.
         waits_s, catch_ups_ns: how long each majority took to serve, and each node to return.
         tries, failures: for each means, how often it was used, and why it had no effect.
+        owed: the demands that the current step makes even if the system has not shown its ability.
+        unmet: the demand that has ended the walk.
         obstacle: why the walk cannot continue. The checks after the load judge it.
     """
 
@@ -98,13 +106,19 @@ class Walker:
         self.failures = defaultdict[str, list[str]](list)
         self.tally = walks.Tally(patience_ns=round(parts.recovery_s * SECOND))
         self.evidence = Evidence(self.tally.reached)
+        self.learnt = Learnt(context.seen.points.visits, self.tally.learnt)
+        self.abilities = Abilities(order, self.learnt, self.tally, self.gates.exist and context.led)
+        self.owed: set[str] = set()
+        self.unmet: walks.Unmet | None = None
+        self.storm: Storm | None = None
+        self.last_failure = ""
         self.traps = Traps(context, Random(seed), self.tally.crash_points)
         self.sees_points, self.has_hit_point = STALL in ways, False
         self.snapshots = Snapshots([*map(context.cluster.home, logged)])
         self.far_behind: set[str] = set()
         self.catch_ups_ns: list[int] = []
         self.story: list[walks.Scene] = []
-        self.healed_ns = self.waking_ns = 0
+        self.healed_ns = 0
         self._separation: Part | None = None
         self._proven: set[str] = set()
         self._noted: set[str] = set()
@@ -168,6 +182,7 @@ class Walker:
         """Notes that these nodes have taken a write alone. ``led`` was the leader before."""
         absent = [node for node in self.order if node not in present]
         self.tally.needed = [node for node in self.tally.needed if node in present]
+        self.abilities.note_write(present)
         self.evidence.note_write(present, absent)
         if led in absent:
             self.evidence.note(rows.FAILOVER)
@@ -196,7 +211,8 @@ class Walker:
         return walks.LEADER if node == self.leader else walks.FOLLOWER
 
     def say(self, sentence: str) -> None:
-        self._said.append(sentence)
+        if sentence not in self._said[-1:]:  # A request may be refused again and again.
+            self._said.append(sentence)
 
     def note_once(self, subject: str, words: str) -> None:
         """Shows only the first message about a subject. An empty message settles the subject."""
@@ -206,38 +222,58 @@ class Walker:
 
     # -- faults ----------------------------------------------------------------------------------
 
-    async def inject(
-        self, fault: Fault, way: str, means: str = "", limit_s: float = OPERATOR_S
-    ) -> Part | None:
-        """Begins a fault. None if it could not be injected."""
+    async def begin_part(self, fault: Fault, way: str, limit_s: float = OPERATOR_S) -> FaultRecord:
+        """Tries to begin a fault, which must be undone in any case."""
         like = parse_fault(WAYS[way].like).family
         data: dict[str, Value] = {walks.LIKE: like, walks.STEP: self._number}
         if way == POWER and self.episode:
             self.tally.power_losses.append((self.now(), self.episode))
-        record = await self.parts.begin(fault, data, limit_s)
+        return await self.parts.begin(fault, data, limit_s)
+
+    async def inject(
+        self, fault: Fault, way: str, means: str = "", limit_s: float = OPERATOR_S
+    ) -> Part | None:
+        """Begins a fault. None if it could not be injected."""
+        record = await self.begin_part(fault, way, limit_s)
         part, self._fault = Part(record.id, means or way), record.id
         if record.began_ns is not None:
             return part
+        if way in CHANGES:  # The members can only be restored if all nodes are present.
+            await self.reconnect()
         await self.undo(part)
-        self.say(f"The step had no effect: {self.failures[part.means][-1]}.")
+        self.say(f"The step had no effect: {self.last_failure}.")
         return None
 
-    async def undo(self, part: Part) -> bool:
-        """Ends a fault. Returns whether it has taken effect."""
+    async def undo(self, part: Part) -> FaultRecord:
+        """Ends a fault."""
         record = await self.parts.end(part.id)
         self.tries[part.means] += 1
         if not record.healed.holds:
-            self.obstacle = f"{record.id} was not undone: {record.healed.words}"
+            self.obstacle = self.obstacle or f"{record.id} was not undone: {record.healed.words}"
         if not record.took_effect.holds:
-            self.failures[part.means].append(record.error or record.took_effect.words)
-        return record.took_effect.holds
+            self.last_failure = record.error or record.took_effect.words
+            self.failures[part.means].append(self.last_failure)
+        return record
+
+    async def add_again(self, part: Part) -> bool:
+        """Ends a removal. Returns whether the node is a member again."""
+        seen = self.context.seen
+        seen.has_added |= ADD in self.owed or self.abilities.has_worked(ADD)
+        record = await self.undo(part)
+        if not record.healed.holds and seen.has_added:
+            self.owed.add(ADD)
+        elif not record.healed.holds and not self.unmet:
+            self.abilities.note_failure(ADD, record.healed.words)
+        elif record.proven:
+            self.abilities.note_success(ADD)
+        return record.healed.holds
 
     async def once(self, fault: Fault, way: str, words: str, means: str = "") -> bool:
         """Begins and ends a fault. If it has taken effect, tells ``words`` and returns True."""
         has_effect = False
         if part := await self.inject(fault, way, means):
-            has_effect, reasons = await self.undo(part), self.failures[part.means]
-            self.say(words if has_effect else f"The step had no effect: {reasons[-1]}.")
+            has_effect = (await self.undo(part)).took_effect.holds
+            self.say(words if has_effect else f"The step had no effect: {self.last_failure}.")
         return has_effect
 
     async def stop(self, nodes: Sequence[str], way: str, when: str = "") -> None:
@@ -263,7 +299,6 @@ class Walker:
         restarted = [
             node for node, part in self.stopped.items() if part in parts and part.means != PAUSE
         ]
-        began_ns = self.now()
         for part in parts:
             if part.means != PAUSE:
                 await self.end_absence(part)
@@ -272,7 +307,6 @@ class Walker:
         for part in parts:
             if part.means == PAUSE:  # A paused node does not see how long a restart takes.
                 await self.end_absence(part)
-        self.waking_ns += self.now() - began_ns
         self.conditions.read(node for node in self.order if node not in self.stopped)
         await asyncio.sleep(MOMENT_S)
 
@@ -301,17 +335,12 @@ class Walker:
         """
         await self.gates.close()
         last, self._separation = self._separation, None
+        self.abilities.note_new_links()
         others = tuple(node for node in self.order if node not in nodes)
         if others and way:
-            fault: Fault = Separation(
-                sides=(tuple(node for node in nodes if node not in bridges), others),
-                way=way,
-                leader=self.leader,
-                gates=self.gates,
-                proven=self._proven,
-                is_thorough=is_thorough,
-            )
-            fault = AtPort(fault, port, limit_s=0) if port else fault
+            inside = tuple(node for node in nodes if node not in bridges)
+            separation = self.separation_of(inside, others, way, is_thorough=is_thorough)
+            fault: Fault = AtPort(separation, port, limit_s=0) if port else separation
             self._separation = await self.inject(fault, way, f"{way} {port}" if port else "")
         elif running := [node for node in others if node not in self.stopped]:
             for node in running:  # This runtime cannot cut links.
@@ -321,12 +350,29 @@ class Walker:
             await self.undo(last)
         self.majority, self.is_healed, self.is_serving = [*nodes], False, False
 
+    def separation_of(
+        self, side: tuple[str, ...], others: tuple[str, ...], way: str, *, is_thorough: bool = False
+    ) -> Separation:
+        return Separation(
+            sides=(side, others),
+            way=way,
+            leader=self.leader,
+            gates=self.gates,
+            proven=self._proven,
+            is_thorough=is_thorough,
+        )
+
+    async def connect_only(
+        self, nodes: Sequence[str], way: str, *, is_thorough: bool = False
+    ) -> None:
+        """Connects these nodes, and separates them from the others."""
+        async with self.separating(nodes, way, is_thorough=is_thorough):
+            await self.gates.order(dict.fromkeys(between(nodes, nodes), OPEN))
+
     async def leave_out(self, node: str, way: str, *, is_thorough: bool = False) -> None:
         """Connects all nodes except one. A node that is down needs no separation."""
-        others = self.others(node)
         way = "" if node in self.stopped else way
-        async with self.separating(others, way, is_thorough=is_thorough):
-            await self.gates.order(dict.fromkeys(between(others, others), OPEN))
+        await self.connect_only(self.others(node), way, is_thorough=is_thorough)
 
     async def let_in(self) -> None:
         """Ends the separation, but leaves the gates as they are."""
@@ -334,6 +380,16 @@ class Walker:
         if last:
             await self.undo(last)
         self.majority = [*self.order]
+        self.abilities.note_new_links()
+
+    async def end_storm(self) -> None:
+        """Waits until the faults of a storm are over, if there is one."""
+        if not (storm := self.storm):
+            return
+        await asyncio.gather(*storm.tasks.values())
+        self.storm, self.leader = None, await self.conditions.leader(self.order, ASK_S[:1])
+        if storm.has_overlapped and any(self.context.seen.acknowledged(self.order, self.healed_ns)):
+            self.evidence.note(rows.STORM)
 
     async def reconnect(self) -> None:
         """Starts all servers and opens all links, without waiting for the nodes."""
@@ -348,12 +404,12 @@ class Walker:
         if self.failing:  # Its memory may hide what its disk has lost.
             await self.wake([self.failing])
             await self.stop([self.failing], KILL)
-        self.evidence.forget_changes()
+        self.evidence.note_heal()
         await self.reconnect()
         if self.removal:
             (fault, part), self.removal = self.removal, None
-            await self.undo(part)
-            self.say(f"{listed(fault.nodes)} was added again.")
+            was = "was" if await self.add_again(part) else "could not be"
+            self.say(f"{listed(fault.nodes)} {was} added again.")
         conditions, since_ns = self.conditions, self.now()
         if self.is_over:
             return

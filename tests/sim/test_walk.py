@@ -18,7 +18,8 @@ from harness.core.walks import LIKE, story_of, tallies_of
 from harness.debug.shrink.walk_plans import steps_in
 from harness.engine.liveness.earlier_wait import earlier_wait_s
 from harness.engine.liveness.overload import Starvation
-from harness.nemesis.walk import LEFT_OUT, Walk, agenda, dealer, ingredients, triples
+from harness.nemesis.walk import LEFT_OUT, Walk
+from harness.nemesis.walk.episodes import agenda, chances, dealer
 from harness.nemesis.walk.steps import (
     Add,
     Bridge,
@@ -128,22 +129,23 @@ def seen_by_clients(out, bug, steps, **options):
 def test_a_walk_hops_between_bare_majorities(tmp_path, monkeypatch, nodes, led):
     monkeypatch.setattr("harness.core.protocols.FaultContext.led", led)
     aim_only_at(monkeypatch, rows.HOP)
-    record = walked(tmp_path, nemesis="walk:network", nodes=nodes, time_limit=7)
+    record = walked(tmp_path, nemesis="walk:network", nodes=nodes, time_limit=11)
     assert record.ending.exit_code is ExitCode.VALID, record.ending.sentence
     steps = steps_in(plan_of(record), "WK1")
     scenes = zip(steps, story_of(record.faults), strict=True)
-    majorities = [present(scene) for step, scene in scenes if step.kind == "hop"]
+    majorities = [present(scene) for step, scene in scenes if step.kind == "hop" and step.episode]
     assert {*map(len, majorities)} == {nodes // 2 + 1}
     assert min(len(one & other) for one, other in pairwise(majorities)) == 2 - nodes % 2
     assert {step.kind for step in (*steps[:nodes], *steps[-nodes:])} == {"without"}
 
 
 def test_a_short_walk_has_power_losses_and_restarts_all_nodes(tmp_path):
-    record = walked(tmp_path, time_limit=14)
+    record = walked(tmp_path, time_limit=6)
     assert record.ending.exit_code is ExitCode.VALID, record.ending.sentence
-    assert "power" in {part.resolved[LIKE] for part in parts(record)}
-    kills = (part for part in parts(record) if part.resolved[LIKE] == "kill")
-    assert record.plan.nodes in [kill.resolved["nodes"] for kill in kills]
+    losses = (part for part in parts(record) if part.resolved[LIKE] == "power")
+    assert record.plan.nodes in [loss.resolved["nodes"] for loss in losses]
+    kills = parts(walked(tmp_path, nemesis="walk:servers", time_limit=6))
+    assert record.plan.nodes in [kill.hit for kill in kills if kill.resolved[LIKE] == "kill"]
 
 
 def test_a_node_misses_as_much_as_its_step_says(tmp_path):
@@ -295,7 +297,7 @@ def test_few_steps_show_a_bug_to_the_clients(tmp_path, bug, steps):
     ("bug", "cut"), [("commit-earlier-term", "election"), ("read-joins-round", "serving")]
 )
 def test_drawn_triples_show_what_became_of_unfinished_work(tmp_path, monkeypatch, bug, cut):
-    monkeypatch.setattr(ingredients, "ENDINGS", {cut: (1, 1)})
+    monkeypatch.setattr(chances, "ENDINGS", (cut,))
     aim_only_at(monkeypatch, rows.HOP)
     options = {"nemesis": "walk:network", "workload": "append", "time_limit": 20}
     assert seen_by_clients(tmp_path, bug, None, **options) is ExitCode.VIOLATION
@@ -308,12 +310,15 @@ def test_a_drawn_repair_shows_a_follower_that_confirms_its_old_tail(tmp_path, mo
 
 
 def test_a_repaired_node_meets_a_follower_that_has_missed_the_repair(tmp_path, monkeypatch):
-    aim_only_at(monkeypatch, rows.FORMER_LEADER)
-    monkeypatch.setattr(dealer.Dealer, "uses", lambda *_: True)
-    record = walked(tmp_path, nemesis="walk:network", nodes=5, time_limit=6)
+    aim_only_at(monkeypatch, rows.LAGGARD)
+    monkeypatch.setattr(chances, "EXCEPTION", chances.Chance(0))
+    monkeypatch.setattr(chances, "PAUSED_LEADER", chances.Chance(0))
+    monkeypatch.setattr(chances, "ACTIONS", chances.Chance(0))
+    record = walked(tmp_path, nemesis="walk:network", nodes=5, time_limit=9)
+    assert tallies_of(record.faults)[0].reached[rows.LAGGARD]
     scenes = [*zip(steps_in(plan_of(record), "WK1"), story_of(record.faults), strict=True)]
     hops = [place for place, (step, _) in enumerate(scenes) if step.kind == "hop"]
-    hops = [place for place in hops if scenes[place][0].tail or place > hops[0]]
+    hops = [place for place in hops if scenes[place][0].episode]
     before, first, second, third = (scenes[place][1] for place in (hops[0] - 1, *hops[:3]))
     (deposed,) = (node for node, role in before.roles.items() if role == "leader")
     assert present(second) - present(first) == present(second) & present(third) == {deposed}
@@ -461,11 +466,12 @@ def test_a_refused_action_is_left_out(tmp_path, monkeypatch):
 
     monkeypatch.setattr(RaftTarget, "compact", refuse)
     monkeypatch.setattr(dealer, "TIME_SHARE", 1)
-    monkeypatch.setattr(ingredients, "RARELY", 1)
-    monkeypatch.setattr(triples, "SOMETIMES", 1)
+    monkeypatch.setattr(chances, "ACTIONS", chances.Chance(1))
     monkeypatch.setitem(LEFT_OUT, "network", WAYS.keys() - {"hold", "compact"})
     record = walked(tmp_path, nemesis="walk:network", time_limit=10)
     assert [part.resolved[LIKE] for part in parts(record)].count("snapshot") == 2
+    assert record.ending.exit_code is ExitCode.VALID, record.ending.sentence
+    assert any("compact() has never worked" in remark for remark in record.ending.remarks)
 
 
 def test_a_walk_without_an_effect_is_inconclusive(tmp_path):

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import random
 from collections import Counter
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from math import inf
 from typing import Any, Protocol, cast, runtime_checkable
@@ -180,6 +180,12 @@ class Parts(Protocol):
 
     def show_step(self, scene: Scene, /) -> None:
         """Shows a step that has ended."""
+
+    async def write_afresh(self, nodes: Sequence[str], /) -> str:
+        """Lets clients in a new process try a write at these nodes, in case the others are stuck.
+
+        Returns a sign of stuck clients if there is one, and if no others could ask.
+        """
 
     async def begin(self, fault: Fault, data: Mapping[str, Value], limit_s: float) -> FaultRecord:
         """Injects a fault, which may wait ``limit_s`` for the system. Its record gets ``data``."""

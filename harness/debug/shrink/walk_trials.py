@@ -96,7 +96,7 @@ class WalkTrials:
             trial
             for key, trials in self._by_plan.items()
             if key.setting == wanted.setting and {*wanted.steps} <= {*key.steps}
-            if not (lacking and _without_winner(lacking) in key.steps)
+            if not (lacking and _as_planned(lacking) in key.steps)
             for trial in trials
         ]
 
@@ -113,7 +113,7 @@ class WalkTrials:
         return Counts.of(self.of(plan))
 
     def _key(self, plan: Plan) -> _Key:
-        steps = tuple(map(_without_winner, needless_heal_removed(steps_in(plan, self.walk))))
+        steps = tuple(map(_as_planned, needless_heal_removed(steps_in(plan, self.walk))))
         others = tuple(step.id for step in plan.schedule if step.id != self.walk)
         return _Key(steps, rounds_in(plan, self.walk), (others, plan.nodes, plan.added_syncs))
 
@@ -124,6 +124,7 @@ def needless_heal_removed(steps: list[Step]) -> list[Step]:
     return steps[:-1] if is_plain else steps
 
 
-def _without_winner(step: Step) -> Step:
-    """Each run notes its own winners, but is still a run of the same plan."""
+def _as_planned(step: Step) -> Step:
+    """Each run notes its own winners and demands, but is still a run of the same plan."""
+    step = step.but(owed=())
     return step.but(winner=None) if isinstance(step, Hop) else step

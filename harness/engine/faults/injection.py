@@ -50,7 +50,7 @@ from harness.engine.faults.aiming import Aiming
 from harness.engine.faults.extra_calls import NO_CALLS, ExtraCalls
 from harness.engine.faults.failovers import RECOVERED_NS, AdaptiveSchedule, Hold
 from harness.engine.faults.overtime import Overtime
-from harness.engine.faults.parts import InjectedParts
+from harness.engine.faults.parts import InjectedParts, WriteAfresh, no_fresh_clients
 from harness.engine.faults.recorder import Recorder
 from harness.engine.journal import Journal
 
@@ -90,6 +90,7 @@ class Injector:
         started: when the injection of each fault started. It may hit a node much later.
         closed: if this is set, no further fault starts. Active faults end as planned.
         end_load: stops the clients and the faults early.
+        write_afresh: see :meth:`Parts.write_afresh`.
         has_load: False in a script. Idle links then do not show which nodes talk to each other.
         is_delayed: whether lasting delays may exceed the time-outs of the system or its client.
     """
@@ -106,6 +107,7 @@ class Injector:
     started: dict[str, int] = field(default_factory=dict)
     closed: bool = False
     end_load: Callable[[], None] = field(default=lambda: None, kw_only=True)
+    write_afresh: WriteAfresh = field(default=no_fresh_clients, kw_only=True)
     has_load: bool = field(default=True, kw_only=True)
     is_delayed: bool = field(default=False, kw_only=True)
     _begun: bool = False
@@ -317,6 +319,7 @@ class Injector:
                 self.end_load,
                 self.journal.note,
                 lambda scene: self.journal.publish(StepTaken(scene.ended_ns, scene)),
+                self.write_afresh,
             )
             await whole.inject_parts(context, parts, step.duration_ns / SECOND)
 

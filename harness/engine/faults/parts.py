@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Coroutine, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager, AsyncExitStack
 from dataclasses import dataclass, field
+from typing import Any
 
 from harness.core.faults import PART_OF, FaultRecord
 from harness.core.protocols import Fault
@@ -14,6 +15,12 @@ from harness.core.walks import STEP, Scene
 
 Inject = Callable[[str, Fault, Mapping[str, Value], float], AbstractAsyncContextManager[object]]
 """Keeps a fault in force during a block. It takes the arguments of ``begin``, after an id."""
+WriteAfresh = Callable[[Sequence[str]], Coroutine[Any, Any, str]]
+
+
+async def no_fresh_clients(_nodes: Sequence[str]) -> str:
+    """For runs in which the system is the only suspect."""
+    return ""
 
 
 @dataclass(slots=True)
@@ -29,6 +36,7 @@ class InjectedParts:
     end_load: Callable[[], None]
     note: Callable[[str], None]
     show_step: Callable[[Scene], None]
+    write_afresh: WriteAfresh
     _in_force: dict[str, AsyncExitStack] = field(default_factory=dict)
     _begun: Counter[Value] = field(default_factory=Counter)
     """The number of parts in each step."""

@@ -20,7 +20,8 @@ from harness.core.cluster.node_logs import log_size
 from harness.core.cluster.services import possible_jobs, service_names
 from harness.core.effects import Effect
 from harness.core.faults import FaultRecord
-from harness.core.operations import Outcome
+from harness.core.history.columns import FOREVER
+from harness.core.operations import Operation, Outcome
 from harness.core.protocols import StaysUp
 from harness.core.traits import NemesisTraits
 from harness.core.units import SECOND, show_ms
@@ -208,11 +209,8 @@ class Exits:
         return not self._has_served(node, (record and record.ended_ns) or 0)
 
     def _has_served(self, node: str, since_ns: int) -> bool:
-        return any(
-            it.node == node and it.outcome is Outcome.OK and it.start > since_ns
-            for it in reversed(self.injector.journal.operations)
-            if not it.call.function.local
-        )
+        calls = reversed(self.injector.journal.operations)
+        return any(_serves(call, node) and call.start > since_ns for call in calls)
 
     def _record_of(self, fault: str) -> FaultRecord | None:
         """A part such as ``U1.2`` may have only the record of its whole fault."""
@@ -225,6 +223,15 @@ class Exits:
         if record is None or record.ended_ns is None or not record.undone:
             return True
         return self.injector.journal.now() <= record.ended_ns + within_ns
+
+    def failing_since_ns(self, node: str) -> int:
+        """When a server first exited without a reason, and then served no more. Else FOREVER."""
+        times = (one.at_ns for one in self.found if one.node == node and one.kind != EXPECTED)
+        answers = (
+            call for call in reversed(self.injector.journal.operations) if _serves(call, node)
+        )
+        served_ns = next((call.start for call in answers), 0)
+        return next((at_ns for at_ns in times if at_ns >= served_ns), FOREVER)
 
     def expected(self) -> set[str]:
         """The nodes whose latest exit had a harmless reason. An operator would restart them."""
@@ -256,6 +263,10 @@ class Exits:
         if doubts:
             reason = f"no crash is proven, but {figures[UNEXPLAINED_EXITS]}"
         return CheckResult(CRASHES, Verdict.VALID, reason, figures=figures)
+
+
+def _serves(call: Operation, node: str) -> bool:
+    return call.node == node and call.outcome is Outcome.OK and not call.call.function.local
 
 
 def _more(count: int) -> str:

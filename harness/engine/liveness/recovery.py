@@ -19,6 +19,7 @@ from harness.core.verdict import Anomaly, CheckResult, Verdict
 from harness.core.walks import long_name
 from harness.engine.clients.fresh_clients import FreshClients
 from harness.engine.faults.injection import Injector
+from harness.engine.liveness.exits import Exits
 
 LIVENESS = "liveness"
 WATCH_PERIOD_S = 0.1
@@ -29,16 +30,17 @@ DIAGNOSIS_S = 3.0
 
 
 async def recover(
-    injector: Injector, limit_s: float, exited: Collection[str], fresh: FreshClients
+    injector: Injector, limit_s: float, exits: Exits, fresh: FreshClients
 ) -> CheckResult:
     """Waits until the cluster serves again, and returns the result of the liveness check.
 
-    ``exited`` has the nodes whose server had a good reason to exit. They are restarted first.
+    The servers that had a good reason to exit are restarted first.
 
     The result is unknown if the cluster does not serve and the harness failed to undo a fault, or
     if stuck clients or a system such as Kubernetes may be the cause.
     """
     cluster, journal, records = injector.cluster, injector.journal, injector.records.values()
+    exited = exits.expected()
     supervised = cluster.processes if isinstance(cluster.processes, Supervised) else None
     if supervised:
         await supervised.await_restarts()
@@ -70,7 +72,7 @@ async def recover(
         if excuse:
             return CheckResult(LIVENESS, Verdict.UNKNOWN, f"not serving, but {excuse}: {words}")
         return fresh.evidence.unless_stuck(
-            await _no_recovery(injector, limit_s, words, failure.unserved)
+            await _no_recovery(exits, limit_s, words, failure.unserved)
         )
     waited_ms = round((journal.now() - began_ns) / 1e6)
     return CheckResult(
@@ -167,10 +169,12 @@ async def _is_gone(cluster: Cluster, node: str) -> bool:
     return (await cluster.processes.state(node)).state == "gone"
 
 
-async def _no_recovery(
-    injector: Injector, limit_s: float, words: str, unserved: str
-) -> CheckResult:
-    """The violation, for a cluster that does not serve although the harness has done its part."""
+async def _no_recovery(exits: Exits, limit_s: float, words: str, unserved: str) -> CheckResult:
+    """The violation, for a cluster that does not serve although the harness has done its part.
+
+    Of several servers that do not start, it names the one that failed first.
+    """
+    injector = exits.injector
     cluster, records = injector.cluster, injector.records.values()
     kind, steps = findings.NO_PROGRESS_AFTER_THE_HEAL, tuple[str, ...]()
     sentence = f"All faults were undone, but the cluster does not serve as before: {words}"
@@ -188,7 +192,8 @@ async def _no_recovery(
     # A server that starts slowly also takes long to reach its damaged data.
     watch_s = max(RESTART_S, limit_s / 3) if injector.paced else RESTART_S
     detail = ""
-    for node in sorted(cluster.nodes, key=lambda node: (node in waiting, node in damaged)):
+    suspects = sorted(cluster.nodes, key=exits.failing_since_ns)
+    for node in sorted(suspects, key=lambda node: (node in waiting, node in damaged)):
         if not await _is_gone(cluster, node):
             continue
         steps = steps or (f"{node} had exited.", _last_words(Exited.at(cluster, node)))

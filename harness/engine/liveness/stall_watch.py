@@ -56,6 +56,13 @@ class StallWatch:
         finally:
             stalls.update()
 
+    async def write_afresh(self, nodes: Sequence[str]) -> str:
+        """Implements :meth:`~harness.core.protocols.Parts.write_afresh`."""
+        scope = Scope(WRITE, None)
+        await self.fresh.take_over(partial(self._takes_write, scope, nodes), scope)
+        blockage = None if self.fresh.can_ask() else self.fresh.evidence.look_stuck()
+        return f"{blockage}, and no fresh client could ask" if blockage else ""
+
     def _is_due(self, scope: Scope) -> bool:
         spec = self.plan.spec
         served_ns = self.fresh.evidence.stalls.served_ns[scope]
@@ -84,7 +91,8 @@ class StallWatch:
             return None
         is_free = not call.function.session and not isinstance(self._writer.workload, Scripted)
         if scope.kind == WRITE and is_free:
-            return partial(self._takes_write, scope)
+            nodes = [scope.node] if scope.node else self.plan.called_nodes
+            return partial(self._takes_write, scope, nodes)
         if repeated := self.fresh.repetition(call, scope.node):
             return repeated
         # Readiness says little about these calls, so it needs a second sign.
@@ -95,7 +103,7 @@ class StallWatch:
         """The second thread, because the first one often only reads."""
         return self.workers[1 if len(self.workers) > 1 else 0]
 
-    async def _takes_write(self, scope: Scope, clients: Clients) -> bool:
+    async def _takes_write(self, scope: Scope, nodes: Sequence[str], clients: Clients) -> bool:
         """Makes writes of the workload. They are recorded, because they may take effect."""
 
         async def takes_write(node: str) -> bool:
@@ -107,7 +115,6 @@ class StallWatch:
             self._writer.workload.ended(call, done)
             return done.outcome is Outcome.OK
 
-        nodes = [scope.node] if scope.node else self.plan.called_nodes
         return await at_any(nodes, takes_write)
 
     def _next_write(self, scope: Scope, node: str) -> Call | None:

@@ -5,13 +5,14 @@ from __future__ import annotations
 import re
 from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence
+from itertools import starmap
 from math import inf
 
 from harness.analysis.crash_log import panics
 from harness.analysis.detectors import is_report, reports
 from harness.analysis.quorum_watch import watch_words
 from harness.analysis.replicas import difference_words, final_differences
-from harness.analysis.walk_remarks import slow_elections
+from harness.analysis.walk_remarks import broken_method, excused_majorities, slow_elections
 from harness.checker.anomalies.results import listed
 from harness.core import findings
 from harness.core.application import INVARIANTS, MODEL
@@ -46,7 +47,9 @@ def remarks(record: RunRecord, results: Sequence[CheckResult]) -> tuple[str, ...
     found += quorum_remarks(record, results)
     found += [simulated_fix(record.plan)] if record.plan else []
     for tally in tallies_of(record.faults) if not anomalies else ():
-        found += [f"In the walk, {words}."] if (words := slow_elections(tally)) else []
+        clauses = [*starmap(broken_method, tally.broken_methods.items())]
+        clauses += excused_majorities(tally), slow_elections(tally)
+        found += (f"In the walk, {words}." for words in clauses if words)
     logged = [*_alarms(record)]
     if len(logged) > MOST_PANICS:
         logged[MOST_PANICS:] = [f"The logs have {len(logged) - MOST_PANICS:,} more such lines."]

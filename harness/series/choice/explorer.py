@@ -20,7 +20,7 @@ from harness.core.modes import mode_of
 from harness.core.nemeses.names import BUILT_IN, fault_name, parse_fault
 from harness.core.plan import FLAGS, RunSpec
 from harness.core.verdict import ExitCode
-from harness.nemesis.walk.ways import NEED_DISKS
+from harness.nemesis.walk.ways import NEED_DISKS, questions_of
 from harness.privacy.public import public, redactor_for
 from harness.reports.words import budget_words
 from harness.runs.deadline import AFTER_LOAD_S
@@ -115,10 +115,11 @@ class Explorer:
     def _allowed_rows(self) -> list[str]:
         scenario = self._adapted(WALKS.scenarios[0])
         faults = "walk:network" if self._is_given_up(scenario) else str(scenario.faults)
-        plan = prepare(replace(self._load(scenario), nemeses=(faults,))).plan
-        ways = frozenset(cast(tuple[str, ...], plan.schedule[0].fault.params["ways"]))
-        is_trusted = any(service.trusted for service in self._space.services)
-        return allowed_rows(ways.difference(NEED_DISKS) if is_trusted else ways)
+        run = prepare(replace(self._load(scenario), nemeses=(faults,)))
+        ways = {*cast(tuple[str, ...], run.plan.schedule[0].fault.params["ways"])}
+        if any(service.trusted for service in self._space.services):
+            ways.difference_update(NEED_DISKS)
+        return allowed_rows(ways | questions_of(run.target), max(self._space.sizes))
 
     @property
     def needed_budget_s(self) -> float:
@@ -131,6 +132,11 @@ class Explorer:
     def hints(self) -> list[str]:
         """What is not tested, and why."""
         return self._feedback.hints
+
+    @property
+    def broken_methods(self) -> set[str]:
+        """A clause about each operator's method that has never worked."""
+        return {*filter(None, self._feedback.broken_methods.values())}
 
     def choose(self, left_s: float = inf) -> Choice | None:
         """The next run that can end within ``left_s``. Its scenario has then had its turn."""

@@ -8,8 +8,13 @@ from dataclasses import replace
 from math import inf
 from typing import Any
 
-from harness.analysis.walk_remarks import missing_failover, slow_elections
-from harness.core.checklist import FAILED_IN, ROWS
+from harness.analysis.walk_remarks import (
+    broken_method,
+    excused_majorities,
+    missing_failover,
+    slow_elections,
+)
+from harness.core.checklist import FAILED_IN, LEARNT, ROWS
 from harness.core.history.payloads import SMALL
 from harness.core.isolation import ISOLATION_LEVELS
 from harness.core.modes import mode_asked_by, mode_of
@@ -18,6 +23,7 @@ from harness.core.plan import FLAGS, RunSpec
 from harness.core.results.causes import NEVER_SYNCS, NOT_ON_DISK
 from harness.core.results.defects import Harm
 from harness.core.verdict import ExitCode
+from harness.core.walks import WORKED, Tally
 from harness.runs.crashes.results import FEWEST_STATES
 from harness.runs.plan.all_faults import loses_unsynced, needs_files, spares_servers
 from harness.runs.plan.system import ClientKind
@@ -25,6 +31,8 @@ from harness.series.choice.retirement import Retirement, faults_of
 from harness.series.choice.search_space import SearchSpace
 from harness.suite_results.accepted import Entry
 from harness.suite_results.turns import Turn
+
+SILENCE = "the service of each majority"
 
 
 class Feedback:
@@ -40,6 +48,8 @@ class Feedback:
         spares_first_start: whether power losses must spare the first start, for the same reason.
         owes_milder_walk: whether a walk has just failed after a fault of a disk, which may have
             hidden other failures.
+        broken_methods: a clause about each operator's method that has failed. It is empty if the
+            method has also worked.
     """
 
     def __init__(self, space: SearchSpace, accepted: Sequence[Entry] = ()) -> None:
@@ -47,6 +57,7 @@ class Feedback:
         self.failed_levels: set[str] = set()
         self.thin_searches: Counter[int] = Counter()
         self.has_failed_with_faults = self.owes_milder_walk = False
+        self.broken_methods: dict[str, str] = {}
         self._space = space
         self._hints = [*space.hints()]
         self.avoided = {name for entry in accepted for name in entry.avoid if space.chooses_faults}
@@ -72,6 +83,7 @@ class Feedback:
         """What is not tested, and why."""
         retired = self._retirement.reasons.items()
         return [
+            *(f"an operator's request: {words}" for words in self.broken_methods.values() if words),
             *(f"{subject}: {reason}" for subject, reason in self._of_walks.items() if reason),
             *(f"more runs of {choice}: {reason}" for choice, reason in retired),
             *self._hints,
@@ -124,9 +136,8 @@ class Feedback:
         for row in (row for row in ROWS if FAILED_IN + row in turn.reached):
             subject = f"more power losses for “{ROWS[row].words.replace(', ', ' ')}”"
             self._of_walks[subject] = "a walk failed after one"
-        for subject, remark in ("failover", missing_failover), ("more hops", slow_elections):
-            if turn.tally and turn.exit_code is ExitCode.VALID:
-                self._of_walks[subject] = self._of_walks.get(subject) or remark(turn.tally)
+        if turn.tally:
+            self._learn_walk(turn, turn.tally)
         if turn.exit_code is ExitCode.VIOLATION:
             self._learn_violation(turn, spec.isolation or usual.isolation)
         if self._space.chooses_faults:
@@ -141,6 +152,19 @@ class Feedback:
         if mode_of(spec).tries_many_states:
             self.thin_searches[spec.nodes] += is_inconclusive or 0 < turn.states < FEWEST_STATES
         return self._learn_start(turn, usual)
+
+    def _learn_walk(self, turn: Turn, tally: Tally) -> None:
+        for name, error in tally.broken_methods.items():
+            self.broken_methods.setdefault(name, broken_method(name, error))
+        for name in turn.reached:
+            if name.startswith(LEARNT + WORKED):
+                self.broken_methods[name.removeprefix(LEARNT + WORKED)] = ""
+        if turn.exit_code is not ExitCode.VALID:
+            return
+        for subject, remark in ("failover", missing_failover), ("more hops", slow_elections):
+            self._of_walks[subject] = self._of_walks.get(subject) or remark(tally)
+        if self._of_walks.get(SILENCE) != "":  # One walk that judged is enough.
+            self._of_walks[SILENCE] = excused_majorities(tally)
 
     def _learn_violation(self, turn: Turn, level: str) -> None:
         spec = turn.spec

@@ -159,7 +159,10 @@ _CLUSTER_SCENARIOS = (
 )
 
 _OF_HOPS = checklist.HOP, checklist.FORMER_LEADER
-WALKS = Group("walk", 6, (_WALK,), rows=(*checklist.ROWS,))
+_OF_SMALL_WALKS = tuple(
+    name for name, row in checklist.ROWS.items() if row.least_nodes <= _WALK.nodes
+)
+WALKS = Group("walk", 6, (_WALK,), rows=_OF_SMALL_WALKS)
 CLUSTER = (
     Group("copies", 0.5, (_COPIES,), 60, is_urgent=True, rows=(checklist.ALL_LOSE_POWER,)),
     WALKS,

@@ -10,10 +10,12 @@ from harness.core.values import Value, freeze, thaw
 from harness.nemesis.walk.steps.base import Step
 from harness.nemesis.walk.steps.bridge import Bridge
 from harness.nemesis.walk.steps.crashes import CrashInAction, CrashInWrites
+from harness.nemesis.walk.steps.disturbance import Disturbance
 from harness.nemesis.walk.steps.failed_transfer import FailedTransfer
 from harness.nemesis.walk.steps.follower import CrashInStart, CutCatchUp, Miss, Return
 from harness.nemesis.walk.steps.hop import Crash, Ending, Hop, Late
-from harness.nemesis.walk.steps.operator import Act, Add, Compact, Remove, Transfer
+from harness.nemesis.walk.steps.members import Add, Remove
+from harness.nemesis.walk.steps.operator import Act, Compact, Transfer
 from harness.nemesis.walk.steps.servers import EmptyDisk, FailDisk, KillInSync, Stop
 from harness.nemesis.walk.steps.service import Flood, Heal, Without
 
@@ -27,6 +29,7 @@ __all__ = [
     "CrashInStart",
     "CrashInWrites",
     "CutCatchUp",
+    "Disturbance",
     "EmptyDisk",
     "Ending",
     "FailDisk",
@@ -70,6 +73,7 @@ _Stored = (
     | CrashInAction
     | CrashInStart
     | CrashInWrites
+    | Disturbance
 )
 
 

@@ -21,12 +21,15 @@ class Step(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True, tag_fi
         way: a key of :data:`~harness.nemesis.walk.ways.WAYS`, if it injects a fault.
         number: identifies it in the story, and survives shrinking.
         episode: the row of the checklist for which it was drawn.
+        owed: the demands on which it has insisted. A repetition insists on them too, even without
+            the steps in which the system has shown that it can meet them.
     """
 
     nodes: tuple[Place, ...] = ()
     way: str = ""
     number: int = 0
     episode: str = ""
+    owed: tuple[str, ...] = ()
 
     @property
     def kind(self) -> str:

@@ -1,4 +1,4 @@
-"""The step in which two majorities are connected at the same time."""
+"""The step in which two majorities are connected at the same time. Only stored walks have it."""
 
 from __future__ import annotations
 

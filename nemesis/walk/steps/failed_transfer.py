@@ -11,6 +11,7 @@ from harness.core.protocols import FaultContext, HasTransfer, Resolved
 from harness.core.units import SECOND
 from harness.nemesis.faults import required
 from harness.nemesis.walk.conditions import WAITING_S
+from harness.nemesis.walk.demands import require_write
 from harness.nemesis.walk.steps.base import NodeStep
 from harness.nemesis.walk.steps.service import serves_without
 from harness.nemesis.walk.walker import Walker
@@ -30,36 +31,31 @@ class FailedTransfer(NodeStep, frozen=True, kw_only=True, tag="failed transfer")
 
     def is_possible(self, walker: Walker) -> bool:
         """Without automatic failover, a system may wait for its operator after this step."""
-        fails_over = walker.spared == {*walker.order} and walker.parts.recovery_s > 0
-        return walker.is_healed and fails_over and walker.leader not in ("", self.node(walker))
+        fails_over = bool(self.owed) or walker.spared == {*walker.order}
+        is_follower = walker.leader not in ("", self.node(walker))
+        return walker.is_healed and fails_over and is_follower and walker.parts.recovery_s > 0
 
     async def take(self, walker: Walker) -> None:
-        node, tally = self.node(walker), walker.tally
-        outage = None
-        if await serves_without(walker, node, self.way, tally.patience_ns / SECOND):
-            outage = await self._outage(walker, node)
+        node = self.node(walker)
+        if await serves_without(walker, node, self.way, walker.parts.recovery_s):
+            await self._ask(walker, node)
         await walker.heal()
-        # The same clients are served again now, so they were not stuck.
-        if outage and not walker.is_over:
-            tally.lost, tally.is_lost_by_transfer = node, True
-            tally.lost_ns, tally.gave_up_ns = outage
-            walker.obstacle = f"the other nodes no longer serve without {node}"
 
     def subject(self, order: Sequence[str]) -> str:
         return f"a transfer of the leadership to {self.names(order)}, which is cut off"
 
-    async def _outage(self, walker: Walker, node: str) -> tuple[int, int] | None:
-        """Makes the request. Returns the period of the wait if no write has followed."""
-        leader, calls = walker.leader, walker.conditions
+    async def _ask(self, walker: Walker, node: str) -> None:
+        leader = walker.leader
         if not (part := await walker.inject(_Request(leader, node), TRANSFER, MEANS)):
-            return None
-        since_ns = walker.now()
-        until_ns = since_ns + round(walker.parts.recovery_s * SECOND)
-        has_served = await calls.await_write(walker.majority, leader, until_ns)
+            return
+        reason = (
+            f"They had served until {leader} was asked to hand over to {node}, "
+            "so the cluster does not give up a transfer that fails."
+        )
+        has_served = await require_write(walker, walker.majority, self.way, leader, reason=reason)
         await walker.undo(part)
         result = "another write" if has_served else "no further write"
         walker.say(f"{leader} was asked to hand over to {node}, and they took {result}.")
-        return None if has_served else (since_ns, until_ns)
 
 
 @dataclass

@@ -13,6 +13,7 @@ from harness.core.units import MILLISECOND, SECOND
 from harness.nemesis.faults import until
 from harness.nemesis.network.shapes import across, between
 from harness.nemesis.walk.conditions import MOMENT_S, READ_S
+from harness.nemesis.walk.demands import await_write
 from harness.nemesis.walk.links import ANSWER_NS, CLOSED, LOSING, OPEN
 from harness.nemesis.walk.steps.base import NodeStep, Place
 from harness.nemesis.walk.steps.crashes import CrashStep
@@ -52,10 +53,9 @@ class Miss(NodeStep, frozen=True, kw_only=True, tag="miss"):
         is_asked = self.unanswered and walker.gates.exist and node not in walker.stopped
         waiting = await self._leave_unanswered(walker, node) if is_asked else []
         await walker.leave_out(node, self.way)
-        until_ns, written = walker.now() + walker.tally.patience_ns, 0
-        writer = walker.leader
+        writer, written = walker.leader, 0
         while written < self.writes and (
-            writer := await calls.await_write(others, writer, until_ns)
+            writer := await await_write(walker, others, self.way, writer)
         ):
             written += 1
         walker.is_serving = written == self.writes

@@ -14,9 +14,11 @@ from harness.core.points import NEEDED
 from harness.core.units import MILLISECOND, SECOND
 from harness.nemesis.network.shapes import across, between
 from harness.nemesis.selectors import majority
+from harness.nemesis.walk.abilities import REFUSALS
 from harness.nemesis.walk.conditions import ASK_S, MOMENT_S, WAITING_S
 from harness.nemesis.walk.delivery import Delivery
-from harness.nemesis.walk.links import ANSWER_NS
+from harness.nemesis.walk.demands import FIRST_SHARE, WRITE, owes_write, require_write, try_write
+from harness.nemesis.walk.links import ANSWER_NS, OPEN
 from harness.nemesis.walk.steps.base import Place, Step
 from harness.nemesis.walk.walker import Walker, listed
 from harness.nemesis.walk.ways import HOLD, KILL, RESET, STALL, WAYS
@@ -179,6 +181,7 @@ class _Hopping:
         self._others = [node for node in walker.order if node not in self._nodes]
         self._ending = hop.ending if walker.gates.exist else None
         self._last_majority = walker.majority
+        self._tests = [] if hop.port else walker.abilities.tests_in(self._nodes)
         names = dict(enumerate(walker.order))
         fates = {
             (names[late.sender], names[late.receiver]): (late.delivers, late.rest)
@@ -273,17 +276,46 @@ class _Hopping:
         if server and hop.writes:
             calls.write(walker.leader or server, hop.writes - 1)
             server = await calls.await_write(nodes, walker.leader or server, self._links.until_ns)
+        server = server or await self._insist()
         if server and not walker.leader:
             served_ns, walker.leader = walker.now(), await calls.leader(nodes, ASK_S[1:2])
         if not server:
             waited_s = (walker.now() - self._links.opened_ns) / SECOND
             walker.say(f"{listed(nodes)} did not serve within {waited_s:.1f} s.")
+            walker.abilities.note_tests(() if walker.is_over else self._tests, has_served=False)
             return False
         self._note_service(led, served_ns - self._links.opened_ns)
         if hop.is_busy:
             await calls.await_load(nodes, self._links.began_ns)
         await self._links.deliver_overtaken()
         return True
+
+    async def _insist(self) -> str:
+        """Stays with nodes that have used up the hop's time, if they owe a write.
+
+        A test of the system's abilities gets more time too. Returns the writer, if there is one.
+        """
+        hop, walker, nodes = self._hop, self._walker, self._nodes
+        is_owed = owes_write(walker, nodes)
+        is_test = self._tests and walker.abilities.failed_circles < REFUSALS
+        if hop.port or walker.is_over or not (is_owed or is_test):
+            return ""
+        walker.leader = ""
+        await self._gates.order(dict.fromkeys(self._links.inner, OPEN))
+        if not is_owed:
+            return await try_write(
+                walker, nodes, hop.way, "", FIRST_SHARE * walker.parts.recovery_s
+            )
+        walker.owed.add(WRITE)
+        return await require_write(walker, nodes, hop.way)
+
+    async def _after_time_out(self, words: str) -> None:
+        """Ends a hop that should have been cut short, but has not got that far."""
+        walker, nodes = self._walker, listed(self._nodes)
+        walker.say(f"{nodes} {words} in time.")
+        if await self._insist():
+            walker.say("They took a write when all their messages passed.")
+            walker.leader = await self._calls.leader(self._nodes, ASK_S[1:2])
 
     async def _run_into(self, crash: Crash) -> None:
         """Connects the nodes, and writes until one of them has reached its point."""
@@ -320,6 +352,7 @@ class _Hopping:
             is_next = len(self._last_majority) == len(self._nodes)
             if is_bare and is_next and {*self._last_majority} != {*self._nodes}:
                 walker.evidence.note(rows.HOP)
+            walker.abilities.note_tests(self._tests, has_served=True)
         if is_elected:
             walker.evidence.note_change(rows.AFTER_ELECTION, self._nodes)
             walker.tally.elections += 1
@@ -338,9 +371,9 @@ class _Hopping:
 
     async def _cut_short(self, ending: Ending) -> None:
         walker, nodes = self._walker, listed(self._nodes)
-        walker.is_serving = False
+        walker.is_serving, walker.abilities.last_writers = False, ()
         if ending.after == "election" and not await self._await_election():
-            walker.say(f"{nodes} elected no leader in time.")
+            await self._after_time_out("elected no leader")
             return
         if ending.after == "write":
             await self._await_acknowledgement()
@@ -368,6 +401,7 @@ class _Hopping:
             if walker.leader:
                 self._links.one_sided = None
                 if walker.leader != led:
+                    walker.abilities.new_leader = walker.leader
                     walker.evidence.note_change(rows.AFTER_ELECTION, self._nodes)
                 return True
             await self._links.deliver(waiting)
@@ -393,4 +427,4 @@ class _Hopping:
         if has_written():
             walker.say(f"{self._service_words(led, 'took a write')}. They were separated at once.")
         else:
-            walker.say(f"{listed(nodes)} took no write in time.")
+            await self._after_time_out("took no write")

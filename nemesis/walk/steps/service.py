@@ -9,19 +9,19 @@ from typing import Self
 from harness.core import checklist as rows
 from harness.core.units import SECOND
 from harness.nemesis.walk.conditions import MANY_WRITES
+from harness.nemesis.walk.demands import FIRST_SHARE, PATIENCE, owes_write, require_write, try_write
 from harness.nemesis.walk.steps.base import NodeStep, Step
 from harness.nemesis.walk.walker import Walker, listed
-from harness.nemesis.walk.ways import CUT, HOLD
 
-RETRY_SHARE = 1 / 6
-"""A majority that has served before gets this share of the time for a recovery at first. Then the
-healed cluster rests as long, because a node may still be catching up."""
+RESTED = "write after a rest"
+"""The name in ``Step.owed`` of the demand on a system that has not passed the circle."""
 
 
 class Heal(Step, frozen=True, kw_only=True, tag="heal"):
     """Ends an episode. All nodes return, and each is read.
 
-    If it ``floods``, the majority gets many writes while the others catch up.
+    If it ``floods``, the majority gets many writes while the others catch up. Only stored walks
+    do this.
     """
 
     floods: bool = False
@@ -72,26 +72,34 @@ class Without(NodeStep, frozen=True, kw_only=True, tag="without"):
 
     async def take(self, walker: Walker) -> None:
         node, tally, recovery_s = self.node(walker), walker.tally, walker.parts.recovery_s
-        is_owed = _is_owed(walker, node)
-        limit_s = tally.patience_ns / SECOND
-        if is_owed:
-            limit_s = max(RETRY_SHARE * recovery_s, 2 * max(walker.waits_s))
-        has_served = await serves_without(walker, node, self.way, limit_s)
+        if owes_write(walker, walker.others(node)):
+            has_served = await serves_without(walker, node, self.way, None)
+        elif RESTED in self.owed or _has_served_without(walker, node):
+            has_served = await self._with_second_try(walker, node)
+        else:
+            has_served = await serves_without(walker, node, self.way, recovery_s)
         await walker.heal()
-        if is_owed and not (has_served or walker.is_over):
-            await asyncio.sleep(RETRY_SHARE * recovery_s)
-            is_owed, since_ns = _is_owed(walker, node), walker.now()
-            has_served = await serves_without(walker, node, self.way, max(limit_s, recovery_s))
-            until_ns = walker.now()
-            await walker.heal()
-            # The same clients are served again now, so they were not stuck.
-            if is_owed and not (has_served or walker.is_over):
-                tally.lost, tally.lost_ns, tally.gave_up_ns = node, since_ns, until_ns
-                walker.obstacle = f"the other nodes no longer serve without {node}"
         if has_served:
             _spare(walker, node)
         elif not walker.is_over:
             tally.needed = sorted({*tally.needed, node})
+
+    async def _with_second_try(self, walker: Walker, node: str) -> bool:
+        """The healed cluster rests in between, because a standby may still have to catch up."""
+        first_s = FIRST_SHARE * walker.parts.recovery_s
+        limit_s = max(first_s, PATIENCE * max(walker.waits_s, default=0))
+        if await serves_without(walker, node, self.way, limit_s):
+            return True
+        await walker.heal()
+        if walker.is_over:
+            return False
+        await asyncio.sleep(first_s)
+        if not (RESTED in self.owed or _has_served_without(walker, node)):
+            return await serves_without(walker, node, self.way, walker.parts.recovery_s)
+        has_served = await serves_without(walker, node, self.way, None)
+        if walker.unmet:
+            walker.owed = {RESTED}
+        return has_served
 
     def subject(self, order: Sequence[str]) -> str:
         return f"a write while {self.names(order)} is cut off"
@@ -106,24 +114,18 @@ def _spare(walker: Walker, node: str) -> None:
         evidence.reached.setdefault(rows.FAILOVER, 1)
 
 
-async def serves_without(walker: Walker, node: str, way: str, limit_s: float) -> bool:
-    """Separates a node from the others, and waits until these take a write.
-
-    Gates let handshakes and keepalives pass, and a system may detect failures only by these. So
-    the firewall takes over from the gates, and the time limit then begins again.
-    """
+async def serves_without(walker: Walker, node: str, way: str, limit_s: float | None) -> bool:
+    """Separates a node from the others, and waits for a write. Without a limit, it is required."""
     others, led, since_ns = walker.others(node), walker.leader, walker.now()
     name = walker.called(node)
     walker.conditions.set_quiet(is_quiet=True)
     walker.conditions.overwrites = False  # A refused cas is an answer, but no write.
-    held_s = min(limit_s, RETRY_SHARE * walker.parts.recovery_s)
-    turns = [(HOLD, held_s), (CUT, limit_s)] if way == HOLD else [(way, limit_s)]
-    for means, wait_s in turns:
-        await walker.leave_out(node, means, is_thorough=node not in walker.spared)
-        until_ns = walker.now() + round(wait_s * SECOND)
-        has_served = bool(await walker.conditions.await_write(others, led, until_ns))
-        if has_served or walker.is_over:
-            break
+    await walker.leave_out(node, way, is_thorough=node not in walker.spared)
+    if limit_s is None:
+        reason = "The cluster had just been healed, and they had served without it before."
+        has_served = bool(await require_write(walker, others, way, led, reason=reason))
+    else:
+        has_served = bool(await try_write(walker, others, way, led, limit_s))
     waited_ns = walker.now() - since_ns
     if has_served:
         walker.waits_s.append(waited_ns / SECOND)
@@ -134,8 +136,8 @@ async def serves_without(walker: Walker, node: str, way: str, limit_s: float) ->
     return has_served
 
 
-def _is_owed(walker: Walker, node: str) -> bool:
-    """Whether the others must serve without a node, because they did before.
+def _has_served_without(walker: Walker, node: str) -> bool:
+    """Whether the others have served without a node, and should still be able to.
 
     In a system without failover, the node may have become the primary since. So either the system
     has served without each node, or its only leader is among the others.

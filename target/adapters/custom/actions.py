@@ -1,9 +1,10 @@
 """Builds the protocols for members, transfers and compaction from an operator's plain actions.
 
 - If the client has no ``leader()``, an action for the leader is tried at each node in turn.
-- An action has 20 s to succeed. If it does not, the fault has had no effect, which is no violation.
+- An action has 20 s to succeed. If it does not, the fault has had no effect. Only a walk insists on
+  a request that has worked before.
 - ``add_member`` has 50 s, and is tried again after the last fault. If the node still does not
-  rejoin, the run ends with exit code 5.
+  rejoin, this is a violation if the method has worked before. Otherwise the exit code is 5.
 """
 
 from __future__ import annotations

@@ -6,10 +6,13 @@ import pytest
 
 from harness.core import findings
 from harness.core.faults import Effect, FaultRecord, Proof
+from harness.core.history.columns import FOREVER
+from harness.core.operations import Outcome
 from harness.core.util.reference_counts import MAY_EXIT, MAY_EXIT_LATER, ReferenceCounts
-from harness.core.verdict import Anomaly, CheckResult, Verdict
+from harness.core.verdict import Anomaly, CheckResult, Verdict, gravest
 from harness.engine.liveness.exits import Exits
 from harness.engine.liveness.refusals import unless_refused
+from harness.engine.runner import Recording
 from harness.nemesis.faults import having
 
 FAILING = (Effect.DISK_FAILING,)
@@ -78,6 +81,30 @@ def test_no_log_line_excuses_a_crash_by_a_signal(tmp_path, code, log, kind):
     exits = Exits(during("a partition", (), tmp_path), exact=False)
     exits.add("n1", exit_code=code)
     assert [found.kind for found in exits.found] == [kind]
+
+
+def test_a_server_fails_since_the_first_exit_for_which_it_had_no_reason(tmp_path):
+    (tmp_path / "log.txt").write_text("cannot join")
+    injector = during(MAY_EXIT, (), tmp_path)
+    exits = Exits(injector, exact=True)
+    for at_ns, node in enumerate(["n1", "n2", "n3", "n2", "n3"], 10):
+        injector.journal.now = lambda at_ns=at_ns: at_ns
+        exits.add(node)
+    call = Mock(function=Mock(local=False))
+    injector.journal.operations.append(Mock(node="n2", outcome=Outcome.OK, start=12, call=call))
+    assert [*map(exits.failing_since_ns, ["n1", "n2", "n3"])] == [FOREVER, 13, 12]
+
+
+@pytest.mark.parametrize(("dead", "first"), [("n1", "liveness"), ("n2", "crashes")])
+def test_a_node_that_does_not_start_does_not_hide_the_crash_of_another(dead, first):
+    def broken(check, kind, node):
+        return CheckResult(check, Verdict.INVALID, "", (Anomaly(kind, "", nodes=(node,)),))
+
+    recording = Recording(
+        crashes=broken("crashes", findings.SERVER_CRASHED, "n1"),
+        liveness=broken("liveness", findings.DOES_NOT_START_AGAIN, dead),
+    )
+    assert gravest(recording.results)[0].checker == first
 
 
 def test_an_exit_does_not_quote_the_crash_of_an_earlier_process(tmp_path):

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import asyncio
-from itertools import repeat
+from dataclasses import replace
+from itertools import chain, repeat
 
 import pytest
 from hypothesis import given
@@ -11,7 +12,7 @@ from hypothesis import strategies as st
 
 from harness.core.cluster import ServerSpec
 from harness.core.errors import EnvironmentFailure
-from harness.core.faults import FaultSpec
+from harness.core.faults import NOT_DONE, FaultSpec
 from harness.core.operators import ACTION_S, ADD, COMPACT
 from harness.runs.plan import plugins
 from tests.support.fakes import context, run
@@ -75,6 +76,23 @@ def test_a_broken_add_member_is_not_blamed_on_the_system(mishap):
     *_, undone = inject(Model(add_member=repeat(mishap)), "membership", how="remove")
     assert (undone.holds, undone.figures) == (False, {})
     assert ADD in undone.words
+
+
+@pytest.mark.parametrize("is_late", [False, True])
+def test_an_addition_that_has_worked_is_owed_when_the_recovery_is_over(is_late):
+    model = Model(add_member=chain([""], repeat("refused")))
+    spec = FaultSpec("membership", {"who": "one", "order": NODES[::-1], "how": "remove"})
+    where = context(model.cluster, model)
+
+    async def change():
+        fault = plugins.nemesis("membership").fault(spec)
+        await fault.begin(where)
+        return await fault.end(replace(where, left_s=lambda: 0 if is_late else 1))
+
+    first, second = run(change()), run(change())
+    assert first.holds and not second.holds
+    assert second.figures[NOT_DONE] == is_late
+    assert "had worked before" in second.words and "--rejoin" not in second.words
 
 
 def test_no_node_is_removed_if_members_is_broken():

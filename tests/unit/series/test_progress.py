@@ -6,7 +6,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from harness.core import checklist as rows
-from harness.nemesis.walk.agenda import TURNS, WITH_ELECTIONS, Agenda
+from harness.nemesis.walk.abilities import Learnt
+from harness.nemesis.walk.episodes.agenda import Agenda
 from harness.nemesis.walk.ways import WAYS
 from harness.series.choice.progress import Progress, due
 from harness.series.choice.scenarios import CLUSTER
@@ -42,28 +43,51 @@ def test_runs_side_by_side_do_not_all_go_for_one_needed_row():
 
 def test_a_runtime_needs_only_the_rows_that_it_allows():
     def needed(*ways):
-        return {*rows.needed_rows(rows.allowed_rows(frozenset(ways)))} - {
+        return {*rows.needed_rows(rows.allowed_rows(ways, 3))} - {
             rows.FAILOVER,
             rows.RETURN,
         }
 
-    assert rows.allowed_rows(frozenset(WAYS)) == [*rows.ROWS]
+    everything = *WAYS, "leader", "members"
+    assert rows.allowed_rows(everything, 5) == [*rows.ROWS]
+    assert {*rows.ROWS} - {*rows.allowed_rows(everything, 3)} == {rows.LAGGARD}
     assert needed(*WAYS) == {rows.ALL_LOSE_POWER}
     assert needed("cut", "kill") == {rows.ALL_KILLED}
     assert not needed("cut")
 
 
-@given(st.fixed_dictionaries(dict.fromkeys(TURNS, st.integers(1, 10))))
-def test_a_walk_reaches_each_row_and_slow_elections_get_half_of_its_time(costs):
-    agenda = Agenda({})
-    for _ in range(200):
-        row = agenda.due(TURNS)
-        agenda.add(row, costs[row])
-    assert agenda.turns.keys() == TURNS.keys()
-    electing = sum(agenda.spent_ns[row] for row in WITH_ELECTIONS)
-    assert abs(2 * electing - agenda.spent_ns.total()) <= 10
+WEIGHTS = {name: row.weight for name, row in rows.ROWS.items() if row.episode}
 
 
-def test_a_walk_begins_with_a_row_that_its_suite_lacks():
-    earlier = Counter(dict.fromkeys(TURNS.keys() - {rows.IN_WRITE}, 50))
-    assert Agenda(earlier).due(TURNS) == rows.IN_WRITE != Agenda({}).due(TURNS)
+def spent_by_suite(costs_s, walks, episodes, possible=WEIGHTS):
+    """The seconds that each row gets in walks which pass their counts on."""
+    counts, spent_s = Counter(), Counter()
+    for _ in range(walks):
+        agenda = Agenda(Learnt(counts, {}), "", dict.fromkeys(WEIGHTS, 500))
+        for _ in range(episodes):
+            row = agenda.due(possible, spent_s)
+            agenda.add(row, costs_s[row] * 10**9)
+            spent_s[row] += costs_s[row]
+        counts += {rows.LEARNT + name: ms for name, ms in agenda.learnt.own.items()}
+    return spent_s
+
+
+@given(st.fixed_dictionaries(dict.fromkeys(WEIGHTS, st.integers(1, 10))))
+def test_each_row_gets_its_share_even_if_each_walk_is_short(costs_s):
+    spent_s = spent_by_suite(costs_s, walks=60, episodes=5)
+    seconds_per_weight = min(spent_s[row] / WEIGHTS[row] for row in WEIGHTS)
+    assert seconds_per_weight > 0
+    for row, weight in WEIGHTS.items():
+        assert spent_s[row] - costs_s[row] <= (seconds_per_weight + 0.5) * weight
+
+
+def test_hops_get_the_time_of_the_rows_that_are_impossible():
+    spent_s = spent_by_suite(dict.fromkeys(WEIGHTS, 1), 1, 100, [rows.HOP, rows.STORM])
+    assert sum(WEIGHTS.values()) == 100
+    assert abs(spent_s[rows.STORM] - WEIGHTS[rows.STORM]) <= 1
+
+
+def test_a_row_that_the_suite_has_not_reached_comes_earlier():
+    earlier = dict.fromkeys(WEIGHTS.keys() - {rows.IN_WRITE}, 1)
+    agenda = Agenda(Learnt(earlier, {}), "", WEIGHTS)
+    assert agenda.due(WEIGHTS, ()) == rows.IN_WRITE != agenda.due(WEIGHTS, [rows.IN_WRITE])

@@ -1,0 +1,194 @@
+"""What a walk demands: a write from a connected majority, and requests that have worked before.
+
+A demand that is not met within ``--recovery-timeout`` ends the walk. Nothing heals during the wait.
+The check ``liveness`` then gives the verdict, because it also sees whether the heal helps.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Callable, Iterator, Sequence
+
+from harness.analysis.crash_log import quoted
+from harness.analysis.service import called_node
+from harness.core.units import SECOND
+from harness.core.walks import Unmet
+from harness.nemesis.admin.rejoin import changed_nodes
+from harness.nemesis.faults import in_state
+from harness.nemesis.network.shapes import between
+from harness.nemesis.walk.conditions import ASK_S, WAITING_S
+from harness.nemesis.walk.walker import Walker, listed
+from harness.nemesis.walk.ways import CUT, HOLD
+
+WRITE = "write"
+"""The name of this demand in ``Step.owed``. The others have the names of their methods."""
+FIRST_SHARE = 1 / 6
+"""A first try gets this share of the time for a recovery."""
+PATIENCE = 2.5
+"""A majority always gets this many times as long as slow ones have taken."""
+
+
+def owes_write(walker: Walker, nodes: Sequence[str]) -> bool:
+    """Whether these nodes must take a write if they are connected.
+
+    They must contain a majority even without the members that are being changed. This is then a
+    majority of the old members and of the new ones.
+    """
+    changing = changed_nodes(walker.context)
+    voters = [node for node in nodes if node not in changing]
+    is_harmed = not {*nodes}.isdisjoint((*walker.stopped, walker.failing, walker.emptied))
+    if is_harmed or 2 * len(voters) <= len(walker.order) or not walker.parts.recovery_s:
+        return False
+    return WRITE in walker.owed or walker.abilities.can_serve(voters)
+
+
+async def await_write(walker: Walker, nodes: Sequence[str], way: str = "", first: str = "") -> str:
+    """Requires a write if it is owed, and otherwise only waits for it. Returns its node, if any."""
+    if owes_write(walker, nodes):
+        return await require_write(walker, nodes, way, first)
+    return await try_write(walker, nodes, way, first, walker.parts.recovery_s)
+
+
+async def try_write(
+    walker: Walker, nodes: Sequence[str], way: str, first: str, limit_s: float
+) -> str:
+    """Waits for a write at nodes that are connected, and separated from the others in this ``way``.
+
+    Our gates must not be the cause of a silence. They let handshakes and keepalives pass, and a
+    system may detect failures only by these. So the firewall takes over from them, the links
+    between the nodes lose their gates, and the time limit begins again.
+    """
+
+    async def write_within(seconds: float) -> str:
+        until_ns = walker.now() + round(seconds * SECOND)
+        return await walker.conditions.await_write(nodes, first, until_ns)
+
+    if not walker.gates.exist:
+        return await write_within(limit_s)
+    writer = await write_within(min(limit_s, FIRST_SHARE * walker.parts.recovery_s))
+    if writer or walker.is_over:
+        return writer
+    walker.conditions.overwrites = False  # A refused cas is an answer, but no write.
+    if way == HOLD and {*walker.order} - {*nodes} - {*walker.stopped}:
+        await walker.connect_only(nodes, CUT)
+    async with walker.gates.bypassed(between(nodes, nodes)):
+        return await write_within(limit_s)
+
+
+async def require_write(
+    walker: Walker, nodes: Sequence[str], way: str, first: str = "", *, reason: str = ""
+) -> str:
+    """Like :func:`try_write`, but ends the walk if the nodes stay silent.
+
+    ``reason`` says why the write is owed, if the cluster was healed just before.
+    """
+    since_ns, seen = walker.now(), walker.context.seen
+    limit_s = max(walker.parts.recovery_s, PATIENCE * max(walker.waits_s, default=0))
+    writer = await try_write(walker, nodes, way, first, limit_s)
+    if writer or walker.is_over:
+        return writer
+    claims = await _claims(walker, nodes)
+    doubt = await walker.parts.write_afresh(seen.called_for(nodes))
+    if any(seen.acknowledged(nodes, since_ns)):
+        return nodes[0]
+    errors = [*_errors(walker, nodes, since_ns)]
+    if not errors:
+        doubt = "no call of a write has ended"
+    if down := await in_state(walker.context, nodes, "gone", "stopped"):
+        doubt = f"{listed(down)} did not run"
+    facts = [
+        _of_others(walker, nodes),
+        claims,
+        f"The last error was “{quoted(errors[0])}”." if errors else "",
+        reason or "They had served alone before, and majorities had taken over from each other.",
+    ]
+    waited_s = (walker.now() - since_ns) / SECOND
+    is_alone = not nodes[1:]
+    words = f"{listed(nodes)} {'ran' if is_alone else 'were connected'}, but took no write"
+    unmet = Unmet(
+        since_ns,
+        walker.now(),
+        f"{words} for {waited_s:.0f} s",
+        " ".join(filter(None, facts)),
+        nodes=[*nodes],
+        was_healed=bool(reason),
+        doubt=doubt,
+    )
+    _end_walk(walker, WRITE, unmet)
+    return ""
+
+
+def _of_others(walker: Walker, nodes: Sequence[str]) -> str:
+    others = [node for node in walker.order if node not in nodes]
+    return f"{listed(others)} {'were' if others[1:] else 'was'} away." if others else ""
+
+
+async def _claims(walker: Walker, nodes: Sequence[str]) -> str:
+    """A sentence about the nodes that say that they lead. Empty if the client cannot ask."""
+    if not walker.context.led:
+        return ""
+    statuses = await walker.conditions.statuses(nodes, ASK_S[-1])
+    if leaders := [node for node, status in statuses.items() if status.role == "leader"]:
+        return f"{listed(leaders)} claimed to lead."
+    return "None of them claimed to lead."
+
+
+def _errors(walker: Walker, nodes: Sequence[str], since_ns: int) -> Iterator[str]:
+    """Those of the writes since this time, the last first."""
+    seen = walker.context.seen
+    entries = seen.called_for(nodes)
+    for call in reversed(seen.operations):
+        if call.start >= since_ns and call.call.function.changes and called_node(call) in entries:
+            yield (call.error or "no answer").partition("\n")[0]
+
+
+async def request(
+    walker: Walker, method: str, nodes: Sequence[str], attempt: Callable[[], Awaitable[bool]]
+) -> bool:
+    """Makes an operator's request about some nodes. Returns whether it has succeeded.
+
+    A healed cluster must complete a request that has worked before. Systems may refuse it for
+    certain nodes, or for the leader. So it must have worked for the same nodes in the same role.
+    """
+    abilities, was_healed = walker.abilities, walker.is_healed
+    same = f"{method} of {listed(map(walker.called, nodes))}"
+    is_known = bool(walker.leader and walker.learnt[same])
+    is_owed = was_healed and (is_known or method in walker.owed) and walker.parts.recovery_s > 0
+    has_succeeded = await attempt()
+    if is_owed and not has_succeeded:
+        walker.owed.add(method)
+        has_succeeded = await _insist(walker, method, nodes, attempt)
+    elif has_succeeded and was_healed and walker.leader:
+        walker.learnt.add(same)
+    if has_succeeded:
+        abilities.note_success(method)
+    elif was_healed and not walker.parts.is_stopped():
+        abilities.note_failure(method, walker.last_failure)
+    return has_succeeded
+
+
+async def _insist(
+    walker: Walker, method: str, nodes: Sequence[str], attempt: Callable[[], Awaitable[bool]]
+) -> bool:
+    await walker.heal()
+    since_ns, leader = walker.now(), walker.leader
+    # A call that hangs is an obstacle to further steps, but this demand still gets its time.
+    while (waited_s := (walker.now() - since_ns) / SECOND) < walker.parts.recovery_s:
+        await asyncio.sleep(WAITING_S)
+        walker.conditions.write(walker.writer)  # There may have been nothing to do.
+        if walker.parts.is_stopped() or not walker.is_healed:
+            return False
+        if await attempt():
+            return True
+        await walker.heal()
+    if await walker.conditions.leader(walker.order) != leader:
+        return False  # The nodes may no longer have the roles in which the request has worked.
+    words = f"the healed cluster did not complete {method}() for {listed(nodes)}"
+    facts = f"The same request had worked before. The last error was “{walker.last_failure}”."
+    _end_walk(walker, method, Unmet(since_ns, walker.now(), f"{words} in {waited_s:.0f} s", facts))
+    return False
+
+
+def _end_walk(walker: Walker, demand: str, unmet: Unmet) -> None:
+    walker.owed.add(demand)
+    walker.unmet, walker.obstacle = unmet, unmet.words

@@ -1,0 +1,133 @@
+"""Draws the steps of a walk. An *episode* aims at one row of the checklist, and then heals.
+
+The table in :mod:`harness.core.checklist` names the episode of each row, and its weight.
+
+- ``agenda``: chooses the row.
+- ``hops``, ``returns``, ``operators``, ``storms``: the episodes.
+- ``triples``: draws three hops in a row, with their ``ingredients``.
+- ``dealer``: makes all random choices, from the table of ``chances``.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from operator import attrgetter
+
+from harness.core import checklist as rows
+from harness.core.units import SECOND
+from harness.nemesis.walk import ways
+from harness.nemesis.walk.abilities import REFUSALS
+from harness.nemesis.walk.episodes.agenda import Agenda
+from harness.nemesis.walk.episodes.dealer import Dealer
+from harness.nemesis.walk.episodes.hops import Hops
+from harness.nemesis.walk.episodes.operators import Operators
+from harness.nemesis.walk.episodes.returns import Returns
+from harness.nemesis.walk.episodes.storms import Storms
+from harness.nemesis.walk.episodes.triples import Triples
+from harness.nemesis.walk.steps import Heal, Step, Without
+
+CLOSING_SHARE = 0.2
+"""A walk takes each node away again only if this share of its time is enough."""
+CIRCLE_SHARE = 0.2
+"""A slow walk makes the circle only if this share of its time is enough. Other hops count too."""
+_ON_THE_WAY = rows.RETURN, rows.HOP
+"""Other episodes reach these rows too."""
+_MISS_WRITES = (
+    rows.RETURN,
+    rows.CUT_CATCH_UP,
+    rows.IN_CATCH_UP,
+    rows.AFTER_REQUEST,
+    rows.ABSENT_REMOVED,
+)
+
+
+class Episodes:
+    """Chooses the episodes, and the steps on the healed cluster between them."""
+
+    def __init__(self, dealer: Dealer) -> None:
+        self.dealer, self.walker = dealer, dealer.walker
+        self._triples = Triples(dealer, dealer.walker)
+        self.hops = Hops(dealer, self._triples)
+        self.operators = Operators(dealer, self._triples)
+        self.returns = Returns(dealer, dealer.walker)
+        self.storms = Storms(dealer)
+
+    def steps(self) -> Iterator[Step]:
+        """Even after its time, a walk tries what a suite needs, one catch-up and some hops."""
+        dealer, walker = self.dealer, self.walker
+        length_ns = dealer.until_ns - walker.now()
+        yield from self._without_each()
+        dealer.failover_s = max([dealer.failover_s, *walker.waits_s])
+        has_closing = not dealer.is_slow or walker.tally.opening_ns < CLOSING_SHARE * length_ns
+        if has_closing:
+            dealer.until_ns -= min(walker.tally.opening_ns, round(CLOSING_SHARE * length_ns))
+        agenda = self._agenda()
+        yield from self.operators.first_tries()
+        yield from self._heal()
+        yield from self._circle()
+        while walker.now() < dealer.until_ns:
+            yield from self._episode(agenda, agenda.due(self._possible(), walker.tally.reached))
+        possible = self._possible()
+        for row in *rows.needed_rows(possible), rows.IN_CATCH_UP, rows.HOP:
+            is_done = row in agenda.tried or (row in _ON_THE_WAY and row in walker.tally.reached)
+            if row in possible and rows.ROWS[row].episode and not is_done:
+                yield from self._episode(agenda, row)
+        if has_closing:
+            yield from self._without_each()
+        if walker.abilities.failed_circles:
+            walker.tally.excuse = "a bare majority did not take over from another one"
+        elif not walker.abilities.has_passed_circle:
+            walker.tally.excuse = "too few majorities took over from each other"
+
+    def _agenda(self) -> Agenda:
+        dealer, walker = self.dealer, self.walker
+        crashes = "with" if ways.KILL in dealer.allowed else "without"
+        ahead_ms = {row: 1000 * dealer.failover_s * dealer.rng.random() for row in rows.ROWS}
+        return Agenda(walker.learnt, f"on {len(walker.order)} nodes {crashes} crashes", ahead_ms)
+
+    def _circle(self) -> Iterator[Step]:
+        dealer, walker, abilities = self.dealer, self.walker, self.walker.abilities
+        is_settled = abilities.has_passed_circle or abilities.failed_circles >= REFUSALS
+        needed_ns = len(walker.order) * dealer.failover_s * SECOND
+        has_time = not dealer.is_slow or needed_ns <= CIRCLE_SHARE * (
+            dealer.until_ns - walker.now()
+        )
+        if has_time and not (is_settled or walker.tally.needed):
+            yield from self.hops.circle()
+            yield from self._heal()
+
+    def _possible(self) -> list[str]:
+        dealer, walker = self.dealer, self.walker
+        means = {*filter(dealer.works, dealer.allowed), *ways.questions_of(walker.context.target)}
+        if not walker.gates.exist:
+            means.discard(ways.HOLD)
+        possible = rows.allowed_rows(means, len(walker.order))
+        if ways.KILL in means:  # Without points, the node crashes at the end of its catch-up.
+            possible.append(rows.IN_CATCH_UP)
+        if ways.EMPTY in means:
+            possible.append(rows.MEMBERS)
+        left_out = [*filter(dealer.has_failed_in, (rows.ALL_LOSE_POWER, rows.TWO_CRASHES))]
+        if not walker.spared:  # No node can miss a write.
+            left_out += _MISS_WRITES
+        return [row for row in possible if row not in left_out]
+
+    def _episode(self, agenda: Agenda, row: str) -> Iterator[Step]:
+        walker, began_ns = self.walker, self.walker.now()
+        walker.episode, self._triples.has_stalled = row, False
+        steps: Iterator[Step] = attrgetter(rows.ROWS[row].episode)(self)()
+        yield from (step.but(episode=row) for step in steps)
+        yield from self._heal()
+        agenda.add(row, walker.now() - began_ns)
+        if self._triples.has_stalled and self.dealer.has_time_for(Without):
+            yield from self._without_each()
+
+    def _heal(self) -> Iterator[Step]:
+        if not self.walker.is_healed:
+            yield Heal()
+
+    def _without_each(self) -> Iterator[Step]:
+        """The leader comes last, so that there is only one election."""
+        walker = self.walker
+        for node in walker.order[::-1]:
+            if node not in walker.tally.needed:
+                yield Without(nodes=self.dealer.at(node), way=walker.usual_way)
