@@ -1,0 +1,3 @@
+#!/bin/sh
+# Starts one node: start.sh NAME FOLDER NAME=HOST:PORT,...
+exec "${WORK:-/tmp/history}/kvserver" "$@"
