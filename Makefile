@@ -87,13 +87,14 @@ isolation: $(VENV)/.installed-dev
 # Measures the figures of the manual, which takes hours. Each part is a target, such as
 # evidence-seeded. track-record/README.md says what they need.
 EVIDENCE_regressions  := count_regressions.py --jobs 4
+EVIDENCE_history      := count_regressions.py --set history --jobs 4
 EVIDENCE_viewstamped  := count_viewstamped.py --jobs 4
 EVIDENCE_blind-3      := count_published.py --list blind-3 --jobs 3
 EVIDENCE_tuned        := count_published.py --list tuned --jobs 4 --seed 1 2 3
 EVIDENCE_seeded       := count_seeded.py
 EVIDENCE_false-alarms := count_false_alarms.py
 EVIDENCE_speeds       := compare_speeds.py --limit 10 $(PORCUPINE)
-EVIDENCE := $(addprefix evidence-,regressions viewstamped blind-3 tuned seeded false-alarms speeds)
+EVIDENCE := $(addprefix evidence-,history regressions viewstamped blind-3 tuned seeded false-alarms speeds)
 .PHONY: $(EVIDENCE) evidence-performance
 
 evidence:

@@ -1,7 +1,8 @@
-"""Counts the regressions of ovsdb-server in regressions/ that a suite of five minutes finds.
+"""Counts the bugs in regressions/ or in history/ that a suite of five minutes finds.
 
-    python track-record/count_regressions.py         # all regressions and the server without one
-    python track-record/count_regressions.py none    # the server without a regression
+    python track-record/count_regressions.py                  # all regressions of ovsdb-server
+    python track-record/count_regressions.py none             # that server without a regression
+    python track-record/count_regressions.py --set history    # all past bugs of openraft
 
 A violation is a find only if the regression acted during the suite. Only a count of all
 regressions is stored in ``results/``.
@@ -24,8 +25,11 @@ from count_seeded import Found, violation
 from harness.core.verdict import ExitCode
 from measurement import FOUND, INCONCLUSIVE, MISSED, NOT_RUN, UNEXPLAINED, Case, without_a_find
 
-SET_UP = Path(__file__).absolute().with_name("regressions")
-DEFECTS = ["none", *(f"r{number:02}" for number in range(1, 13))]
+SETS = {
+    "regressions": [f"r{number:02}" for number in range(1, 13)],
+    "history": [f"h{number:02}" for number in range(1, 11)],
+}
+"""The folder of each set, and its defects."""
 CONTROL = {
     MISSED: "The server passed without a regression.",
     UNEXPLAINED: "**The server also failed without a regression, so finds may have other causes.**",
@@ -44,7 +48,7 @@ def judge(defect: str, found: Found | None, has_acted: bool, code: int, seconds:
     return Case(defect, FOUND if has_acted else UNEXPLAINED, seconds=seconds, remark=remark)
 
 
-def search(out: Path, work: str, seed: int, defect: str) -> Case:
+def search(set_up: Path, out: Path, work: str, seed: int, defect: str) -> Case:
     folder = Path(mkdtemp(prefix=f"{defect}.", dir=out)).absolute()
     acts = folder / "acts.txt"
     environment = os.environ | {"WORK": work, "DEFECT": defect, "DEFECT_LOG": str(acts)}
@@ -53,7 +57,7 @@ def search(out: Path, work: str, seed: int, defect: str) -> Case:
     command += ["--out", str(folder / "runs")]
     began = time.monotonic()
     with (folder / "output.txt").open("w") as output:
-        code = subprocess.call(command, cwd=SET_UP, env=environment, stdout=output, stderr=output)
+        code = subprocess.call(command, cwd=set_up, env=environment, stdout=output, stderr=output)
     seconds = round(time.monotonic() - began)
     case = judge(defect, violation(folder), acts.exists(), code, seconds)
     result = CONTROL[case.outcome] if defect == "none" else case.outcome
@@ -64,21 +68,24 @@ def search(out: Path, work: str, seed: int, defect: str) -> Case:
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("defects", nargs="*")
+    parser.add_argument("--set", choices=SETS, default="regressions")
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--jobs", type=int, default=3, help="How many suites run at a time.")
     parser.add_argument("--out", type=Path, default=Path("runs/regressions"))
     given = parser.parse_args()
-    if unknown := set(given.defects) - set(DEFECTS):
-        parser.error(f"There is no regression {min(unknown)}. Choose from {', '.join(DEFECTS)}.")
-    work = subprocess.check_output(["sh", SET_UP / "build.sh"], text=True).strip()
+    set_up, defects = Path(__file__).absolute().with_name(given.set), ["none", *SETS[given.set]]
+    if unknown := set(given.defects) - set(defects):
+        parser.error(f"There is no regression {min(unknown)}. Choose from {', '.join(defects)}.")
+    work = subprocess.check_output(["sh", set_up / "build.sh"], text=True).strip()
     given.out.mkdir(parents=True, exist_ok=True)
-    begun = measurement.begin(__file__, f"--jobs {given.jobs} --seed {given.seed}")
+    options = f"--set {given.set} --jobs {given.jobs} --seed {given.seed}"
+    begun = measurement.begin(__file__, options)
     with ThreadPoolExecutor(given.jobs) as pool:
-        run_suite = partial(search, given.out, work, given.seed)
-        cases = list(pool.map(run_suite, given.defects or DEFECTS))
+        run_suite = partial(search, set_up, given.out, work, given.seed)
+        cases = list(pool.map(run_suite, given.defects or defects))
     regressions = [case for case in cases if case.name != "none"]
     if not given.defects:
-        measurement.store("regressions", begun, regressions, [CONTROL[cases[0].outcome]])
+        measurement.store(given.set, begun, regressions, [CONTROL[cases[0].outcome]])
     print(f"{sum(case.outcome == FOUND for case in regressions)} of {len(regressions)} found")
 
 

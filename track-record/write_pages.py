@@ -10,6 +10,7 @@ from __future__ import annotations
 import re
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from functools import partial
 from statistics import median
 
 from measurement import (
@@ -116,17 +117,18 @@ def viewstamped() -> Iterator[str]:
     yield table(("defect", "blind", "no longer blind"), rows)
 
 
-def regressions() -> Iterator[str]:
-    yield from both_scores("regressions")
+def regressions(part: str) -> Iterator[str]:
+    yield from both_scores(part)
+    tries = {"blind": f"{part}-first"} | ({"no longer blind": part} if load(part) else {})
+
+    def cell(name: str, of_try: str) -> str:
+        return f"{outcomes(of_try, name)} ({remarks(cases_of(of_try, name))})"
+
     rows = (
-        (
-            f"`{case.name}`",
-            f"{outcomes('regressions-first', case.name)} ({case.remark})",
-            f"{outcomes('regressions', case.name)} ({remarks(cases_of('regressions', case.name))})",
-        )
-        for case in cases_of("regressions-first")
+        (f"`{case.name}`", *(cell(case.name, of_try) for of_try in tries.values()))
+        for case in cases_of(f"{part}-first")
     )
-    yield table(("regression", "blind", "no longer blind"), rows)
+    yield table(("bug", *tries), rows)
 
 
 def blind_list() -> Iterator[str]:
@@ -208,6 +210,7 @@ def speeds() -> Iterator[str]:
 
 def headline() -> Iterator[str]:
     tests = {
+        "history": "past bugs of the Raft library openraft, put back by a language model",
         "regressions": "regressions that a language model wrote into a real server, OVSDB",
         "viewstamped": "textbook defects in a replicated store that a language model wrote",
         "blind-3": "published bugs of real clusters, chosen by their reports (model-labelled)",
@@ -229,7 +232,8 @@ def headline() -> Iterator[str]:
 
 PARTS: dict[str, Callable[[], Iterator[str]]] = {
     "headline": headline,
-    "regressions": regressions,
+    "history": partial(regressions, "history"),
+    "regressions": partial(regressions, "regressions"),
     "viewstamped": viewstamped,
     "blind-3": blind_list,
     "tuned": tuned,

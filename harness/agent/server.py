@@ -558,6 +558,10 @@ class Agent:
             # visible from here, so the folder looks like an ordinary one.
             removed = self._disks.ask(node, "wipe")
             kept.add(Path(self._disks.mount_points[node]).name)
+        elif (data := machine.home / "data").is_dir() and not data.is_symlink():
+            # A server may rely on this folder, as it does at its first start.
+            removed = machines.remove_content(data, set())
+            kept.add(data.name)
         return {"bytes": removed + machines.remove_content(machine.home, kept)}
 
     def _do_clock(self, node: str, **skew: float) -> None:

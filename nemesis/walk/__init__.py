@@ -4,10 +4,10 @@ Consensus is safe because two majorities share a node, and this node remembers. 
 share only one node, no other node can repair its mistake before a client sees it. Each step is
 recorded as a fault of its own, so all checks apply as usual.
 
-A walk repeatedly picks the row of the checklist that has had the fewest turns. It takes the steps
-for this row, heals the cluster, and reads each node. Returns get half of the time, and steps with
-elections the other half. Crashes try rare and untried file operations first. A follower may refuse
-reads or pass them on, so the walk sometimes makes it the leader.
+A walk repeatedly picks the row of the checklist that has had the least time for its weight. It
+takes the steps for this row, heals the cluster, and reads each node. Crashes try rare and untried
+file operations first. A follower may refuse reads or pass them on, so the walk sometimes makes it
+the leader.
 
 A hop holds all links, sends a read to every node, and connects the next bare majority. It ends when
 these nodes have served, after a few messages, before the first message of a new leader, or at the
@@ -19,20 +19,18 @@ To trigger a snapshot, the walk writes until a server creates a new file, and mo
 log tells of a transfer. It stops after 2,000 writes or 4 s. It may then restart the other nodes,
 because many servers keep old entries only in memory.
 
-A majority that no longer takes a write gets a second try after a heal. Its failure is a violation
-only if the cluster has served without each node, or if the leader is in this majority. Otherwise
-the absent node may have become a primary without failover. If a healed cluster does not serve, the
-check ``liveness`` waits only a third of ``--recovery-timeout`` more, or 10 s if that is longer.
+If a healed cluster does not serve, the check ``liveness`` waits only a third of
+``--recovery-timeout`` more, or 10 s if that is longer.
 
 If a walk of a suite fails after a power loss or a disk error, the next one is milder, so that this
 failure hides no other. Later walks cut the power again, except in the row that has failed.
 
-- ``agenda``: chooses the row of the checklist that the next episode aims at.
-- ``episodes``: draws its steps with a ``dealer``. They are ``triples`` of hops with their
-  ``ingredients``, or ``returns`` of one node while the leader stays.
+- ``episodes``: draws the steps.
 - ``old_steps``: translates the steps that version 0.5.0 has stored.
 - ``steps``: one class for each kind of step. A hop has a ``delivery`` of its messages.
 - ``walker``: the state that the steps share, with the ``links`` and the waits of ``conditions``.
+- ``demands``: insists on writes and requests, if the system has shown the ``abilities``.
+- ``storm``: keeps the faults that end in the background.
 - ``traps``: stall a server at a file operation.
 - ``evidence``: counts the rows that were reached, with the help of ``snapshots``.
 - ``fault``: takes the steps, and proves their effect.

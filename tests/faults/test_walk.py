@@ -159,6 +159,20 @@ def test_a_gate_delivers_a_beginning_of_a_connection(tmp_path, order, received, 
     assert asyncio.run(exit_codes()) == (received, resets)
 
 
+def test_a_wipe_leaves_an_empty_data_folder_also_without_our_disks(tmp_path):
+    need("netns")
+
+    async def left():
+        request = Provision(secrets.token_hex(4), ("n1",), tmp_path, "nft")
+        async with NetnsRuntime().provision(request) as cluster:
+            data = cluster.home("n1") / "data"
+            (data / "log").mkdir(parents=True)
+            (data / "log" / "1").write_text("entry")
+            return await cluster.processes.wipe("n1", ()), [*data.iterdir()]
+
+    assert asyncio.run(left()) == (len("entry"), [])
+
+
 @pytest.mark.soak
 def test_rejoin_without_add_member_lets_a_member_lose_its_disk(tmp_path):
     need("netns")

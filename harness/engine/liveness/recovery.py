@@ -59,7 +59,7 @@ async def recover(
         await check_alive(cluster, "exited on its own")
         for record in records:
             if record.refused:
-                raise NodeFailure(f"after {record.kind} {record.id}, {record.healed.words}")
+                raise NodeFailure(f"after {long_name(record)}, {record.healed.words}")
     except NodeFailure as failure:
         words = str(failure).splitlines()[0]
         active = [record.id for record in records if not record.undone]
@@ -227,7 +227,7 @@ def _has_ended(fault: FaultRecord, node: str) -> bool:
 def _unfinished(faults: list[FaultRecord]) -> str:
     first, *others = faults
     more = f" and {' '.join(it.id for it in others)}" if others else ""
-    return f"{first.kind} {first.id} ({first.healed.words}){more}"
+    return f"{long_name(first)} ({first.healed.words}){more}"
 
 
 async def _start_again(cluster: Cluster, nodes: Iterable[str]) -> None:

@@ -48,7 +48,7 @@ class Episodes:
         self.dealer, self.walker = dealer, dealer.walker
         self._triples = Triples(dealer, dealer.walker)
         self.hops = Hops(dealer, self._triples)
-        self.operators = Operators(dealer, self._triples)
+        self.operators = Operators(dealer)
         self.returns = Returns(dealer, dealer.walker)
         self.storms = Storms(dealer)
 

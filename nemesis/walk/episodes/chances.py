@@ -93,7 +93,8 @@ MADE_LEADER = Chance(0.1)
 
 # -- members and storms ------------------------------------------------------------------------
 
-HOPS_IN_CHANGE = 0, 1, 1, 2
+CHANGE_ROUNDS = 0, 1, 2, 3, 4, 6, 8
+"""The rounds of messages after which a change of the members loses its leader."""
 ACTOR = Chance(OFTEN)
 """That an actor takes part in a storm."""
 STORM_LENGTH = 5

@@ -10,13 +10,12 @@ from harness.nemesis.selectors import majority
 from harness.nemesis.walk import ways
 from harness.nemesis.walk.episodes import chances
 from harness.nemesis.walk.episodes.dealer import Dealer
-from harness.nemesis.walk.episodes.ingredients import draw_ingredients
-from harness.nemesis.walk.episodes.triples import Triples
 from harness.nemesis.walk.steps import (
     Act,
     Add,
     Compact,
     EmptyDisk,
+    Ending,
     FailedTransfer,
     Flood,
     Hop,
@@ -37,7 +36,6 @@ class Operators:
     """Each public method yields one episode, which begins on a healed cluster."""
 
     dealer: Dealer
-    triples: Triples
 
     def first_tries(self) -> Iterator[Step]:
         """Makes the easiest request with each method that has not worked yet.
@@ -67,7 +65,7 @@ class Operators:
         yield Transfer(nodes=follower)
 
     def change(self) -> Iterator[Step]:
-        """Replaces a member or its disk. Hops mostly interrupt the change."""
+        """Replaces a member or its disk. Hops interrupt the removal or the addition."""
         dealer = self.dealer
         node, way = (
             dealer.at(dealer.node(chances.AT_LEADER)),
@@ -76,8 +74,10 @@ class Operators:
         if way == ways.EMPTY:
             yield EmptyDisk(nodes=node)
             return
-        yield Remove(nodes=node, way=way, hops=self._random_hops())
-        yield from self._add()
+        hops = self._interruption() if dealer.deal((True, False)) else ()
+        yield Remove(nodes=node, way=way, hops=hops)
+        if dealer.walker.removal:
+            yield Add(hops=() if hops else self._interruption())
 
     def remove_absent_node(self) -> Iterator[Step]:
         """The node is dead or cut off. It returns with its old data, and may meet a follower."""
@@ -99,9 +99,9 @@ class Operators:
         yield from self._add()
 
     def remove_leader(self) -> Iterator[Step]:
-        """Half of the time, the leader is cut off, and the others must not miss a write of it."""
+        """Mostly the leader is cut off, and the others must not miss a write of it."""
         dealer, walker = self.dealer, self.dealer.walker
-        is_cut_off = self._can_interrupt and dealer.deal((True, False))
+        is_cut_off = self._can_interrupt and dealer.draws(chances.USE)
         hops = (self._short(dealer.hop(walker.others(walker.writer))),) if is_cut_off else ()
         way = dealer.way(ways.CHANGES)
         yield Remove(nodes=dealer.at(walker.writer), way=way, hops=hops, writers=WRITERS)
@@ -145,7 +145,7 @@ class Operators:
 
     def _add(self) -> Iterator[Step]:
         if self.dealer.walker.removal:
-            yield Add(hops=self._random_hops() if self.dealer.draws(chances.COIN) else ())
+            yield Add(hops=self._interruption() if self.dealer.draws(chances.COIN) else ())
 
     @property
     def _can_interrupt(self) -> bool:
@@ -154,15 +154,19 @@ class Operators:
         can_list = operators.MEMBERS in ways.questions_of(walker.context.target)
         return bool(walker.leader and walker.usual_way and can_list)
 
-    def _random_hops(self) -> tuple[Hop, ...]:
-        dealer, triples, order = self.dealer, self.triples, self.dealer.walker.order
-        using = draw_ingredients(dealer)
-        count = dealer.deal(chances.HOPS_IN_CHANGE) if self._can_interrupt else 0
-        return tuple(
-            self._short(triples.hop(using, dealer.rng.sample(order, majority(len(order))), outline))
-            for outline in triples.outlines(using)[:count]
-        )
+    def _interruption(self) -> tuple[Hop, ...]:
+        """A change gets some rounds of messages, and loses its leader. This leader may return."""
+        dealer, walker = self.dealer, self.dealer.walker
+        if not self._can_interrupt:
+            return ()
+        rounds, size = dealer.deal(chances.CHANGE_ROUNDS), majority(len(walker.order))
+        hops = [dealer.hop(walker.order).but(ending=Ending("opening", rounds))]
+        successors = dealer.hop(dealer.rng.sample(walker.others(walker.leader), size))
+        if dealer.draws(chances.RETURNS):
+            hops += successors.but(ending=Ending("election")), dealer.hop(walker.order)
+        else:
+            hops.append(successors)
+        return tuple(map(self._short, hops))
 
     def _short(self, hop: Hop) -> Hop:
-        """A crash would leave a node down, which the change may need."""
-        return hop.but(limit_ms=min(hop.limit_ms, CHANGE_HOP_MS), crash=None)
+        return hop.but(limit_ms=min(hop.limit_ms, CHANGE_HOP_MS))

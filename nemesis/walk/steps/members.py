@@ -15,7 +15,7 @@ from harness.core.util.tasks import cancel_all
 from harness.nemesis.admin.membership import MembersFault, Request
 from harness.nemesis.admin.rejoin import member_operator
 from harness.nemesis.faults import REFUSED, until
-from harness.nemesis.walk.conditions import ASK_S, MOMENT_S, POLL_S
+from harness.nemesis.walk.conditions import ASK_S, MOMENT_S, POLL_S, WAITING_S
 from harness.nemesis.walk.demands import await_write, request
 from harness.nemesis.walk.steps.base import Place, Step
 from harness.nemesis.walk.steps.hop import Hop
@@ -66,6 +66,8 @@ class _Change(Step, frozen=True, kw_only=True):
             asking = asyncio.create_task(ask())
         try:
             await asyncio.sleep(POLL_S * len(nodes))
+            if self.kind == "add":  # A server that joins may make the request itself.
+                await until(partial(walker.conditions.is_listening, nodes[0]), WAITING_S, MOMENT_S)
             for hop in self.hops:
                 if not walker.is_over:
                     await hop.take(walker)
