@@ -295,10 +295,12 @@ class Operator(Protocol):
     Attributes:
         named: the actions that only ``--nemesis action`` calls.
         rejoins_empty: whether a removed node returns with an empty disk.
+        last_error: says which call has failed last, and why.
     """
 
     named: tuple[str, ...]
     rejoins_empty: bool
+    last_error: str
 
     def lacks(self, *actions: str) -> str | None:
         """Why these actions cannot be called, and what to do. None if they can."""

@@ -259,7 +259,7 @@ class MembersFault(ServerFault):
             with suppress(*REFUSED):
                 if operator := member_operator(context.target):
                     await prepare_return(context, operator)
-                await interrupt(partial(_add_once, context, self.nodes[0]))
+                await interrupt(partial(add_once, context, self.nodes[0]))
         if not member_operator(context.target):
             context.release(DOWN)
             return await all_vote(context)
@@ -360,7 +360,8 @@ async def _remove_once(context: FaultContext, nodes: Sequence[str]) -> None:
     await on_all(remove, nodes)
 
 
-async def _add_once(context: FaultContext, node: str) -> None:
+async def add_once(context: FaultContext, node: str) -> None:
+    """Requests an addition, whatever becomes of it."""
     membership = membership_of(context)
     with suppress(*REFUSED):
         await membership.add_learner(context.cluster, node, RACE_ASK_S)

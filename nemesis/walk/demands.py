@@ -11,6 +11,7 @@ from collections.abc import Awaitable, Callable, Iterator, Sequence
 
 from harness.analysis.crash_log import quoted
 from harness.analysis.service import called_node
+from harness.core.operators import operator_of
 from harness.core.units import SECOND
 from harness.core.walks import Unmet
 from harness.nemesis.admin.rejoin import changed_nodes
@@ -154,6 +155,8 @@ async def request(
     same = f"{method} of {listed(map(walker.called, nodes))}"
     is_known = bool(walker.leader and walker.learnt[same])
     is_owed = was_healed and (is_known or method in walker.owed) and walker.parts.recovery_s > 0
+    if operator := operator_of(walker.context.target):
+        operator.last_error = ""
     has_succeeded = await attempt()
     if is_owed and not has_succeeded:
         walker.owed.add(method)
@@ -163,7 +166,7 @@ async def request(
     if has_succeeded:
         abilities.note_success(method)
     elif was_healed and not walker.parts.is_stopped():
-        abilities.note_failure(method, walker.last_failure)
+        abilities.note_failure(method, _last_error(walker))
     return has_succeeded
 
 
@@ -184,9 +187,15 @@ async def _insist(
     if await walker.conditions.leader(walker.order) != leader:
         return False  # The nodes may no longer have the roles in which the request has worked.
     words = f"the healed cluster did not complete {method}() for {listed(nodes)}"
-    facts = f"The same request had worked before. The last error was “{walker.last_failure}”."
+    facts = f"The same request had worked before. The last error was “{_last_error(walker)}”."
     _end_walk(walker, method, Unmet(since_ns, walker.now(), f"{words} in {waited_s:.0f} s", facts))
     return False
+
+
+def _last_error(walker: Walker) -> str:
+    """A fault that runs out of time does not know why its calls have failed."""
+    operator = operator_of(walker.context.target)
+    return quoted((operator and operator.last_error) or walker.last_failure)
 
 
 def _end_walk(walker: Walker, demand: str, unmet: Unmet) -> None:

@@ -14,6 +14,7 @@ import msgspec
 from harness.core.cluster.disks import CountsPoints
 from harness.core.errors import UsageError
 from harness.core.faults import Effect, Proof
+from harness.core.operators import ADD
 from harness.core.points import POINT_KIND, POINTS, STEPS
 from harness.core.protocols import FaultContext, Parts, Resolved
 from harness.core.units import SECOND
@@ -157,6 +158,7 @@ class WalkFault:
         self._taken.append(step.but(number=number))
         self._situations[step.situation(walker)] += 1
         began_ns, walker.episode, walker.owed = walker.now(), step.episode, {*step.owed}
+        walker.context.seen.has_added |= ADD in step.owed
         if self.steps is not None and walker.context.seen.sets_pace:
             self._orders.append((number, tuple(walker.order)))
         async with walker.scene(number):

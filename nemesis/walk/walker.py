@@ -258,7 +258,7 @@ class Walker:
     async def add_again(self, part: Part) -> bool:
         """Ends a removal. Returns whether the node is a member again."""
         seen = self.context.seen
-        seen.has_added |= ADD in self.owed or self.abilities.has_worked(ADD)
+        seen.has_added |= self.abilities.has_worked(ADD)
         record = await self.undo(part)
         if not record.healed.holds and seen.has_added:
             self.owed.add(ADD)
@@ -386,7 +386,7 @@ class Walker:
         """Waits until the faults of a storm are over, if there is one."""
         if not (storm := self.storm):
             return
-        await asyncio.gather(*storm.tasks.values())
+        await storm.end()
         self.storm, self.leader = None, await self.conditions.leader(self.order, ASK_S[:1])
         if storm.has_overlapped and any(self.context.seen.acknowledged(self.order, self.healed_ns)):
             self.evidence.note(rows.STORM)

@@ -1,5 +1,6 @@
 """Tests storms, and the changes of members that an operator makes, on the simulated Raft."""
 
+import asyncio
 import json
 from functools import partial
 from itertools import combinations
@@ -19,6 +20,7 @@ from harness.nemesis.walk.steps import Add, Disturbance, Miss, Remove, Stop
 from harness.runs.execute import run_quietly
 from harness.runs.plan.prepare import plan_of, prepare_again
 from harness.store import load_run
+from harness.target.adapters.raft import RaftTarget
 from tests.support import walks
 from tests.support.walks import hop
 
@@ -46,6 +48,24 @@ def test_the_faults_of_a_storm_overlap_and_end_before_the_next_step(tmp_path):
         assert one.began_ns < other.ended_ns and other.began_ns < one.ended_ns
     assert all(fault.undone and fault.ended_ns <= heal.began_ns for fault in faults.values())
     assert tallies_of(record.faults)[0].reached == {rows.STORM: 1, rows.MEMBERS: 1}
+
+
+def test_a_removal_that_arrives_late_in_a_storm_is_undone(tmp_path, monkeypatch):
+    remove, late = RaftTarget.remove_member, []
+
+    async def remove_again_later(*arguments):
+        async def again():
+            await asyncio.sleep(1.5)  # The time is simulated.
+            await remove(*arguments)
+
+        await remove(*arguments)
+        late.append(asyncio.create_task(again()))
+
+    monkeypatch.setattr(RaftTarget, "remove_member", remove_again_later)
+    steps = [STORM[2].but(for_ms=100), STORM[0].but(nodes=(2,), at_ms=800, for_ms=900), hop(1, 2)]
+    record = walked(tmp_path, steps)
+    assert [task.exception() for task in late] == [None]
+    assert "took a write" in story_of(record.faults)[2].words
 
 
 def test_a_disturbance_finds_the_leader_of_its_time(tmp_path):

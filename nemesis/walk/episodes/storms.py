@@ -12,7 +12,8 @@ from harness.nemesis.walk import ways
 from harness.nemesis.walk.episodes import chances
 from harness.nemesis.walk.episodes.dealer import Dealer
 from harness.nemesis.walk.steps import Disturbance, Step
-from harness.nemesis.walk.steps.disturbance import ACTORS, LINKS, MEMBERS, REQUESTS
+from harness.nemesis.walk.steps.disturbance import ACTORS
+from harness.nemesis.walk.storm import LINKS, MEMBERS, REQUESTS
 
 
 @dataclass(slots=True)

@@ -20,21 +20,20 @@ from harness.core.faults import Effect, Proof
 from harness.core.operators import actions_of
 from harness.core.protocols import Fault, FaultContext, HasTransfer, Resolved
 from harness.core.units import MILLISECOND, SECOND
-from harness.nemesis.admin.membership import MembersFault, Request
+from harness.nemesis.admin.membership import MembersFault, Request, add_once
 from harness.nemesis.disk import disks_of
 from harness.nemesis.faults import REFUSED
 from harness.nemesis.network.shapes import across, between
 from harness.nemesis.selectors import DOWN
 from harness.nemesis.walk import ways
 from harness.nemesis.walk.absence import Absence
-from harness.nemesis.walk.conditions import ASK_S, MOMENT_S
+from harness.nemesis.walk.conditions import ASK_S, MOMENT_S, WAITING_S
 from harness.nemesis.walk.links import CLOSED
 from harness.nemesis.walk.steps.base import Place, Step
 from harness.nemesis.walk.steps.servers import MILDER, STALLED_SYNC_NS
-from harness.nemesis.walk.storm import Storm
+from harness.nemesis.walk.storm import LINKS, MEMBERS, REQUESTS, SERVERS, SYNCS, Storm
 from harness.nemesis.walk.walker import OPERATOR_S, STORM, Part, Walker, listed
 
-LINKS, SYNCS, SERVERS, MEMBERS, REQUESTS = "links", "syncs", "servers", "members", "requests"
 ACTORS: Mapping[str, Sequence[str]] = {
     LINKS: (ways.HOLD, ways.CUT),
     SYNCS: (ways.SLOW,),
@@ -88,7 +87,7 @@ class Disturbance(Step, frozen=True, kw_only=True, tag="disturbance"):
         nodes = await self._aimed(walker)
         if self.actor == MEMBERS:
             walker.say(f"An operator began to remove {listed(nodes)}, and then to undo that.")
-            storm.start(self.actor, self._change_members(walker, nodes))
+            storm.start(self.actor, self._change_members(walker, storm, nodes))
         elif self.actor == REQUESTS:
             walker.say(f"An operator asked for {self._request(nodes[0])}.")
             storm.start(self.actor, self._ask(walker, nodes[0]))
@@ -132,7 +131,9 @@ class Disturbance(Step, frozen=True, kw_only=True, tag="disturbance"):
             opening = GateOrder(True, 0, "lost" if self.loses else "kept")
             await walker.gates.order(dict.fromkeys(links, opening))
 
-    async def _change_members(self, walker: Walker, nodes: Sequence[str]) -> None:
+    async def _change_members(self, walker: Walker, storm: Storm, nodes: Sequence[str]) -> None:
+        """The members are restored only after the storm, because a link may hold a removal."""
+
         async def at_once(requests: Request) -> None:
             with suppress(*REFUSED):
                 await requests()
@@ -145,6 +146,11 @@ class Disturbance(Step, frozen=True, kw_only=True, tag="disturbance"):
         if record.began_ns is not None:
             walker.evidence.note(rows.MEMBERS)
             await asyncio.sleep(self.for_ms / 1000)
+            for node in nodes if how == "remove" else ():
+                with suppress(*REFUSED):
+                    await add_once(walker.context, node)
+        await storm.has_calmed.wait()
+        await asyncio.sleep(WAITING_S)
         await walker.add_again(Part(record.id, STORM))
 
     async def _ask(self, walker: Walker, node: str) -> None:

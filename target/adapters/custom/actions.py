@@ -56,6 +56,7 @@ class Actions:
         self._target, self._options = target, options
         self.named = tuple(it for it in options.actions if it not in STANDARD)
         self.rejoins_empty = bool(options.rejoin)
+        self.last_error = ""
         self._unfinished: dict[str, str] = {}
         self._calls: dict[tuple[str, str | None, str], asyncio.Task[Any]] = {}
         """The latest call for each action, node that it is about, and node that it asks."""
@@ -195,6 +196,7 @@ class Actions:
         if not task.done():
             raise OutcomeUnknown(f"{action}({node or ''}) at {at} has not returned yet")
         if isinstance(result := task.result(), NodeFailure):
+            self.last_error = str(result)
             raise result
         return result
 
