@@ -6,14 +6,22 @@ from itertools import islice
 
 import pytest
 
-from harness.core.checklist import ALL_LOSE_POWER, CHECKLIST, FAILED_IN, FAILOVER, HOP, RETURN
+from harness.core.checklist import (
+    ALL_LOSE_POWER,
+    CHECKLIST,
+    FAILED_IN,
+    FAILOVER,
+    HOP,
+    LEARNT,
+    RETURN,
+)
 from harness.core.points import CRASH_POINT
 from harness.core.results import causes
 from harness.core.server_assertions import ASSERTIONS, SATISFIED
 from harness.core.units import SECOND
 from harness.core.values import freeze
 from harness.core.verdict import CheckResult, ExitCode, Verdict
-from harness.core.walks import SITUATION, Tally
+from harness.core.walks import SITUATION, WORKED, Tally
 from harness.reports.exports import checklist
 from harness.reports.exports.suites import coverage
 from harness.runs.execute import run_quietly
@@ -231,3 +239,14 @@ def test_the_summary_counts_situations_and_crash_states(explorer, tmp_path):
     assert rows["points"] == "2 of 2 crash points"
     assert rows["walks"] == "1 situation tried"
     assert rows["states"] == "12 crash states tried"
+
+
+def test_a_method_is_named_as_broken_until_it_has_worked(explorer):
+    chooser, failed = explorer(), Tally(broken_methods={"compact": "KeyError: 'log'"})
+    teach(chooser, ExitCode.ENVIRONMENT, tally=failed, operations=9)
+    (words,) = chooser.broken_methods
+    assert "compact()" in words and "KeyError: 'log'" in words
+    assert any(words in hint for hint in chooser.hints)
+    teach(chooser, ExitCode.VALID, tally=Tally(), reached={LEARNT + WORKED + "compact": 1})
+    teach(chooser, ExitCode.VALID, tally=failed)
+    assert not chooser.broken_methods
