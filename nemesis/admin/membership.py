@@ -150,6 +150,8 @@ class MembersFault(ServerFault):
         """Further nodes that ``interrupt`` may remove. Without it, they are removed in turn."""
         self.is_away = False
         """Whether another fault keeps the node away. It keeps its data until it is added again."""
+        self.is_disturbed = False
+        """Whether other faults may keep a removal from returning. The system is then not blamed."""
 
     def is_safe(self, context: FaultContext, nodes: Collection[str]) -> bool:
         if self.how in ALONE:
@@ -260,7 +262,7 @@ class MembersFault(ServerFault):
                 if operator := member_operator(context.target):
                     await prepare_return(context, operator)
                 await interrupt(partial(add_once, context, self.nodes[0]))
-        if not member_operator(context.target):
+        if not (operator := member_operator(context.target)):
             context.release(DOWN)
             return await all_vote(context)
         try:
@@ -268,6 +270,8 @@ class MembersFault(ServerFault):
             context.seen.has_added |= proof.holds and "removed" in self.changed.values()
         finally:
             context.release(DOWN)  # Only now, so that no other fault hits a node while it joins.
+        if self.is_disturbed and not proof.holds and await operator.unfinished(REMOVE):
+            proof = Proof(False, proof.words)
         emptied = (it.nodes[0] for it in context.effects.spans if it.kind is Effect.DISK_EMPTIED)
         return proof.plus("".join(f"; the disk of {it} was emptied" for it in emptied))
 

@@ -46,27 +46,25 @@ class Abilities:
     """Follows the majorities and the requests of one walk.
 
     Attributes:
-        sees_elections: whether a hop can end when a new leader appears.
         last_writers: the nodes that have taken the last write alone, until a link changes.
-        new_leader: the node with whose election the last hop has ended, until a link changes.
+        new_leaders: the nodes that may have been elected since, until a link changes.
     """
 
     nodes: Collection[str]
     learnt: Learnt
     tally: Tally
-    sees_elections: bool
     last_writers: Collection[str] = ()
-    new_leader: str = ""
+    new_leaders: Collection[str] = ()
 
     def note_new_links(self) -> None:
-        self.last_writers, self.new_leader = (), ""
+        self.last_writers = self.new_leaders = ()
 
     def tests_in(self, nodes: Collection[str]) -> list[str]:
         """The tests that these nodes pass if they are the next to take a write."""
         size, count = majority(len(self.nodes)), len(self.nodes)
         if len(nodes) != size:
             return []
-        if self.new_leader not in ("", *nodes):
+        if self.new_leaders and {*nodes}.isdisjoint(self.new_leaders):
             return self._tests((), (), loses_leader=True)
         shared = {*nodes} & {*self.last_writers}
         if len(self.last_writers) == size and len(shared) == 2 * size - count:
@@ -89,7 +87,7 @@ class Abilities:
     @property
     def _open_tests(self) -> list[str]:
         """A store may pass a test by luck, or fail it on a busy machine, so all tries count."""
-        tests = self._tests(self.nodes, self.nodes, loses_leader=self.sees_elections)
+        tests = self._tests(self.nodes, self.nodes, loses_leader=True)
         return [test for test in tests if self.learnt[test] <= self.learnt[_FAILED + test]]
 
     @property

@@ -27,6 +27,7 @@ FIRST_SHARE = 1 / 6
 """A first try gets this share of the time for a recovery."""
 PATIENCE = 2.5
 """A majority always gets this many times as long as slow ones have taken."""
+_BEFORE = "earlier in this run or in another one"
 
 
 def owes_write(walker: Walker, nodes: Sequence[str]) -> bool:
@@ -101,7 +102,7 @@ async def require_write(
         _of_others(walker, nodes),
         claims,
         f"The last error was “{quoted(errors[0])}”." if errors else "",
-        reason or "They had served alone before, and majorities had taken over from each other.",
+        reason or f"They had served alone {_BEFORE}.",
     ]
     waited_s = (walker.now() - since_ns) / SECOND
     is_alone = not nodes[1:]
@@ -121,7 +122,8 @@ async def require_write(
 
 def _of_others(walker: Walker, nodes: Sequence[str]) -> str:
     others = [node for node in walker.order if node not in nodes]
-    return f"{listed(others)} {'were' if others[1:] else 'was'} away." if others else ""
+    state = "away or removed" if changed_nodes(walker.context) else "away"
+    return f"{listed(others)} {'were' if others[1:] else 'was'} {state}." if others else ""
 
 
 async def _claims(walker: Walker, nodes: Sequence[str]) -> str:
@@ -144,24 +146,30 @@ def _errors(walker: Walker, nodes: Sequence[str], since_ns: int) -> Iterator[str
 
 
 async def request(
-    walker: Walker, method: str, nodes: Sequence[str], attempt: Callable[[], Awaitable[bool]]
+    walker: Walker,
+    method: str,
+    nodes: Sequence[str],
+    attempt: Callable[[], Awaitable[bool]],
+    *,
+    is_plain: bool = True,
 ) -> bool:
     """Makes an operator's request about some nodes. Returns whether it has succeeded.
 
     A healed cluster must complete a request that has worked before. Systems may refuse it for
-    certain nodes, or for the leader. So it must have worked for the same nodes in the same role.
+    certain nodes, for the leader, or in a small cluster. So all these must have been the same. A
+    first attempt that is not plain may change them, so its success shows nothing.
     """
-    abilities, was_healed = walker.abilities, walker.is_healed
-    same = f"{method} of {listed(map(walker.called, nodes))}"
-    is_known = bool(walker.leader and walker.learnt[same])
+    abilities, was_healed, leader = walker.abilities, walker.is_healed, walker.leader
+    same = f"{method} of {listed(map(walker.called, nodes))} among {len(walker.order)} nodes"
+    is_known = bool(leader and walker.learnt[same])
     is_owed = was_healed and (is_known or method in walker.owed) and walker.parts.recovery_s > 0
     if operator := operator_of(walker.context.target):
         operator.last_error = ""
     has_succeeded = await attempt()
     if is_owed and not has_succeeded:
         walker.owed.add(method)
-        has_succeeded = await _insist(walker, method, nodes, attempt)
-    elif has_succeeded and was_healed and walker.leader:
+        has_succeeded = await _insist(walker, method, nodes, attempt, leader)
+    elif has_succeeded and was_healed and leader and is_plain:
         walker.learnt.add(same)
     if has_succeeded:
         abilities.note_success(method)
@@ -171,24 +179,31 @@ async def request(
 
 
 async def _insist(
-    walker: Walker, method: str, nodes: Sequence[str], attempt: Callable[[], Awaitable[bool]]
+    walker: Walker,
+    method: str,
+    nodes: Sequence[str],
+    attempt: Callable[[], Awaitable[bool]],
+    leader: str,
 ) -> bool:
     await walker.heal()
-    since_ns, leader = walker.now(), walker.leader
-    # A call that hangs is an obstacle to further steps, but this demand still gets its time.
+    since_ns = walker.now()
     while (waited_s := (walker.now() - since_ns) / SECOND) < walker.parts.recovery_s:
         await asyncio.sleep(WAITING_S)
         walker.conditions.write(walker.writer)  # There may have been nothing to do.
-        if walker.parts.is_stopped() or not walker.is_healed:
+        # An action that has used up its own time limit is an obstacle. It may only be slow.
+        if walker.is_over:
             return False
         if await attempt():
             return True
         await walker.heal()
-    if await walker.conditions.leader(walker.order) != leader:
+    if walker.is_over or await walker.conditions.leader(walker.order) != leader:
         return False  # The nodes may no longer have the roles in which the request has worked.
-    words = f"the healed cluster did not complete {method}() for {listed(nodes)}"
-    facts = f"The same request had worked before. The last error was “{_last_error(walker)}”."
-    _end_walk(walker, method, Unmet(since_ns, walker.now(), f"{words} in {waited_s:.0f} s", facts))
+    words = f"{method}() for {listed(nodes)} did not succeed for {waited_s:.0f} s"
+    facts = (
+        f"The cluster was healed, and the same request had worked {_BEFORE}. "
+        f"The last error was “{_last_error(walker)}”."
+    )
+    _end_walk(walker, method, Unmet(since_ns, walker.now(), words, facts))
     return False
 
 

@@ -107,7 +107,7 @@ class Walker:
         self.tally = walks.Tally(patience_ns=round(parts.recovery_s * SECOND))
         self.evidence = Evidence(self.tally.reached)
         self.learnt = Learnt(context.seen.points.visits, self.tally.learnt)
-        self.abilities = Abilities(order, self.learnt, self.tally, self.gates.exist and context.led)
+        self.abilities = Abilities(order, self.learnt, self.tally)
         self.owed: set[str] = set()
         self.unmet: walks.Unmet | None = None
         self.storm: Storm | None = None
@@ -158,6 +158,11 @@ class Walker:
         usual_ns = median_high(self.catch_ups_ns or [self.tally.failover_ns])
         longest_ns = min(self.tally.patience_ns, CATCH_UP_PATIENCE * self.tally.failover_ns)
         return max(SECOND, min(CATCH_UP_PATIENCE * usual_ns, longest_ns or usual_ns))
+
+    @property
+    def sees_elections(self) -> bool:
+        """Whether a hop can end at the moment at which a new leader appears."""
+        return self.gates.exist and self.context.led
 
     @property
     def writer(self) -> str:

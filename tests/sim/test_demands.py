@@ -143,10 +143,36 @@ def test_a_request_that_has_worked_must_work_again(tmp_path, monkeypatch, method
     refuse_after(monkeypatch, method, calls)
     record = walked(tmp_path, steps)
     assert record.ending.exit_code is ExitCode.VIOLATION
-    assert f"did not complete {method}" in record.ending.sentence
+    assert unmet_of(record.faults).words.startswith(method)
     refuse_after(monkeypatch, method, 0)
     last = next(step for step in steps_in(plan_of(record), "WK1") if step.owed)
     assert unmet_of(walked(tmp_path, [last]).faults)
+
+
+def test_a_removal_that_has_deposed_the_leader_shows_nothing_about_leaders(tmp_path, monkeypatch):
+    remove = RaftTarget.remove_member
+
+    async def spare_leader(target, cluster, node, timeout_s):
+        if (await target.statuses(cluster, 0.1))[node].role == "leader":
+            raise OSError("the leader cannot be removed")
+        await remove(target, cluster, node, timeout_s)
+
+    monkeypatch.setattr(RaftTarget, "remove_member", spare_leader)
+    plain = Remove(nodes=(0,), way="remove")
+    steps = [plain.but(hops=(hop(1, 2, centre=1),)), Add(), Transfer(nodes=(1,))]
+    record = walked(tmp_path, [*steps, hop(0, 1, 2), Heal(), plain])
+    first, *_, last, _ = story_of(record.faults)
+    assert last.roles[first.words.split()[0]] == "leader" and "no effect" in last.words
+    assert not unmet_of(record.faults)
+
+
+@pytest.mark.parametrize("is_led", [False, True])
+def test_a_walk_passes_the_circle_with_and_without_the_name_of_the_leader(
+    tmp_path, monkeypatch, is_led
+):
+    monkeypatch.setattr("harness.core.protocols.FaultContext.led", is_led)
+    (tally,) = tallies_of(walked(tmp_path, nemesis="walk:network").faults)
+    assert tally.has_passed_circle and not tally.excuse
 
 
 def test_a_request_may_be_refused_for_a_while(tmp_path, monkeypatch):

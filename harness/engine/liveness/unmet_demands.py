@@ -24,7 +24,7 @@ def with_unmet_demand(
     delay_doubt: str = "",
 ) -> CheckResult:
     """Adds the demand at which a walk has ended. ``liveness`` is about the heal that followed."""
-    if (unmet := unmet_of(faults)) is None:
+    if (unmet := unmet_of(faults)) is None or liveness.verdict is Verdict.UNKNOWN:
         return liveness
     if doubt := _doubt(unmet, faults, starvation):
         undecided = replace(liveness, verdict=Verdict.UNKNOWN, reason=f"{unmet.words}, but {doubt}")
@@ -32,11 +32,9 @@ def with_unmet_demand(
     if any(anomaly.kind == findings.DOES_NOT_START_AGAIN for anomaly in liveness.anomalies):
         return liveness
     sentences = [f"{unmet.words}.", unmet.facts]
-    if unmet.nodes and liveness.verdict is Verdict.VALID:
-        sentences.append("A heal repaired it.")
-    elif unmet.nodes and liveness.verdict is Verdict.INVALID:
-        sentences.append("A heal did not repair it.")
     if unmet.nodes:
+        has_recovered = liveness.verdict is Verdict.VALID
+        sentences.append(f"A heal {'repaired' if has_recovered else 'did not repair'} it.")
         sentences.append("If the cluster may need longer, raise --recovery-timeout.")
     kind = findings.NO_PROGRESS_AFTER_THE_HEAL if unmet.was_healed else findings.NO_SERVICE
     anomaly = Anomaly(kind, " ".join(sentences), at_ns=unmet.until_ns)

@@ -39,9 +39,10 @@ class Hops:
             yield hop(turn)
             if not walker.is_serving:
                 return
-        if walker.abilities.sees_elections:
-            yield hop(1).but(ending=Ending("election"))
-            yield hop(2)
+        yield (
+            hop(1).but(ending=Ending("election")) if walker.sees_elections else hop(1).but(writes=0)
+        )
+        yield hop(2)
 
     def repair(self) -> Iterator[Step]:
         return self._repair(has_laggard=False)

@@ -83,7 +83,9 @@ class Operators:
         """The node is dead or cut off. It returns with its old data, and may meet a follower."""
         dealer, walker = self.dealer, self.dealer.walker
         node = dealer.node(chances.AT_LEADER)
-        if dealer.draws(chances.LEAVES_BY_STOP) and (way := dealer.crash_way()):
+        # Without leader(), the request could go to the node that is cut off.
+        is_stopped = not walker.leader or dealer.draws(chances.LEAVES_BY_STOP)
+        if is_stopped and (way := dealer.crash_way()):
             yield Stop(nodes=dealer.at(node), way=way)
         yield Miss(nodes=dealer.at(node), way=walker.usual_way)
         yield Remove(nodes=dealer.at(node), way=self._way())

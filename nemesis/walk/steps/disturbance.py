@@ -84,6 +84,8 @@ class Disturbance(Step, frozen=True, kw_only=True, tag="disturbance"):
             walker.conditions.set_quiet(is_quiet=False)
         await asyncio.sleep(max(0, storm.began_ns + at_ns - walker.now()) / SECOND)
         await storm.await_actor(self.actor)
+        if walker.is_over:
+            return
         nodes = await self._aimed(walker)
         if self.actor == MEMBERS:
             walker.say(f"An operator began to remove {listed(nodes)}, and then to undo that.")
@@ -140,6 +142,7 @@ class Disturbance(Step, frozen=True, kw_only=True, tag="disturbance"):
 
         how: Literal["replace", "remove"] = "replace" if self.way == ways.REPLACE else "remove"
         fault = MembersFault(how=how, who="one", order=(nodes[0],))
+        fault.is_disturbed = True
         if how == "remove" and nodes[1:]:
             fault.also, fault.interrupt = tuple(nodes[1:]), at_once
         record = await walker.begin_part(fault, self.way, max(OPERATOR_S, self.for_ms / 1000))

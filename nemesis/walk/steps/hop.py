@@ -12,6 +12,7 @@ from harness.core.cluster import Link
 from harness.core.observations import is_acknowledged
 from harness.core.points import NEEDED
 from harness.core.units import MILLISECOND, SECOND
+from harness.nemesis.admin.rejoin import changed_nodes
 from harness.nemesis.network.shapes import across, between
 from harness.nemesis.selectors import majority
 from harness.nemesis.walk.abilities import REFUSALS
@@ -181,7 +182,9 @@ class _Hopping:
         self._others = [node for node in walker.order if node not in self._nodes]
         self._ending = hop.ending if walker.gates.exist else None
         self._last_majority = walker.majority
-        self._tests = [] if hop.port else walker.abilities.tests_in(self._nodes)
+        is_no_test = hop.port or changed_nodes(walker.context)
+        self._tests = [] if is_no_test else walker.abilities.tests_in(self._nodes)
+        self._had_last_write = {*self._nodes} & {*walker.abilities.last_writers}
         names = dict(enumerate(walker.order))
         fates = {
             (names[late.sender], names[late.receiver]): (late.delivers, late.rest)
@@ -353,6 +356,9 @@ class _Hopping:
             if is_bare and is_next and {*self._last_majority} != {*self._nodes}:
                 walker.evidence.note(rows.HOP)
             walker.abilities.note_tests(self._tests, has_served=True)
+        elif self._tests and self._calls.can_be_quiet and not walker.sees_elections:
+            # The read has needed a leader, and that must be a node with the last write.
+            walker.abilities.new_leaders = self._had_last_write
         if is_elected:
             walker.evidence.note_change(rows.AFTER_ELECTION, self._nodes)
             walker.tally.elections += 1
@@ -401,7 +407,7 @@ class _Hopping:
             if walker.leader:
                 self._links.one_sided = None
                 if walker.leader != led:
-                    walker.abilities.new_leader = walker.leader
+                    walker.abilities.new_leaders = (walker.leader,)
                     walker.evidence.note_change(rows.AFTER_ELECTION, self._nodes)
                 return True
             await self._links.deliver(waiting)

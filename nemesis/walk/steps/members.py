@@ -116,6 +116,7 @@ class Remove(_Change, frozen=True, kw_only=True, tag="remove"):
                 how="replace" if self.way == REPLACE else "remove", who="one", order=(node,)
             )
             fault.is_away, fault.also = is_away, also if hops or self.in_turn else ()
+            fault.is_disturbed = is_away or bool(hops)
             if hops:
                 fault.interrupt = partial(self._interrupt, walker, (node, *also))
             removed, hops = (node,) if hops else (node, *fault.also), ()
@@ -125,7 +126,8 @@ class Remove(_Change, frozen=True, kw_only=True, tag="remove"):
             walker.is_healed, walker.removal = False, part and (fault, part)
             return part is not None
 
-        if not await request(walker, operators.REMOVE, [node, *also], attempt):
+        asked = [node, *also]
+        if not await request(walker, operators.REMOVE, asked, attempt, is_plain=not self.hops):
             return
         for member in removed:
             walker.say(f"{member} {WAYS[self.way].words}.")

@@ -65,14 +65,14 @@ def walk(store, size, hops, earlier=None):
     """Returns the abilities, and checks that the store meets each demand on the way."""
     nodes = [*map(str, range(size))]
     majorities = [*combinations(nodes, size // 2 + 1)]
-    abilities = Abilities(nodes, Learnt(earlier or {}, {}), Tally(), sees_elections=True)
+    abilities = Abilities(nodes, Learnt(earlier or {}, {}), Tally())
     for choice, ends_at_election in hops:
         present, led = majorities[choice % len(majorities)], store.leader
         tests, is_owed = abilities.tests_in(present), abilities.can_serve(present)
         abilities.note_new_links()
         if ends_at_election:
             has_served = store.elects(present)
-            abilities.new_leader = store.leader if store.leader != led else ""
+            abilities.new_leaders = {store.leader} - {led}
         else:
             has_served = store.writes(present)
             abilities.note_tests(tests, has_served=has_served)

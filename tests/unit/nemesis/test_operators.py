@@ -14,6 +14,7 @@ from harness.core.cluster import ServerSpec
 from harness.core.errors import EnvironmentFailure
 from harness.core.faults import NOT_DONE, FaultSpec
 from harness.core.operators import ACTION_S, ADD, COMPACT
+from harness.nemesis.admin.membership import MembersFault
 from harness.runs.plan import plugins
 from tests.support.fakes import context, run
 from tests.unit.nemesis.operator_model import NODES, Model
@@ -93,6 +94,21 @@ def test_an_addition_that_has_worked_is_owed_when_the_recovery_is_over(is_late):
     assert first.holds and not second.holds
     assert second.figures[NOT_DONE] == is_late
     assert "had worked before" in second.words and "--rejoin" not in second.words
+
+
+@pytest.mark.parametrize("is_disturbed", [False, True])
+def test_a_removal_that_hangs_during_other_faults_is_not_blamed_on_the_system(is_disturbed):
+    model = Model(remove_member=repeat("hangs"))
+    fault = MembersFault(how="remove", who="one", order=NODES[::-1])
+    fault.is_disturbed, where = is_disturbed, context(model.cluster, model)
+
+    async def change():
+        with pytest.raises(EnvironmentFailure):
+            await fault.begin(where)
+        return await fault.end(where)
+
+    undone = run(change())
+    assert (undone.holds, NOT_DONE in undone.figures) == (False, not is_disturbed)
 
 
 def test_no_node_is_removed_if_members_is_broken():
