@@ -438,9 +438,9 @@ async def all_vote(context: FaultContext) -> Proof:
         await until(over, UNDO_LIMIT_S, OPERATOR_POLL_S if operator else POLL_S)
     finally:
         context.release(CHANGING)
-    if operator and (late := await operator.unfinished(REMOVE)):
+    if operator and (late := await operator.unfinished(REMOVE)) and done:
         # The system may have lost or postponed the change, which is no failure of the machine.
-        return Proof(False, late, {NOT_DONE: done})
+        return Proof(False, late, {NOT_DONE: True})
     if done:
         return Proof(True, state)
     gone = await in_state(context, context.cluster.nodes, "gone")

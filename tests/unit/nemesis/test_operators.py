@@ -96,6 +96,20 @@ def test_an_addition_that_has_worked_is_owed_when_the_recovery_is_over(is_late):
     assert "had worked before" in second.words and "--rejoin" not in second.words
 
 
+def test_members_that_stay_unknown_after_a_removal_are_the_fault_of_the_system():
+    model = Model(members=chain([""], repeat("request lost")))
+    fault = MembersFault(how="remove", who="one", order=NODES[::-1])
+    where = context(model.cluster, model)
+    where.seen.has_added = True
+
+    async def change():
+        await fault.begin(where)
+        return await fault.end(replace(where, left_s=lambda: 0))
+
+    undone = run(change())
+    assert undone.figures[NOT_DONE] and "members() at n1 raised OSError" in undone.words
+
+
 @pytest.mark.parametrize("is_disturbed", [False, True])
 def test_a_removal_that_hangs_during_other_faults_is_not_blamed_on_the_system(is_disturbed):
     model = Model(remove_member=repeat("hangs"))
