@@ -308,6 +308,9 @@ class Operator(Protocol):
     def rejoining(self, place: Place) -> ServerSpec:
         """The command of a node that returns with an empty disk. It may contain ``{command}``."""
 
+    def has_called(self, action: str) -> bool:
+        """Whether this run has called an action, with any outcome."""
+
     async def unfinished(self, action: str) -> str:
         """Waits for the calls of an action. Describes one that exceeded its time limit, if any."""
 

@@ -35,6 +35,7 @@ from harness.core.protocols import (
     Variant,
     harness_files,
 )
+from harness.core.traits import Operator
 from harness.core.util.reference_counts import MAY_EXIT
 from harness.core.values import Value, freeze
 from harness.nemesis.admin.rejoin import (
@@ -447,14 +448,23 @@ async def all_vote(context: FaultContext) -> Proof:
     words = f"some nodes do not vote: {state}"
     if operator and not {*gone} - {*changed_nodes(context)}:
         words = words.splitlines()[0]
-        if context.seen.has_added:
-            return Proof(
-                False, f"{words}. {ADD}() had worked before", {NOT_DONE: context.is_late()}
-            )
+        if method := await _owed_method(context, operator):
+            words = f"{words}. {method}() had worked before"
+            return Proof(False, words, {NOT_DONE: context.is_late()})
         # The user's method may be wrong, so this is not known to be a refusal by the system.
         hint = "" if operator.rejoins_empty else ". If a node needs an empty disk, pass --rejoin"
         return Proof(False, words + hint)
     return (not_back(gone, words) if gone else Proof(False, words)).plus("", **{NOT_DONE: True})
+
+
+async def _owed_method(context: FaultContext, operator: Operator) -> str:
+    """The method that has worked before, and whose failure keeps a node from voting. May be empty.
+
+    Each removal begins with a call of ``members``. But a wrong ``add_member`` can stop a cluster.
+    """
+    if context.seen.has_added:
+        return ADD
+    return "" if operator.has_called(ADD) or await _members(context) else LIST_MEMBERS
 
 
 async def try_all_vote(context: FaultContext) -> tuple[str, bool]:

@@ -15,7 +15,7 @@ from harness.core import points, walks
 from harness.core.cluster import SeesConnections
 from harness.core.faults import FaultRecord
 from harness.core.nemeses.names import parse_fault
-from harness.core.operators import ADD
+from harness.core.operators import ADD, operator_of
 from harness.core.protocols import Fault, FaultContext, Parts
 from harness.core.units import SECOND
 from harness.core.values import Value
@@ -267,11 +267,17 @@ class Walker:
         record = await self.undo(part)
         if not record.healed.holds and seen.has_added:
             self.owed.add(ADD)
-        elif not record.healed.holds and not self.unmet:
+        elif not record.healed.holds and not self.unmet and self._has_asked_to_add:
             self.abilities.note_failure(ADD, record.healed.words)
         elif record.proven:
             self.abilities.note_success(ADD)
         return record.healed.holds
+
+    @property
+    def _has_asked_to_add(self) -> bool:
+        """Without a leader, the request is never made."""
+        operator = operator_of(self.context.target)
+        return operator is None or operator.has_called(ADD)
 
     async def once(self, fault: Fault, way: str, words: str, means: str = "") -> bool:
         """Begins and ends a fault. If it has taken effect, tells ``words`` and returns True."""

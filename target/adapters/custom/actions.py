@@ -103,6 +103,9 @@ class Actions:
     def rejoining(self, place: Place) -> ServerSpec:
         return expand_rejoin(self._options.rejoin, place)
 
+    def has_called(self, action: str) -> bool:
+        return any(key[0] == action for key in self._calls)
+
     async def unfinished(self, action: str) -> str:
         if calls := [task for key, task in self._calls.items() if key[0] == action]:
             await asyncio.wait(calls)

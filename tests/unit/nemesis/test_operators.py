@@ -96,11 +96,12 @@ def test_an_addition_that_has_worked_is_owed_when_the_recovery_is_over(is_late):
     assert "had worked before" in second.words and "--rejoin" not in second.words
 
 
-def test_members_that_stay_unknown_after_a_removal_are_the_fault_of_the_system():
+@pytest.mark.parametrize("has_added", [False, True])
+def test_members_that_stay_unknown_after_a_removal_are_the_fault_of_the_system(has_added):
     model = Model(members=chain([""], repeat("request lost")))
     fault = MembersFault(how="remove", who="one", order=NODES[::-1])
     where = context(model.cluster, model)
-    where.seen.has_added = True
+    where.seen.has_added = has_added
 
     async def change():
         await fault.begin(where)
