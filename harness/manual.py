@@ -106,12 +106,20 @@ class Cluster:
         """
         return await self._scripted().inject(fault)
 
-    async def call(self, name: str, f: str, key: object = None, value: object = None) -> Operation:
+    async def call(
+        self, name: str, f: str, key: object = None, value: object = None, *, required: bool = False
+    ) -> Operation:
         """Makes a call of the workload at a node, and records it for :meth:`check`.
 
-        The result has the outcome. A call that fails or times out raises no exception.
+        The result has the outcome. A call that fails or times out raises no exception, unless it is
+        ``required``. It is then repeated, after a refusal at the next node.
+
+        Raises:
+            AssertionError: a required call got no answer within ``recovery_timeout``.
         """
-        return await (await self.send(name, f, key, value))
+        if not required:
+            return await (await self.send(name, f, key, value))
+        return await self._checked().insist(self._known(name), Call(f, freeze(key), freeze(value)))
 
     async def send(
         self, name: str, f: str, key: object = None, value: object = None
@@ -123,8 +131,8 @@ class Cluster:
         """Heals the cluster, makes final reads such as ``("read", "k")``, and checks the calls.
 
         Raises:
-            AssertionError: a check has found a violation, a final read got no answer, or none of
-                the injected faults took effect.
+            AssertionError: a check has found a violation, a final read got no answer, none of the
+                injected faults took effect, or the healed cluster takes no write.
         """
         calls = [Call(f, *map(freeze, arguments)) for f, *arguments in final]
         await self.heal()

@@ -12,12 +12,14 @@ A test whose runs have only accepted findings ends as an expected failure.
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import pytest
 
 if TYPE_CHECKING:  # pytest loads this file in every project, so it must not import the harness
+    from harness.core.run import RunRecord
     from harness.library import ClusterContext, Result
 
 MARKER = "nemesis"
@@ -127,34 +129,46 @@ class Runs:
     def replay(self, plan: str | Path, *, seeds: int = 1, **options: Any) -> Result:
         """Repeats the faults and calls that ``harness shrink --pytest`` has stored in a file.
 
-        Makes up to ``seeds`` runs. Inconclusive runs pass too, if in one of them a fault took
-        effect and a call got an answer.
+        The test needs ``seeds`` runs that go through the same as the failed run, and pass.
         """
         from harness.core.errors import HarnessError
         from harness.core.verdict import ExitCode
-        from harness.debug.shrink.pytest_file import prepare_replay
+        from harness.debug.calm_run import calm_plan, why_no_write
+        from harness.debug.confirmation import Answer, Tally
+        from harness.debug.course import has_written
+        from harness.debug.shrink.pytest_file import demands_in, prepare_replay
+        from harness.debug.wanted import judge_pass
         from harness.result import result_of
         from harness.runs.execute import going_on, run_blocking
         from harness.runs.plan.options import spec_from
-        from harness.runs.scripted.calls import why_untested
+        from harness.runs.plan.prepare import prepare_again
         from harness.store.accepted import accepted_for
 
         chosen = _of_one_run(self._chosen(options))
         out = Path(chosen.pop("out", "runs"))
-        for attempt in range(max(1, seeds)):
-            try:
-                prepared = prepare_replay(Path(plan), spec_from(chosen), attempt)
-                accepted = accepted_for()
-                record = run_blocking(going_on(prepared, accepted), out)
-                self.results.append(result_of(record, kept=True, accepted=accepted))
-            except HarnessError as error:
-                pytest.fail(str(error), pytrace=False)
-            if self.results[-1].ending.command_exit_code is not ExitCode.INADEQUATE:
-                self._judge(self.results[-1])
-        made = self.results[-max(1, seeds) :]
-        if all(why_untested(result.history.operations, result.faults) for result in made):
-            self._judge(made[-1])
-        return made[-1]
+        records: list[RunRecord] = []
+        try:
+            demands, accepted = demands_in(Path(plan)), accepted_for()
+            tally = Tally(max(1, seeds), demands.rounds)
+            while tally.missing:
+                prepared = prepare_replay(Path(plan), spec_from(chosen), len(records))
+                records.append(run_blocking(going_on(prepared, accepted), out))
+                self.results.append(result := result_of(records[-1], kept=True, accepted=accepted))
+                if result.ending.command_exit_code is not ExitCode.INADEQUATE:
+                    self._judge(result)
+                tally.add(
+                    judged := judge_pass(demands.course, replace(records[-1], ending=result.ending))
+                )
+            if tally.answer is not Answer.FIXED:
+                reason = judged.shortfall or result.ending.sentence
+                pytest.fail(f"The runs do not repeat the failed one: {reason}", pytrace=False)
+            if not any(map(has_written, records)):
+                calm = run_blocking(prepare_again(calm_plan(prepared.plan)), out)
+                if reason := why_no_write(calm):
+                    pytest.fail(reason, pytrace=False)
+        except HarnessError as error:
+            pytest.fail(str(error), pytrace=False)
+        return result
 
     def _chosen(self, options: Mapping[str, Any]) -> dict[str, Any]:
         from harness.core.errors import UsageError

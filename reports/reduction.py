@@ -11,7 +11,7 @@ UNKNOWN = "Cause"
 
 def heading(reduction: Reduction) -> str:
     """Says how many steps repeat the violation, and how often."""
-    count = len(reduction.steps)
+    count = reduction.length or len(reduction.steps)
     words = f"It repeats with {counted(count, 'step')}" if count else "It repeats without a step"
     runs = counted(reduction.tried, "run")
     rounds = f" (each had up to {reduction.rounds} rounds)" if reduction.rounds > 1 else ""

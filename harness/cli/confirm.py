@@ -10,14 +10,12 @@ import click
 
 from harness.cli.meter import say, say_json
 from harness.cli.options import jobs_option, json_option, out_option, yes_option
-from harness.core.results.setup import REPLAYS
-from harness.core.run import RunRecord
 from harness.core.verdict import ExitCode
 from harness.debug.confirmation import LUCK, Answer, runs_needed
-from harness.debug.shrink.shrink import signature_of
+from harness.debug.rate import Rate
 from harness.reports.screen import wrapped
 from harness.reports.words import counted, outcome_style, path_words
-from harness.series.confirmation import Confirmed, confirm
+from harness.series.confirmation import Confirmed, Repetitions, confirm
 from harness.store import load_run
 
 _SIGNS = {Answer.FIXED: "valid", Answer.STILL_THERE: "invalid", Answer.CANNOT_TELL: "inadequate"}
@@ -34,7 +32,8 @@ def confirm_command(run: Path, jobs: int, yes: bool, out: Path, as_json: bool) -
 
     The answer is "fixed" (exit code 0), "still there" (1) or "cannot tell" (4). The number of
     trials follows from the measured rate of RUN. Suites and `harness shrink` measure the rate of a
-    small run. For any other run, call this command once before the fix.
+    small run. For any other run, call this command once before the fix. A trial counts only if it
+    went through the same steps as RUN.
 
     This executes the commands that RUN names, such as its --server. Repeat only runs that you
     trust.
@@ -43,11 +42,11 @@ def confirm_command(run: Path, jobs: int, yes: bool, out: Path, as_json: bool) -
     original = load_run(run)
     original = replace(original, folder=run.resolve()) if run.is_symlink() else original
     result = confirm(original, out, jobs, say, yes=yes)
-    tally, answer = result.tally, result.tally.answer
-    is_open = result.is_interrupted and answer is Answer.CANNOT_TELL
+    tally, answer = result.runs.tally, result.runs.answer
+    is_open = result.runs.is_interrupted and answer is Answer.CANNOT_TELL
     code = ExitCode.INTERRUPTED if is_open else answer.exit_code
     say("", f"{outcome_style(_SIGNS[answer])[0]} {answer.value.upper()}  (exit code {code.value})")
-    say(*wrapped(" ".join(_reasons(original, result))))
+    say(*wrapped(" ".join((*_reasons(result), *result.notes))))
     if result.failed:
         say(f"  Report  {path_words(result.failed.folder / 'report.html')}")
     if as_json:
@@ -55,33 +54,52 @@ def confirm_command(run: Path, jobs: int, yes: bool, out: Path, as_json: bool) -
             answer=answer.value,
             exit_code=code,
             failed=tally.failed,
-            passed=tally.passed,
-            unclear=tally.unclear,
+            passed=tally.rate.passed,
+            unclear=tally.rate.unclear,
             needed=tally.needed,
             run=result.failed and path_words(result.failed.folder),
         )
     return code
 
 
-def _reasons(original: RunRecord, result: Confirmed) -> Iterator[str]:
-    tally, (failed, tried) = result.tally, original.repeats.counts.get(REPLAYS, (0, 0))
-    runs = counted(tally.failed + tally.passed, "run")
-    yield f"The violation showed in {tally.failed} of {runs}."
-    if tally.answer is Answer.STILL_THERE:
-        if result.failed:
-            yield result.failed.ending.sentence
-            if not signature_of(original).anomalies(result.failed):
-                yield "This is another symptom, but it can have the same cause."
-        if tally.needed is None and (needed := runs_needed(load_run(original.folder))):
-            yield f"A fix will need {counted(needed, 'run')} without it."
-    elif tally.answer is Answer.FIXED:
-        yield f"Before, it showed in {failed} of {tried}, so luck is less likely than {LUCK:.0%}."
-        if result.is_unchanged:
+def _reasons(result: Confirmed) -> Iterator[str]:
+    runs, rate = result.runs, result.runs.tally.rate
+    before = Rate.stored_in(runs.original)
+    if rate.tried:
+        yield f"The violation showed in {rate.failed} of {counted(rate.tried, 'run')}."
+    if runs.answer is Answer.STILL_THERE:
+        yield from _of_failure(result)
+    elif runs.answer is Answer.FIXED:
+        yield f"Before, it showed in {before.failed} of {before.tried},"
+        yield f"so luck is less likely than {LUCK:.0%}."
+        if runs.is_unchanged:
             yield "The harness saw no change of the servers' programs or files."
-    elif result.is_interrupted:
-        yield "The runs were interrupted."
-    elif tally.needed or tally.unclear > tally.passed:
-        yield f"{counted(tally.unclear, 'run')} did not count. The last reason: {result.doubt}"
-    else:
-        known = f"it showed in only {failed} of {tried} replays" if tried else "its rate is unknown"
-        yield f"This may be luck, because {known}. Run this command without the fix to measure it."
+    elif not runs.obstacle:
+        yield from _of_doubt(runs)
+    if runs.obstacle:
+        yield runs.obstacle
+
+
+def _of_failure(result: Confirmed) -> Iterator[str]:
+    runs, rate = result.runs, result.runs.tally.rate
+    if rate.related:
+        yield f"{counted(rate.related, 'run')} had another symptom, which can have the same cause."
+    if not runs.tally.failed:
+        yield "But it showed again with the seed of the original run."
+    if result.failed:
+        yield result.failed.ending.sentence
+    if runs.measured.tried:
+        if needed := runs_needed(Rate.stored_in(load_run(runs.original.folder))):
+            yield f"A fix will need {counted(needed, 'run')} without it."
+        else:
+            yield "This is too seldom to confirm a fix. Run this command again to measure more."
+
+
+def _of_doubt(runs: Repetitions) -> Iterator[str]:
+    rate, known = runs.tally.rate, Rate.stored_in(load_run(runs.original.folder))
+    if runs.tally.needed or rate.tried < runs.tally.measuring:
+        yield f"{counted(rate.unclear, 'run')} did not count. The last reason: {runs.doubt}"
+        return
+    reason = f"it showed in only {known.failed} of {known.tried} replays"
+    yield f"This may be luck, because {reason if known.failed else 'its rate is unknown'}."
+    yield "Run this command without the fix to measure it, or make the run smaller first."

@@ -84,8 +84,8 @@ def explain_command(
     inquiry = Inquiry.of(
         record, check=check, moments=moments, count=test_count, until=until, yes=yes
     )
-    signature = inquiry.signature
-    say(f"Explaining {path_words(run)}: {signature.checker}, {kind_words(signature.kind)}")
+    wanted = inquiry.wanted
+    say(f"Explaining {path_words(run)}: {wanted.checker}, {kind_words(wanted.kind)}")
     explanation = _with_meter(inquiry) if inquiry.simulated else _with_lines(inquiry)
     if failed := inquiry.search.failed:
         say(f"{counted(failed, 'run')} could not be completed and did not count.")

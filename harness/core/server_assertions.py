@@ -17,6 +17,14 @@ ASSERTIONS = "assertions"
 """The name of the check."""
 SATISFIED = "satisfied"
 """The key in its figures for the result of :func:`satisfied`."""
+EVALUATED, UNREACHABLE = "evaluated", "unreachable"
+"""The keys in its figures for the messages of each ``always`` and ``unreachable`` that was hit."""
+
+
+def listed_in(results: Iterable[CheckResult], key: str) -> list[str]:
+    """The messages in one of the last two figures."""
+    figures = (result.figures.get(key, ()) for result in results if result.checker == ASSERTIONS)
+    return [message for some in figures for message in cast("tuple[str, ...]", some)]
 
 
 def satisfied(results: Iterable[CheckResult]) -> dict[str, int]:

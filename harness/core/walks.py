@@ -9,7 +9,7 @@ from dataclasses import asdict, dataclass, field, fields, replace
 from typing import Any, cast
 
 from harness.core.faults import PART_OF, FaultRecord
-from harness.core.points import visits_of
+from harness.core.points import STEPS, visits_of
 from harness.core.units import SECOND
 from harness.core.values import Value, freeze, thaw
 
@@ -25,11 +25,11 @@ They are no field of a scene, because earlier versions refuse scenes with unknow
 TALLY = "tally"
 """A figure of a walk: its :class:`Tally`."""
 LESSONS = "walk_lessons"
-"""A figure with those fields of the tally that depend on a suite's earlier runs.
+"""A figure with those fields of the tally that a replay does not repeat.
 
-A replay lacks these runs, so the digest leaves the figure out.
+It lacks a suite's earlier runs, and the steps that were skipped. The digest leaves the figure out.
 """
-_LESSONS = "learnt", "has_passed_circle", "excuse", "broken_methods"
+_LESSONS = "learnt", "has_passed_circle", "excuse", "broken_methods", "misses"
 UNMET = "unmet"
 """A figure of a walk that has ended at an :class:`Unmet` demand."""
 ORDERS = "orders"
@@ -57,7 +57,7 @@ class Scene:
     """What happened in one step. Times are in nanoseconds since the start of the load.
 
     Attributes:
-        step: the number of the step in the figure ``steps``.
+        step: its place in the walk, from 1. Until version 0.7.0, it was the planned number.
         words: whole sentences, such as ``n2 restarted. n2 and n3 took a write.``
         roles: the role of each node at the end of the step.
         fault: the id of the fault that the step has begun or ended.
@@ -103,6 +103,7 @@ class Tally:
         has_passed_circle: whether each connected majority had to serve in the end.
         excuse: why a majority did not have to serve between two heals. Empty if it had to.
         broken_methods: the last error of each operator's method that has never worked.
+        misses: the planned number of each step that has missed an aim, and a clause about this.
     """
 
     hops: int = 0
@@ -121,6 +122,7 @@ class Tally:
     has_passed_circle: bool = False
     excuse: str = ""
     broken_methods: dict[str, str] = field(default_factory=dict)
+    misses: list[tuple[int, str]] = field(default_factory=list)
 
     def figures(self) -> dict[str, Value]:
         """The stored form. The lessons are JSON in a text, which is easy to leave out."""
@@ -181,6 +183,20 @@ def story_of(faults: Iterable[FaultRecord]) -> list[Scene]:
     """The scenes of all walks of a run."""
     stories: list[Any] = [thaw(fault.took_effect.figures.get(STORY, ())) for fault in faults]
     return [Scene(**_known_fields(Scene, scene)) for story in stories for scene in story]
+
+
+def planned_numbers(walk: FaultRecord) -> dict[int, int]:
+    """The number of each scene → that of its step in the plan, which survives shrinking."""
+    taken: Any = thaw(walk.took_effect.figures.get(STEPS, ()))
+    numbers = {scene.step: scene.step for scene in story_of([walk])}
+    if all(isinstance(step, dict) and "does" in step for step in taken):  # Not so in 0.5.0.
+        numbers |= {scene: step["number"] for scene, step in zip(numbers, taken, strict=False)}
+    return numbers
+
+
+def misses_of(walk: FaultRecord) -> list[tuple[int, str]]:
+    """See :attr:`Tally.misses`."""
+    return [(number, words) for tally in tallies_of([walk]) for number, words in tally.misses]
 
 
 def file_changes_of(faults: Iterable[FaultRecord]) -> list[FileChanges]:

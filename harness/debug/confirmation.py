@@ -2,21 +2,25 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from enum import Enum
+from fractions import Fraction
 
-from harness.core.results.setup import REPLAYS
-from harness.core.run import RunRecord
 from harness.core.util.chances import passes_needed
 from harness.core.verdict import ExitCode
+from harness.debug.rate import Rate
+from harness.debug.wanted import Judged, Shown
 
 LUCK = 0.01
 """The highest chance that all runs pass although the defect is still there."""
 MOST_RUNS = 100
 MEASURING = 10
 """The number of runs if the known rate is of no use."""
-FEW_UNCLEAR = 3
-"""More runs without a verdict end a confirmation, unless as many have passed."""
+LONGEST_MEASUREMENT = 12
+"""A reduction repeats its small run at most this often."""
+FEW_UNCLEAR, UNCLEAR_EACH = 5, 2
+"""A confirmation allows the first number of runs that do not count, and the second for each one
+that does."""
 
 
 class Answer(Enum):
@@ -32,32 +36,63 @@ class Answer(Enum):
         return codes.get(self, ExitCode.INADEQUATE)
 
 
-def runs_needed(record: RunRecord) -> int | None:
-    """The passes that confirm a fix of a run's violation. None if its replays seldom failed."""
-    failed, tried = record.repeats.counts.get(REPLAYS, (0, 0))
-    return passes_needed(failed, tried, LUCK, MOST_RUNS)
+def runs_needed(rate: Rate) -> int | None:
+    """The passes that confirm a fix. None if too few runs have failed before.
+
+    Users measure until the rate suffices, which favours rates that are too high by chance. So a
+    rate from several measurements must meet a stricter limit.
+    """
+    chance = LUCK if rate.tried <= LONGEST_MEASUREMENT else LUCK / 2
+    return passes_needed(rate.failed, rate.tried, chance, MOST_RUNS)
 
 
 @dataclass(slots=True)
 class Tally:
-    """The runs of a confirmation. ``needed`` is the result of :func:`runs_needed`."""
+    """The runs of a confirmation.
+
+    Attributes:
+        needed: the result of :func:`runs_needed`.
+        rounds: how often the runs that measured the rate took the steps of their walk. A pass with
+            fewer complete rounds had fewer chances to fail, so it is worth less.
+        measuring: the number of runs if ``needed`` is None.
+    """
 
     needed: int | None
-    failed: int = 0
-    passed: int = 0
-    unclear: int = 0
+    rounds: int = 1
+    measuring: int = MEASURING
+    rate: Rate = field(default_factory=Rate)
+    _worth: Fraction = Fraction()
+
+    def add(self, judged: Judged) -> None:
+        self.rate += Rate.of([judged.shown])
+        if judged.shown is Shown.PASSED:
+            self._worth += Fraction(min(judged.rounds, self.rounds), self.rounds)
+
+    @property
+    def failed(self) -> int:
+        """The runs that forbid the answer FIXED."""
+        return self.rate.failed + self.rate.related
 
     @property
     def missing(self) -> int:
-        """The number of further runs with a verdict. Without a rate, they measure it."""
-        if self.unclear > max(FEW_UNCLEAR, self.passed + self.failed):
+        """The least number of further runs. Without a rate, they measure it."""
+        if self.rate.unclear > FEW_UNCLEAR + UNCLEAR_EACH * self.rate.tried:
             return 0
         if self.needed is None:
-            return MEASURING - self.passed - self.failed
-        return 0 if self.failed else self.needed - self.passed
+            return max(0, self.measuring - self.rate.tried)
+        return 0 if self.failed else max(0, self.needed - int(self._worth))
 
     @property
     def answer(self) -> Answer:
         if self.failed:
             return Answer.STILL_THERE
-        return Answer.FIXED if self.needed and self.passed >= self.needed else Answer.CANNOT_TELL
+        return Answer.FIXED if self.needed and self._worth >= self.needed else Answer.CANNOT_TELL
+
+    @property
+    def measured(self) -> Rate:
+        """What the runs add to the rate if no change of the system is known.
+
+        Leaving out runs without a failure would overstate the rate. But enough passes show a
+        change where the harness does not look.
+        """
+        return Rate() if self.answer is Answer.FIXED else self.rate

@@ -11,21 +11,21 @@ from dataclasses import replace
 from pathlib import Path
 
 from harness import reports
-from harness.core.results.defects import leading_violation
-from harness.core.results.likeness import is_repetition
 from harness.core.results.reduction import Reduction
-from harness.core.results.setup import REPLAYS, SEEDS, SHRUNK, SUITE, Repeats
+from harness.core.results.setup import CALLS, REPLAYS, SEEDS, SHRUNK, SUITE, Repeats
 from harness.core.run import RunRecord
 from harness.core.verdict import ExitCode
+from harness.core.walks import walks_of
+from harness.debug.rate import Rate
+from harness.debug.walk_plans import rounds_of
+from harness.debug.wanted import Wanted, worst_violation
 from harness.reports import steps
 from harness.reports.words import clean, path_words
 from harness.runs.judge.descriptions import described
 from harness.runs.triage.steps import triage
 from harness.store import load_run
 from harness.store.setup import save
-from harness.suite_results.campaign import RunSummary, Share, Suite
-
-_CONCLUSIVE = (ExitCode.VALID, ExitCode.VIOLATION)
+from harness.suite_results.campaign import RunSummary, Suite
 
 
 def note_suite(suite: Suite, out: Path) -> None:
@@ -36,36 +36,48 @@ def note_suite(suite: Suite, out: Path) -> None:
             if record.plan and record.plan.shrunk_from:
                 continue
             if not record.ending.own or record.ending.own.id in {one.id for one in failure.shown}:
-                _store(record, _with(record.repeats, SUITE, failure.share))
+                rate = Rate.from_counts(failure.share.found, failure.share.tried)
+                _store(record, _with(record.repeats, SUITE, rate))
 
 
 def note_seeds(kept: Iterable[RunRecord], runs: Sequence[RunSummary]) -> None:
     """Notes how many runs that differ only in their seeds had the violation of each kept run."""
-    if len({replace(it.spec, seed=0) for it in runs}) == 1:
-        symptoms = [it.symptom for it in runs if it.exit_code in _CONCLUSIVE]
-        for record in kept:
-            _store(record, _with(record.repeats, SEEDS, _share(record, symptoms)))
+    if len({replace(it.spec, seed=0) for it in runs}) != 1:
+        return
+    passes = Rate(passed=sum(run.exit_code is ExitCode.VALID for run in runs))
+    kinds = [run.symptom for run in runs if run.exit_code is ExitCode.VIOLATION]
+    for record in kept:
+        if wanted := worst_violation(record):
+            rate = passes + Rate.of(map(wanted.shown_as, kinds))
+            _store(record, _with(record.repeats, SEEDS, rate))
 
 
-def note_replays(original: RunRecord, replays: Iterable[RunRecord]) -> None:
+def note_replays(original: RunRecord, wanted: Wanted, replays: Iterable[RunRecord]) -> None:
     """Adds replays to the earlier ones. Those of a changed system, such as a fix, do not count."""
-    same = (it for it in replays if is_same_system(original, it))
-    new = _share(original, [_symptom(it) for it in same if it.ending.exit_code in _CONCLUSIVE])
-    add_replays(original, new)
+    rate = Rate.of(wanted.shown_in(one) for one in replays if is_same_system(original, one))
+    plan = original.plan
+    if plan and plan.script is None and not (plan.searches_crashes or walks_of(original.faults)):
+        # The trials of `confirm` choose new calls, so they may fail less often than these.
+        earlier = Rate.from_counts(*original.repeats.counts.get(CALLS, (0, 0)))
+        _store(original, _with(original.repeats, CALLS, earlier + rate))
+    elif not original.crash:  # Stored files fail more often than a new search.
+        add_replays(original, rate)
 
 
-def add_replays(original: RunRecord, new: Share) -> None:
-    """Adds the counts of replays of an unchanged system."""
-    found, tried = original.repeats.counts.get(REPLAYS, (0, 0))
-    _store(original, _with(original.repeats, REPLAYS, Share(found + new.found, tried + new.tried)))
+def add_replays(original: RunRecord, new: Rate) -> None:
+    """Adds the counts of runs of an unchanged system with the original's plan."""
+    if new.tried:
+        repeats = _with(original.repeats, REPLAYS, Rate.stored_in(original) + new)
+        _store(original, replace(repeats, rounds=rounds_of(original.plan)))
 
 
-def note_shrunk(original: RunRecord, smallest: RunRecord, share: Share | None) -> None:
+def note_shrunk(original: RunRecord, smallest: RunRecord, rate: Rate) -> None:
     """Notes the result of ``harness shrink``, and how often it failed again, in both runs."""
-    share, reduction = share or Share(0, 0), smallest.repeats.reduction
-    _store(smallest, _with(Repeats(reduction=reduction), REPLAYS, share))
+    reduction = smallest.repeats.reduction
+    own = Repeats(reduction=reduction, rounds=reduction.rounds if reduction else 1)
+    _store(smallest, _with(own, REPLAYS, rate))
     if is_same_system(original, smallest):
-        repeats = _with(original.repeats, SHRUNK, share)
+        repeats = _with(original.repeats, SHRUNK, rate)
         folder, story = clean(path_words(smallest.folder)), steps.story(smallest, kept=False)
         _store(original, replace(repeats, smallest=folder, steps=story, reduction=reduction))
 
@@ -83,19 +95,8 @@ def is_same_system(one: RunRecord, other: RunRecord) -> bool:
     return same and len(versions) < 2
 
 
-def _symptom(record: RunRecord) -> str:
-    shown = leading_violation(record.ending.own, record.results)
-    return shown[1].kind if shown else ""
-
-
-def _share(record: RunRecord, symptoms: Sequence[str]) -> Share:
-    """The share of runs with the same family of violations, because one bug has several kinds."""
-    wanted = _symptom(record)
-    return Share(sum(is_repetition(wanted, symptom) for symptom in symptoms), len(symptoms))
-
-
-def _with(repeats: Repeats, way: str, share: Share) -> Repeats:
-    counts = {**repeats.counts, way: (share.found, share.tried)}
+def _with(repeats: Repeats, way: str, rate: Rate) -> Repeats:
+    counts = {**repeats.counts, way: rate.counts}
     return replace(repeats, counts={name: it for name, it in counts.items() if it[1]})
 
 

@@ -12,12 +12,11 @@ from harness.core.plan import VM, Plan
 from harness.core.run import RunRecord
 from harness.core.values import show
 from harness.core.verdict import ExitCode, worst_exit
-from harness.debug.shrink.shrink import violations, worst_violation
-from harness.debug.shrink.walk_replays import comparison_words, ends_alike, skipped_steps
+from harness.debug.course import Course
+from harness.debug.wanted import violations, wanted_of, worst_violation
 from harness.engine import PreparedRun
 from harness.engine.clients.scripts import Divergence, divergence, script_of
-from harness.engine.faults.failovers import has_failover
-from harness.reports.words import instant, outcome
+from harness.reports.words import instant, kind_words, outcome
 from harness.runs.execute import going_on, run_once
 from harness.runs.plan.prepare import plan_of, prepare_again
 from harness.runs.triage.steps import STORED, triage
@@ -52,8 +51,8 @@ class Replay(ABC):
     def __init__(self, then: RunRecord, plan: Plan) -> None:
         self._accepted = accepted_for(plan.spec.config)
         self.then = triage(then, self._accepted, STORED)
+        wanted = self.wanted = wanted_of(self.then) if worst_violation(self.then) else None
         # A lesser violation must not end the replay.
-        wanted = worst_violation(self.then)
         if not self.is_exact and wanted and not wanted.is_first(self.then):
             plan = replace(plan, spec=replace(plan.spec, keep_going=True))
         self.plan = plan
@@ -65,17 +64,41 @@ class Replay(ABC):
         now = run_once(run, out, doubt=self.doubt, accepted=self._accepted, original=self.then)
         return replace(self.compare(now), doubt=self.doubt(now))
 
-    def has_recurred(self, now: RunRecord) -> bool:
-        """Whether a failed replay has the original's violation. After a pass, any one counts."""
-        return not worst_violation(self.then) or ends_alike(self.then, now)
-
     def prepare(self) -> PreparedRun:
         """The run to execute."""
         return prepare_again(self.plan)
 
-    def doubt(self, _now: RunRecord, /) -> str:
+    def doubt(self, now: RunRecord, /) -> str:
         """A clause that says why a pass would prove nothing, if so."""
-        return ""
+        if self.is_exact or violations(now):
+            return ""
+        course = self.wanted.course if self.wanted else Course.of(self.then, None).only_steps()
+        rounds, shortfall = course.followed_in(now)
+        return "" if rounds else shortfall
+
+    def _ends_alike(self, now: RunRecord) -> bool:
+        """Whether a replay has the violation of the original, or without one its verdict."""
+        return self.wanted.is_in(now) if self.wanted else self.then.ending.word == now.ending.word
+
+    def _comparison(self, now: RunRecord) -> tuple[str, ...]:
+        """Sentences that say whether a replay has ended like the original."""
+        if not self.wanted:
+            return (f"The verdict {_verdicts(self.then, now)}.",)
+        if self.wanted.is_in(now):
+            shown = next(iter(self.wanted.anomalies(now)), self.wanted)
+            return (f"The violation showed again: {kind_words(shown.kind)}.",)
+        words = f"The violation did not show again: {kind_words(self.wanted.kind)}."
+        other = worst_violation(now)
+        return (words, f"Another one showed: {kind_words(other.kind)}.") if other else (words,)
+
+    def _same_answers(self, now: RunRecord) -> Replayed:
+        then, code = self.then, now.ending.command_exit_code
+        first = divergence(self.plan, then.history, now.history, original=then.plan)
+        if first is None:
+            return Replayed(now, True, ("Every call had the same answer as before.",), code)
+        why = self._comparison(now) if violations(then) and violations(now) else ()
+        difference = f"{divergence_words(first)} ({_verdicts(then, now)})"
+        return Replayed(now, False, (difference, *why), code)
 
     @abstractmethod
     def compare(self, now: RunRecord) -> Replayed:
@@ -103,21 +126,15 @@ def replay_of(then: RunRecord, *, yes: bool) -> Replay:
 class _OfCalls(Replay):
     """Sends the same calls to real nodes, under the same faults."""
 
-    def doubt(self, now: RunRecord, /) -> str:
-        return _missed_failover(self.then, now, self.plan)
-
     def compare(self, now: RunRecord) -> Replayed:
-        return _same_answers(self.then, now, self.plan)
+        return self._same_answers(now)
 
 
 class _OfSteps(Replay):
     """Takes the steps of a walk on real nodes."""
 
-    def doubt(self, now: RunRecord, /) -> str:
-        return skipped_steps(self.then, now)
-
     def compare(self, now: RunRecord) -> Replayed:
-        same, why = ends_alike(self.then, now), comparison_words(self.then, now)
+        same, why = self._ends_alike(now), self._comparison(now)
         return Replayed(now, same, why, now.ending.command_exit_code)
 
 
@@ -128,9 +145,9 @@ class _OfCrash(Replay):
         return replace(super().prepare(), replays=self.then if self.then.crash else None)
 
     def compare(self, now: RunRecord) -> Replayed:
-        same, why = ends_alike(self.then, now), [f"The verdict {_verdicts(self.then, now)}."]
+        same, why = self._ends_alike(now), [f"The verdict {_verdicts(self.then, now)}."]
         if not same and violations(self.then) and violations(now):
-            why += comparison_words(self.then, now)
+            why += self._comparison(now)
         return Replayed(now, same, tuple(why), now.ending.command_exit_code)
 
 
@@ -141,7 +158,7 @@ class _Simulated(Replay):
 
     def compare(self, now: RunRecord) -> Replayed:
         if now.ending.command_exit_code is ExitCode.INTERRUPTED:
-            return _same_answers(self.then, now, self.plan)
+            return self._same_answers(now)
         return _same_bytes(self.then, now, self.plan)
 
 
@@ -159,35 +176,12 @@ class _InVm(Replay):
 
     def compare(self, now: RunRecord) -> Replayed:
         if now.ending.command_exit_code is ExitCode.INTERRUPTED:
-            return _same_answers(self.then, now, self.plan)
+            return self._same_answers(now)
         return _same_files(self.then, now)
 
 
 def _verdicts(then: RunRecord, now: RunRecord) -> str:
     return f"before: {outcome(then.ending.word)}, now: {outcome(now.ending.word)}"
-
-
-def _same_answers(then: RunRecord, now: RunRecord, plan: Plan) -> Replayed:
-    code, verdicts = now.ending.command_exit_code, _verdicts(then, now)
-    first = divergence(plan, then.history, now.history, original=then.plan)
-    if first is None:
-        return Replayed(now, True, ("Every call had the same answer as before.",), code)
-    why = comparison_words(then, now) if violations(then) and violations(now) else ()
-    return Replayed(now, False, (f"{divergence_words(first)} ({verdicts})", *why), code)
-
-
-def _missed_failover(then: RunRecord, now: RunRecord, plan: Plan) -> str:
-    """A clause that the last failover before the original violation did not happen again, if so."""
-    wanted = worst_violation(then)
-    found_ns = (wanted.found_ns(then) if wanted else None) or 0
-    before, again = (
-        [it for it in run.faults if has_failover(it, run.history.operations, plan.nodes)]
-        for run in (then, now)
-    )
-    last = next((it.id for it in reversed(before) if it.asked_ns < found_ns), None)
-    if last is None or any(it.id == last for it in again):
-        return ""
-    return f"no failover during {last} this time. The command of the original run waits for one"
 
 
 def _same_files(then: RunRecord, now: RunRecord) -> Replayed:

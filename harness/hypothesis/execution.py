@@ -9,7 +9,7 @@ from __future__ import annotations
 import secrets
 from collections.abc import Callable
 from contextlib import suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
 from typing import Any, TypeAlias
@@ -18,10 +18,9 @@ from hypothesis import HealthCheck, Phase, currently_in_test_context, note, reje
 from hypothesis.control import current_build_context
 
 from harness.core.errors import UsageError
-from harness.core.results.likeness import is_repetition
 from harness.core.run import RunRecord
 from harness.core.verdict import ExitCode
-from harness.debug.shrink.shrink import first_violation, violations
+from harness.debug.wanted import first_violation
 from harness.hypothesis.calls import require_checks
 from harness.hypothesis.scenario import Scenario, plan_of
 from harness.hypothesis.shrinking import Shrinker
@@ -149,7 +148,7 @@ def _run(
 
     def has_failed(other: RunRecord) -> bool:
         if violation is not None:
-            return any(is_repetition(violation.kind, found.kind) for found, _ in violations(other))
+            return replace(violation, varies=True).is_in(other)
         return check is not None and _fails_check(other, check)
 
     inconclusive = not result.passed and record.ending.exit_code is not ExitCode.VIOLATION

@@ -10,22 +10,120 @@ from tempfile import TemporaryDirectory
 from harness import reports
 from harness.core.errors import EnvironmentFailure, UsageError
 from harness.core.modes import mode_of_run
-from harness.core.plan import Plan
+from harness.core.plan import VM, Plan
 from harness.core.run import RunRecord
+from harness.core.util.rng import derive
 from harness.core.verdict import ExitCode
-from harness.debug.confirmation import Tally, runs_needed
-from harness.debug.recurrence import Result, recurrence
+from harness.debug.calm_run import calm_plan, why_no_write
+from harness.debug.confirmation import MEASURING, Answer, Tally, runs_needed
+from harness.debug.course import has_written
+from harness.debug.rate import Rate
 from harness.debug.repeats import add_replays, is_same_system
-from harness.debug.shrink.shrink import signature_of
 from harness.debug.shrink.smallest import copy_run
-from harness.debug.shrink.walk_replays import skipped_steps
+from harness.debug.todays_plan import todays_plan
+from harness.debug.wanted import Shown, Wanted, wanted_of
 from harness.runs.permission import confirm_run
 from harness.runs.plan.prepare import plan_of, prepare_again
 from harness.runs.triage.steps import SERIES, triage
-from harness.series.trials import run_trials
+from harness.series.trials import run_once_only, run_trials
 from harness.store.accepted import accepted_for
 from harness.suite_results.accepted import Accepted
-from harness.suite_results.campaign import RunSummary, Share
+from harness.suite_results.campaign import RunSummary
+
+_WORDS = {Shown.SAME: "failed", Shown.RELATED: "failed in another way", Shown.PASSED: "passed"}
+_SEEDS = 10**7
+
+
+@dataclass(slots=True)
+class Repetitions:
+    """The runs of a confirmation or of a measurement. Each gets a seed that no other one has had.
+
+    Attributes:
+        example: a run with the violation or a related one. ``other`` has an unrelated one.
+        doubt: why the last run that does not count has no answer.
+        obstacle: why the runs prove no fix and give no rate, as sentences.
+        is_unchanged: whether the runs have seen the same options, files and programs as the
+            original.
+    """
+
+    original: RunRecord
+    wanted: Wanted
+    plan: Plan
+    tally: Tally
+    say: Callable[[str], None]
+    is_unchanged: bool = True
+    example: RunRecord | None = None
+    other: RunRecord | None = None
+    doubt: str = ""
+    obstacle: str = ""
+    is_interrupted: bool = False
+    _has_written: bool = False
+    _begun: int = 0
+    _pending: int = 0
+
+    @property
+    def answer(self) -> Answer:
+        if self.example:
+            return Answer.STILL_THERE
+        return Answer.CANNOT_TELL if self.obstacle else self.tally.answer
+
+    @property
+    def measured(self) -> Rate:
+        """What the runs say about the rate of the original's system."""
+        return self.tally.measured if self.is_unchanged and not self.obstacle else Rate()
+
+    def run(self, scratch: Path, accepted: Accepted, jobs: int) -> None:
+        """Makes the runs. A Ctrl-C only ends them."""
+        try:
+            self.obstacle = run_trials(self, self.plan, scratch, accepted, jobs=jobs, say=self.say)
+            if self.answer is Answer.FIXED:
+                self._check_fix(scratch, accepted)
+        except KeyboardInterrupt:
+            self.is_interrupted = True
+            self.obstacle = "" if self.example else "The runs were interrupted."
+
+    def _check_fix(self, scratch: Path, accepted: Accepted) -> None:
+        """Makes the runs that can disprove a fix, but must not count for the rate."""
+        if self.plan.simulated or self.plan.runtime == VM:
+            _, record = run_once_only(self.plan, scratch, accepted)  # It has the failed seed.
+            if self.wanted.shown_in(record) in (Shown.SAME, Shown.RELATED):
+                self.example = record
+        if not (self._has_written or self.plan.searches_crashes):
+            run, record = run_once_only(calm_plan(self.plan), scratch, accepted)
+            self.obstacle = why_no_write(record) if record else run.sentence
+
+    def next(self) -> Plan | None:
+        if self._pending >= self.tally.missing:
+            return None
+        earlier = Rate.stored_in(self.original).tried
+        seed = derive(self.plan.spec.seed, f"trial/{earlier}/{self._begun}").randrange(_SEEDS)
+        self._begun, self._pending = self._begun + 1, self._pending + 1
+        return replace(self.plan, spec=replace(self.plan.spec, seed=seed))
+
+    def learn(self, _plan: Plan, run: RunSummary, record: RunRecord | None) -> bool:
+        tally, judged = self.tally, self.wanted.judge(record)
+        self._pending -= 1
+        if run.exit_code is ExitCode.USAGE:
+            raise UsageError(run.sentence)
+        if run.exit_code is ExitCode.ENVIRONMENT and tally.rate.unclear and not tally.rate.tried:
+            raise EnvironmentFailure(run.sentence)
+        tally.add(judged)
+        if record and judged.shown in _WORDS:
+            self.is_unchanged &= is_same_system(self.original, record)
+            self._has_written |= has_written(record)
+            if judged.shown is Shown.SAME or (judged.shown is Shown.RELATED and not self.example):
+                self.example = record
+            in_part = f", but in a part of its rounds only: {judged.shortfall}"
+            is_partial = judged.shown is Shown.PASSED and judged.rounds < tally.rounds
+            self.say(
+                f"{tally.rate.tried:>3}  {_WORDS[judged.shown]}{in_part if is_partial else ''}"
+            )
+        else:
+            self.doubt = f"{judged.shortfall}." if judged.shortfall else run.sentence
+            self.say(f"A run does not count: {self.doubt}")
+            self.other = record if judged.shown is Shown.OTHER else self.other
+        # Failed runs end sooner, so a rate needs the others too.
+        return not tally.missing and not (self._pending and self.is_unchanged)
 
 
 @dataclass(frozen=True, slots=True)
@@ -34,52 +132,63 @@ class Confirmed:
 
     Attributes:
         failed: a stored run that has the violation, or else another one, if there was any.
-        doubt: why the last run without a verdict on the violation has none.
-        is_unchanged: whether the runs have seen the same files and programs as the original.
+        notes: sentences about changes of harness.toml.
     """
 
-    tally: Tally
+    runs: Repetitions
     failed: RunRecord | None
-    doubt: str
-    is_unchanged: bool
-    is_interrupted: bool
+    notes: tuple[str, ...]
 
 
 def confirm(
     original: RunRecord, out: Path, jobs: int, say: Callable[[str], None], *, yes: bool = False
 ) -> Confirmed:
-    """Makes the runs. If the system is unchanged and fails, adds them to the original's rate.
+    """Makes the runs. If the system is unchanged, adds them to the original's rate.
 
     Raises:
         HarnessError: the run has no violation, or its system does not start.
     """
     original = triage(original)
-    kind = signature_of(original, task="confirm").kind
-    plan = _plan(original, yes=yes)
+    wanted = replace(wanted_of(original, task="confirm"), varies=True)
+    plan, notes, has_changed = todays_plan(_plan(original, yes=yes))
     confirm_run(prepare_again(plan))
+    for note in notes:
+        say(note)
     accepted = _of_other_findings(original, accepted_for(plan.spec.config))
-    runs = _Repetitions(original, kind, plan, Tally(runs_needed(original)), say)
-    failed, is_interrupted = None, False
+    tally = Tally(runs_needed(Rate.stored_in(original)), original.repeats.rounds or 1)
+    runs, failed = Repetitions(original, wanted, plan, tally, say, not has_changed), None
     with TemporaryDirectory(prefix="harness-") as scratch:
-        try:
-            run_trials(runs, plan, Path(scratch), accepted, jobs=jobs, say=say)
-        except KeyboardInterrupt:
-            is_interrupted = True
+        runs.run(Path(scratch), accepted, jobs)
         if (example := runs.example or runs.other) and example.plan:
             failed = triage(copy_run(example.folder, example.plan, out), accepted, SERIES)
             reports.write_if_possible(failed)
-    tally = runs.tally
-    # Otherwise the runs ended at the first failure, or a fix may be where no run looks.
-    if tally.needed is None and tally.failed and runs.is_unchanged:
-        add_replays(original, Share(tally.failed, tally.failed + tally.passed))
-    return Confirmed(tally, failed, runs.doubt, runs.is_unchanged, is_interrupted)
+    if not runs.is_interrupted:
+        add_replays(original, runs.measured)
+    return Confirmed(runs, failed, notes)
+
+
+def measure(
+    small: RunRecord,
+    wanted: Wanted,
+    jobs: int,
+    say: Callable[[str], None],
+    count: int = MEASURING,
+    *,
+    yes: bool = False,
+) -> Repetitions:
+    """Repeats a run that has just failed. The caller stores the rate."""
+    plan = plan_of(small, yes=yes)
+    runs = Repetitions(small, wanted.as_in(small), plan, Tally(None, measuring=count), say)
+    accepted = _of_other_findings(small, accepted_for(plan.spec.config))
+    with TemporaryDirectory(prefix="harness-") as scratch:
+        runs.run(Path(scratch), accepted, jobs)
+    return runs
 
 
 def _plan(original: RunRecord, *, yes: bool) -> Plan:
     """The stored files of a crash were written before the fix, so its search is repeated."""
     if original.plan and mode_of_run(original).restores_disks:
-        seed = original.crash.seed if original.crash else original.plan.spec.seed
-        return replace(original.plan, spec=replace(original.plan.spec, seed=seed)).allowed(yes)
+        return original.plan.allowed(yes)
     return plan_of(original, yes=yes)
 
 
@@ -89,60 +198,3 @@ def _of_other_findings(original: RunRecord, accepted: Accepted) -> Accepted:
     ids = {own.id, *own.other_ids} if own else set()
     ids |= {entry.id for entry in accepted.entries if entry.guess in ids}
     return Accepted(tuple(entry for entry in accepted.entries if entry.id not in ids))
-
-
-@dataclass(slots=True)
-class _Repetitions:
-    """Gives each run the next seed."""
-
-    original: RunRecord
-    kind: str
-    plan: Plan
-    tally: Tally
-    say: Callable[[str], None]
-    example: RunRecord | None = None
-    other: RunRecord | None = None
-    doubt: str = ""
-    is_unchanged: bool = True
-    _begun: int = 0
-    _pending: int = 0
-
-    def next(self) -> Plan | None:
-        if self._pending >= self.tally.missing:
-            return None
-        spec = replace(self.plan.spec, seed=self.plan.spec.seed + self._begun)
-        self._begun, self._pending = self._begun + 1, self._pending + 1
-        return replace(self.plan, spec=spec)
-
-    def learn(self, _plan: Plan, run: RunSummary, record: RunRecord | None) -> bool:
-        tally, (result, doubt) = self.tally, self._result(record)
-        self._pending -= 1
-        if run.exit_code is ExitCode.USAGE:
-            raise UsageError(run.sentence)
-        if run.exit_code is ExitCode.ENVIRONMENT and tally.unclear and not tally.passed:
-            raise EnvironmentFailure(run.sentence)
-        if result is Result.UNCLEAR:
-            tally.unclear, self.doubt = tally.unclear + 1, doubt or run.sentence
-            self.say(f"A run does not count: {self.doubt}")
-            self.other = record if run.exit_code is ExitCode.VIOLATION else self.other
-        elif record:
-            self.is_unchanged &= is_same_system(self.original, record)
-            tally.failed += result is Result.FAILED
-            tally.passed += result is Result.PASSED
-            self.example = self.example or (record if result is Result.FAILED else None)
-            self.say(f"{tally.failed + tally.passed:>3}  {result.name.lower()}")
-        return tally.missing <= 0
-
-    def _result(self, record: RunRecord | None) -> tuple[Result, str]:
-        own = self.original.ending.own
-        if record and record.ending.defects and self.plan.searches_crashes and own:
-            # A search tells its findings apart, and continues after each.
-            if any(own.id in (one.id, *one.other_ids) for one in record.ending.defects):
-                return Result.FAILED, ""
-            if own.is_tested and all(one.is_tested for one in record.ending.defects):
-                is_complete = record.ending.otherwise is ExitCode.VALID
-                return Result.PASSED if is_complete else Result.UNCLEAR, ""
-        result = recurrence(self.kind, record)
-        if record and result is Result.PASSED and (skipped := skipped_steps(self.original, record)):
-            return Result.UNCLEAR, f"{skipped}."
-        return result, ""

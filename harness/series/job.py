@@ -36,14 +36,8 @@ from harness.core.server_assertions import satisfied
 from harness.core.traits import WorkloadTraits
 from harness.core.verdict import ExitCode, Verdict, gravest
 from harness.core.walks import LIKE, STORY, tallies_of
-from harness.debug.shrink.shrink import (
-    Trials,
-    first_failure,
-    first_violation,
-    search,
-    violations,
-    worst_violation,
-)
+from harness.debug.shrink.shrink import Trials, first_failure, search
+from harness.debug.wanted import first_violation, violations, worst_violation
 from harness.engine import PreparedRun
 from harness.engine.liveness.overload import was_overloaded
 from harness.privacy.public import public, redactor_for
@@ -349,16 +343,16 @@ class SuiteJob(Job):
 
         The text is empty if the search was not possible or not complete.
         """
-        signature = worst_violation(record)
+        wanted = worst_violation(record)
         simulated = record.plan is not None and record.plan.simulated
-        if signature is None or not simulated or self.known[tried.kind] >= SHRUNK_EACH:
+        if wanted is None or not simulated or self.known[tried.kind] >= SHRUNK_EACH:
             return ""
         # A result that arrives after the end of the budget is lost, and its violation with it.
         until = time.monotonic() + (self.until - time.time()) / 2
-        attempts = Trials(signature, self.folder, until, each=1, most=TRIALS)
+        attempts = Trials(wanted, self.folder, until, each=1, most=TRIALS)
         try:
             with reporting_full_disk(self.folder):
-                least = search(first_failure(record, signature), attempts, lambda _words: None)
+                least = search(first_failure(record, wanted), attempts, lambda _words: None)
         except DiskFull:
             return ""  # The violation itself needs no more space.
         if attempts.is_over():

@@ -4,19 +4,20 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime
+from math import ceil
 
 from harness.core.plan import Plan
-from harness.core.results.defects import Defect, Sighting
-from harness.core.results.likeness import Likeness, is_milder, likeness
+from harness.core.results.defects import Defect
 from harness.core.run import RunRecord
-from harness.debug.recurrence import Result, are_related, recurrence
-from harness.debug.shrink.shrink import TRIALS, Signature, worst_violation
+from harness.core.verdict import ExitCode
+from harness.debug.shrink.shrink import TRIALS, failure_of
 from harness.debug.shrink.shrinking import Failure
-from harness.debug.shrink.walk_needs import Needs
+from harness.debug.shrink.walk_needs import FEWEST_PASSES, REPETITIONS, Needs
 from harness.debug.shrink.walk_shrinking import GUESS, WalkSearch
-from harness.debug.shrink.walk_trials import WalkTrial
+from harness.debug.shrink.walk_trials import WalkTrial, rate_of
+from harness.debug.wanted import Shown, Wanted, worst_violation
 from harness.reports.words import counted
 from harness.runs.crashes.suspects import suspected_syncs
 from harness.suite_results.campaign import RunSummary
@@ -27,6 +28,7 @@ READABLE, LONG_SHARE = 8, 1.25
 """While more steps are left, the search gets this share of the time, and the tests get the rest."""
 STRICT_SHARE = 0.4
 """For this share of the time, the search insists on the original's symptom and cause."""
+USUAL_TRIALS = round((REPETITIONS + TESTABLE * FEWEST_PASSES) / TESTS_SHARE)
 
 
 @dataclass(frozen=True, slots=True)
@@ -39,7 +41,7 @@ class Order:
     """
 
     original: RunRecord
-    wanted: Signature
+    wanted: Wanted
     finding: Defect | None = None
     began: datetime | None = None
 
@@ -58,17 +60,6 @@ class Effort:
     each: int = TRIALS
     most: int = 0
     yes: bool = False
-
-
-def is_example(record: RunRecord, wanted: Signature) -> bool:
-    """Whether a run has the wanted violation, and its report is about the same defect.
-
-    The worst violation may follow from it: a server that does not start has also crashed.
-    """
-    if not (wanted.anomalies(record) and (worst := worst_violation(record))):
-        return False
-    near = likeness(Sighting(wanted.kind), Sighting(worst.kind), in_one_run=True)
-    return near >= Likeness.FOLLOWS or are_related(worst.kind, wanted.kind)
 
 
 class Reducer:
@@ -92,11 +83,12 @@ class Reducer:
         self.search = WalkSearch(first, effort.each, observer, repeats=True)
         self.wanted, self._effort, known = order.wanted, effort, order.known
         self._cause = known.cause_id if known else ""
-        self._others: list[tuple[WalkTrial, Signature, Failure]] = []
         self._began, self._closed_s = time.monotonic(), 0.0
         self._pending: dict[int, WalkTrial] = {}
+        self._failed: list[tuple[WalkTrial, RunRecord]] = []
         self._records: list[tuple[Failure, RunRecord]] = []
         self._error = ""
+        self._follow(order.original)
 
     @property
     def smallest(self) -> RunRecord:
@@ -113,55 +105,71 @@ class Reducer:
 
     def obstacle(self) -> str:
         """Why no trial has failed."""
-        results = [trial.result for trial in self.search.trials.every]
-        if Result.FAILED in results:
+        if self._failed:
             return "Shorter runs showed only other violations."
-        if passed := results.count(Result.PASSED):
+        if passed := rate_of(self.search.trials.every).passed:
             return f"The violation did not show in {counted(passed, 'shorter run')}."
         return f"No shorter run had a verdict. {self._error or 'The time was too short.'}"
 
-    def settle_for_others(self) -> None:
-        """Takes the failures with another cause, or else with a related symptom, if need be."""
-        if self.search.has_repeated or not self._others:
-            return
-        shown = [signature for _, signature, _ in self._others]
-        self.wanted = self.wanted if self.wanted in shown else shown[0]
-        self._cause = ""
-        for trial, signature, found in self._others:
-            if signature == self.wanted:
-                trial.is_other = False
-                self.search.learn(trial, Result.FAILED, found)
+    def time_advice(self) -> str:
+        """How long the trials would need, if a slow system has allowed only a few of them."""
+        used_s, ended = time.monotonic() - self._began, len(self.search.trials.every)
+        if used_s < self._effort.limit_s or ended >= USUAL_TRIALS:
+            return ""
+        minutes = ceil(USUAL_TRIALS * used_s / max(1, ended) / 60)
+        return (
+            f"There was time for only {counted(ended, 'trial')}. "
+            f"`harness shrink --budget {minutes}m` would have enough for a usual reduction."
+        )
 
-    def _shown_in(self, record: RunRecord) -> Signature | None:
-        """The violation of which a failed run is an example. A milder one would hide the harm."""
-        if is_example(record, self.wanted):
-            return self.wanted
-        worst = None if self.search.has_repeated else worst_violation(record)
-        if not worst or is_milder(Sighting(self.wanted.kind), Sighting(worst.kind)):
-            return None
-        return worst if are_related(worst.kind, self.wanted.kind) else None
+    def settle_for_others(self) -> None:
+        """If no trial could replace the original, accepts another cause or a related symptom."""
+        if self.search.has_repeated:
+            return
+        shown = (worst_violation(record) for _, record in self._failed)
+        related = (other for other in shown if other and self.wanted.may_give_way_to(other))
+        if not any(self._is_example(record) for _, record in self._failed):
+            if not (other := next(related, None)):
+                return
+            self.wanted = replace(other, course=self.wanted.course)
+        self._cause = ""
+        for trial, record in self._failed:
+            self._count(trial, self.wanted.shown_in(record), record)
 
     def next(self) -> Plan | None:
-        search, effort, used_s = self.search, self._effort, time.monotonic() - self._began
-        if used_s > STRICT_SHARE * effort.limit_s:
-            self.settle_for_others()
-        steps = len(search.variations.steps)
-        share = 1 - TESTS_SHARE if steps <= TESTABLE else 1 if steps <= READABLE else LONG_SHARE
-        search_s = share * effort.limit_s
-        if not search.is_closed and search.has_repeated and used_s > search_s:
-            search.is_closed, self._closed_s = True, used_s
-        if self._is_over() or 0 < effort.most <= len(search.trials.every):
+        self._keep_time()
+        if self._is_over() or 0 < self._effort.most <= len(self.search.trials.every):
             return None
-        trial = search.next()
-        if not (trial or self._pending):
-            self.settle_for_others()
-            trial = search.next()
-        if not trial and (needs := self.needs()):
-            trial = needs.next()
-        if not trial:
+        if not (trial := self._next_trial()):
             return None
         self._pending[id(trial.plan)] = trial
         return trial.plan
+
+    def _keep_time(self) -> None:
+        """Lowers the demands on an example, and ends the search, when their times are over."""
+        search, limit_s, used_s = self.search, self._effort.limit_s, time.monotonic() - self._began
+        if used_s > STRICT_SHARE * limit_s:
+            self.settle_for_others()
+        if not search.is_closed and search.has_repeated and used_s > self._search_share * limit_s:
+            search.is_closed, self._closed_s = True, used_s
+
+    @property
+    def _search_share(self) -> float:
+        """The more steps are left, the more time the search gets."""
+        steps = len(self.search.variations.steps)
+        if steps <= TESTABLE:
+            return 1 - TESTS_SHARE
+        return 1 if steps <= READABLE else LONG_SHARE
+
+    def _next_trial(self) -> WalkTrial | None:
+        """One of the search, or else a test."""
+        trial = self.search.next()
+        if not (trial or self._pending):
+            self.settle_for_others()
+            trial = self.search.next()
+        if not trial and (needs := self.needs()):
+            trial = needs.next()
+        return trial
 
     def _is_over(self) -> bool:
         limit_s, used_s = self._effort.limit_s, time.monotonic() - self._began
@@ -170,20 +178,35 @@ class Reducer:
         return used_s > max(limit_s, self._closed_s + TESTS_SHARE * limit_s)
 
     def learn(self, plan: Plan, run: RunSummary, record: RunRecord | None) -> bool:
-        trial, found = self._pending.pop(id(plan)), None
-        result = recurrence(self.wanted.kind, record)
-        if result is Result.PASSED and run.cut:
-            result = Result.UNCLEAR
-        elif result is Result.UNCLEAR and not run.cut:
-            self._error = run.sentence
-        if record and result is Result.FAILED and (shown := self._shown_in(record)):
-            found = shown.failure(plan, record)
-            self._records.append((found, record))
-            causes = {"", *(defect.cause_id for defect in record.ending.defects)}
-            if shown != self.wanted or self._cause not in causes:
-                self._others.append((trial, shown, found))
-                trial.is_other, found = True, None
-        self.search.learn(trial, result, found)
+        trial, (shown, _, shortfall) = self._pending.pop(id(plan)), self.wanted.judge(record)
+        if record and run.exit_code is ExitCode.VIOLATION:
+            self._failed.append((trial, record))
+        elif run.cut:
+            # Failed runs end sooner, so the rate would be too high without this one.
+            shown = Shown.RELATED
+        elif shown is Shown.UNCLEAR:
+            self._error = f"The last reason: {shortfall}." if shortfall else run.sentence
+        self._count(trial, shown, record)
         # A long guess is of no use any more once the time is over.
         is_awaited = any(other.change != GUESS for other in self._pending.values())
         return self._is_over() and self.search.has_repeated and not is_awaited
+
+    def _is_example(self, record: RunRecord) -> bool:
+        return self.wanted.is_in(record) and self.wanted.has_headline_of(record)
+
+    def _count(self, trial: WalkTrial, shown: Shown, record: RunRecord | None) -> None:
+        found = None
+        if record and self._is_example(record):
+            causes = {"", *(defect.cause_id for defect in record.ending.defects)}
+            trial.is_other = self._cause not in causes
+            if not trial.is_other:
+                found = failure_of(self.wanted, trial.plan, record)
+                self._records.append((found, record))
+        self.search.learn(trial, shown, found)
+        if self.search.has_repeated and shown is Shown.SAME:
+            self._follow(self.smallest)
+
+    def _follow(self, failed: RunRecord) -> None:
+        """From now on, a pass must go through the steps of this run, as far as it has them."""
+        course = self.wanted.as_in(failed).course.with_any_amounts()
+        self.wanted = replace(self.wanted, course=course)

@@ -11,20 +11,21 @@ from tempfile import TemporaryDirectory
 from harness.checker.causes.likely import known_facts
 from harness.core.findings import Family, family_of, finding
 from harness.core.plan import VM, Plan
-from harness.core.results.defects import Harm
-from harness.core.results.likeness import is_repetition
+from harness.core.results.defects import Defect, Harm
 from harness.core.results.reduction import Reduction, SmallStep
 from harness.core.results.setup import Repeats
 from harness.core.run import RunRecord
 from harness.core.units import SECOND
 from harness.core.verdict import FRESH_READS
 from harness.core.walks import story_of, tallies_of, walks_of
+from harness.debug.rate import Rate
 from harness.debug.repeats import note_shrunk, note_unreduced
-from harness.debug.shrink.shrink import Signature, first_failure
+from harness.debug.shrink.shrink import first_failure
 from harness.debug.shrink.shrinking import Failure
 from harness.debug.shrink.smallest import as_result, copy_run, write_views
-from harness.debug.shrink.walk_plans import steps_in, with_steps
 from harness.debug.shrink.walk_variations import MOST_ROUNDS, Variations
+from harness.debug.walk_plans import steps_in, with_steps
+from harness.debug.wanted import Shown, Wanted
 from harness.nemesis.walk.steps import stride_of
 from harness.privacy.public import public, redactor_for
 from harness.reports.model import build
@@ -37,7 +38,6 @@ from harness.series.trials import run_trials
 from harness.store.run import save_judgement
 from harness.store.setup import save
 from harness.suite_results.accepted import Accepted
-from harness.suite_results.campaign import Share
 
 INTERRUPTED = "The reduction was interrupted."
 PATIENCE, LEAST_PATIENCE_S = 3, 5.0
@@ -84,9 +84,10 @@ def reduce_walk(
     first = replace(first, plan=_waiting(first.plan.allowed(effort.yes), patience_s))
     reducer = Reducer(first, order, effort, observer)
     budget, is_interrupted = Budget(time.time() + (1 + TESTS_SHARE) * effort.limit_s), False
+    damage = ""
     with TemporaryDirectory(prefix="harness-") as scratch:
         try:
-            run_trials(
+            damage = run_trials(
                 reducer, first.plan, Path(scratch), accepted, jobs=effort.jobs, budget=budget
             )
         except KeyboardInterrupt:
@@ -95,55 +96,61 @@ def reduce_walk(
         wanted = reducer.wanted
         failure, trials = reducer.search.failure, len(reducer.search.trials.every)
         if not (needs := reducer.needs()):
-            reduction = Reduction(INTERRUPTED if is_interrupted else reducer.obstacle())
+            obstacle = damage or f"{reducer.obstacle()} {reducer.time_advice()}".rstrip()
+            reduction = Reduction(INTERRUPTED if is_interrupted else obstacle)
             note_unreduced(original, reduction)
             return Reduced(reduction, None, failure, trials, is_interrupted)
         plan = as_result(_waiting(_repeating(failure), recovery_s), path_words(original.folder))
         record = copy_run(reducer.smallest.folder, plan, out, order.began)
-    evidence = [*needs.evidence(), *_round_words(failure)]
-    share = Share(needs.rate.failed, needs.rate.tried)
+    rate, notes = needs.rate, [*_round_words(failure)]
     if patience_s < recovery_s and family_of(wanted.kind) == Family.OUTAGE:
-        share = Share(0, 0)  # With more time the cluster may recover, which would look like a fix.
-        evidence.append(
+        rate = Rate()  # With more time the cluster may recover, which would look like a fix.
+        notes.append(
             f"These runs waited {patience_s:g} s for a recovery, not {recovery_s:g} s. "
             "So call `harness confirm` once before the fix."
         )
-    evidence += [INTERRUPTED] if is_interrupted else []
+    if is_interrupted:
+        notes.append(INTERRUPTED)
+    elif not (needs.cause and needs.rate.tried) and (advice := reducer.time_advice()):
+        notes.append(advice)
     reduction = Reduction(
         folder=str(record.folder.relative_to(out)),
         rounds=needs.rounds,
         missing_sync=needs.missing_sync,
         cause=needs.cause,
-        evidence=tuple(evidence),
+        evidence=(*needs.evidence(), *notes),
         failed=needs.rate.failed,
         tried=needs.rate.tried,
     )
+    if damage:
+        rate, reduction = Rate(), Reduction(folder=reduction.folder, evidence=(damage,))
     record = _with_finding(replace(record, repeats=Repeats(reduction=reduction)), order, accepted)
     reduction = _with_story(reduction, record, failure, wanted)
     record = replace(record, repeats=Repeats(reduction=reduction))
     save(record.folder, record.repeats)
     write_views(record)
-    note_shrunk(original, record, share)
+    note_shrunk(original, record, rate)
     return Reduced(reduction, record, failure, trials, is_interrupted)
 
 
 def _round_words(failure: Failure) -> Iterator[str]:
     if Variations(failure).is_late:
         stride = stride_of(steps_in(failure.plan, failure.walk))
-        yield f"This run failed in round {max(failure.before_violation) // stride + 1}."
-        yield f"Each round adds {stride} to the numbers of its steps."
+        done = max(failure.before_violation) // stride
+        yield f"This run failed in round {done + 1}, so its steps show {done + 1} times."
 
 
 def _with_story(
-    reduction: Reduction, record: RunRecord, failure: Failure, wanted: Signature
+    reduction: Reduction, record: RunRecord, failure: Failure, wanted: Wanted
 ) -> Reduction:
-    """Earlier rounds are left out, and so are facts that an earlier step has."""
+    """Shows all steps before the violation, without the facts that an earlier step has."""
     report, steps, told = build(record), [], set[str]()
-    for step in told_steps(report):
-        if step.number in failure.before_violation and step.number >= failure.offset:
-            new = tuple(fact for fact in step.facts if fact not in told)
-            told.update(new)
-            steps.append(SmallStep(step.number, step.sentence, new))
+    for step in told_steps(report)[: len(failure.before_violation)]:
+        new = tuple(fact for fact in step.facts if fact not in told)
+        told.update(new)
+        steps.append(SmallStep(step.number, step.sentence, new))
+    if Variations(failure).is_late:
+        reduction = replace(reduction, length=len(Variations(failure).steps))
     known = known_facts(record, wanted.anomalies(record)[0])
     facts = [public(known, redactor_for(failure.plan.spec, record.secrets))]
     if others := [words for _, words in proof_events(report) if words not in told]:
@@ -159,7 +166,7 @@ def _with_finding(record: RunRecord, order: Order, accepted: Accepted) -> RunRec
     record = replace(record, ending=replace(record.ending, cause=None, defects=()))
     record = triage(record, accepted, SERIES)
     own, known = record.ending.own, order.known
-    if own and known and not own.is_tested and is_repetition(known.symptom, own.symptom):
+    if own and known and not own.is_tested and _are_alike(known, own):
         other_ids = tuple(sorted({own.id, *own.other_ids} - {known.id}))
         title = own.title if own.cause_id == known.cause_id else finding(own.symptom).headline
         same = replace(own, id=known.id, title=title, other_ids=other_ids)
@@ -169,7 +176,11 @@ def _with_finding(record: RunRecord, order: Order, accepted: Accepted) -> RunRec
     return record
 
 
-def _patience_s(original: RunRecord, wanted: Signature) -> float:
+def _are_alike(known: Defect, own: Defect) -> bool:
+    return Wanted("", known.symptom).shown_as(own.symptom) is Shown.SAME
+
+
+def _patience_s(original: RunRecord, wanted: Wanted) -> float:
     """Otherwise each trial whose cluster stops serving would use up most of the time.
 
     Under a weak promise, the same limit is also the time in which the copies have to agree.

@@ -11,7 +11,7 @@ from harness.core.errors import HarnessError
 from harness.core.results.defects import Defect, leading_violation
 from harness.core.results.reduction import Reduction
 from harness.core.run import RunRecord
-from harness.debug.shrink.shrink import Signature
+from harness.debug.wanted import Wanted
 from harness.privacy.public import public, redactor_for
 from harness.reports.exports.suites import title
 from harness.reports.words import counted
@@ -71,7 +71,7 @@ class SmallRuns:
         if self.is_interrupted or not (shown := leading_violation(defect, walk.results)):
             return SmallRun(Reduction(INTERRUPTED))
         self.say(f"Reducing “{title(failure)}”. This takes about a minute, and Ctrl-C skips it.")
-        order = Order(walk, Signature(shown[0].checker, shown[1].kind), failure.defect, began)
+        order = Order(walk, Wanted.like(shown[0].checker, shown[1]), failure.defect, began)
         try:
             effort = Effort(LIMIT_S, self.jobs, yes=True)
             reduced = reduce_walk(order, effort, self.out, self.accepted)
@@ -83,6 +83,6 @@ class SmallRuns:
         self.is_interrupted = reduced.is_interrupted
         if not (record := reduced.record):
             return SmallRun(reduced.reduction)
-        steps = counted(len(reduced.reduction.steps), "step")
+        steps = counted(reduced.reduction.length or len(reduced.reduction.steps), "step")
         self.say(f"Reduced it to {steps} in {counted(reduced.trials, 'trial')}.")
         return SmallRun(reduced.reduction, record.ending.sentence, record.ending.own)

@@ -6,17 +6,20 @@ import shutil
 import time
 from collections.abc import Callable
 from dataclasses import dataclass, field, replace
+from functools import partial
 from itertools import count
 from pathlib import Path
+from tempfile import mkdtemp
 from typing import Protocol
 
 from harness.core.clients.user_code import blamed
-from harness.core.errors import DiskFull, HarnessError
+from harness.core.errors import DiskFull, EnvironmentFailure, HarnessError, UsageError
 from harness.core.plan import Plan, RunSpec
 from harness.core.protocols import HasTrace
 from harness.core.run import RunRecord
 from harness.core.util.processors import cores
 from harness.core.verdict import ExitCode
+from harness.debug.calm_run import calm_plan, damage_words, inherits_damage
 from harness.runs.deadline import Deadline
 from harness.runs.execute import going_on, run_quietly
 from harness.runs.plan.prepare import prepare_again
@@ -56,19 +59,75 @@ def run_trials(
     jobs: int = 0,
     budget: Budget = UNLIMITED,
     say: Callable[[str], None] = lambda _: None,
-) -> None:
+) -> str:
     """Runs the plans of an experiment. They must be for the same system as the plan ``like``.
+
+    If the servers are damaged, the trials end. The result then says so, and is otherwise empty.
 
     Raises:
         KeyboardInterrupt: the user interrupted the runs.
         DiskFull: a run could not be stored.
     """
-    job = _TrialJob(scratch, budget.until, accepted=accepted)
-    spec = replace(like.spec, runtime=like.runtime)
+    if inherits_damage(like):
+        guarded = _Guarded(experiment, partial(run_once_only, calm_plan(like), scratch, accepted))
+        _run(guarded, like, _TrialJob(scratch, budget.until, accepted=accepted), 1, budget, say)
+        return guarded.damage()
     # A search of crash states uses all cores itself.
     jobs = 1 if like.searches_crashes else jobs or PER_CORE * cores()
+    _run(experiment, like, _TrialJob(scratch, budget.until, accepted=accepted), jobs, budget, say)
+    return ""
+
+
+def run_once_only(
+    plan: Plan, scratch: Path, accepted: Accepted
+) -> tuple[RunSummary, RunRecord | None]:
+    """Makes one run in the same way as a trial."""
+    folder = Path(mkdtemp(dir=scratch))
+    _plan_file(folder, 0).write_bytes(to_json(plan))
+    run = _TrialJob(folder, UNLIMITED.until, accepted=accepted)(replace(plan.spec, seed=0))
+    if run.interrupted:
+        raise KeyboardInterrupt
+    return run, load_run(run.folder) if run.folder else None
+
+
+def _run(
+    experiment: Experiment,
+    like: Plan,
+    job: Job,
+    jobs: int,
+    budget: Budget,
+    say: Callable[[str], None],
+) -> None:
+    spec = replace(like.spec, runtime=like.runtime)
     executor = on_real_nodes([spec], job, jobs, say, ordered=False)
-    run_series(_Tickets(experiment, scratch), executor, budget)
+    run_series(_Tickets(experiment, job.folder), executor, budget)
+
+
+@dataclass(slots=True)
+class _Guarded:
+    """Makes a run without faults before the first trial, and after each one with a violation."""
+
+    experiment: Experiment
+    run_calmly: Callable[[], tuple[RunSummary, RunRecord | None]]
+    _is_due: bool = True
+    _damage: str = ""
+
+    def damage(self) -> str:
+        if self._is_due:
+            run, record = self.run_calmly()
+            if run.exit_code is ExitCode.USAGE:
+                raise UsageError(run.sentence)
+            if record is None or run.exit_code is ExitCode.ENVIRONMENT:
+                raise EnvironmentFailure(run.sentence)
+            self._is_due, self._damage = False, damage_words(record)
+        return self._damage
+
+    def next(self) -> Plan | None:
+        return None if self.damage() else self.experiment.next()
+
+    def learn(self, plan: Plan, run: RunSummary, record: RunRecord | None) -> bool:
+        self._is_due = run.exit_code is ExitCode.VIOLATION
+        return self.experiment.learn(plan, run, record)
 
 
 @dataclass(slots=True)

@@ -6,6 +6,7 @@ import sqlite3
 from collections import Counter
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
+from math import inf
 
 from harness.core.results.defects import Defect
 from harness.core.results.reduction import Reduction
@@ -52,7 +53,7 @@ def with_small_runs(db: sqlite3.Connection, suite: int, found: Iterable[Failure]
         if failure.defect and (text := stored.get((failure.system, failure.defect.id))):
             failure = _reduced(failure, parse(text.encode(), SmallRun, "results.sqlite"))
         key = (failure.system, failure.defect.id) if stored and failure.defect else number
-        joined[key] = _both(joined[key], failure) if key in joined else failure
+        joined[key] = _both(*_comparable(joined[key], failure)) if key in joined else failure
     return [*joined.values()]
 
 
@@ -66,16 +67,30 @@ def _reduced(failure: Failure, small: SmallRun) -> Failure:
     return replace(failure, defect=replace(small.defect, harm=harm), title=small.defect.title)
 
 
+def _comparable(one: Failure, other: Failure) -> tuple[Failure, Failure]:
+    """A small run that has not failed again gives way to one that has."""
+
+    def has_rate(failure: Failure) -> bool:
+        return failure.reduction is not None and failure.reduction.failed > 0
+
+    if has_rate(one) == has_rate(other):
+        return one, other
+    return (one, replace(other, reduction=None)) if has_rate(one) else _comparable(other, one)
+
+
+def _rank(failure: Failure) -> tuple[int, float]:
+    """The worse harm is the better example, and then the shorter small run."""
+    assert failure.defect
+    small = failure.reduction
+    return failure.defect.harm.rank, len(small.steps) if small and not small.obstacle else inf
+
+
 def _both(one: Failure, other: Failure) -> Failure:
-    """The one with the worse harm is the example."""
-    assert one.defect
-    assert other.defect
-    worse = other if other.defect.harm.rank < one.defect.harm.rank else one
     is_apart = {*one.seen}.isdisjoint(other.seen)
     tried = sum((one.share.tried, other.share.tried)) if is_apart else 0
     tried = max(tried, one.share.tried, other.share.tried)
     return replace(
-        worse,
+        min(one, other, key=_rank),
         symptoms=dict((Counter(one.symptoms) + Counter(other.symptoms)).most_common()),
         seen=tuple(sorted({*one.seen, *other.seen})),
         share=Share(min(tried, one.share.found + other.share.found), tried),

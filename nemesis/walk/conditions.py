@@ -46,6 +46,7 @@ class Conditions:
         followers_serve: whether a node that does not lead answers reads.
         exited: the nodes that have exited at each of several starts in the last wait.
         overwrites: whether the walk's writes replace and delete earlier ones, if the workload can.
+        has_made_file: whether the last flood has ended with a new file.
         elected: the leaders that had another role or a lower term when they last answered.
     """
 
@@ -58,7 +59,7 @@ class Conditions:
         self._calls = context.seen.own_calls
         self.followers_serve = True
         self.exited: list[str] = []
-        self.overwrites = False
+        self.overwrites = self.has_made_file = False
         self.elected: set[str] = set()
         self._statuses: dict[str, NodeStatus] = {}
         self._latest: dict[tuple[str, bool], tuple[int, asyncio.Future[None]]] = {}
@@ -334,5 +335,6 @@ class Conditions:
 
         async with self.writing(present, FLOOD_WRITERS):
             await until(is_enough, FLOOD_S, POLL_S)
+        self.has_made_file = is_new and bool(before)
         self._makes_files &= is_new or writes < least
         return writes

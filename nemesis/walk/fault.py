@@ -96,10 +96,13 @@ class WalkFault:
         walker = self._walker = Walker(context, parts, order, self._usable_ways(context), self.seed)
         ports, _ = await asyncio.gather(self._ports(context), walker.begin())
         try:
-            for step in self._steps(walker, ports, began_ns + round(duration_s * SECOND)):
+            steps = iter(self._steps(walker, ports, began_ns + round(duration_s * SECOND)))
+            for step in steps:
                 if not isinstance(step, Disturbance):
                     await self._end_storm(walker)
                 if walker.is_over:
+                    left = [step, *steps] if self._given else []
+                    walker.tally.misses += [(one.number, "the walk had ended") for one in left]
                     break
                 await self._take(walker, step)
             await self._end_storm(walker)
@@ -153,6 +156,8 @@ class WalkFault:
 
     async def _take(self, walker: Walker, step: Step) -> None:
         if max(step.nodes, default=0) >= len(walker.order) or not step.is_possible(walker):
+            if step.number:
+                walker.tally.misses.append((step.number, "its situation had not arisen"))
             return
         number = step.number or max((taken.number for taken in self._taken), default=0) + 1
         self._taken.append(step.but(number=number))

@@ -17,11 +17,13 @@ class Storm:
 
     Attributes:
         began_ns: the times of its steps count from here.
+        leader: the one at its start.
         has_overlapped: whether two actors were at work at the same time.
         has_calmed: is set when only a change of the members can be left.
     """
 
     began_ns: int
+    leader: str = ""
     has_overlapped: bool = False
     has_calmed: asyncio.Event = field(default_factory=asyncio.Event)
     tasks: dict[str, asyncio.Task[None]] = field(default_factory=dict)

@@ -20,12 +20,19 @@ share of the traps waits only for rare points, because a frequent one would come
 DUE_SHARE = 0.6
 """The share of the least visited points that a trap waits for, so that parallel walks differ."""
 
+MISSED_POINT = "the server did not reach its crash point"
+
 Where = str | int | None
 """The name of a point, the number of points to pass, or None for one of the least visited."""
 
 
 def _operation(point: str) -> str:
     return events_of(point)[0]
+
+
+def _files(point: str) -> set[str]:
+    """The files of a point, without their suffixes, because a fix may add a temporary file."""
+    return {event.rpartition(" ")[2].partition(".")[0] for event in events_of(point)}
 
 
 @dataclass(slots=True)
@@ -44,6 +51,13 @@ class Traps:
     def can_aim(self) -> bool:
         """Otherwise the disks only count points."""
         return isinstance(disks_of(self.context), AimsAtPoints)
+
+    def similar_to(self, point: str) -> str:
+        """The least visited point with the same activity and a common file. May be empty."""
+        activity, files = point.partition(DURING)[2], _files(point)
+        alike = (other for other in self.visits if other.partition(DURING)[2] == activity)
+        similar = [other for other in alike if _files(other) & files]
+        return min(similar, key=self.visits.__getitem__, default="")
 
     @asynccontextmanager
     async def at(self, node: str) -> AsyncIterator[Trap]:

@@ -8,7 +8,7 @@ from collections.abc import AsyncIterator, Collection, Iterable, Sequence
 from contextlib import asynccontextmanager
 from random import Random
 from statistics import median_high
-from typing import NamedTuple
+from typing import NamedTuple, cast
 
 from harness.core import checklist as rows
 from harness.core import points, walks
@@ -40,6 +40,9 @@ CATCH_UP_PATIENCE = 2
 """A step waits this many times as long as a usual catch-up, but at least for a second."""
 STORM = "storm"
 """The means of all faults in a storm. Each may rightly have no effect, because of the others."""
+REFUSABLE = "transfers to absent nodes"
+"""The means of a request that a correct system may refuse."""
+NO_WRITE = "no write was acknowledged"
 
 
 class Part(NamedTuple):
@@ -124,6 +127,7 @@ class Walker:
         self._noted: set[str] = set()
         self._said: list[str] = []
         self._number, self._fault = 0, ""
+        self._planned: dict[int, int] = {}
 
     def nodes_at(self, places: Iterable[int]) -> list[str]:
         return [self.order[place] for place in places]
@@ -197,10 +201,10 @@ class Walker:
     # -- the story -------------------------------------------------------------------------------
 
     @asynccontextmanager
-    async def scene(self, number: int) -> AsyncIterator[None]:
-        """Records what happens in the block as the step with this number."""
-        began_ns, self._said = self.now(), []
-        self._number, self._fault = number, ""
+    async def scene(self, planned: int) -> AsyncIterator[None]:
+        """Records what happens in the block as the next step, which has this number in the plan."""
+        began_ns, number, self._said = self.now(), len(self.story) + 1, []
+        self._number, self._fault, self._planned[number] = number, "", planned
         yield
         await self.files.look(number)
         words, roles = " ".join(self._said), {node: self._role(node) for node in self.order}
@@ -218,6 +222,11 @@ class Walker:
     def say(self, sentence: str) -> None:
         if sentence not in self._said[-1:]:  # A request may be refused again and again.
             self._said.append(sentence)
+
+    def expect(self, has_happened: object, otherwise: str) -> None:
+        """Notes if the current step has missed an aim. A replay with such a step proves less."""
+        if not has_happened:
+            self.tally.misses.append((self._planned.get(self._number, 0), otherwise))
 
     def note_once(self, subject: str, words: str) -> None:
         """Shows only the first message about a subject. An empty message settles the subject."""
@@ -258,6 +267,9 @@ class Walker:
         if not record.took_effect.holds:
             self.last_failure = record.error or record.took_effect.words
             self.failures[part.means].append(self.last_failure)
+        if not (record.had_any_effect or part.means == REFUSABLE):
+            number = cast(int, record.resolved.get(walks.STEP, self._number))
+            self.tally.misses.append((self._planned.get(number, 0), "a fault had no effect"))
         return record
 
     async def add_again(self, part: Part) -> bool:
@@ -399,6 +411,10 @@ class Walker:
             return
         await storm.end()
         self.storm, self.leader = None, await self.conditions.leader(self.order, ASK_S[:1])
+        has_written = any(self.context.seen.acknowledged(self.order, storm.began_ns))
+        self.expect(has_written, NO_WRITE)
+        is_elected = self.leader not in ("", storm.leader) or self.conditions.elected
+        self.expect(is_elected, "the storm caused no election")
         if storm.has_overlapped and any(self.context.seen.acknowledged(self.order, self.healed_ns)):
             self.evidence.note(rows.STORM)
 

@@ -18,7 +18,17 @@ from harness.core.findings import finding
 from harness.core.plan import FLAGS, VM, Plan
 from harness.core.results.reduction import Reduction
 from harness.core.results.settings import HIDDEN
-from harness.core.results.setup import CLIENT, REPLAYS, SEEDS, SERVER, SHRUNK, SUITE, Setup, Source
+from harness.core.results.setup import (
+    CALLS,
+    CLIENT,
+    REPLAYS,
+    SEEDS,
+    SERVER,
+    SHRUNK,
+    SUITE,
+    Setup,
+    Source,
+)
 from harness.core.units import SECOND
 from harness.core.verdict import REMARK, Anomaly
 from harness.reports import crashes, reduction, sequence, steps
@@ -45,7 +55,8 @@ LOGS = 15_000
 _WAYS = {
     SEEDS: "runs with these options and different seeds, including this one",
     SUITE: "runs of a suite, counting this one and only the options that showed it",
-    REPLAYS: "replays of this run's faults and calls",
+    REPLAYS: "replays of this run's plan",
+    CALLS: "replays of this run's faults and calls",
     SHRUNK: "replays of the smallest run",
 }
 _PLACES = {

@@ -8,7 +8,6 @@ import pytest
 
 from harness.core.verdict import ExitCode
 from harness.core.walks import ROUNDS, story_of
-from harness.debug.confirmation import Answer, Tally
 from harness.nemesis.walk.steps import Heal, Stop
 from harness.store import load_run
 from tests.cli.commands import harness, last_json, need
@@ -74,12 +73,6 @@ def test_a_run_without_a_violation_is_refused(tmp_path):
     done = harness("confirm", "runs/latest", cwd=tmp_path)
     assert done.returncode == ExitCode.USAGE
     assert "nothing to confirm" in done.stderr
-
-
-def test_runs_without_a_verdict_confirm_nothing():
-    tally = Tally(needed=4, passed=3, unclear=4)
-    assert (tally.missing, tally.answer) == (0, Answer.CANNOT_TELL)
-    assert Tally(needed=4, passed=3, unclear=1).missing == 1
 
 
 def forgetful_walk(tmp_path, *steps):

@@ -21,7 +21,8 @@ from harness.core.verdict import ExitCode
 from harness.debug.explain import continuations, inquiry
 from harness.debug.explain.continuations import Continuations
 from harness.debug.explain.inquiry import Inquiry
-from harness.debug.shrink.shrink import SearchEnded, Signature
+from harness.debug.shrink.shrink import SearchEnded
+from harness.debug.wanted import Wanted
 from harness.engine.clients.scripts import script_of
 from harness.engine.prepared import PreparedRun
 from harness.runs.execute import run_quietly
@@ -70,7 +71,7 @@ def test_the_jump_is_at_the_fault_that_triggers_the_bug(failing: Path, tmp_path:
 
 def three_continuations(record: RunRecord, at_ns: int) -> list[bool | None]:
     # The violation seems so late that the load ends as planned.
-    sample = Continuations(plan_of(record), Signature("linearizable", ""), 99 * SECOND, inf)
+    sample = Continuations(plan_of(record), Wanted("linearizable", ""), 99 * SECOND, inf)
     return [*sample(at_ns, range(3))]
 
 
@@ -87,7 +88,7 @@ def test_without_other_choices_each_continuation_is_the_original_run(
 def test_continuations_differ_only_after_the_moment(
     original: RunRecord, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
-    def keep(where: Path, record: RunRecord, _signature: Signature) -> bool:
+    def keep(where: Path, record: RunRecord, _wanted: Wanted) -> bool:
         shutil.copytree(record.folder, where / record.digest)
         return True
 

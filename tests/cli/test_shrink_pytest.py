@@ -4,7 +4,6 @@ import ast
 import re
 from dataclasses import replace
 from pathlib import Path
-from unittest.mock import Mock
 
 import pytest
 
@@ -14,6 +13,7 @@ from harness.core.operations import Outcome
 from harness.debug.shrink.named_faults import named_faults
 from harness.debug.shrink.pytest_file import _options, write_test
 from harness.debug.shrink.statements import Statements, literal
+from harness.debug.wanted import Wanted
 from harness.nemesis.network.partition import Partition
 from harness.nemesis.network.shapes import SHAPES, across, between, lay
 from harness.runs.plan.prepare import prepare_again
@@ -95,7 +95,7 @@ def test_the_text_of_a_server_cannot_break_a_test(tmp_path):
     sentence = "error in decoding: short record\0\r" * 8
     record = replace(record, ending=replace(record.ending, sentence=sentence))
     file = tmp_path / "test_found.py"
-    write_test(file, record, prepare_again(record.plan), Mock(checker="linearizable"))
+    write_test(file, record, prepare_again(record.plan), Wanted("linearizable", ""))
     assert "decoding: short" in file.read_text()
     ast.parse(file.read_bytes())
 

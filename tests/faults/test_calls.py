@@ -11,8 +11,9 @@ import pytest
 import harness
 from harness.core.capabilities.calls import HITS, Hit
 from harness.core.results.outcome import RunOutcome
-from harness.debug.shrink.shrink import first_failure, signature_of
+from harness.debug.shrink.shrink import first_failure
 from harness.debug.shrink.shrinking import shrink
+from harness.debug.wanted import wanted_of
 from harness.runs.plan import rehearsal
 from harness.store import load_run
 from tests.cli.commands import need
@@ -108,7 +109,7 @@ def test_the_cause_names_the_call_and_shrink_tries_it_first(tmp_path):
     assert record.ending.outcome is RunOutcome.BROKEN
     assert record.ending.cause.node == "api"
     assert "`POST /save/*`" in record.ending.cause.words
-    first, tried = first_failure(record, signature_of(record)), list[Any]()
+    first, tried = first_failure(record, wanted_of(record)), list[Any]()
     shrink(first, tried.append)
     [(_, call, action, *_)] = tried[0].schedule[0].fault.params["steps"]
     assert (call, action) == ("api → shop: POST /save/*", "lose")

@@ -13,8 +13,9 @@ from harness.core.capabilities.threads import PLACES, holds_of
 from harness.core.operations import Outcome
 from harness.core.points import STEPS
 from harness.core.results.outcome import RunOutcome
-from harness.debug.shrink.shrink import first_failure, signature_of
+from harness.debug.shrink.shrink import first_failure
 from harness.debug.shrink.shrinking import shrink
+from harness.debug.wanted import wanted_of
 from harness.store import load_run
 from tests.cli.commands import harness as run_command
 from tests.cli.commands import need
@@ -124,7 +125,7 @@ def test_a_race_is_found_and_shrink_aims_at_the_functions_of_its_holds(server, t
     assert dict(fault.took_effect.figures[PLACES].items)["sum in counter"] == "sum in counter.c:9"
     assert all(fault.asked_ns <= hold.end_ns for hold in holds_of(fault))
 
-    first, tried = first_failure(record, signature_of(record)), list[Any]()
+    first, tried = first_failure(record, wanted_of(record)), list[Any]()
 
     def needs_sum(plan):
         tried.append(plan)

@@ -16,10 +16,9 @@ import pytest
 
 from harness.core.results.defects import Defect, leading_violation
 from harness.core.run import RunRecord
-from harness.debug.shrink.shrink import Signature
+from harness.debug.wanted import Wanted
 from harness.runs.triage.steps import STORED, triage
 from harness.series.job import effective_faults
-from harness.series.reducer import is_example
 from harness.store import load_run
 from harness.suite_results.accepted import NOTHING, Accepted, entries_for, system_of
 from harness.suite_results.grouping import Signs, each_id_once, group
@@ -76,7 +75,8 @@ def test_a_reduction_would_take_a_run_as_an_example_of_its_own_finding(stores: P
     kinds = set()
     for record in map(load_run, stores.glob("real/*/*")):
         if shown := leading_violation(record.ending.own, record.results):
-            assert is_example(record, Signature(shown[0].checker, shown[1].kind)), record.folder
+            wanted = Wanted.like(shown[0].checker, shown[1])
+            assert wanted.is_in(record) and wanted.has_headline_of(record), record.folder
             kinds.add(shown[1].kind)
     assert "does not start again" in kinds
 

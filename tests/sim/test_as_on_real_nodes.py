@@ -18,11 +18,13 @@ from harness.core.run import RunRecord
 from harness.debug import replay
 from harness.debug.shrink import shrink as search
 from harness.debug.shrink.smallest import Smallest
+from harness.debug.wanted import wanted_of
 from harness.engine.prepared import PreparedRun
 from harness.engine.style import Style
 from harness.runs.execute import run_quietly
 from harness.runs.plan.options import spec_from
 from harness.runs.plan.prepare import prepare, prepare_again
+from harness.series import trials
 from harness.store import digest, load_run
 
 pytestmark = pytest.mark.slow
@@ -88,11 +90,11 @@ def test_the_result_of_shrink_has_failed_although_its_plan_passes_now(
     capsys: pytest.CaptureFixture[str],
     trials_fail: bool,
 ) -> None:
-    changed(monkeypatch, shrink, bugs=())
+    changed(monkeypatch, trials, bugs=())
     if not trials_fail:
         changed(monkeypatch, search, bugs=())
     monkeypatch.setattr(shrink, "CONFIRMING", 1)
-    assert main(["shrink", str(first.folder), "--runs", "2", "--time", "1h", "--json"]) == 1
+    assert main(["shrink", str(first.folder), "--runs=2", "--time=1h", "--jobs=1", "--json"]) == 1
     answer = json.loads(capsys.readouterr().out.splitlines()[-1])
     result = load_run(Path(answer["run"]))
     assert (result.ending.word, answer["confirmed"]) == ("invalid", [0, 1])
@@ -104,7 +106,7 @@ def test_the_result_of_shrink_has_failed_although_its_plan_passes_now(
 
 def test_a_run_with_more_calls_is_not_smaller(stale_run: Path, tmp_path: Path) -> None:
     record = load_run(stale_run)
-    large = search.first_failure(record, search.signature_of(record))
+    large = search.first_failure(record, wanted_of(record))
     first = replace(large, script=replace(large.script, calls=large.script.calls[1:]))
     smallest = Smallest(first, first, Path("original"), tmp_path)
     smallest.offer(replace(large, plan=replace(large.plan, schedule=())), record.folder)
@@ -124,5 +126,7 @@ def test_a_replay_without_the_failover_is_inconclusive(
     )
     assert main(["replay", str(first.folder)]) == code
     said = " ".join(capsys.readouterr().out.split())
-    assert ("no failover during P1" in said) is bool(code)
+    assert (
+        "the other nodes took a write during the fault partition, but not" in " ".join(said.split())
+    ) is bool(code)
     assert f"(exit code {code})" in said

@@ -10,7 +10,7 @@ from harness.core import checklist as rows
 from harness.core import findings
 from harness.core.verdict import CheckResult, ExitCode, Verdict, gravest
 from harness.core.walks import story_of, tallies_of, unmet_of
-from harness.debug.shrink.walk_plans import steps_in
+from harness.debug.walk_plans import steps_in
 from harness.engine.faults.parts import InjectedParts
 from harness.engine.liveness.overload import Starvation
 from harness.engine.liveness.unmet_demands import with_unmet_demand

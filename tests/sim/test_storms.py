@@ -14,7 +14,7 @@ from harness.core import checklist as rows
 from harness.core.faults import PART_OF
 from harness.core.verdict import ExitCode
 from harness.core.walks import LIKE, story_of, tallies_of
-from harness.debug.shrink.walk_plans import steps_in
+from harness.debug.walk_plans import steps_in
 from harness.nemesis.walk.episodes import Episodes, agenda, chances
 from harness.nemesis.walk.steps import Add, Disturbance, Miss, Remove, Stop
 from harness.runs.execute import run_quietly

@@ -12,8 +12,9 @@ from harness.core.history.steps import steps_of
 from harness.core.plan import RunSpec
 from harness.core.verdict import Verdict
 from harness.debug.shrink.needed_faults import with_needed_faults
-from harness.debug.shrink.shrink import Trials, first_failure, signature_of
+from harness.debug.shrink.shrink import Trials, first_failure
 from harness.debug.shrink.shrinking import shrink
+from harness.debug.wanted import wanted_of
 from harness.hypothesis import Schedule, execute, operations, scenarios, simulate
 from harness.runs.execute import run_quietly
 from harness.runs.plan.prepare import plan_of, prepare, prepare_again
@@ -81,9 +82,9 @@ def test_a_cluster_whose_reads_lag_keeps_a_weaker_promise_without_faults(run):
 def test_a_violation_stops_the_load_and_shrinks_to_its_steps(run, tmp_path):
     record = run(bugs=("no-rollback",), promise=RC, time_limit_s=60, nodes=1, txn_length=8)
     assert record.noticed.stopped and len(record.history) < 100
-    signature = signature_of(record)
-    trials = Trials(signature, tmp_path, time.monotonic() + 3600, each=1)
-    script = shrink(first_failure(record, signature), trials).plan.script
+    wanted = wanted_of(record)
+    trials = Trials(wanted, tmp_path, time.monotonic() + 3600, each=1)
+    script = shrink(first_failure(record, wanted), trials).plan.script
     assert script is not None
     calls = [*(it.call for it in script.calls), *(call for _, call in script.final)]
     assert len(calls) == 3 and sum(len(steps_of(it)) for it in calls) <= 6

@@ -17,7 +17,8 @@ from harness.core.plan import RunSpec
 from harness.core.results import causes
 from harness.core.run import RunRecord
 from harness.debug.needed import find_needed
-from harness.debug.shrink.shrink import Trials, first_failure, keep_finding, signature_of
+from harness.debug.shrink.shrink import first_failure
+from harness.debug.wanted import wanted_of
 from harness.reports import build
 from harness.runs.execute import run_once, run_quietly
 from harness.runs.plan.options import spec_from
@@ -100,16 +101,15 @@ def test_two_accepted_bugs_pass_together(run: Runs) -> None:
 
 def test_views_and_shrinking_follow_the_worst_new_finding(run: Runs) -> None:
     both = run("early-ack", "row-cache")
-    assert signature_of(both).kind == findings.LOST_ELEMENT
-    assert first_failure(both, signature_of(both)).plan.spec.keep_going
+    assert wanted_of(both).kind == findings.LOST_ELEMENT
+    assert first_failure(both, wanted_of(both)).plan.spec.keep_going
     stored = load_run(triage(both, accepting(run("early-ack")), SERIES).folder)
     report = build(stored)
     assert report.anomaly and report.anomaly.kind == findings.STALE_READ
     assert "returned old data" in report.headline and "right-result" in report.short_cause
-    trials = Trials(signature_of(stored), None, 0)
-    keep_finding(trials, stored)
-    assert trials.signature.kind == findings.STALE_READ
-    assert trials.counts(run("row-cache")) and not trials.counts(run("early-ack"))
+    wanted = wanted_of(stored)
+    assert wanted.kind == findings.STALE_READ
+    assert wanted.is_in(run("row-cache")) and not wanted.is_in(run("early-ack"))
     assert triage(stored, NOTHING, STORED).ending == both.ending
 
 

@@ -15,7 +15,7 @@ from harness.core.operations import Outcome
 from harness.core.operators import OutcomeUnknown
 from harness.core.verdict import ExitCode
 from harness.core.walks import LIKE, story_of, tallies_of
-from harness.debug.shrink.walk_plans import steps_in
+from harness.debug.walk_plans import steps_in
 from harness.engine.liveness.earlier_wait import earlier_wait_s
 from harness.engine.liveness.overload import Starvation
 from harness.nemesis.walk import LEFT_OUT, Walk

@@ -21,11 +21,11 @@ from harness.core.run import RunRecord
 from harness.core.walks import story_of
 from harness.debug import replay
 from harness.debug.shrink.needed_faults import with_needed_faults
-from harness.debug.shrink.shrink import first_violation
-from harness.debug.shrink.walk_plans import steps_in, with_steps
+from harness.debug.walk_plans import steps_in, with_steps
+from harness.debug.wanted import first_violation
 from harness.engine.prepared import PreparedRun
 from harness.engine.style import Style
-from harness.nemesis.walk.steps import Heal, Step, Stop
+from harness.nemesis.walk.steps import Add, Heal, Step, Stop
 from harness.runs.execute import run_quietly
 from harness.runs.plan.prepare import plan_of, prepare, prepare_again
 from harness.store import load_run
@@ -122,14 +122,14 @@ def test_a_failing_walk_shrinks_to_its_needed_step(
     printed = capsys.readouterr().out
     answer = json.loads(printed.splitlines()[-1])
     assert (answer["steps"], answer["nodes"]) == (2, 3)
-    assert "step 5" in printed
+    assert "step 1" in printed and "step 5" not in printed
     least = load_run(Path(answer["run"]))
     assert least.plan and least.plan.script is None
     assert main(["replay", answer["run"]]) == 1
     printed = " ".join(capsys.readouterr().out.split())
     assert "The run repeated exactly" in printed
     assert "The 2 steps before the violation" in printed
-    assert "followed the power fault of step 5" in printed
+    assert "followed the power fault of step 1" in printed
 
 
 def test_the_fault_of_a_step_gives_a_cause_without_traces() -> None:
@@ -167,11 +167,12 @@ def test_a_replay_on_real_nodes_says_whether_the_violation_showed(
 def test_a_replay_without_some_steps_is_inconclusive(
     record: RunRecord, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    as_on_real_nodes(monkeypatch, STEPS[:-2], {})
+    impossible = Add(number=5)  # No member was removed.
+    as_on_real_nodes(monkeypatch, [*STEPS[:-2], impossible], {})
     main(["replay", str(record.folder)])
     printed = " ".join(capsys.readouterr().out.split())
     assert "INCONCLUSIVE" in printed
-    assert "2 of 6 steps could not be repeated: 5 and 6" in printed
+    assert "in step 5, its situation had not arisen" in printed
 
 
 def as_on_real_nodes(

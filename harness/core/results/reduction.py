@@ -23,7 +23,8 @@ class Reduction:
     Attributes:
         obstacle: why there is no small run, as a sentence. All other fields are then empty.
         folder: that of the small run, relative to the folder of all runs.
-        steps: those before its violation.
+        steps: those before its violation, in all rounds.
+        length: the number of steps in one round, if the violation came in a later one.
         rounds: how often its repetitions have taken the steps.
         missing_sync: the cause, if the violation was gone when the disk added a sync.
         cause: a sentence with the steps that the violation needs. Empty if no test has shown any.
@@ -42,3 +43,4 @@ class Reduction:
     failed: int = 0
     tried: int = 0
     facts: str = ""
+    length: int = 0

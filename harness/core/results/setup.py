@@ -10,8 +10,9 @@ from harness.core.results.reduction import Reduction
 SERVER, CLIENT = "server", "client"
 """What a file belongs to."""
 
-REPLAYS, SEEDS, SUITE, SHRUNK = "replays", "seeds", "suite", "shrunk"
-"""The ways in which a run is repeated."""
+REPLAYS, CALLS, SEEDS, SUITE, SHRUNK = "replays", "calls", "seeds", "suite", "shrunk"
+"""The ways in which a run is repeated. ``CALLS`` are replays with the calls of a run whose plan
+leaves them to chance."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -68,9 +69,12 @@ class Repeats:
         smallest: the folder of the run that ``harness shrink`` made of this one.
         steps: the faults and calls of that run.
         reduction: for a walk on real nodes, its own small run, or the one that was made of it.
+        rounds: how often the replays took the steps of their walk at most, or 1 without a walk. It
+            is 0 if version 0.7.0 has counted them.
     """
 
     counts: Mapping[str, tuple[int, int]] = field(default_factory=dict)
     smallest: str = ""
     steps: tuple[str, ...] = ()
     reduction: Reduction | None = None
+    rounds: int = 0

@@ -19,9 +19,10 @@ from pathlib import Path
 
 from harness.core.errors import EnvironmentFailure, UsageError
 from harness.core.plan import VM, Plan, RunSpec
-from harness.core.verdict import ExitCode, gravest
+from harness.core.verdict import ExitCode
 from harness.debug.bisect.git import Checkout, Mark
 from harness.debug.bisect.trial import CannotTest, Trial, build, trial
+from harness.debug.wanted import Wanted, violations, wanted_of
 from harness.reports.words import counted, outcome, path_words
 from harness.runs.permission import confirm
 from harness.runs.plan.hosting import Hosting
@@ -95,7 +96,7 @@ class Bisection:
     """Tests commits for the violation of a stored run.
 
     Attributes:
-        kind: the most severe finding of the stored run.
+        wanted: the most severe finding of the stored run.
         home: the user's working tree.
         folder: where runs and builds start, relative to the top of a working tree.
         command: a shell command that builds a commit, or an empty text.
@@ -103,7 +104,7 @@ class Bisection:
     """
 
     plan: Plan
-    kind: str
+    wanted: Wanted
     home: Checkout
     folder: Path
     command: str
@@ -121,14 +122,14 @@ class Bisection:
         """
         home = Checkout.here()
         record = load_run(run)
-        worst = gravest(record.results)
-        if worst is None or record.ending.exit_code is not ExitCode.VIOLATION:
+        if not violations(record) or record.ending.exit_code is not ExitCode.VIOLATION:
             ended = outcome(record.ending.word)
             raise UsageError(f"{run}: The run has no violation ({ended}). Pass a run that has one.")
         if record.plan is None:
             raise UsageError(f"{run}: The run has no plan.json, so it cannot be repeated.")
         folder = start_folder(record.plan.spec, run, home.root)
-        return cls(record.plan, worst[1].kind, home, folder, command, out, say)
+        wanted = replace(wanted_of(record), varies=True)
+        return cls(record.plan, wanted, home, folder, command, out, say)
 
     def confirm(self, *, yes: bool) -> None:
         """Asks now if the nodes are on other machines, because the runs have no terminal.
@@ -202,7 +203,7 @@ class Bisection:
                 seed = plan.spec.seed + (len(runs) if plan.simulated or plan.runtime == VM else 0)
                 seeded = replace(plan, spec=replace(plan.spec, seed=seed))
                 out = self.out / "bisect" / commit[:12]
-                runs.append(run := trial(seeded, self.kind, checkout.root / self.folder, out))
+                runs.append(run := trial(seeded, self.wanted, checkout.root / self.folder, out))
                 found += run.found is True
                 passed += run.found is False
                 self.say(f"  run {len(runs)}: {'passed' if run.found is False else run.sentence}")

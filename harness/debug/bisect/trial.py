@@ -20,11 +20,10 @@ from tempfile import TemporaryDirectory
 from harness.core.errors import HarnessError
 from harness.core.findings import finding
 from harness.core.plan import Plan
-from harness.core.results.likeness import is_repetition
 from harness.core.util.children import Child
 from harness.core.verdict import ExitCode
 from harness.debug.bisect import git
-from harness.debug.shrink.shrink import violations
+from harness.debug.wanted import Shown, Wanted
 from harness.runs.execute import run_once
 from harness.runs.plan.prepare import prepare_again
 from harness.runtime.docker.compose import NOT_BUILT
@@ -64,11 +63,8 @@ def build(command: str, folder: Path) -> None:
         raise CannotTest(f"The build ended with exit code {code}: {last_line}")
 
 
-def trial(plan: Plan, kind: str, folder: Path, out: Path) -> Trial:
+def trial(plan: Plan, wanted: Wanted, folder: Path, out: Path) -> Trial:
     """Starts a run in ``folder``, and stores it in ``out``.
-
-    The run has found the violation ``kind`` if one of its findings has the same family, because
-    the checks may give one bug a different name in each run.
 
     Raises:
         CannotTest: the images of a Compose file cannot be built.
@@ -93,12 +89,13 @@ def trial(plan: Plan, kind: str, folder: Path, out: Path) -> Trial:
     ending = record.ending
     if code != ending.exit_code:
         return Trial(None, f"The run ended with exit code {code}: {last_line}", record.folder)
-    if any(is_repetition(kind, found.kind) for found, _ in violations(record)):
-        return Trial(True, ending.sentence, record.folder)
-    if ending.exit_code is ExitCode.VIOLATION:
-        return Trial(None, f"Not {finding(kind)}, but: {ending.sentence}", record.folder)
-    passed = ending.exit_code is ExitCode.VALID
-    return Trial(False if passed else None, ending.sentence, record.folder)
+    shown, _, shortfall = wanted.judge(record)
+    if shown in (Shown.RELATED, Shown.OTHER):
+        return Trial(None, f"Not {finding(wanted.kind)}, but: {ending.sentence}", record.folder)
+    if shown is Shown.UNCLEAR:
+        sentence = f"The run does not count: {shortfall}." if shortfall else ending.sentence
+        return Trial(None, sentence, record.folder)
+    return Trial(shown is Shown.SAME, ending.sentence, record.folder)
 
 
 def _call(argv: Sequence[str], folder: Path, stop: Callable[[int, int], None]) -> tuple[int, str]:

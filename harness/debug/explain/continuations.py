@@ -37,7 +37,8 @@ from harness.core.util.processors import cores
 from harness.core.util.rng import derive
 from harness.core.verdict import ExitCode
 from harness.debug.explain.forks import SavedFolder, fork, in_workers
-from harness.debug.shrink.shrink import SearchEnded, Signature
+from harness.debug.shrink.shrink import SearchEnded
+from harness.debug.wanted import Wanted
 from harness.engine.prepared import Load
 from harness.engine.variation import generators, vary
 from harness.runs.execute import run_quietly
@@ -49,9 +50,9 @@ RESULTS = {10: False, 11: True}
 """The exit codes with which a child says whether it had the violation."""
 
 
-def result_of(record: RunRecord, signature: Signature) -> bool | None:
+def result_of(record: RunRecord, wanted: Wanted) -> bool | None:
     """Whether a run has the violation. None if the run could not be completed."""
-    if signature.found_ns(record) is not None:
+    if wanted.is_in(record):
         return True
     broken = record.ending.exit_code in (ExitCode.ENVIRONMENT, ExitCode.INTERNAL, ExitCode.USAGE)
     return None if broken else False
@@ -72,7 +73,7 @@ class Continuations:
     """
 
     plan: Plan
-    signature: Signature
+    wanted: Wanted
     found_ns: int
     until: float
 
@@ -127,8 +128,8 @@ class Continuations:
         result = None
         try:
             run = replace(prepare_again(self.plan), on_load=on_load)
-            record = run_quietly(run, out, checkers=[self.signature.checker])
-            result = result_of(record, self.signature)
+            record = run_quietly(run, out, checkers=[self.wanted.checker])
+            result = result_of(record, self.wanted)
         finally:
             if os.getpid() != worker:
                 os._exit(next((code for code, it in RESULTS.items() if it is result), 1))
@@ -137,7 +138,7 @@ class Continuations:
 
     def _end(self, load: Load, run: asyncio.Task[object]) -> None:
         """Ends a continuation. Only the checks of the history need the final reads."""
-        if self.signature.checker in TRACED:
+        if self.wanted.checker in TRACED:
             run.cancel()
         else:
             load.end()

@@ -22,7 +22,8 @@ from harness.debug.explain.events import Timeline
 from harness.debug.explain.moments import BESIDE_NS, Search, jumps
 from harness.debug.explain.prefixes import Prefixes
 from harness.debug.explain.vm_continuations import VmContinuations
-from harness.debug.shrink.shrink import SearchEnded, Signature, first_violation, signature_of
+from harness.debug.shrink.shrink import SearchEnded
+from harness.debug.wanted import Wanted, first_violation, wanted_of
 from harness.engine.prepared import Load, PreparedRun
 from harness.reports.words import folder_command
 from harness.runs.execute import completed, run_quietly
@@ -50,7 +51,7 @@ SET_UP_S = 3.0
 class Inquiry:
     """The search for the moment at which one violation of a run became inevitable."""
 
-    signature: Signature
+    wanted: Wanted
     timeline: Timeline
     search: Search
     interrupted: bool = False
@@ -71,15 +72,15 @@ class Inquiry:
         Raises:
             UsageError: the run has no violation, cannot be repeated, or the user does not allow it.
         """
-        plan, signature = plan_of(record, yes=yes), signature_of(record, check, "explain")
-        signature = first_violation(record, check) or signature  # Later ones may follow from it.
+        plan, wanted = plan_of(record, yes=yes), wanted_of(record, check, "explain")
+        wanted = first_violation(record, check) or wanted  # Later ones may follow from it.
         if not mode_of_run(record).can_explain:
             command = folder_command("shrink", record.folder)
             raise UsageError(f"A walk cannot be explained. `{command}` finds the steps it needs.")
         run = repetition(record) if plan.runtime == VM else prepare_again(plan)
         confirm_run(run)
-        found_ns = max(0, signature.found_ns(record) or 0)
-        anomaly = first_anomaly(record, signature)
+        found_ns = max(0, wanted.found_ns(record) or 0)
+        anomaly = first_anomaly(record, wanted)
         if isinstance(run, Repetition):
             started = {it.id: it.asked_ns for it in record.faults if it.began_ns is not None}
             timeline = Timeline(record, anomaly, started)
@@ -90,14 +91,14 @@ class Inquiry:
                 [it * TICK_NS for it in sorted(ticks)],
                 (found_ns // TICK_NS + 1) * TICK_NS,
             )
-            sample = VmContinuations(plan, signature, found_ns, until, record, run)
+            sample = VmContinuations(plan, wanted, found_ns, until, record, run)
             search = Search(sample, marks, end_ns, moments, count or REAL_COUNT)
             search = replace(search, fills_gaps=False, step_ns=TICK_NS, is_slow=True)
         elif run.simulated:
             timeline = _watch(run, record, anomaly)
             starts = [it for it in timeline.started.values() if it <= found_ns]
             marks = sorted({max(0, it + way * BESIDE_NS) for it in starts for way in (-1, 1)})
-            continuations = Continuations(plan, signature, found_ns, until)
+            continuations = Continuations(plan, wanted, found_ns, until)
             end_ns = found_ns and found_ns + BESIDE_NS
             search = Search(continuations, marks, end_ns, moments, count or SIMULATED_COUNT)
         else:
@@ -105,9 +106,9 @@ class Inquiry:
             steps = tuple(it for it in plan.schedule if it.id in began and it.at_ns <= found_ns)
             timeline = Timeline(record, anomaly, {it.id: it.at_ns for it in steps})
             marks = sorted({0, *(it + 1 for it in timeline.started.values())})
-            prefixes = Prefixes(replace(plan, schedule=steps), signature, found_ns, until)
+            prefixes = Prefixes(replace(plan, schedule=steps), wanted, found_ns, until)
             search = Search(prefixes, marks, marks[-1], moments, count or REAL_COUNT, True)
-        return cls(signature, timeline, search)
+        return cls(wanted, timeline, search)
 
     @property
     def simulated(self) -> bool:
@@ -140,7 +141,7 @@ class Inquiry:
         method = sentences.method(simulated=self.simulated, scripted=bool(plan and plan.script))
         method = sentences.IN_VM if plan and plan.runtime == VM else method
         return Explanation(
-            self.signature.kind,
+            self.wanted.kind,
             sentences.sentence(estimates, found, simulated=self.simulated, complete=complete),
             method,
             estimates,
@@ -159,9 +160,9 @@ class Inquiry:
         return replace(jump, events=events, during=tuple(it.id for it in timeline.active(from_ns)))
 
 
-def first_anomaly(record: RunRecord, signature: Signature) -> Anomaly:
-    """The earliest violation of a run that has this signature."""
-    return min(signature.anomalies(record), key=lambda it: inf if it.at_ns is None else it.at_ns)
+def first_anomaly(record: RunRecord, wanted: Wanted) -> Anomaly:
+    """The earliest violation of a run that counts as the wanted one."""
+    return min(wanted.anomalies(record), key=lambda it: inf if it.at_ns is None else it.at_ns)
 
 
 def store(record: RunRecord, explanation: Explanation) -> Path:

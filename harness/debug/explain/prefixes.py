@@ -16,7 +16,8 @@ from harness.core.errors import EnvironmentFailure
 from harness.core.plan import Plan
 from harness.core.units import SECOND
 from harness.debug.explain.continuations import result_of
-from harness.debug.shrink.shrink import SearchEnded, Signature
+from harness.debug.shrink.shrink import SearchEnded
+from harness.debug.wanted import Wanted
 from harness.runs.execute import completed, run_quietly
 from harness.runs.plan.prepare import prepare_again
 
@@ -32,7 +33,7 @@ class Prefixes:
     """
 
     plan: Plan
-    signature: Signature
+    wanted: Wanted
     found_ns: int
     until: float
     _took_s: float = 0.0
@@ -65,8 +66,8 @@ class Prefixes:
     def _once(self, plan: Plan) -> bool | None:
         with TemporaryDirectory(prefix="harness-") as scratch:
             run = prepare_again(plan)
-            record = run_quietly(run, Path(scratch), checkers=[self.signature.checker])
-        result = result_of(completed(record), self.signature)
+            record = run_quietly(run, Path(scratch), checkers=[self.wanted.checker])
+        result = result_of(completed(record), self.wanted)
         if result is None and not self._has_result:
             raise EnvironmentFailure(f"The plan cannot run here: {record.ending.sentence}")
         self._has_result = True

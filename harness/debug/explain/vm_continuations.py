@@ -29,6 +29,6 @@ class VmContinuations(Continuations):
         for number in numbers:
             seed = derive(self.plan.spec.seed, f"continuation/{at_ns}/{number}").getrandbits(32)
             run = replace(self.run, orders=(Order(at_ns, seed=seed), end))
-            record = run_quietly(run, out, checkers=[self.signature.checker])
+            record = run_quietly(run, out, checkers=[self.wanted.checker])
             is_exact = is_same_until(self.original, record, at_ns)
-            send(result_of(record, self.signature) if is_exact else None)
+            send(result_of(record, self.wanted) if is_exact else None)

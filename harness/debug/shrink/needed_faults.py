@@ -18,7 +18,8 @@ from harness.core.modes import mode_of_run
 from harness.core.nemeses.names import parse_fault
 from harness.core.run import RunRecord
 from harness.core.units import MILLISECOND, SECOND
-from harness.debug.shrink.shrink import SearchEnded, Trials, first_failure, worst_violation
+from harness.debug.shrink.shrink import SearchEnded, Trials, first_failure
+from harness.debug.wanted import worst_violation
 from harness.nemesis.selectors import leader_first
 
 LIMIT_S = 5.0
@@ -40,12 +41,12 @@ def with_needed_faults(record: RunRecord) -> RunRecord:
     run was not simulated, if its violation does not occur again, or if there is not enough time.
     For a walk, only ``harness shrink`` finds the steps that are needed.
     """
-    signature, plan = worst_violation(record), record.plan
-    if signature is None or plan is None or not plan.simulated or record.interrupted:
+    wanted, plan = worst_violation(record), record.plan
+    if wanted is None or plan is None or not plan.simulated or record.interrupted:
         return record
     if mode_of_run(record).chooses_steps:
         return record
-    first = first_failure(record, signature)
+    first = first_failure(record, wanted)
     before = tuple(step for step in plan.schedule if step.at_ns < first.at_ns)
     if not 0 < len(before) <= MOST:
         return record
@@ -54,7 +55,7 @@ def with_needed_faults(record: RunRecord) -> RunRecord:
     killed = any(parse_fault(name).family == "kill" for name in shorter.spec.nemeses)
     nemeses = shorter.spec.nemeses if killed else (*shorter.spec.nemeses, "kill")
     killing = replace(shorter, spec=replace(shorter.spec, nemeses=nemeses))
-    trials = Trials(signature, None, time.monotonic() + LIMIT_S, each=1)
+    trials = Trials(wanted, None, time.monotonic() + LIMIT_S, each=1)
     try:
         if trials(replace(shorter, schedule=before)) is None:
             return record

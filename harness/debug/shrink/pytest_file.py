@@ -6,22 +6,26 @@ run's plan in a second file.
 
 from __future__ import annotations
 
+import json
 import re
 from collections.abc import Iterator
 from contextlib import suppress
-from dataclasses import replace
+from dataclasses import asdict, dataclass, field, replace
 from pathlib import Path
 from textwrap import wrap
 
 from harness.checker.checks.registry import TRACED
 from harness.core.errors import UsageError
-from harness.core.plan import VM, Plan, RunSpec
+from harness.core.plan import FLAGS, VM, Plan, RunSpec
 from harness.core.run import RunRecord
 from harness.core.verdict import LINEARIZABLE
-from harness.debug.confirmation import runs_needed
+from harness.debug.confirmation import MEASURING, runs_needed
+from harness.debug.course import Course
+from harness.debug.rate import Rate
 from harness.debug.shrink.named_faults import NamedFault, named_faults
-from harness.debug.shrink.shrink import Signature
 from harness.debug.shrink.statements import Statements, literal
+from harness.debug.todays_plan import OF_THE_PLAN
+from harness.debug.wanted import Wanted
 from harness.privacy.public import public_record, public_spec
 from harness.reports.words import clean, spec_options
 from harness.runs.plan.all_faults import needs_disks
@@ -34,13 +38,15 @@ from harness.store.layout import PLAN
 
 MOST_CALLS = 100
 """A longer script is of no use to a reader, and does not keep the times of its calls."""
-ATTEMPTS = 3
-"""How often a test tries on real nodes, if it is not known how many runs confirm a fix."""
-_OF_THE_PLAN = (
-    *("--nemesis", "--intensity", "--branch", "--seed"),
-    *("--time-limit", "--concurrency", "--rate", "--keep-going"),
-)
-"""The options that a script or a stored plan replaces."""
+_OF_THE_PLAN = [FLAGS[name] for name in OF_THE_PLAN]
+
+
+@dataclass(frozen=True, slots=True)
+class Demands:
+    """What the file of a test stores beside its plan. See :class:`~.confirmation.Tally`."""
+
+    course: Course = field(default_factory=Course)
+    rounds: int = 1
 
 
 def require_new(file: Path) -> None:
@@ -57,13 +63,13 @@ def _plan_file(test: Path) -> Path:
     return test.with_suffix(".json")
 
 
-def write_test(file: Path, record: RunRecord, run: SystemRun, signature: Signature) -> list[Path]:
+def write_test(file: Path, record: RunRecord, run: SystemRun, wanted: Wanted) -> list[Path]:
     """Writes a test that repeats a run of the system of ``run``. Returns the new files."""
     assert record.plan is not None
     plan, record = record.plan, public_record(record)
-    options, attempts = dict(_options(plan)), runs_needed(record) or ATTEMPTS
+    options, attempts = dict(_options(plan)), runs_needed(Rate.stored_in(record)) or MEASURING
     files: dict[Path, bytes] = {}
-    if not why_no_script(record, run, signature):
+    if not why_no_script(record, run, wanted):
         faults = [fault for _, named in _named(record, run) for fault in named]
         if any(needs_disks(str(fault.name)) for fault in faults):
             options["disks"] = True
@@ -77,7 +83,9 @@ def write_test(file: Path, record: RunRecord, run: SystemRun, signature: Signatu
     else:
         stored = replace(plan_of(record), spec=public_spec(plan_of(record).spec))
         stored = replace(stored, versions={}, notes=(), shrunk_from="")
-        files[_plan_file(file)] = to_json(stored.allowed(False), format=PLAN, indent=True)
+        demands = Demands(wanted.as_in(record).course, record.repeats.rounds or 1)
+        data = json.loads(to_json(stored.allowed(False), format=PLAN)) | asdict(demands)
+        files[_plan_file(file)] = f"{json.dumps(data, indent=2)}\n".encode()
         imports, head = ["from pathlib import Path"], [f"def {_test_name(file)}(cluster):"]
         seeds = "" if plan.simulated else f"seeds={attempts}, "
         body = [f'cluster.replay(Path(__file__).with_suffix(".json"), {seeds}**OPTIONS)']
@@ -108,15 +116,15 @@ def _options(plan: Plan) -> Iterator[tuple[str, object]]:
     for option, value in spec_options(replace(plan.spec, runtime=plan.runtime, config="")):
         name = option.flag.removeprefix("--")
         with suppress(KeyError, UsageError):
-            field = FIELDS[option.flag]
+            known = FIELDS[option.flag]
             # The value lacks its secrets, which the file and the plan have.
-            if parse(field, shared[name]) in (getattr(plan.spec, field.name), parse(field, value)):
+            if parse(known, shared[name]) in (getattr(plan.spec, known.name), parse(known, value)):
                 continue
         if option.flag not in _OF_THE_PLAN:
             yield name.replace("-", "_"), value
 
 
-def why_no_script(record: RunRecord, run: SystemRun, signature: Signature) -> str:
+def why_no_script(record: RunRecord, run: SystemRun, wanted: Wanted) -> str:
     """Why a script cannot repeat a run or see its violation. Empty if it can."""
     assert record.plan is not None
     plan, spec, operations = record.plan, record.plan.spec, record.history.operations
@@ -130,8 +138,8 @@ def why_no_script(record: RunRecord, run: SystemRun, signature: Signature) -> st
         "a script has no application's operations": bool(run.system.application),
         "a script does not say which calls belong to one client": has_sessions,
         "a script has no large values": spec.dataset != RunSpec().dataset,
-        f"a script lacks the check {signature.checker}": (
-            signature.checker in TRACED or signature.checker not in plan.checkers
+        f"a script lacks the check {wanted.checker}": (
+            wanted.checker in TRACED or wanted.checker not in plan.checkers
         ),
         f"a script cannot name the fault {' '.join(unnamed[:1])}": bool(unnamed),
         f"{calls:,} calls are too many for a script. Raise --budget": calls > MOST_CALLS,
@@ -147,24 +155,32 @@ def _named(record: RunRecord, run: SystemRun) -> Iterator[tuple[str, list[NamedF
         yield fault.id, named_faults(fault, spec, run.nemeses[spec.kind]) if spec else []
 
 
+def _read(file: Path) -> bytes:
+    try:
+        return file.read_bytes()
+    except OSError as error:
+        raise UsageError(f"{file}: {error.strerror}") from None
+
+
+def demands_in(file: Path) -> Demands:
+    """Raises UsageError if the file of a test cannot be read."""
+    return parse_json(_read(file), Demands, str(file))
+
+
 def prepare_replay(file: Path, spec: RunSpec, attempt: int) -> SystemRun:
     """Prepares the faults and calls in the plan of a test, for the system of ``spec``.
 
     Raises:
         UsageError: the file cannot be read, or its plan has other nodes.
     """
-    try:
-        stored = parse_json(file.read_bytes(), Plan, str(file), format=PLAN)
-    except OSError as error:
-        raise UsageError(f"{file}: {error.strerror}") from None
+    stored = parse_json(_read(file), Plan, str(file), format=PLAN)
     plan = prepare(replace(spec, nemeses=(), lasting=(), branches=())).plan
     if plan.nodes != stored.nodes:
         raise UsageError(
             f"{file}: The plan has the nodes {' '.join(stored.nodes)}, but the system has "
             f"{' '.join(plan.nodes)}. Pass other nodes."
         )
-    names = [FIELDS[flag].name for flag in _OF_THE_PLAN]
-    spec = replace(plan.spec, **{name: getattr(stored.spec, name) for name in names})
+    spec = replace(plan.spec, **{name: getattr(stored.spec, name) for name in OF_THE_PLAN})
     spec = replace(spec, seed=spec.seed + attempt, lasting=stored.spec.lasting)
     repeated = replace(
         plan, spec=spec, schedule=stored.schedule, script=stored.script, lasting=stored.lasting

@@ -30,7 +30,7 @@ from harness.core.plan import Plan, Script
 from harness.core.points import STEPS
 from harness.core.units import MILLISECOND, SECOND, whole_ms
 from harness.core.values import Record, Value
-from harness.debug.shrink.walk_plans import steps_in
+from harness.debug.walk_plans import steps_in
 from harness.nemesis.walk.ways import WAYS
 from harness.runs.plan.plugins import variant_of
 

@@ -9,12 +9,14 @@ from collections.abc import Iterator, Sequence
 from itertools import groupby, pairwise
 from typing import NamedTuple
 
+from harness.analysis.reachability import spared_majority
 from harness.core.nemeses.names import FaultName, fault_name
 from harness.core.operations import OR_PEER, Call, Operation, Outcome
 from harness.core.plan import Plan
 from harness.core.run import RunRecord
 from harness.core.units import SECOND
 from harness.core.values import Value, thaw
+from harness.debug.course import is_owed
 from harness.debug.shrink.named_faults import NamedFault
 from harness.debug.shrink.shrinking import has_equal_nodes
 from harness.store.roles import LEADER
@@ -86,6 +88,8 @@ class Statements:
             pause_s = (at_ns - now_ns) / SECOND
             if pause_s >= SHORTEST_PAUSE_S and not isinstance(event, Elected):
                 yield f"time.sleep({pause_s:.2f})"
+            if isinstance(event, Elected) and (deposed := self._deposed(event)):
+                yield f"system.wait_for_leader(other_than={self._node(deposed)})"
             statement, ended_ns = self._statement(event, now_ns, next_ns)
             now_ns = max(now_ns, at_ns, ended_ns)
             yield statement
@@ -111,6 +115,19 @@ class Statements:
             (done.start, done) for done in self._record.history.operations if not done.final
         )
 
+    def _deposed(self, elected: Elected) -> str:
+        """The last leader, if a fault has taken it away. Then any fix must elect another one."""
+        record, nodes = self._record, [*self._variables]
+        spans = (
+            span for span in record.roles if span.role == LEADER and span.start < elected.at_ns
+        )
+        last = max(spans, key=lambda span: span.start, default=None)
+        faults = [fault for fault in record.faults if fault.in_force(elected.at_ns)]
+        sides = [spared_majority(fault, nodes) for fault in faults]
+        has_majority = sides and 2 * len(frozenset.intersection(*sides)) > len(nodes)
+        is_away = last and has_majority and not all(last.node in side for side in sides)
+        return last.node if last and is_away else ""
+
     def _statement(self, event: Event, now_ns: int, next_ns: int | None) -> tuple[str, int]:
         """The statement for an event, and the time of the run at which it returns."""
         match event:
@@ -132,7 +149,8 @@ class Statements:
         end_ns = event.end if event.outcome is not Outcome.INFO else None
         if end_ns is None or (next_ns is not None and next_ns < end_ns):
             return f"system.send({node}, {_arguments(event.call)})", 0
-        return f"system.call({node}, {_arguments(event.call)})", end_ns
+        required = ", required=True" if is_owed(self._record, event) else ""
+        return f"system.call({node}, {_arguments(event.call)}{required})", end_ns
 
     def _node(self, node: str) -> str:
         return self._variables[node] if self._elections else literal(node)

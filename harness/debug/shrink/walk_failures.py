@@ -12,9 +12,9 @@ from harness.core.faults import FaultRecord
 from harness.core.points import STEPS
 from harness.core.run import RunRecord
 from harness.core.verdict import Anomaly
-from harness.core.walks import ORDERS, Scene, story_of, walks_of
+from harness.core.walks import ORDERS, Scene, planned_numbers, story_of, walks_of
 from harness.debug.shrink.shrinking import Failure
-from harness.debug.shrink.walk_plans import rounds_in, steps_in, with_steps
+from harness.debug.walk_plans import rounds_in, steps_in, with_steps
 from harness.engine.faults.failovers import with_visited_points
 from harness.nemesis.walk.steps import read_steps, stride_of
 
@@ -26,7 +26,8 @@ def with_walk(failure: Failure, record: RunRecord, anomaly: Anomaly) -> Failure:
         return failure
     walk = next((walk for walk in reversed(walks) if walk.asked_ns <= failure.at_ns), walks[0])
     scenes = scenes_before(record, anomaly, story_of([walk]))
-    numbers = tuple(scene.step for scene in scenes)
+    planned = planned_numbers(walk)
+    numbers = tuple(planned[scene.step] for scene in scenes)
     orders: Any = walk.took_effect.figures.get(ORDERS, ())
     failure = replace(
         failure,
@@ -39,6 +40,7 @@ def with_walk(failure: Failure, record: RunRecord, anomaly: Anomaly) -> Failure:
     if rounds_in(failure.plan, walk.id) == 1 or not scenes:
         return failure
     first_ns = min((call.start for call in named_by(record, anomaly)), default=scenes[-1].began_ns)
+    scenes = [replace(scene, step=planned[scene.step]) for scene in scenes]
     return _of_one_round(failure, walk, scenes, first_ns)
 
 

@@ -18,8 +18,10 @@ from typing import NamedTuple
 from harness.core.plan import Plan
 from harness.core.results.crash_findings import Diagnosis
 from harness.core.util.chances import chance_of_none
+from harness.debug.confirmation import LONGEST_MEASUREMENT
+from harness.debug.rate import Rate
 from harness.debug.shrink.walk_shrinking import REPETITION
-from harness.debug.shrink.walk_trials import Counts, WalkTrial, WalkTrials
+from harness.debug.shrink.walk_trials import WalkTrial, WalkTrials, rate_of
 from harness.debug.shrink.walk_variations import Variations
 from harness.nemesis.walk.steps import Step
 from harness.nemesis.walk.ways import CUT, HOLD, RESET
@@ -27,7 +29,7 @@ from harness.reports.words import counted, joined
 
 REPETITIONS = 5
 """The least number of runs that measure how often the small walk fails."""
-MOST_RUNS = 12
+MOST_RUNS = LONGEST_MEASUREMENT
 UNLIKELY, VERY_UNLIKELY = 0.05, 0.01
 """The first chance of a coincidence is enough for a claim. Spare time is used for the second.
 
@@ -54,6 +56,15 @@ class _Outcome(NamedTuple):
     passed: int = 0
 
 
+def _compared(failed: int, whole: Rate, changed: Rate, *, hopes: bool) -> _Outcome:
+    """``failed`` of the runs in ``whole`` have failed without the change."""
+    passed = changed.passed + (changed.pending if hopes else 0)
+    more = whole.pending if hopes else 0
+    if changed.failed or passed < FEWEST_PASSES:
+        return _Outcome(1)
+    return _Outcome(chance_of_none(failed + more, whole.tried + more, passed), passed)
+
+
 class Needs:
     """Chooses the trials for the failure of a trial, and says what they have shown.
 
@@ -73,8 +84,10 @@ class Needs:
         yield _Test(self._varied.without(step), step)
 
     def _number(self, step: Step) -> int:
-        """That of the step in the round with the violation."""
-        return self._failure.offset + step.number
+        """Its number in the story of the small run, in the round with the violation if it can."""
+        taken = self._failure.before_violation
+        planned = (self._failure.offset + step.number, step.number)
+        return next((taken.index(number) + 1 for number in planned if number in taken), 0)
 
     @property
     def _measured(self) -> Variations:
@@ -83,7 +96,7 @@ class Needs:
         return self._varied if has_runs else Variations(self._failure)
 
     @property
-    def rate(self) -> Counts:
+    def rate(self) -> Rate:
         """The repetitions of the small walk."""
         return self._trials.counts(self._measured.same())
 
@@ -114,7 +127,9 @@ class Needs:
 
         def is_open(test: _Test, enough: float) -> bool:
             counts = self._trials.counts(test.plan)
-            is_in_vain = counts.unclear > counts.passed + 1 or counts.begun >= MOST_RUNS
+            is_in_vain = (
+                counts.unclear + counts.related > counts.passed + 1 or counts.begun >= MOST_RUNS
+            )
             return not is_in_vain and self._outcome(test, hopes=True).chance > enough
 
         fixes = (test for test in self._fixes.values() if not self._has_failed(test))
@@ -149,28 +164,26 @@ class Needs:
         return self._outcome(test).chance
 
     def _outcome(self, test: _Test, *, hopes: bool = False) -> _Outcome:
-        """If it ``hopes``, pending runs count as if they supported the claim."""
-
-        def compared(failed: int, rate: Counts, changed: Counts) -> _Outcome:
-            passed = changed.passed + (changed.pending if hopes else 0)
-            more = rate.pending if hopes else 0
-            if changed.failed or passed < FEWEST_PASSES:
-                return _Outcome(1)
-            return _Outcome(chance_of_none(failed + more, rate.tried + more, passed), passed)
-
-        trials, same = self._trials, self._varied.same()
-        rate = trials.counts(same)
-        exact = compared(rate.failed, rate, trials.counts(test.plan))
-        is_pending = hopes and trials.counts(test.plan).pending
-        if not (test.step and (is_pending or trials.has_passed(test.plan))):
+        """The stronger of two comparisons. If it ``hopes``, pending runs support the claim."""
+        trials = self._trials
+        whole, changed = trials.counts(self._varied.same()), trials.counts(test.plan)
+        exact = _compared(whole.failed, whole, changed, hopes=hopes)
+        has_own_pass = trials.has_passed(test.plan) or (hopes and changed.pending)
+        if not (test.step and has_own_pass):
             return exact
-        # These runs differ in their numbers of rounds, so only the first round is compared.
-        whole = [trial for trial in trials.with_all_of(same) if not trial.is_chosen]
-        prompt = sum(trial.is_prompt for trial in whole)
-        changed = trials.with_all_of(test.plan, lacking=test.step)
-        if any(trial.is_chosen for trial in changed):
-            return exact
-        return min(exact, compared(prompt, Counts.of(whole), Counts.of(changed)))
+        return min(exact, self._with_larger_runs(test, hopes=hopes))
+
+    def _with_larger_runs(self, test: _Test, *, hopes: bool) -> _Outcome:
+        """Compares all runs that had the test's step with all that had only the other steps.
+
+        These runs differ in their numbers of rounds, so only failures in the first round count.
+        """
+        with_step = self._trials.with_all_of(self._varied.same())
+        without = self._trials.with_all_of(test.plan, lacking=test.step)
+        if any(trial.is_chosen for trial in without):  # It has failed without the step.
+            return _Outcome(1)
+        failed_at_once = sum(trial.is_prompt and not trial.is_chosen for trial in with_step)
+        return _compared(failed_at_once, rate_of(with_step), rate_of(without), hopes=hopes)
 
     @property
     def missing_sync(self) -> Diagnosis | None:
@@ -220,7 +233,7 @@ class Needs:
                 if test.milder:
                     change = f"When {name} was only {self._varied.subject(test.milder)}"
                 yield f"{change}, {self._passes(test)}."
-            if not proofs and self._number(step) in self._failure.before_violation:
+            if not proofs and self._number(step):
                 untested.append(str(self._number(step)))
         if untested:
             numbers = joined(tuple(untested), "or", len(untested))

@@ -20,11 +20,11 @@ from math import prod
 from operator import mul
 
 from harness.core.plan import Plan
-from harness.debug.recurrence import Result
 from harness.debug.shrink.shrinking import Failure, Observer, Trial
-from harness.debug.shrink.walk_plans import rounds_in, steps_in
 from harness.debug.shrink.walk_trials import WalkTrial, WalkTrials
 from harness.debug.shrink.walk_variations import Variations
+from harness.debug.walk_plans import rounds_in, steps_in
+from harness.debug.wanted import Shown
 from harness.nemesis.walk.steps import Step
 
 FEWEST_LAST = 8
@@ -36,7 +36,7 @@ UNSUSPECTED, SPARED, CERTAIN = 0.3, 0.02, 0.9
 USUAL_RATE, RARE_RATE = 0.8, 0.3
 """The assumed chances that one round of all needed steps fails."""
 LUCKY = 4
-"""If this many repetitions pass and none fails, the search returns to the plan before."""
+"""If this many repetitions end and none fails, the search returns to the plan before."""
 GUESS, REPETITION = "the likely steps", "a repetition"
 
 
@@ -48,7 +48,7 @@ def shrink_walk(failure: Failure, trial: Trial, each: int, observer: Observer) -
     search = WalkSearch(failure, each, observer)
     while attempt := search.next():
         found = trial(attempt.plan)
-        search.learn(attempt, Result.FAILED if found else Result.PASSED, found)
+        search.learn(attempt, Shown.SAME if found else Shown.PASSED, found)
     return search.failure
 
 
@@ -92,13 +92,13 @@ class WalkSearch:
                 return trial
         return None
 
-    def learn(self, trial: WalkTrial, result: Result, found: Failure | None) -> None:
+    def learn(self, trial: WalkTrial, shown: Shown, found: Failure | None) -> None:
         """``found`` is the trial's failure, if it may replace the original one."""
-        trial.result = result
+        trial.shown = shown
         trial.is_prompt = found is not None and not Variations(found).is_late
         is_repetition = self.has_repeated and trial in self.trials.of(self.variations.same())
         if not found:
-            self.is_rare |= self._repeats and is_repetition and result is Result.PASSED
+            self.is_rare |= self._repeats and is_repetition and shown is not Shown.SAME
             self._undo_lucky_change()
         elif is_repetition and _size(found) == _size(self.failure):
             self.failure = min(self.failure, found, key=_length)
@@ -114,7 +114,7 @@ class WalkSearch:
         if not (self._repeats and self._larger):
             return
         counts = self.trials.counts(self.variations.same())
-        if counts.passed >= LUCKY and not counts.failed:
+        if counts.begun - counts.pending >= LUCKY and not counts.failed:
             self.failure, self.is_closed = self._larger.pop(), True
             self._observer("back, because it did not fail again", self.failure)
 
@@ -177,7 +177,7 @@ class WalkSearch:
         }
         for trial in self.trials.every:
             missing = [step for step in steps if step.number not in trial.numbers]
-            if trial.result is Result.FAILED and not trial.is_other:
+            if trial.shown is Shown.SAME and not trial.is_other:
                 chances |= dict.fromkeys(missing, SPARED)
             elif trial.plan.nodes == self.failure.plan.nodes:
                 rounds = rounds_in(trial.plan, self.trials.walk)

@@ -7,8 +7,9 @@ from dataclasses import dataclass, field, replace
 from typing import NamedTuple
 
 from harness.core.plan import Plan
-from harness.debug.recurrence import Result
-from harness.debug.shrink.walk_plans import rounds_in, steps_in
+from harness.debug.rate import Rate
+from harness.debug.walk_plans import rounds_in, steps_in
+from harness.debug.wanted import Shown
 from harness.nemesis.walk.steps import Heal, Hop, Step
 
 
@@ -19,6 +20,7 @@ class WalkTrial:
     Attributes:
         change: how the plan differs from the smallest one, for the user.
         numbers: those of its steps.
+        shown: None until it has ended.
         is_chosen: whether its failure became the smallest one. It then says nothing about the rate.
         is_prompt: whether it is known to have failed in its first round.
         is_other: whether its violation may be that of another defect.
@@ -27,38 +29,15 @@ class WalkTrial:
     plan: Plan
     change: str
     numbers: frozenset[int]
-    result: Result = Result.PENDING
+    shown: Shown | None = None
     is_chosen: bool = False
     is_prompt: bool = False
     is_other: bool = False
 
 
-@dataclass(frozen=True, slots=True)
-class Counts:
-    """The runs of one plan by their result."""
-
-    failed: int
-    passed: int
-    pending: int
-    unclear: int
-
-    @classmethod
-    def of(cls, trials: Iterable[WalkTrial]) -> Counts:
-        results = [trial.result for trial in trials if not trial.is_chosen]
-        return cls(
-            failed=results.count(Result.FAILED),
-            passed=results.count(Result.PASSED),
-            pending=results.count(Result.PENDING),
-            unclear=results.count(Result.UNCLEAR),
-        )
-
-    @property
-    def tried(self) -> int:
-        return self.failed + self.passed
-
-    @property
-    def begun(self) -> int:
-        return self.tried + self.pending + self.unclear
+def rate_of(trials: Iterable[WalkTrial]) -> Rate:
+    """The trial that was chosen for its failure does not count."""
+    return Rate.of(trial.shown for trial in trials if not trial.is_chosen)
 
 
 class _Key(NamedTuple):
@@ -104,13 +83,13 @@ class WalkTrials:
         """Whether a trial with just these steps has passed, with any number of rounds."""
         wanted = self._key(plan)
         return any(
-            Counts.of(trials).passed
+            rate_of(trials).passed
             for key, trials in self._by_plan.items()
             if key._replace(rounds=wanted.rounds) == wanted
         )
 
-    def counts(self, plan: Plan) -> Counts:
-        return Counts.of(self.of(plan))
+    def counts(self, plan: Plan) -> Rate:
+        return rate_of(self.of(plan))
 
     def _key(self, plan: Plan) -> _Key:
         steps = tuple(map(_as_planned, needless_heal_removed(steps_in(plan, self.walk))))

@@ -15,8 +15,8 @@ from harness.debug.shrink.shrinking import (
     without_idle_nemeses,
     without_node,
 )
-from harness.debug.shrink.walk_plans import planned_walk, steps_in, with_steps
 from harness.debug.shrink.walk_trials import needless_heal_removed
+from harness.debug.walk_plans import planned_walk, steps_in, with_steps
 from harness.nemesis.walk import Walk
 from harness.nemesis.walk.steps import Step, Stop, stride_of
 from harness.nemesis.walk.steps.crashes import CrashStep

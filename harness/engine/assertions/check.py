@@ -20,7 +20,14 @@ from harness.core import findings
 from harness.core.cluster import Cluster
 from harness.core.cluster.processes import AnnouncesStarts
 from harness.core.faults import Effect, FaultRecord
-from harness.core.server_assertions import ASSERTIONS, ASSERTIONS_FILE, SATISFIED, VARIABLE
+from harness.core.server_assertions import (
+    ASSERTIONS,
+    ASSERTIONS_FILE,
+    EVALUATED,
+    SATISFIED,
+    UNREACHABLE,
+    VARIABLE,
+)
 from harness.core.values import Value, freeze
 from harness.core.verdict import IDLE, REMARK, UNJUDGED, Anomaly, CheckResult, Verdict
 from harness.engine.assertions.reports import CHUNK_BYTES, KEY, Report, ReportFile
@@ -159,6 +166,12 @@ class Assertions:
         if not (self._invariants or self._satisfied or self._skipped_bytes):
             return None
         figures: dict[str, Value] = {SATISFIED: freeze(self._satisfied)}
+        figures[EVALUATED] = tuple(message for message, hits in self._invariants.items() if hits)
+        figures[UNREACHABLE] = tuple(
+            message
+            for message, failures in self._failures.items()
+            if failures[0].report["assert_type"] == "reachability"
+        )
         unexcused = {
             message: [one for one in failures if not _had_bad_disk(one, origin_ns or 0, faults)]
             for message, failures in self._failures.items()

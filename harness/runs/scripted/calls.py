@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import secrets
+import time
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from itertools import count
@@ -28,6 +29,8 @@ from harness.runs.judge.run_checks import run_checks
 from harness.runs.plan import plugins
 from harness.runs.plan.system import System
 from harness.runs.plan.workload import make_workload
+
+RETRY_S = 0.2
 
 
 class CheckedCalls:
@@ -61,6 +64,29 @@ class CheckedCalls:
         """Begins a call."""
         self._tasks.append(asyncio.create_task(self._make(node, self._allowed(call))))
         return self._tasks[-1]
+
+    async def insist(self, node: str, call: Call) -> Operation:
+        """Repeats a call until it gets an answer, unless this could apply it twice.
+
+        Raises:
+            AssertionError: it has got none.
+        """
+        until = time.monotonic() + self._spec.recovery_timeout_s
+        nodes = self._spec.called_nodes
+        while True:
+            done = await (self._make(node, call) if self._is_checked else self.send(node, call))
+            if is_answer(done.outcome, done.error):
+                return done
+            is_refused, function = done.outcome is Outcome.FAIL, call.function
+            can_repeat = is_refused or function.reads or function.idempotent or self._is_checked
+            if not can_repeat or time.monotonic() > until:
+                raise AssertionError(
+                    f"{call.f} did not succeed at {node} ({done.error or 'no answer'}), "
+                    "so the test shows nothing."
+                )
+            if is_refused and node in nodes:
+                node = nodes[(nodes.index(node) + 1) % len(nodes)]
+            await asyncio.sleep(RETRY_S)
 
     async def _make(self, node: str, call: Call) -> Operation:
         if self._idle[node]:
@@ -104,6 +130,9 @@ class CheckedCalls:
         results = await asyncio.to_thread(run_checks, checkers, evidence, Limits())
         if problems := [*_problems(results, evidence, final)]:
             raise AssertionError("\n".join((*problems, "The calls:", *map(_line, operations))))
+        writes = [done for done in operations if done.call.function.blind]
+        if writes and not any(done.outcome is Outcome.OK for done in writes):
+            await self.insist(self._spec.called_nodes[0], writes[-1].call)  # It is not judged.
         return results
 
     async def _read(self, script: Script) -> None:

@@ -14,8 +14,8 @@ from harness.core.util.tasks import cancel_all
 from harness.nemesis.faults import REFUSED, until
 from harness.nemesis.walk.conditions import MOMENT_S, WAITING_S
 from harness.nemesis.walk.steps.base import NodeStep, Place
-from harness.nemesis.walk.traps import Trap, Where
-from harness.nemesis.walk.walker import OPERATOR_S, Walker
+from harness.nemesis.walk.traps import MISSED_POINT, Trap, Where
+from harness.nemesis.walk.walker import NO_WRITE, OPERATOR_S, Walker
 from harness.nemesis.walk.ways import KILL, POWER, STALL, WAYS
 
 HEAVY = 8
@@ -50,6 +50,8 @@ class CrashStep(NodeStep, frozen=True, kw_only=True):
         async with walker.traps.at(node) as trap:
             row = await self.cause(walker, trap)
             walker.has_hit_point = bool(trap.point)
+            # The taken step has no point if it has hit none, so a replay expects none either.
+            walker.expect(trap.point or self.point in ("", None), MISSED_POINT)
             if trap.point:
                 walker.evidence.note(row, node)
             if self.way:
@@ -72,8 +74,9 @@ class CrashStep(NodeStep, frozen=True, kw_only=True):
 
     def freer(self, walker: Walker) -> Self:
         """A change of the server may have renamed the point, without removing its defect."""
-        is_named = isinstance(self.point, str) and self.point
-        return self.but(point=None) if is_named and self.point not in walker.traps.visits else self
+        if not (isinstance(self.point, str) and self.point) or self.point in walker.traps.visits:
+            return self
+        return self.but(point=walker.traps.similar_to(self.point) or self.point)
 
 
 class CrashInWrites(CrashStep, frozen=True, kw_only=True, tag="crash in writes"):
@@ -88,7 +91,9 @@ class CrashInWrites(CrashStep, frozen=True, kw_only=True, tag="crash in writes")
         since_ns, node = walker.now(), self.node(walker)
         async with walker.conditions.writing(walker.order, self.writers):
             taken = await CrashStep.take(self, walker)
-        if self.writers >= HEAVY and any(walker.context.seen.acknowledged(walker.order, since_ns)):
+        has_written = any(walker.context.seen.acknowledged(walker.order, since_ns))
+        walker.expect(has_written, NO_WRITE)
+        if self.writers >= HEAVY and has_written:
             walker.evidence.note(rows.IN_LOAD, node)
         return taken
 

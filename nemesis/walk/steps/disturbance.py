@@ -79,7 +79,8 @@ class Disturbance(Step, frozen=True, kw_only=True, tag="disturbance"):
     async def take(self, walker: Walker) -> None:
         at_ns = self.at_ms * MILLISECOND
         if not (storm := walker.storm):
-            storm = walker.storm = Storm(walker.now() - at_ns)
+            storm = walker.storm = Storm(walker.now() - at_ns, walker.leader)
+            walker.conditions.elected.clear()
             walker.is_healed = walker.is_serving = False
             walker.conditions.set_quiet(is_quiet=False)
         await asyncio.sleep(max(0, storm.began_ns + at_ns - walker.now()) / SECOND)

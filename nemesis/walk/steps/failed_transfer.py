@@ -14,10 +14,9 @@ from harness.nemesis.walk.conditions import WAITING_S
 from harness.nemesis.walk.demands import require_write
 from harness.nemesis.walk.steps.base import NodeStep
 from harness.nemesis.walk.steps.service import serves_without
-from harness.nemesis.walk.walker import Walker
+from harness.nemesis.walk.walker import NO_WRITE, REFUSABLE, Walker
 from harness.nemesis.walk.ways import TRANSFER
 
-MEANS = "transfers to absent nodes"
 TIMER_SLACK_NS = SECOND // 100
 """A time-out can end slightly early."""
 
@@ -37,7 +36,9 @@ class FailedTransfer(NodeStep, frozen=True, kw_only=True, tag="failed transfer")
 
     async def take(self, walker: Walker) -> None:
         node = self.node(walker)
-        if await serves_without(walker, node, self.way, walker.parts.recovery_s):
+        has_served = await serves_without(walker, node, self.way, walker.parts.recovery_s)
+        walker.expect(has_served, NO_WRITE)
+        if has_served:
             await self._ask(walker, node)
         await walker.heal()
 
@@ -46,7 +47,7 @@ class FailedTransfer(NodeStep, frozen=True, kw_only=True, tag="failed transfer")
 
     async def _ask(self, walker: Walker, node: str) -> None:
         leader = walker.leader
-        if not (part := await walker.inject(_Request(leader, node), TRANSFER, MEANS)):
+        if not (part := await walker.inject(_Request(leader, node), TRANSFER, REFUSABLE)):
             return
         reason = (
             f"They had served until {leader} was asked to hand over to {node}, "

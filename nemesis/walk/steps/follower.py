@@ -18,7 +18,7 @@ from harness.nemesis.walk.links import ANSWER_NS, CLOSED, LOSING, OPEN
 from harness.nemesis.walk.steps.base import NodeStep, Place
 from harness.nemesis.walk.steps.crashes import CrashStep
 from harness.nemesis.walk.traps import Trap
-from harness.nemesis.walk.walker import Walker
+from harness.nemesis.walk.walker import NO_WRITE, Walker
 from harness.nemesis.walk.ways import HOLD
 
 SETTLE_NS = 50 * MILLISECOND
@@ -59,6 +59,7 @@ class Miss(NodeStep, frozen=True, kw_only=True, tag="miss"):
         ):
             written += 1
         walker.is_serving = written == self.writes
+        walker.expect(walker.is_serving, NO_WRITE)
         if led not in others:
             walker.leader = await calls.leader(others)
         if written:
@@ -116,6 +117,7 @@ class CutCatchUp(NodeStep, frozen=True, kw_only=True, tag="cut catch-up"):
             if waiting:
                 await gates.order({waiting[passed % len(waiting)]: GateOrder(False, 1)})
                 passed += 1
+        walker.expect(passed == self.messages, "too few messages were sent")
         if not calls.has_answered(node, since_ns):
             walker.evidence.note(rows.CUT_CATCH_UP, node)
         await gates.order(dict.fromkeys(incoming, LOSING))
@@ -172,6 +174,8 @@ class Return(CrashStep, frozen=True, kw_only=True, tag="return"):
             while not (await trap.look() or walker.is_over) and walker.now() < until_ns:
                 until_ns = min(until_ns, self._end_ns(walker, trap, since_ns))
                 await asyncio.sleep(2 * MOMENT_S)
+        if self.way and not trap.point and calls.followers_serve:
+            walker.expect(calls.has_answered(node, since_ns), "the node had not caught up")
         if not self.way:
             await walker.heal()
             walker.catch_ups_ns.append(walker.now() - since_ns)

@@ -18,9 +18,17 @@ from harness.nemesis.selectors import majority
 from harness.nemesis.walk.abilities import REFUSALS
 from harness.nemesis.walk.conditions import ASK_S, MOMENT_S, WAITING_S
 from harness.nemesis.walk.delivery import Delivery
-from harness.nemesis.walk.demands import FIRST_SHARE, WRITE, owes_write, require_write, try_write
+from harness.nemesis.walk.demands import (
+    FIRST_SHARE,
+    WRITE,
+    is_sound_majority,
+    owes_write,
+    require_write,
+    try_write,
+)
 from harness.nemesis.walk.links import ANSWER_NS, OPEN
 from harness.nemesis.walk.steps.base import Place, Step
+from harness.nemesis.walk.traps import MISSED_POINT
 from harness.nemesis.walk.walker import Walker, listed
 from harness.nemesis.walk.ways import HOLD, KILL, RESET, STALL, WAYS
 
@@ -285,6 +293,7 @@ class _Hopping:
         if not server:
             waited_s = (walker.now() - self._links.opened_ns) / SECOND
             walker.say(f"{listed(nodes)} did not serve within {waited_s:.1f} s.")
+            self._miss("the majority did not serve")
             walker.abilities.note_tests(() if walker.is_over else self._tests, has_served=False)
             return False
         self._note_service(led, served_ns - self._links.opened_ns)
@@ -312,10 +321,16 @@ class _Hopping:
         walker.owed.add(WRITE)
         return await require_write(walker, nodes, hop.way)
 
+    def _miss(self, words: str) -> None:
+        """A correct system may stop nodes that are no majority of the old and the new members."""
+        if is_sound_majority(self._walker, self._nodes):
+            self._walker.expect(False, words)
+
     async def _after_time_out(self, words: str) -> None:
         """Ends a hop that should have been cut short, but has not got that far."""
         walker, nodes = self._walker, listed(self._nodes)
         walker.say(f"{nodes} {words} in time.")
+        self._miss(f"the majority {words} in time")
         if await self._insist():
             walker.say("They took a write when all their messages passed.")
             walker.leader = await self._calls.leader(self._nodes, ASK_S[1:2])
@@ -331,6 +346,7 @@ class _Hopping:
                 await asyncio.sleep(2 * MOMENT_S)
                 await trap.look()
             walker.say(f"{listed(self._nodes)} met.")
+            walker.expect(trap.point, MISSED_POINT)
             if trap.point:
                 walker.evidence.note(rows.IN_ELECTION, node)
             walker.leader = ""
@@ -385,6 +401,7 @@ class _Hopping:
             await self._await_acknowledgement()
             return
         passed = await self._links.pass_messages(ending.rounds, ending.messages)
+        walker.expect(passed >= ending.rounds + ending.messages, "too few messages were sent")
         if ending.after == "opening":
             walker.leader = await self._calls.leader(self._nodes, ASK_S[:1])
         when = ("at once", "after 1 message", f"after {passed} messages")[min(passed, 2)]

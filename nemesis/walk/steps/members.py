@@ -19,7 +19,7 @@ from harness.nemesis.walk.conditions import ASK_S, MOMENT_S, POLL_S, WAITING_S
 from harness.nemesis.walk.demands import await_write, request
 from harness.nemesis.walk.steps.base import Place, Step
 from harness.nemesis.walk.steps.hop import Hop
-from harness.nemesis.walk.walker import OPERATOR_S, Walker, listed
+from harness.nemesis.walk.walker import NO_WRITE, OPERATOR_S, Walker, listed
 from harness.nemesis.walk.ways import REPLACE, WAYS
 
 MEMBERS_S = 20.0
@@ -142,6 +142,7 @@ class Remove(_Change, frozen=True, kw_only=True, tag="remove"):
         walker.evidence.note_change(rows.AFTER_MEMBERS, walker.order)
         others = walker.majority = [other for other in walker.order if other not in removed]
         walker.is_serving = not walker.is_over and bool(await await_write(walker, others))
+        walker.expect(walker.is_serving, NO_WRITE)
         walker.leader = await walker.conditions.leader(others)
 
     def subject(self, order: Sequence[str]) -> str:

@@ -15,7 +15,7 @@ from harness.nemesis.faults import until
 from harness.nemesis.walk.absence import DiskError
 from harness.nemesis.walk.conditions import MOMENT_S, WAITING_S
 from harness.nemesis.walk.steps.base import NodeStep, Step
-from harness.nemesis.walk.walker import Walker
+from harness.nemesis.walk.walker import NO_WRITE, Walker
 from harness.nemesis.walk.ways import EMPTY, KILL, POWER, STALL, STOP, WAYS
 
 MILDER = {POWER: KILL, KILL: STOP}
@@ -52,6 +52,7 @@ class Stop(Step, frozen=True, kw_only=True, tag="stop"):
             until_ns = walker.now() + walker.tally.patience_ns
             if await walker.conditions.await_write(running, writer, until_ns):
                 row = _OF_ALL[self.way]
+            walker.expect(row, NO_WRITE)
 
         async def write() -> None:
             for _ in range(self.writes):  # One of them is likely to meet the stop.
@@ -104,6 +105,7 @@ class KillInSync(NodeStep, frozen=True, kw_only=True, tag="kill in sync"):
             walker.conditions.write(walker.writer)
             if has_begun := await until(is_syncing, WAITING_S, MOMENT_S):
                 walker.say(f"{node} began a sync.")
+            walker.expect(has_begun, "the server began no sync")
             await walker.stop([node], self.way)
             if has_begun:
                 walker.evidence.killed_in_sync.add(node)

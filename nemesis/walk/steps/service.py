@@ -11,7 +11,7 @@ from harness.core.units import SECOND
 from harness.nemesis.walk.conditions import MANY_WRITES
 from harness.nemesis.walk.demands import FIRST_SHARE, PATIENCE, owes_write, require_write, try_write
 from harness.nemesis.walk.steps.base import NodeStep, Step
-from harness.nemesis.walk.walker import Walker, listed
+from harness.nemesis.walk.walker import NO_WRITE, Walker, listed
 
 RESTED = "write after a rest"
 """The name in ``Step.owed`` of the demand on a system that has not passed the circle."""
@@ -53,6 +53,8 @@ class Flood(Step, frozen=True, kw_only=True, tag="flood"):
 
     async def take(self, walker: Walker) -> None:
         writes = await walker.conditions.flood(walker.majority, self.writes)
+        walker.expect(writes >= self.writes, "too few writes were acknowledged")
+        walker.expect(walker.conditions.has_made_file, "the writes led to no new file")
         if absent := {*walker.order} - {*walker.majority}:
             walker.say(f"{listed(absent)} missed {writes:,} more writes.")
             walker.snapshots.note_flood(self.writes, writes)
@@ -78,6 +80,7 @@ class Without(NodeStep, frozen=True, kw_only=True, tag="without"):
             has_served = await self._with_second_try(walker, node)
         else:
             has_served = await serves_without(walker, node, self.way, recovery_s)
+        walker.expect(has_served, NO_WRITE)
         await walker.heal()
         if has_served:
             _spare(walker, node)

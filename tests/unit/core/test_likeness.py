@@ -13,8 +13,7 @@ from harness.core.results.defects import Harm, Sighting
 from harness.core.results.likeness import Likeness, is_milder, likeness
 from harness.core.run import RunRecord
 from harness.core.verdict import Anomaly, Verdict
-from harness.debug.shrink.shrink import Signature, signature_of
-from harness.debug.shrink.walk_replays import ends_alike
+from harness.debug.wanted import Wanted, wanted_of
 from tests.unit.reports import records
 
 LOSS, STALE = Sighting(findings.LOST_WRITE), Sighting(findings.STALE_READ)
@@ -61,12 +60,12 @@ def failed(kind: str, check: str = "linearizable", runtime: str = "netns") -> Ru
     ("kind", "is_same"), [(findings.NEGATIVE_BALANCE, False), (findings.CONTRADICTORY_READS, True)]
 )
 def test_what_repeats_a_stale_read_in_a_replay(kind: str, *, is_same: bool) -> None:
-    assert ends_alike(failed(findings.STALE_READ), failed(kind)) is is_same
+    assert wanted_of(failed(findings.STALE_READ)).is_in(failed(kind)) is is_same
 
 
 @pytest.mark.parametrize(("runtime", "found_ns"), [("netns", 5), ("sim", None), ("vm", None)])
 def test_a_lost_element_repeats_a_lost_write_unless_runs_are_exact(runtime, found_ns) -> None:
-    wanted = Signature("linearizable", findings.LOST_WRITE)
+    wanted = Wanted("linearizable", findings.LOST_WRITE)
     assert wanted.found_ns(failed(findings.LOST_ELEMENT, "set", runtime)) == found_ns
     assert wanted.found_ns(failed(findings.LOST_WRITE, runtime=runtime)) == 5
     assert wanted.found_ns(failed(findings.STALE_READ, runtime=runtime)) is None
@@ -74,6 +73,6 @@ def test_a_lost_element_repeats_a_lost_write_unless_runs_are_exact(runtime, foun
 
 @pytest.mark.parametrize(("check", "found_ns"), [(None, 5), ("linearizable", None)])
 def test_no_other_check_stands_for_one_that_the_user_has_named(check, found_ns) -> None:
-    wanted = signature_of(failed(findings.LOST_WRITE), check)
+    wanted = wanted_of(failed(findings.LOST_WRITE), check)
     assert wanted.found_ns(failed(findings.LOST_ELEMENT, "set", "netns")) == found_ns
     assert wanted.found_ns(failed(findings.LOST_WRITE, runtime="netns")) == 5

@@ -1,33 +1,38 @@
 """Tests the search and the tests of a walk's cause together, with made-up trials side by side."""
 
 from collections import deque
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from functools import cache
-from itertools import combinations, count
+from itertools import combinations, count, cycle
 from types import SimpleNamespace
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
 from harness.core import findings
 from harness.core.effects import Undone
 from harness.core.plan import RunSpec, Script
+from harness.core.results.defects import Defect, Harm, Sighting
 from harness.core.units import SECOND
 from harness.core.util.chances import chance_of_none, passes_needed
+from harness.core.verdict import Anomaly, Verdict
 from harness.core.walks import ROUNDS
-from harness.debug.recurrence import Result
+from harness.debug.course import Course
 from harness.debug.shrink.shrinking import Failure
 from harness.debug.shrink.walk_needs import Needs
-from harness.debug.shrink.walk_plans import steps_in, with_steps
 from harness.debug.shrink.walk_shrinking import WalkSearch
 from harness.debug.shrink.walk_trials import WalkTrials
 from harness.debug.shrink.walk_variations import Variations
+from harness.debug.walk_plans import steps_in, with_steps
+from harness.debug.wanted import Shown, wanted_of
 from harness.nemesis.walk.steps import Compact, CrashInWrites, Heal, Miss, Stop
 from harness.nemesis.walk.steps.hop import Late
 from harness.runs.crashes.diagnoses import unsynced
 from harness.runs.plan.prepare import prepare
 from harness.series import reducer
 from tests.support.walks import hop, numbered
+from tests.unit.reports import records
 
 
 @cache
@@ -62,8 +67,8 @@ def reduced(steps, result_of, *, jobs=4, syncs=(), closes=False):
             return search, needs()
         trial = running.popleft()
         result = result_of(steps_in(trial.plan, "WK1"), trial.plan)
-        result = {True: Result.FAILED, False: Result.PASSED}.get(result, result)
-        search.learn(trial, result, failure_of(trial.plan) if result is Result.FAILED else None)
+        result = {True: Shown.SAME, False: Shown.PASSED}.get(result, result)
+        search.learn(trial, result, failure_of(trial.plan) if result is Shown.SAME else None)
         search.is_closed = closes and search.has_repeated
 
 
@@ -86,20 +91,20 @@ def test_the_cause_is_the_mildest_form_of_the_needed_steps():
     search, needs = reduced(ELECTION, forgets_its_term)
     assert numbers(search) == [2, 3]
     assert needs.cause == (
-        "It needs a majority of n1 and n3, with n3 as its leader (step 2), "
-        "and then a clean restart of n3 (step 3)."
+        "It needs a majority of n1 and n3, with n3 as its leader (step 1), "
+        "and then a clean restart of n3 (step 2)."
     )
     assert [*needs.evidence()] == [
+        "Without step 1, 0 of 4 runs failed.",
         "Without step 2, 0 of 4 runs failed.",
-        "Without step 3, 0 of 4 runs failed.",
     ]
     assert (needs.rate.failed, needs.rate.tried) == (5, 5)
 
 
 def test_a_milder_step_that_passes_is_the_evidence():
     _, needs = reduced(ELECTION, loses_unsynced_data)
-    assert needs.cause == "It needs a power loss of n3 (step 3)."
-    assert [*needs.evidence()] == ["When step 3 was only a kill of n3, 0 of 3 runs failed."]
+    assert needs.cause == "It needs a power loss of n3 (step 1)."
+    assert [*needs.evidence()] == ["When step 1 was only a kill of n3, 0 of 3 runs failed."]
 
 
 def test_a_step_that_the_search_had_no_time_for_is_not_called_needed():
@@ -115,7 +120,7 @@ def test_a_step_that_the_search_had_no_time_for_is_not_called_needed():
 
 def test_runs_without_a_verdict_prove_no_cause():
     def result_of(steps, _plan):
-        return steps == numbered(ELECTION) or Result.UNCLEAR
+        return steps == numbered(ELECTION) or Shown.UNCLEAR
 
     search, needs = reduced(ELECTION, result_of)
     assert needs.cause == ""
@@ -202,7 +207,7 @@ def test_a_smaller_plan_that_failed_only_by_luck_is_given_up():
 def test_details_of_a_step_are_not_called_needed_without_a_test():
     def fails(steps, _plan):
         has_tail = any(getattr(step, "tail", 0) for step in steps)
-        return has_tail and (bool(steps[0].late) or Result.UNCLEAR)
+        return has_tail and (bool(steps[0].late) or Shown.UNCLEAR)
 
     _, needs = reduced([hop(0, 2, tail=1, late=(Late(0, 2),)), Heal()], fails)
     assert "old messages" in needs.cause
@@ -219,7 +224,7 @@ def trials_with(*runs):
 
     for kept, rounds, failed_round in runs:
         trial = trials.begin(plan_of(kept, rounds), "")
-        trial.result = Result.FAILED if failed_round else Result.PASSED
+        trial.shown = Shown.SAME if failed_round else Shown.PASSED
         trial.is_prompt = failed_round == 1
     return Needs(Variations(failure_of(plan_of([1, 2]))), trials, ())
 
@@ -248,36 +253,31 @@ def test_a_detail_is_not_called_needed_if_a_run_without_it_has_failed():
     assert "only a kill of n2 between “write wal” and “sync wal”, or" in next(needs.evidence())
 
 
-@dataclass(frozen=True)
-class Shown:
-    """Stands for the signature of a violation."""
-
-    kind: str
-
-    def failure(self, plan, _record):
-        return failure_of(plan)
-
-    def anomalies(self, _record):
-        return [None]
+def ended(kind="", cause=""):
+    """A run on real nodes, with a violation of this kind if there is one."""
+    if not kind:
+        return records.valid()
+    result = records.result("linearizable", Verdict.INVALID, "wrong", Anomaly(kind, "", at_ns=5))
+    defect = Defect("1234567", "", Harm.of(kind), kind, sightings=(Sighting(kind, cause),))
+    ending = replace(records.stale_read().ending, defects=(defect,))
+    return replace(records.valid(), results=(result,), ending=ending, faults=())
 
 
-def reducer_after(monkeypatch, cause_of=lambda _: "", kind=findings.LOST_WRITE):
-    """Reduces a lost write whose likely cause is "disk". With any step, a trial shows ``kind``."""
-    monkeypatch.setattr(reducer, "is_example", lambda _record, wanted: wanted.kind == kind)
-    monkeypatch.setattr(reducer, "worst_violation", lambda _record: Shown(kind))
+def reducer_after(monkeypatch, cause_of=lambda _: "", kind_of=lambda _: findings.LOST_WRITE):
+    """Reduces a lost write whose likely cause is "disk". A trial without steps passes."""
+    monkeypatch.setattr(reducer, "failure_of", lambda _wanted, plan, _record: failure_of(plan))
     monkeypatch.setattr(reducer, "suspected_syncs", lambda *_, **__: ())
-    monkeypatch.setattr(reducer, "recurrence", lambda _kind, record: record.result)
-    order = reducer.Order(None, Shown(findings.LOST_WRITE), SimpleNamespace(cause_id="disk"))
+    monkeypatch.setattr(Course, "of", lambda *_: Course())
+    original = ended(findings.LOST_WRITE, "disk")
+    order = reducer.Order(original, wanted_of(original))
     first = failure_of(with_steps(real_plan(), "WK1", numbered(ELECTION)))
     first = replace(first, likely=((2,),))
     reduction = reducer.Reducer(first, order, reducer.Effort(limit_s=10**6), lambda *_: None)
     while plan := reduction.next():
         steps = steps_in(plan, "WK1")
-        record = SimpleNamespace(
-            result=Result.FAILED if steps else Result.PASSED,
-            ending=SimpleNamespace(defects=[SimpleNamespace(cause_id=cause_of(steps))]),
-        )
-        reduction.learn(plan, SimpleNamespace(cut=""), record)
+        record = ended(kind_of(steps), cause_of(steps)) if steps else ended()
+        run = SimpleNamespace(cut="", exit_code=record.ending.exit_code, sentence="")
+        reduction.learn(plan, run, record)
     return reduction
 
 
@@ -294,8 +294,40 @@ def test_a_likely_cause_that_never_returns_does_not_stop_a_reduction(monkeypatch
 
 
 def test_a_related_violation_stands_in_unless_it_is_milder(monkeypatch):
-    related = reducer_after(monkeypatch, kind=findings.MISSING)
+    related = reducer_after(monkeypatch, kind_of=lambda _: findings.MISSING)
     assert (numbers(related.search), related.wanted.kind) == ([2], findings.MISSING)
-    milder = reducer_after(monkeypatch, kind=findings.STALE_READ)
+    milder = reducer_after(monkeypatch, kind_of=lambda _: findings.STALE_READ)
     assert not milder.needs()
     assert milder.obstacle() == "Shorter runs showed only other violations."
+
+
+@pytest.mark.parametrize("other", [findings.STALE_READ, findings.SERVER_CRASHED])
+def test_another_violation_neither_shortens_a_run_nor_proves_a_cause(monkeypatch, other):
+    def kind_of(steps):
+        return findings.LOST_WRITE if forgets_its_term(steps, None) else other
+
+    reduction = reducer_after(monkeypatch, lambda _: "disk", kind_of)
+    assert numbers(reduction.search) == [2, 3]
+    assert not reduction.needs().cause
+    assert not any("failed too" in words for words in reduction.needs().evidence())
+
+
+@pytest.mark.parametrize("other", [findings.STALE_READ, findings.DOES_NOT_START_AGAIN])
+def test_the_rate_of_a_small_run_counts_only_its_own_violation(monkeypatch, other):
+    kinds = cycle([findings.LOST_WRITE, other])
+
+    def kind_of(steps):
+        return next(kinds) if [step.number for step in steps if step.way] == [2] else ""
+
+    rate = reducer_after(monkeypatch, lambda _: "disk", kind_of).needs().rate
+    assert rate.failed >= 2 and abs(rate.begun - 2 * rate.failed) <= 1
+    assert rate.tried == (rate.begun if other == findings.STALE_READ else rate.failed)
+
+
+def test_a_reduction_with_few_trials_says_how_long_it_would_need(monkeypatch):
+    reduction = reducer_after(monkeypatch)
+    assert not reduction.time_advice()
+    del reduction.search.trials.every[4:]
+    monkeypatch.setattr(reducer.time, "monotonic", lambda: reduction._began + 120)
+    reduction._effort = reducer.Effort(limit_s=60)
+    assert "only 4 trials. `harness shrink --budget 19m`" in reduction.time_advice()

@@ -9,8 +9,8 @@ from harness.core.faults import FaultSpec, FaultStep
 from harness.core.plan import Plan, RunSpec, Script
 from harness.core.units import SECOND
 from harness.debug.shrink.shrinking import Failure
-from harness.debug.shrink.walk_plans import steps_in, with_steps
 from harness.debug.shrink.walk_shrinking import shrink_walk
+from harness.debug.walk_plans import steps_in, with_steps
 from harness.nemesis.walk.steps import Ending, Heal, Late, Step, Stop
 from harness.runs.plan.prepare import prepare
 from tests.support.walks import hop, numbered

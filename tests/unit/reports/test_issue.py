@@ -18,9 +18,19 @@ from harness.cli.run import run_command
 from harness.cli.shrink import shrink_command
 from harness.core.results.causes import Cause
 from harness.core.results.settings import Settings
-from harness.core.results.setup import CLIENT, REPLAYS, SEEDS, SERVER, SUITE, Repeats, Setup, Source
+from harness.core.results.setup import (
+    CALLS,
+    CLIENT,
+    SEEDS,
+    SERVER,
+    SUITE,
+    Repeats,
+    Setup,
+    Source,
+)
 from harness.core.run import RunRecord
 from harness.debug.repeats import note_replays
+from harness.debug.wanted import worst_violation
 from harness.reports import build
 from harness.reports.exports import issue, log_excerpt, markdown
 from harness.reports.pages.events import merged_events
@@ -172,8 +182,9 @@ def test_only_conclusive_replays_of_the_same_system_count(tmp_path: Path) -> Non
     fixed = replace(records.valid(), setup=Setup(programs={"shopd": "new"}))
     newer = replace(records.valid(), settings=Settings({"server": "Shop 2"}))
     run = replace(run, settings=Settings({"server": "Shop 1"}))
+    wanted = worst_violation(run)
     replays = run, records.valid(), fixed, newer, records.environment()
-    note_replays(replace(run, repeats=Repeats({REPLAYS: (2, 3)})), replays)
+    note_replays(replace(run, repeats=Repeats({CALLS: (2, 3)})), wanted, replays)
     assert "In 3 of 5 replays" in Path("issue.md").read_text()
 
 

@@ -21,7 +21,7 @@ from harness.core.results.crash_findings import CRASH_STATES
 from harness.core.results.defects import Defect, Harm, Sighting, id_of
 from harness.core.run import Noticed, RunRecord
 from harness.core.verdict import UNJUDGED, Anomaly, CheckResult, ExitCode, Verdict
-from harness.debug.shrink.walk_replays import ends_alike
+from harness.debug.wanted import wanted_of
 from harness.reports import build, final, json_line
 from harness.reports.exports import annotations, junit
 from harness.reports.pages import html
@@ -304,7 +304,7 @@ def test_a_replay_follows_the_worst_violation_and_keeps_its_id() -> None:
     then = judge(run(violation(cause=causes.NOT_ON_DISK), stale))
     now = triage(run(violation()), original=then)
     assert now.ending.defects[0].id == then.ending.defects[0].id
-    assert ends_alike(then, now) and not ends_alike(then, run(stale))
+    assert wanted_of(then).is_in(now) and not wanted_of(then).is_in(run(stale))
 
 
 def test_a_race_needs_a_scope_even_if_it_was_tested() -> None:

@@ -36,6 +36,11 @@ def rounds_in(plan: Plan, walk: str) -> int:
     return cast(int, planned.fault.params.get(ROUNDS, 1)) if planned else 1
 
 
+def rounds_of(plan: Plan | None) -> int:
+    """Like :func:`rounds_in`, for the walk with the most rounds. 1 if there is no walk."""
+    return max((rounds_in(plan, step.id) for step in plan.schedule), default=1) if plan else 1
+
+
 def with_steps(plan: Plan, walk: str, steps: Sequence[Step], rounds: int = 1) -> Plan:
     """The plan in which a walk takes these steps. The load ends with the last step or fault."""
     given = {STEPS: stored_steps(steps), AS_CHOSEN: False}

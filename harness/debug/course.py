@@ -1,0 +1,194 @@
+"""What a failed run went through. A later run is a pass only if it goes through the same.
+
+A right fix may refuse the call that proves a violation, or any call at a node that a fault has hit.
+So these calls are never required.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from math import inf
+from typing import NamedTuple
+
+from harness.analysis.operation_context import end_of, leaders_at
+from harness.analysis.reachability import spared_majority
+from harness.analysis.walk_suspects import scenes_before
+from harness.core.faults import PART_OF, FaultRecord
+from harness.core.findings import FAILED_ASSERTION
+from harness.core.history.columns import of_form
+from harness.core.history.steps import only_reads
+from harness.core.operations import Operation, Outcome
+from harness.core.plan import Plan
+from harness.core.run import RunRecord
+from harness.core.server_assertions import ASSERTIONS, EVALUATED, UNREACHABLE, listed_in
+from harness.core.verdict import Anomaly
+from harness.core.walks import misses_of, planned_numbers, story_of, walks_of
+from harness.debug.walk_plans import rounds_in, steps_in
+from harness.engine.faults.failovers import has_failover
+from harness.nemesis.walk.steps import stride_of
+
+WRITTEN = "a write was acknowledged"
+_REPORTED = "the servers reported on their assertions"
+
+
+class Followed(NamedTuple):
+    """The number of rounds in which a run has followed a course, and the first thing it lacked.
+
+    A run without a walk has one round.
+    """
+
+    rounds: int
+    shortfall: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class Course:
+    """The file of a pytest test stores this.
+
+    Attributes:
+        events: what happened, as a clause, and how often. A pass needs more than half as many.
+        steps: the planned number of each step of a walk that came before the violation, and its
+            number in the report. Empty means all steps.
+        misses: the aims that these steps have missed in the failed run too.
+    """
+
+    events: Mapping[str, int] = field(default_factory=dict)
+    steps: Mapping[int, int] = field(default_factory=dict)
+    misses: tuple[tuple[int, str], ...] = ()
+
+    @classmethod
+    def of(cls, record: RunRecord, anomaly: Anomaly | None) -> Course:
+        """The course of a run until a violation, or else until its end."""
+        if not record.plan or record.plan.searches_crashes:
+            return cls()
+        until_ns = anomaly.at_ns if anomaly and anomaly.at_ns else inf
+        faults = [fault for fault in _planned_faults(record) if fault.asked_ns <= until_ns]
+        writes = [write for write in _writes(record) if write.start <= until_ns]
+        writes = [write for write in writes if not _disturbing(record, write)]
+        events = _events(record, faults, writes, by_id=bool(record.plan.shrunk_from))
+        if anomaly and anomaly.kind == FAILED_ASSERTION:
+            is_unreachable = anomaly.detail in listed_in(record.results, UNREACHABLE)
+            events[_REPORTED if is_unreachable else _evaluated(anomaly.detail)] = 1
+        return cls(dict(events), *_steps_before(record, anomaly))
+
+    def with_any_amounts(self) -> Course:
+        """The course for plans that have fewer steps, and therefore fewer events."""
+        return replace(self, events=dict.fromkeys(self.events, 1))
+
+    def only_steps(self) -> Course:
+        """The course without any events. No violation has shown which of them matter."""
+        return replace(self, events={})
+
+    def followed_in(self, record: RunRecord) -> Followed:
+        """How far a later run has got."""
+        if not record.plan or record.plan.searches_crashes:
+            return Followed(1)
+        if shortfall := next(self._missing_events(record), ""):
+            return Followed(0, shortfall)
+        walks = (self._walked(record.plan, walk) for walk in walks_of(record.faults))
+        return min(walks, default=Followed(1))
+
+    def _missing_events(self, record: RunRecord) -> Iterator[str]:
+        faults, writes = _planned_faults(record), _writes(record)
+        events = _events(record, faults, writes, by_id=True)
+        events |= _events(record, faults, writes, by_id=False)
+        events.update(map(_evaluated, listed_in(record.results, EVALUATED)))
+        events[_REPORTED] = any(result.checker == ASSERTIONS for result in record.results)
+        for event, count in self.events.items():
+            if not events[event]:
+                yield f"in the original run, {event}, but not in this one"
+            elif 2 * events[event] <= count:
+                yield f"in the original run, {event} {count:,} times, but now {events[event]:,}"
+
+    def _walked(self, plan: Plan, walk: FaultRecord) -> Followed:
+        if not (given := steps_in(plan, walk.id)):
+            return Followed(1)  # It has chosen its own steps.
+        stride, rounds = stride_of(given), rounds_in(plan, walk.id)
+        excused, shortfalls = Counter(self.misses), dict[int, str]()
+        for (number, words), count in Counter(misses_of(walk)).items():
+            done, step = divmod(number, stride)
+            if (step in self.steps or not self.steps) and count > excused[step, words]:
+                shortfalls.setdefault(done, f"in step {self.steps.get(step, step)}, {words}")
+        return Followed(rounds - len(shortfalls), next(iter(shortfalls.values()), ""))
+
+
+def has_written(record: RunRecord) -> bool:
+    """Whether a write of a run was acknowledged."""
+    return bool(_writes(record))
+
+
+def is_owed(record: RunRecord, call: Operation) -> bool:
+    """Whether a correct system acknowledges a write of a run too, at least if it is repeated."""
+    nodes = record.plan.nodes if record.plan else ()
+    is_spared = (call.node in spared_majority(fault, nodes) for fault in _disturbing(record, call))
+    return _is_write(call) and all(is_spared)
+
+
+def _is_write(call: Operation) -> bool:
+    return call.outcome is Outcome.OK and not (call.final or only_reads(call.call))
+
+
+def _writes(record: RunRecord) -> Sequence[Operation]:
+    changes = of_form(record.history.operations, lambda call: call.call.function.changes)
+    return [*filter(_is_write, changes)]
+
+
+def _disturbing(record: RunRecord, call: Operation) -> list[FaultRecord]:
+    """The faults that were in force during a call."""
+    return [
+        fault
+        for fault in record.ordinary_faults
+        if fault.asked_ns <= end_of(call) and call.start <= (fault.ended_ns or inf)
+    ]
+
+
+def _planned_faults(record: RunRecord) -> list[FaultRecord]:
+    """Those that took effect, in order of time. The steps of a walk are compared in another way."""
+    faults = (fault for fault in record.ordinary_faults if PART_OF not in fault.resolved)
+    return sorted((fault for fault in faults if fault.had_any_effect), key=lambda one: one.asked_ns)
+
+
+def _events(
+    record: RunRecord, faults: Sequence[FaultRecord], writes: Sequence[Operation], *, by_id: bool
+) -> Counter[str]:
+    """A small run needs each of its faults. In a long one, any fault of a kind will do."""
+    events, since_ns = Counter({WRITTEN: len(writes)}), 0
+    nodes = record.plan.nodes if record.plan else ()
+    for fault in faults:
+        name = f"{fault.kind} {fault.id}" if by_id else f"the fault {fault.kind}"
+        began_ns = fault.began_ns or fault.asked_ns
+        events[f"{name} took effect"] += 1
+        events[f"{WRITTEN} before {name}"] += sum(
+            since_ns <= end_of(write) <= began_ns for write in writes
+        )
+        if has_failover(fault, record.history.operations, nodes):
+            events[f"the other nodes took a write during {name}"] += 1
+            leaders = {span.node for span in leaders_at(record, fault.asked_ns)}
+            if leaders - spared_majority(fault, nodes):
+                events[f"another node took over during {name}"] += 1
+        since_ns = began_ns
+    return +events
+
+
+def _evaluated(message: str) -> str:
+    return f"the assertion “{message}” was evaluated"
+
+
+def _steps_before(
+    record: RunRecord, anomaly: Anomaly | None
+) -> tuple[dict[int, int], tuple[tuple[int, str], ...]]:
+    """Each step counts as it went in the last round in which it was taken."""
+    assert record.plan
+    steps, misses = dict[int, int](), dict[int, list[tuple[int, str]]]()
+    for walk in walks_of(record.faults):
+        story, numbers = story_of([walk]), planned_numbers(walk)
+        is_repeated = rounds_in(record.plan, walk.id) > 1
+        stride = stride_of(steps_in(record.plan, walk.id))
+        for scene in scenes_before(record, anomaly, story) if anomaly else story:
+            number = numbers[scene.step]
+            step = number % stride if is_repeated else number
+            steps.setdefault(step, scene.step)
+            misses[step] = [(step, words) for at, words in misses_of(walk) if at == number]
+    return steps, tuple(miss for some in misses.values() for miss in some)

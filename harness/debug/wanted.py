@@ -1,0 +1,287 @@
+"""The one answer to the question whether a run has shown a finding again.
+
+| caller | ``SAME`` | ``RELATED`` | ``OTHER`` |
+|---|---|---|---|
+| each rate | failed | tried, not failed | left out |
+| ``confirm`` after a fix | still there | still there | does not count |
+| a test without a step | not needed | proves nothing | proves nothing |
+| shrinking | smaller | for a walk, a last resort | not smaller |
+| replay, property tests | repeated | not repeated | not repeated |
+| bisect | bad | skipped | skipped |
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass, field, replace
+from enum import Enum, auto
+from typing import NamedTuple
+
+from harness.core.errors import UsageError
+from harness.core.plan import VM
+from harness.core.results.defects import Sighting, leading_violation
+from harness.core.results.likeness import Likeness, is_milder, likeness
+from harness.core.run import RunRecord
+from harness.core.verdict import IDLE, UNJUDGED, Anomaly, ExitCode, Verdict, gravity
+from harness.debug.course import Course
+from harness.runs.triage.sightings import symptom_of
+from harness.runs.triage.steps import triage
+
+
+class Shown(Enum):
+    """What a run says about a finding."""
+
+    SAME = auto()
+    """It has a violation of its family. Where runs repeat exactly, of its check and kind."""
+    RELATED = auto()
+    """It has only a violation that may have the same cause."""
+    OTHER = auto()
+    """It has only an unrelated violation, which is not accepted."""
+    PASSED = auto()
+    UNCLEAR = auto()
+    """It has no verdict, or has not gone through what the failed run went through."""
+
+
+class Judged(NamedTuple):
+    """An answer with its details.
+
+    Attributes:
+        rounds: for a pass, how often the run has followed the course.
+        shortfall: a clause about what a run without a violation has left out.
+    """
+
+    shown: Shown
+    rounds: int = 0
+    shortfall: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class Wanted:
+    """The finding that later runs must show.
+
+    Attributes:
+        detail: tells two assertions, exit messages or rules of an application apart.
+        is_named: whether the user has named the check, so that no other check can stand for it.
+        varies: whether even simulated runs vary, because they have other seeds or other code.
+        ids: those of the finding. It counts even if the user has accepted it.
+        is_tested: whether a search of crash states has tested its cause.
+        cause, accepted_causes: its likely cause, and those of the accepted findings beside it.
+    """
+
+    checker: str
+    kind: str
+    detail: str = ""
+    is_named: bool = field(default=False, compare=False)
+    varies: bool = field(default=False, compare=False)
+    ids: frozenset[str] = field(default=frozenset(), compare=False)
+    is_tested: bool = field(default=False, compare=False)
+    cause: str = field(default="", compare=False)
+    accepted_causes: frozenset[str] = field(default=frozenset(), compare=False)
+    course: Course = field(default=Course(), compare=False, repr=False)
+
+    @classmethod
+    def like(cls, checker: str, anomaly: Anomaly) -> Wanted:
+        return cls(checker, anomaly.kind, Sighting(symptom_of(anomaly)).detail)
+
+    def as_in(self, record: RunRecord) -> Wanted:
+        """The finding with what a failed run knows about it, including the course to it."""
+        course = Course.of(record, next(iter(self.anomalies(record)), None))
+        own = record.ending.own
+        if not own or self._likeness(Sighting(own.symptom)) < Likeness.SAME_FAMILY:
+            return replace(self, course=course)
+        accepted = {one.cause_id for one in record.ending.defects if one.accepted}
+        return replace(
+            self,
+            ids=frozenset({own.id, *own.other_ids}),
+            is_tested=own.is_tested,
+            cause=own.cause_id,
+            accepted_causes=frozenset(() if own.accepted else accepted),
+            course=course,
+        )
+
+    def shown_in(self, record: RunRecord | None) -> Shown:
+        """There is no record if a run did not start."""
+        return self.judge(record).shown
+
+    def judge(self, record: RunRecord | None) -> Judged:
+        if record is None:
+            return Judged(Shown.UNCLEAR)
+        if self.is_in(record):
+            return Judged(Shown.SAME)
+        ending = record.ending
+        if self._is_told_apart(record):
+            return Judged(Shown.PASSED if ending.otherwise is ExitCode.VALID else Shown.OTHER, 1)
+        if ending.command_exit_code is ExitCode.VIOLATION or self._has_id(record):
+            is_related = self._has_id(record) or any(
+                self.is_related_to(other) for other, _ in violations(record)
+            )
+            return Judged(Shown.RELATED if is_related else Shown.OTHER)
+        if any(one.checker == self.checker and one.word == IDLE for one in record.results):
+            shortfall = f"the check {self.checker} had nothing to judge"
+            return Judged(Shown.UNCLEAR, 0, self.course.followed_in(record).shortfall or shortfall)
+        return judge_pass(self.course, record)
+
+    def is_in(self, record: RunRecord) -> bool:
+        """Whether the answer is ``SAME``. This is quicker, and works with only one check."""
+        if self._has_id(record) and record.plan and record.plan.searches_crashes:
+            return True
+        if not self.anomalies(record) or self._is_told_apart(record):
+            return False
+        if record.ending.is_accepted and self.ids:
+            return self._has_id(record)
+        if not self.accepted_causes:
+            return True
+        causes = {one.cause_id for one in triage(record).ending.defects}
+        return self.cause in causes or not causes <= self.accepted_causes
+
+    def _has_id(self, record: RunRecord) -> bool:
+        """The ids of guesses are too coarse, unless an accepted finding is to be told from it."""
+        ending = record.ending
+        is_search = record.plan is not None and record.plan.searches_crashes
+        ids = (name for one in ending.defects for name in (one.id, *one.other_ids))
+        return (is_search or ending.is_accepted) and not self.ids.isdisjoint(ids)
+
+    def _is_told_apart(self, record: RunRecord) -> bool:
+        """A search tests the causes of its findings, and continues after each."""
+        defects = record.ending.defects
+        is_search = record.plan is not None and record.plan.searches_crashes
+        are_tested = bool(defects) and all(one.is_tested for one in defects)
+        return is_search and self.is_tested and are_tested
+
+    def shown_as(self, kind: str) -> Shown:
+        """The answer for a failed run of which only the kind of its violation is known."""
+        if self._likeness(Sighting(kind)) >= Likeness.SAME_FAMILY:
+            return Shown.SAME
+        return Shown.RELATED if self.is_related_to(Wanted("", kind)) else Shown.OTHER
+
+    @property
+    def _sighting(self) -> Sighting:
+        return Sighting(f"{self.kind}: {self.detail}" if self.detail else self.kind)
+
+    def _likeness(self, new: Sighting, *, in_one_run: bool = False) -> Likeness:
+        return likeness(self._sighting, new, in_one_run=in_one_run)
+
+    def is_related_to(self, other: Wanted) -> bool:
+        """Whether one of two violations can follow from the other, or both have one message."""
+        nearest = max(self._likeness(other._sighting), other._likeness(self._sighting))
+        return nearest >= Likeness.FOLLOWS or (bool(self.detail) and self.detail == other.detail)
+
+    def may_give_way_to(self, other: Wanted) -> bool:
+        """Whether a small run may show another violation instead. A milder one would hide harm."""
+        return self.is_related_to(other) and not is_milder(self._sighting, other._sighting)
+
+    def has_headline_of(self, record: RunRecord) -> bool:
+        """Whether the report of a failed run is about this defect.
+
+        The worst violation may follow from it: a server that does not start has also crashed.
+        """
+        if not (worst := worst_violation(record)):
+            return False
+        near = self._likeness(worst._sighting, in_one_run=True)
+        return near >= Likeness.FOLLOWS or self.is_related_to(worst)
+
+    def _is_repeated_by(self, other: Wanted, record: RunRecord) -> bool:
+        """On real nodes, chance decides which check sees a defect, and which name it gives."""
+        plan = record.plan
+        is_exact = plan is not None and (plan.simulated or plan.runtime == VM) and not self.varies
+        if (self.is_named or is_exact) and self.checker != other.checker:
+            return False
+        if is_exact and self.kind != other.kind:
+            return False
+        return self._likeness(other._sighting) >= Likeness.SAME_FAMILY
+
+    def anomalies(self, record: RunRecord) -> list[Anomaly]:
+        """The violations of a run that count as this one. Those with its check and kind lead."""
+        found = sorted(_anomalies(record), key=lambda pair: pair[0] != self)
+        return [anomaly for other, anomaly in found if self._is_repeated_by(other, record)]
+
+    def found_ns(self, record: RunRecord) -> int | None:
+        """When a run first showed the violation, in nanoseconds since the load began.
+
+        Returns None if the run did not show it.
+        """
+        times = (_certain_ns(anomaly, record) for anomaly in self.anomalies(record))
+        return min(times, default=None)
+
+    def is_first(self, record: RunRecord) -> bool:
+        """Whether a run that stops at its first violation would have shown this one."""
+        first = first_violation(record)
+        return first is not None and self._is_repeated_by(first, record)
+
+
+def judge_pass(course: Course, record: RunRecord) -> Judged:
+    """The answer for a run that has no violation, except accepted ones."""
+    code = record.ending.command_exit_code
+    if code not in (ExitCode.VALID, ExitCode.INADEQUATE):
+        return Judged(Shown.UNCLEAR)
+    rounds, shortfall = course.followed_in(record)
+    if rounds and (code is ExitCode.VALID or _is_only_small(record)):
+        return Judged(Shown.PASSED, rounds, shortfall)
+    return Judged(Shown.UNCLEAR, 0, "" if rounds else shortfall)
+
+
+def _is_only_small(record: RunRecord) -> bool:
+    """Whether an inconclusive run lacks nothing but calls, of which a small run needs few."""
+    figures = record.ending.adequacy.figures
+    return (
+        bool(figures.get("ok") and not figures.get("unread_keys"))
+        and all(fault.had_any_effect for fault in record.ordinary_faults)
+        and not any(UNJUDGED in result.figures for result in record.results)
+        and not any(result.verdict is Verdict.UNKNOWN for result in record.results)
+    )
+
+
+def _anomalies(record: RunRecord) -> Iterator[tuple[Wanted, Anomaly]]:
+    for result in record.results:
+        if result.verdict is Verdict.INVALID:
+            yield from ((Wanted.like(result.checker, one), one) for one in result.anomalies)
+
+
+def _certain_ns(anomaly: Anomaly, record: RunRecord) -> int:
+    return record.duration_ns if anomaly.at_ns is None else anomaly.at_ns
+
+
+def violations(record: RunRecord) -> list[tuple[Wanted, int]]:
+    """Each violation of a run, and the time at which it became certain.
+
+    If this time is unknown, the end of the run is used instead.
+    """
+    return [(found, _certain_ns(anomaly, record)) for found, anomaly in _anomalies(record)]
+
+
+def wanted_of(record: RunRecord, check: str | None = None, task: str = "shrink") -> Wanted:
+    """The most harmful finding of a run that is not accepted.
+
+    Args:
+        record: the run.
+        check: only violations that this check found.
+        task: what the user wants to do with the violation, for the error message.
+
+    Raises:
+        UsageError: there is no such violation.
+    """
+    found = worst_violation(record, check)
+    if found is None:
+        words = "no check found a violation" if check is None else f"{check} found no violation"
+        raise UsageError(f"{record.folder}: nothing to {task}: {words}")
+    return replace(found, is_named=check is not None).as_in(record)
+
+
+def worst_violation(record: RunRecord, check: str | None = None) -> Wanted | None:
+    """The violation of :func:`wanted_of`, without the rest. None if there is no violation.
+
+    Among equally severe ones it is the first, because later ones may be its consequences.
+    """
+    how = record.ending
+    shown = leading_violation(how.own, record.results)
+    has_choice = len(how.defects) > 1 or bool(how.own and how.own.sentence)
+    if shown and has_choice and check in (None, shown[0].checker):
+        return Wanted.like(shown[0].checker, shown[1])
+    found = [pair for pair in violations(record) if check in (None, pair[0].checker)]
+    return min(found, key=lambda pair: (gravity(pair[0].kind), pair[1]))[0] if found else None
+
+
+def first_violation(record: RunRecord, check: str | None = None) -> Wanted | None:
+    """The earliest violation of a run, or of one check. None if there is none."""
+    found = [pair for pair in violations(record) if check in (None, pair[0].checker)]
+    return min(found, key=lambda pair: pair[1])[0] if found else None
