@@ -3,12 +3,19 @@
 import json
 import re
 import shutil
+from dataclasses import replace
+from itertools import count
 
 import pytest
 
+from harness.core.results.defects import Harm
 from harness.core.verdict import ExitCode
 from harness.core.walks import ROUNDS, story_of
+from harness.debug.confirmation import Answer
 from harness.nemesis.walk.steps import Heal, Stop
+from harness.runs.plan.prepare import prepare_again
+from harness.series import trials
+from harness.series.confirmation import confirm
 from harness.store import load_run
 from tests.cli.commands import harness, last_json, need
 from tests.programs.example_store import SERVER, STORE
@@ -31,9 +38,9 @@ def run(broken, tmp_path):
     return shutil.copytree(broken, tmp_path / "runs" / "failed" / broken.name)
 
 
-def fix(run):
+def fix(run, *left):
     plan = json.loads((run / "plan.json").read_text())
-    plan["spec"]["bugs"] = []
+    plan["spec"]["bugs"] = left
     (run / "plan.json").write_text(json.dumps(plan))
 
 
@@ -59,6 +66,55 @@ def test_passes_prove_nothing_without_a_rate(run):
     after = confirmed(run)
     assert (after["answer"], after["exit_code"]) == ("cannot tell", ExitCode.INADEQUATE)
     assert "its rate is unknown" in after["text"]
+
+
+def test_each_measurement_counts_and_has_new_seeds(run, monkeypatch):
+    seeds, make = [], trials.run_quietly
+
+    def every_other_one_passes(prepared, *arguments, **options):
+        seeds.append(prepared.plan.spec.seed)
+        if len(seeds) <= 10 or len(seeds) % 2:
+            plan = prepared.plan
+            prepared = prepare_again(replace(plan, spec=replace(plan.spec, bugs=())))
+        return make(prepared, *arguments, **options)
+
+    monkeypatch.setattr(trials, "run_quietly", every_other_one_passes)
+    for answer in Answer.CANNOT_TELL, Answer.STILL_THERE:
+        assert confirm(load_run(run), run.parent, 1, lambda _: None).runs.answer is answer
+    assert load_run(run).repeats.counts == {"replays": (5, 20)}
+    assert len({*seeds, load_run(run).plan.spec.seed}) == 21
+
+
+def test_a_frequent_defect_does_not_raise_the_rate_of_a_rare_one(tmp_path):
+    options = "--runtime=sim --nodes=3 --nemesis=partition:leader --time-limit=3 --keep-going"
+    options += " --rate=RATE --seed=SEED --bug=early-ack --bug=local-read-follower"
+    harness("run", *options.split(), cwd=tmp_path)
+    run = (tmp_path / "runs" / "latest").resolve()
+    assert load_run(run).ending.own.harm is Harm.LOST
+    assert confirmed(run)["failed"] == 10
+    failed, tried = load_run(run).repeats.counts["replays"]
+    assert 0 < failed < tried == 10
+    fix(run, "early-ack")
+    assert confirmed(run)["answer"] != "fixed"
+
+
+@pytest.mark.parametrize("good_checks", [0, 1])
+def test_a_damaged_cluster_gives_no_rate(run, monkeypatch, good_checks):
+    """The bug of the calm runs stands for the damage."""
+    checks = count()
+
+    def run_once_only(plan, *arguments):
+        bugs = () if next(checks) < good_checks else plan.spec.bugs
+        return once(replace(plan, spec=replace(plan.spec, bugs=bugs, rate=400)), *arguments)
+
+    once = trials.run_once_only
+    monkeypatch.setattr(trials, "inherits_damage", lambda _plan: True)
+    monkeypatch.setattr(trials, "run_once_only", run_once_only)
+    runs = confirm(load_run(run), run.parent, 1, lambda _: None).runs
+    assert runs.answer is (Answer.STILL_THERE if good_checks else Answer.CANNOT_TELL)
+    assert runs.tally.rate.begun == good_checks
+    assert runs.obstacle.startswith("The cluster is damaged")
+    assert not load_run(run).repeats.counts
 
 
 def test_an_accepted_finding_is_still_there(run):

@@ -20,6 +20,7 @@ from tempfile import TemporaryDirectory
 from harness.core.errors import HarnessError
 from harness.core.findings import finding
 from harness.core.plan import Plan
+from harness.core.run import RunRecord
 from harness.core.util.children import Child
 from harness.core.verdict import ExitCode
 from harness.debug.bisect import git
@@ -89,7 +90,12 @@ def trial(plan: Plan, wanted: Wanted, folder: Path, out: Path) -> Trial:
     ending = record.ending
     if code != ending.exit_code:
         return Trial(None, f"The run ended with exit code {code}: {last_line}", record.folder)
-    shown, _, shortfall = wanted.judge(record)
+    return result_of(wanted, record)
+
+
+def result_of(wanted: Wanted, record: RunRecord) -> Trial:
+    """What a run says about its commit."""
+    (shown, _, shortfall), ending = wanted.judge(record), record.ending
     if shown in (Shown.RELATED, Shown.OTHER):
         return Trial(None, f"Not {finding(wanted.kind)}, but: {ending.sentence}", record.folder)
     if shown is Shown.UNCLEAR:
