@@ -6,8 +6,8 @@ However the run ends, its faults are undone first, and then the cluster is remov
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Collection, Iterator, Sequence
-from contextlib import AsyncExitStack, aclosing, contextmanager, nullcontext, suppress
+from collections.abc import AsyncIterator, Callable, Collection, Sequence
+from contextlib import AsyncExitStack, aclosing, asynccontextmanager, suppress
 from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
@@ -167,13 +167,15 @@ async def run_phases(
     journal.phase("set-up")
     faults: dict[str, FaultRecord] = {}
     async with (
+        _checking_assertions(recording, faults.values()) as assertions,
         watching_clients(run, journal),
         provisioned(run, folder, run_id, journal) as cluster,
         AsyncExitStack() as held,
     ):
         if plan.runtime in LOCAL_LOGS and not isinstance(target, ExternalContainers):
             journal.subscribe(held.enter_context(timing_logs([*map(cluster.home, cluster.nodes)])))
-        held.enter_context(_checking_assertions(plan.runtime, cluster, recording, faults.values()))
+        if plan.runtime in LOCAL_LOGS:
+            held.enter_context(assertions.collecting(cluster))
         ready = await set_up(run, cluster, journal)
         run = ready.run
         plan = run.plan
@@ -277,14 +279,13 @@ async def run_phases(
     return recording
 
 
-@contextmanager
-def _checking_assertions(
-    runtime: str, cluster: Cluster, recording: Recording, faults: Collection[FaultRecord]
-) -> Iterator[None]:
+@asynccontextmanager
+async def _checking_assertions(
+    recording: Recording, faults: Collection[FaultRecord]
+) -> AsyncIterator[Assertions]:
     assertions = Assertions()
     try:
-        with assertions.collecting(cluster) if runtime in LOCAL_LOGS else nullcontext():
-            yield
+        yield assertions
     finally:
         recording.assertions = assertions.result(recording.origin_ns, faults)
 

@@ -23,7 +23,9 @@ from harness.core.faults import Effect, FaultRecord
 from harness.core.server_assertions import ASSERTIONS, ASSERTIONS_FILE, SATISFIED, VARIABLE
 from harness.core.values import Value, freeze
 from harness.core.verdict import IDLE, REMARK, UNJUDGED, Anomaly, CheckResult, Verdict
-from harness.engine.assertions.reports import CHUNK_BYTES, KEY, Report, ReportFile
+from harness.engine.assertions.gaps import Gap, complaint_in, figures_of
+from harness.engine.assertions.parsing import KEY, Report
+from harness.engine.assertions.reports import CHUNK_BYTES, ReportFile
 from harness.engine.liveness.exits import LATE_EXIT_NS
 
 POLL_S = 0.05
@@ -63,7 +65,8 @@ class Assertions:
         self._satisfied: dict[str, int] = {}
         self._invariants: dict[str, int] = {}
         """The message of each ``always`` and ``unreachable`` → how often it was evaluated."""
-        self._skipped_bytes = 0
+        self._gaps: dict[str, set[Gap]] = {}
+        self._logs: dict[str, Path] = {}
         self._taken = ""
         """The first violation that a search has taken."""
 
@@ -93,6 +96,8 @@ class Assertions:
 
         for node in cluster.nodes:
             self._nodes[node] = _Node(ReportFile(cluster.home(node) / ASSERTIONS_FILE))
+            self._gaps[node] = self._nodes[node].file.gaps
+            self._logs[node] = cluster.home(node) / "log.txt"
         processes.before_start = before_start
         timer = asyncio.get_running_loop().call_later(POLL_S, poll)
         try:
@@ -103,12 +108,12 @@ class Assertions:
                 self._read_all(node)
                 ended = self._nodes.pop(node)
                 ended.file.close()
-                self._skipped_bytes += ended.file.skipped_bytes
                 _replace(ended.file.path, bytes(ended.kept))
 
     def _read_all(self, node: str) -> None:
-        for _ in range(math.ceil(self._nodes[node].file.unread_bytes / CHUNK_BYTES)):
-            self._read(node)
+        for _ in range(2):  # A new file may have replaced the one that is read first.
+            for _ in range(math.ceil(self._nodes[node].file.unread_bytes / CHUNK_BYTES)):
+                self._read(node)
 
     def _read(self, node: str) -> None:
         for report in self._nodes[node].file.read():
@@ -116,11 +121,14 @@ class Assertions:
 
     def _add(self, node: str, report: Report) -> None:
         message = _text(report.get("message") or report.get("id") or "")
-        is_hit, is_true = report.get("hit") is True, report.get("condition") is True
+        # The SDK for Python passes on any value, such as the None of `leader and leader.is_up`.
+        is_hit, is_true = bool(report.get("hit")), bool(report.get("condition"))
         match report.get("assert_type"), report.get("must_hit"):
+            case "always", _ if is_hit and "condition" not in report:
+                self._gaps[node].add(Gap.UNREADABLE)
+                return
             case "always", _:
-                counts, does_count = self._invariants, is_hit
-                has_failed = is_hit and report.get("condition") is False
+                counts, does_count, has_failed = self._invariants, is_hit, is_hit and not is_true
             case "reachability", False:
                 counts, does_count, has_failed = self._invariants, is_hit, is_hit
             case "reachability", True:
@@ -136,6 +144,8 @@ class Assertions:
             last = next((one for one in reversed(failures) if one.node == node), None)
             if last is None or now_ns > last.monotonic_ns + REPEAT_NS:
                 failures.append(_Failure(report, now_ns, node))
+        elif has_failed:
+            self._gaps[node].add(Gap.TOO_MANY)
         own, outcome = self._nodes[node], (message, is_hit, is_true)
         if outcome not in own.seen:
             line = f"{json.dumps({KEY: report})}\n".encode()
@@ -155,37 +165,46 @@ class Assertions:
     def result(
         self, origin_ns: int | None, faults: Collection[FaultRecord] = ()
     ) -> CheckResult | None:
-        """None if the servers have no assertions. ``origin_ns`` is the start of the load."""
-        if not (self._invariants or self._satisfied or self._skipped_bytes):
+        """None if the servers have no assertions. ``origin_ns`` is the start of the load.
+
+        The logs of containers are complete only after the cluster was removed.
+        """
+        missing = self._missing()
+        if not (self._invariants or self._satisfied or missing):
             return None
-        figures: dict[str, Value] = {SATISFIED: freeze(self._satisfied)}
+        figures: dict[str, Value] = {SATISFIED: freeze(self._satisfied), **missing}
         unexcused = {
             message: [one for one in failures if not _had_bad_disk(one, origin_ns or 0, faults)]
             for message, failures in self._failures.items()
         }
         if excused := [f"“{message}”" for message, left in unexcused.items() if not left]:
             figures[REMARK] = (
-                "These assertions of the servers failed only during faults of their disks, and do "
-                f"not count: {', '.join(excused)}."
-            )
+                "These assertions of the servers failed during faults of their disks, and do not "
+                f"count: {', '.join(excused)}. An SDK reports only the first failure in each "
+                f"process, so later ones may be missing. {missing.get(REMARK, '')}"
+            ).rstrip()
         if anomalies := tuple(_anomaly(*item, origin_ns) for item in unexcused.items() if item[1]):
             reason = anomalies[0].sentence.removesuffix(".")
             return CheckResult(ASSERTIONS, Verdict.INVALID, reason, anomalies, figures)
         if self._taken:  # The search reports it with its crash state, if it can repeat it.
             reason = f"in another crash state, {self._taken}"
             return CheckResult(ASSERTIONS, Verdict.UNKNOWN, reason, figures=figures)
-        if self._skipped_bytes:
-            figures[UNJUDGED] = (
-                f"the servers wrote too much to {VARIABLE}, so {self._skipped_bytes:,} bytes were "
-                "not checked. Send fewer events, or smaller details"
-            )
         held = sum(map(bool, self._invariants.values()))
-        reason = f"no assertion of the servers failed on a healthy disk; always: {held:,} held"
+        reason = f"the servers reported no failure on a healthy disk; always: {held:,} held"
         if self._satisfied:
             reached = sum(map(bool, self._satisfied.values()))
             reason += f"; sometimes, reachable: {reached:,} of {len(self._satisfied):,} satisfied"
-        figures[IDLE] = not self._invariants
+        figures[IDLE] = not self._invariants or UNJUDGED in missing
         return CheckResult(ASSERTIONS, Verdict.VALID, reason, figures=figures)
+
+    def _missing(self) -> dict[str, str]:
+        """The figures that say why reports may be missing."""
+        nodes: dict[Gap, list[str]] = {}
+        for node, gaps in self._gaps.items():
+            for gap in gaps:
+                nodes.setdefault(gap, []).append(node)
+        lines = {node: complaint_in(log) for node, log in self._logs.items()}
+        return figures_of(nodes, {node: _text(line) for node, line in lines.items() if line})
 
 
 def _replace(path: Path, content: bytes) -> None:
