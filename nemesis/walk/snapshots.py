@@ -15,10 +15,15 @@ from pathlib import Path
 from harness.nemesis.walk.conditions import MANY_WRITES, MOST_WRITES
 
 GROWTH = 3
-_TRANSFER = rb"(?:receiv|install|send|sent|apply|getting|download)"
-_TRANSFERRED = re.compile(
-    rb"%s[a-z_ ]{0,20}snapshot|snapshot[a-z_ ]{0,8}%s" % (_TRANSFER, _TRANSFER), re.IGNORECASE
-)
+_TRANSFER = rb"\b(?:re)?(?:receiv|install|send|sent\b|apply|getting|download)"
+_TRANSFERRED = re.compile(rb"%s[a-z ]{0,20}snapshot|snapshot[a-z ]{0,9}%s" % (_TRANSFER, _TRANSFER))
+_DENIED = re.compile(rb"\b(?:no|not|never)\b(?: [a-z]+){1,3}")
+_WITHIN_NAME = re.compile(rb"_|(?<=[a-z])(?=[A-Z])")
+
+
+def _tells_of_transfer(line: bytes) -> bool:
+    words = _WITHIN_NAME.sub(b" ", line).lower()
+    return bool(_TRANSFERRED.search(_DENIED.sub(b".", words)))
 
 
 @dataclass(slots=True)
@@ -61,7 +66,7 @@ class Snapshots:
             log.seek(self._read_bytes.get(path, 0))
             lines = [line for line in log if b"snapshot" in line.lower()]
             self._read_bytes[path] = log.tell()
-            return any(map(_TRANSFERRED.search, lines))
+            return any(map(_tells_of_transfer, lines))
         return False
 
     def advice(self) -> str:

@@ -13,6 +13,16 @@ from harness.nemesis.walk.snapshots import Snapshots
         ("applying snapshot at index 7", False),
         ("got InstallSnapshot from n2", False),
         ("Snapshot received", False),
+        ("doSendSnapshot to n2", False),
+        ("raft_send_snapshot", False),
+        ("resending snapshot", False),
+        ("entry not found, sending snapshot", False),
+        ("no snapshot present", True),
+        ("snapshot absent", True),
+        ("sentinel takes a snapshot", True),
+        ("forgetting the old snapshot", True),
+        ("no snapshot received", True),
+        ("snapshot not sent", True),
     ],
 )
 def test_only_a_transfer_ends_the_warning(tmp_path, line, warns):
