@@ -34,6 +34,7 @@ from harness.agent.network.sockets import ServerSockets
 from harness.agent.servers import forks, limits, processes
 from harness.agent.servers.cgroups import PREFIX
 from harness.agent.servers.old_files import old_files
+from harness.agent.servers.report_paths import lost_paths, lost_paths_of
 from harness.agent.servers.serving import Serving
 from harness.agent.tools import NotRunning, Refused, ToolFailed, log
 
@@ -90,6 +91,7 @@ class Agent:
         self._started = time.time()
         self._meetings: Meetings | None = None
         self._old_files: dict[str, list[str]] = {}
+        self._report_paths: set[str] = set()
 
     async def serve(self) -> None:
         """Serves until standard input ends or a signal comes, then cleans up."""
@@ -255,6 +257,7 @@ class Agent:
             "groups": groups,
             "all_listen": bool(groups) and all(ports),
             "old_files": [path for paths in self._old_files.values() for path in paths[:1]],
+            "report_paths": sorted(self._report_paths),
         }
 
     def _do_register(self, node: str, init: int, address: str, home: str) -> None:
@@ -489,6 +492,10 @@ class Agent:
         """
         if self._bridge is not None:
             env = {**temporary.variables(self._machine(node).node), **env}
+        if self._meetings and node not in self._first:  # A detector may end the server at once.
+            home = str(self._machine(node).home)
+            texts = ["\0".join(argv), *map("=".join, env.items())]
+            self._report_paths |= lost_paths(texts, home, [home, env.get("HOME", home)])
         skew = self._tracer(node).before_exec()
         if env.get(forks.VARIABLE) == "1" and node in self._first and skew is None:
             if node not in self._fork_servers:
@@ -515,6 +522,8 @@ class Agent:
         if self._meetings and self._bridge and node not in self._old_files:
             self._old_files[node] = old_files(self._machine(node), self._started)
         has_disk = self._disks is not None and node in self._disks.mount_points
+        if self._meetings and not (has_disk and self._ask_disk(node, "stalls_shutdown")):
+            self._report_paths.update(lost_paths_of(self._machine(node)))
         is_stuck = partial(self._ask_disk, node, "stalls_shutdown") if has_disk else bool
         return {"ended": await processes.stop(self._server(node), timeout_s, is_stuck)}
 

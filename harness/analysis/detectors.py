@@ -1,15 +1,20 @@
-"""Finds the reports of race detectors, sanitizers and Valgrind in a server's log."""
+"""Finds the reports of race detectors, sanitizers and Valgrind in a server's output."""
 
 from __future__ import annotations
 
 import re
 from collections import Counter
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
 
 from harness.core.cluster.node_logs import ESCAPE
 
+REPORTS_FILE = "detector-reports.txt"
+"""The file beside a node's log with the reports that were written to other files of its home."""
+MOST_KEPT_BYTES = 1 << 20
+_BEGINNING_BYTES = 1 << 14
+"""A file of a detector has its first report within this many bytes."""
 STACK_LINES = 12
 """How many lines of a report may pass before it names a place in the source."""
 
@@ -18,13 +23,21 @@ _HEAD = re.compile(
     r"WARNING: DATA RACE"
     r"|(WARNING|ERROR): \w+Sanitizer: .+?(?= \(pid=| on (unknown )?(address|0x)|$)"
     rf"|(?<!\S){_UNDEFINED}[^:\n]{{,100}}"
-    r"|(?<=\d== )(Invalid (read|write|free)|Possible data race|.*uninitialised (value|byte))"
+    r"|(?<=\d== )(Invalid (read|write|free)|Possible data race|.*uninitialised (value|byte)"
+    r"|Mismatched free|Source and destination overlap|Jump to the invalid address"
+    r"|.*unaddressable byte|Argument .* has a fishy|Conflicting (load|store))"
 )
 _HINTS = re.compile("DATA RACE|Sanitizer|runtime error|== ")
 """Every head has one of these texts. Looking for them is much faster."""
-_END = re.compile(rf"^(SUMMARY: \w+Sanitizer|={{18}}$|{_UNDEFINED})")
+_END = re.compile(r"^(SUMMARY: \w+Sanitizer|={18}$)")
+_HALT = re.compile(r"\d==\s*(Exit program on first error|ABORTING)")
+_STACK_OR_NOTE = re.compile(r"\s|\S+ note: |note: |<memory cannot be printed>|$")
+"""The lines that follow the head of a report of undefined behaviour, which may have no summary."""
 _PLACE = re.compile(r"(?<![^\s(])[^\s(]+\.[a-z]{1,4}:\d+")
-_OF_RUNTIME = re.compile(r"sanitizer|compiler-rt/|vg_replace|/src/(internal/)?runtime/")
+_OF_RUNTIME = re.compile(
+    r"sanitizer|compiler-rt/|vg_replace|/src/(internal/)?runtime/"
+    r"|^(internal/)?runtime/\S+\.(go|s):"  # after `go build -trimpath`
+)
 _NUMBERS = re.compile(r"(?<= )(0x[0-9a-f]+|-?\d+)")
 
 
@@ -35,14 +48,53 @@ def is_report(line: str) -> bool:
 
 def ends_with_report(lines: Sequence[str]) -> bool:
     """Whether a report is the last thing that a server has logged."""
+    head, *rest = _last_report(lines) or [""]
+    if not head:
+        return False
+    if re.search(_UNDEFINED, head) and all(map(_STACK_OR_NOTE.match, rest)):
+        return True
     # MemorySanitizer says "Exiting" after its summary.
-    last = [ESCAPE.sub("", line) for line in lines[-2:] if line != "Exiting"][-1:]
-    return any(map(_END.search, last)) and any(map(is_report, lines))
+    return any(map(_END.search, [line for line in rest[-2:] if line != "Exiting"][-1:]))
+
+
+def ends_with_halt(lines: Sequence[str]) -> bool:
+    """Whether a detector says that it ends the server. The user chooses the exit code for that."""
+    return bool(lines and _HALT.search(ESCAPE.sub("", lines[-1])) and _last_report(lines))
+
+
+def _last_report(lines: Sequence[str]) -> list[str]:
+    """The lines from the last head on, without colours."""
+    for at in reversed(range(len(lines))):
+        if is_report(lines[at]):
+            return [ESCAPE.sub("", line) for line in lines[at:]]
+    return []
+
+
+def reports_among(files: Iterable[Path]) -> bytes:
+    """The content of those files that a detector has written, as with ``log_path``."""
+    kept = b""
+    for path in files:
+        with suppress(OSError), path.open("rb") as file:
+            text = (beginning := file.read(_BEGINNING_BYTES)).decode(errors="replace")
+            is_text = "\0" not in text
+            if is_text and _HINTS.search(text) and any(map(is_report, text.splitlines())):
+                kept += beginning + file.read(MOST_KEPT_BYTES // 8) + b"\n"
+        if len(kept) >= MOST_KEPT_BYTES:
+            break
+    return kept
 
 
 def reports(log: Path) -> Mapping[str, int]:
-    """Counts the reports by their kind and their first place in the server's source."""
+    """Counts the reports by their kind and their first place in the server's source.
+
+    Those in :data:`REPORTS_FILE` are included. A server may write a copy of its log to a file.
+    """
     first: dict[str, str] = {}
+    return _counted(log, first) | _counted(log.with_name(REPORTS_FILE), first)
+
+
+def _counted(log: Path, first: dict[str, str]) -> Counter[str]:
+    """``first`` maps the words of a report, without numbers, to those of its first occurrence."""
     counts: Counter[str] = Counter()
     with suppress(OSError), log.open(encoding="utf-8", errors="replace") as file:
         for head, stack in _with_stacks(file):

@@ -5,6 +5,7 @@ import shutil
 from contextlib import suppress
 from pathlib import Path
 
+from harness.analysis.detectors import REPORTS_FILE, reports_among
 from harness.core.cluster.machine_clocks import READINGS, REMOTE_TRACE
 from harness.core.cluster.node_logs import LOG_TIMES
 from harness.core.cluster.nodes import SHARED
@@ -13,12 +14,12 @@ from harness.core.server_assertions import ASSERTIONS_FILE
 from harness.runtime.disks import LISTING
 from harness.target.adapters.custom.client_errors import CLIENT_LOG
 
-KEEP = ("log.txt", "trace.jsonl", REMOTE_TRACE, READINGS, CLIENT_LOG, ASSERTIONS_FILE)
+KEEP = ("log.txt", "trace.jsonl", REMOTE_TRACE, READINGS, CLIENT_LOG, ASSERTIONS_FILE, REPORTS_FILE)
 """Files of a node that are kept. The others are listed in files.txt and removed."""
 
 
 def tidy_homes(nodes: Path) -> None:
-    """Keeps the logs and traces of each node. Lists and removes all other files.
+    """Keeps the logs, traces and detectors' reports of each node. Lists and removes all other files.
 
     A server may have left anything here. Links are never followed, and no file causes an error.
     """
@@ -33,13 +34,20 @@ def tidy_homes(nodes: Path) -> None:
 def _tidy(home: Path) -> None:
     on_disk = home / LISTING
     listing = on_disk.read_text("utf-8", "replace").splitlines() if on_disk.is_file() else []
+    removed = []
     for path in sorted(Path(folder, name) for folder, _, names in os.walk(home) for name in names):
         with suppress(OSError):
             if path.is_file() and path not in (on_disk, home / LOG_TIMES):
                 listing.append(f"{path.stat().st_size:>12}  {path.relative_to(home)}")
+                if not (path.is_symlink() or (path.parent == home and path.name in KEEP)):
+                    removed.append(path)
+    reports = reports_among(removed)
     for path in home.iterdir():
         if not (path.name in (*KEEP, LOG_TIMES) and path.is_file()):
             remove(path)
+    if reports:
+        remove(home / REPORTS_FILE)  # It could be a link.
+        (home / REPORTS_FILE).write_bytes(reports)
     (home / "files.txt").write_text("\n".join(listing) + "\n", "utf-8", "surrogateescape")
 
 

@@ -18,11 +18,13 @@ class SetUpSigns:
         groups: the groups of nodes between which the servers never sent data.
         all_listen: whether each server had an open port at the end of the run.
         old_files: files from before the run that the servers have read and changed.
+        report_paths: where detectors were told to write reports that the harness does not read.
     """
 
     groups: tuple[tuple[str, ...], ...] = ()
     all_listen: bool = False
     old_files: tuple[str, ...] = ()
+    report_paths: tuple[str, ...] = ()
 
     @classmethod
     def read(cls, homes: Path) -> SetUpSigns:
@@ -30,7 +32,9 @@ class SetUpSigns:
         try:
             found = json.loads((homes / SIGNS).read_bytes())
             groups = tuple(tuple(map(str, group)) for group in found["groups"])
-            return cls(groups, bool(found["all_listen"]), tuple(map(str, found["old_files"])))
+            old_files = tuple(map(str, found["old_files"]))
+            report_paths = tuple(map(str, found.get("report_paths", ())))
+            return cls(groups, bool(found["all_listen"]), old_files, report_paths)
         except (OSError, ValueError, KeyError, TypeError, RecursionError):
             return cls()
 

@@ -16,6 +16,7 @@ from harness.analysis.walk_remarks import broken_method, excused_majorities, slo
 from harness.checker.anomalies.results import listed
 from harness.core import findings
 from harness.core.application import INVARIANTS, MODEL
+from harness.core.cluster.set_up_signs import SetUpSigns
 from harness.core.isolation import READ_COMMITTED, REPEATABLE_READ, SNAPSHOT_ISOLATION
 from harness.core.modes import simulated_fix
 from harness.core.operations import Outcome
@@ -106,6 +107,11 @@ def _alarms(record: RunRecord) -> Iterator[str]:
     from harness.store.layout import LOG, NODES  # Checking a file does not need the store.
 
     logs = {node: record.folder / NODES / node / LOG for node in record.logs}
+    for path in SetUpSigns.read(record.folder / NODES).report_paths[:1]:
+        yield (
+            f"Reports of a race detector or sanitizer may be missing, because log_path or "
+            f"--log-file sends them to {path}. Remove this setting, or use a file in {{home}}."
+        )
     reported = defaultdict[str, Counter[str]](Counter)
     for node, log in logs.items():
         for words, count in reports(log).items():

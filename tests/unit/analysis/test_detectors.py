@@ -4,6 +4,7 @@ import pytest
 
 from harness.analysis.detectors import reports
 from harness.analysis.exits import CRASH, UNEXPLAINED, Exited, Setting, kind_of
+from harness.runs.homes import tidy_homes
 
 RACE = """WARNING: DATA RACE
   /usr/lib/go/src/runtime/map.go:9 +0x0
@@ -15,12 +16,30 @@ THREADS = """\x1b[31mWARNING: ThreadSanitizer: data race (pid=7)
 SUMMARY: ThreadSanitizer: data race a.c:3 in vote
 """
 OVERFLOW = "a.c:4:9: runtime error: signed integer overflow"
+STACK = "    #0 0x1 in main a.c:4\n    #1 0x2 in _start (a+0x1090)\n"
+MISALIGNED = """a.c:1:21: runtime error: load of misaligned address 0x71 for type 'int'
+0x71: note: pointer points here
+ 00 00 00  00 00 00 00 00 00 00 00
+              ^
+"""
+INVALID = "==7== Invalid read of size 4\n==7==    at 0x1: main (a.c:2)\n==7==\n"
+FIRST_ERROR = "==7== Exit program on first error (--exit-on-first-error=yes)"
+TRIMMED = """WARNING: DATA RACE
+  runtime/map_fast64.go:93 +0x0
+  internal/runtime/maps/table.go:7 +0x0
+  example.com/db/runtime/node.go:51 +0x44
+"""
 
 
 @pytest.mark.parametrize(
     ("text", "words"),
     [
         (RACE, "“WARNING: DATA RACE” at /src/node.go:51"),
+        (TRIMMED, "“WARNING: DATA RACE” at example.com/db/runtime/node.go:51"),
+        (
+            THREADS.replace(" a.c", " runtime/a.c"),
+            "“WARNING: ThreadSanitizer: data race” at runtime/a.c:3",
+        ),
         (THREADS, "“WARNING: ThreadSanitizer: data race” at a.c:3"),
         (f"{OVERFLOW}: 7 + 1\n", f"“{OVERFLOW}”"),
         ("==7== Invalid read of size 4\n==7==  at 0x1: f (a.c:5)\n", "“Invalid read” at a.c:5"),
@@ -38,6 +57,13 @@ def test_equal_reports_are_named_once(tmp_path, text, words):
         (RACE, 66, CRASH),
         (THREADS, 66, CRASH),
         (OVERFLOW, 1, CRASH),
+        (f"{OVERFLOW}\n{STACK}", 1, CRASH),
+        (MISALIGNED, 1, CRASH),
+        (MISALIGNED + STACK, 1, CRASH),
+        (INVALID + FIRST_ERROR, 9, CRASH),
+        (f"{INVALID}==7== ERROR SUMMARY: 1 errors from 1 contexts", 1, UNEXPLAINED),
+        (FIRST_ERROR, 1, UNEXPLAINED),
+        (f"{OVERFLOW}\n{STACK}shutting down\n  soon", 1, UNEXPLAINED),
         (RACE, 0, UNEXPLAINED),
         (f"{RACE}shutting down", 1, UNEXPLAINED),
         ("==================", 1, UNEXPLAINED),
@@ -45,3 +71,21 @@ def test_equal_reports_are_named_once(tmp_path, text, words):
 )
 def test_a_report_that_ends_the_server_is_a_crash(text, code, kind):
     assert kind_of(Exited(text.splitlines(), code), Setting(was_disturbed=True)) == kind
+
+
+def test_the_quote_of_a_halted_server_is_the_report():
+    assert Exited(f"{OVERFLOW}\n{STACK}".splitlines(), 1).line == OVERFLOW
+
+
+def test_reports_in_other_files_of_a_home_outlast_the_run(tmp_path):
+    (home := tmp_path / "n1" / "logs").mkdir(parents=True)
+    (log := home.with_name("log.txt")).write_text(RACE)
+    (home / "copy-of-the-log").write_text(RACE)
+    (home / "tsan.12").write_text(THREADS)
+    (home / "tsan.13").write_text(THREADS)
+    (home / "table").write_text(f"\0{OVERFLOW}")
+    tidy_homes(tmp_path)
+    assert reports(log) == {
+        "“WARNING: DATA RACE” at /src/node.go:51": 1,
+        "“WARNING: ThreadSanitizer: data race” at a.c:3": 2,
+    }
