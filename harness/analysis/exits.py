@@ -27,7 +27,7 @@ from harness.analysis.crash_log import (
     quoted_at,
     telling_line,
 )
-from harness.analysis.detectors import ends_with_report, is_report
+from harness.analysis.detectors import ends_with_halt, ends_with_report, is_report
 from harness.analysis.log_entries import is_panic
 from harness.analysis.signals import fatal_signal, is_deliberate, may_be_on_purpose
 from harness.core.cluster import Cluster
@@ -76,6 +76,8 @@ class Exited:
     @property
     def was_halted(self) -> bool:
         """Whether a sanitizer or a race detector has ended the server."""
+        if ends_with_halt(self.lines):
+            return True
         return self.exit_code in HALTED and ends_with_report(self.lines)
 
     @property
