@@ -51,14 +51,13 @@ def test_limits_work_and_leave_everything_as_it_was(tmp_path):
         [sys.executable, "-B", "-S", str(Path(__file__).with_name("cgroup_v2_guest.py"))]
     )
     init = tmp_path / "init"
-    init.write_text(
-        f"#!/bin/sh\nPYTHONPATH={shlex.quote(str(ROOT))} {guest} 2>&1\n"
-        "echo o >/proc/sysrq-trigger; exec sleep 60\n"
-    )
+    # When its first process exits, the guest's kernel panics and ends.
+    init.write_text(f"#!/bin/sh\nPYTHONPATH={shlex.quote(str(ROOT))} {guest} 2>&1\n")
     init.chmod(0o755)
     options = f"mem=512M rootfstype=hostfs ro con=null con0=null,fd:1 quiet uml_dir={tmp_path}"
     done = subprocess.run(
         ["env", f"LD_PRELOAD={library}", "linux.uml", *options.split(), f"init={init}"],
+        cwd=tmp_path,  # The panic may leave a core file.
         stdin=subprocess.DEVNULL,
         capture_output=True,
         text=True,
