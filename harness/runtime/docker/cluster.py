@@ -121,7 +121,14 @@ class NodeProvisioner(Provisioner):
         assert agent is not None
         for node in request.nodes:
             (address, init), home = self.inits[node], f"{HOMES}/{node}"
-            await agent.request("register", node=node, init=init, address=address, home=home)
+            await agent.request(
+                "register",
+                node=node,
+                init=init,
+                address=address,
+                home=home,
+                container=self.containers[node],
+            )
         network = await prepare_network(
             agent, request, self.client_addresses([self.gateway]), self.say
         )

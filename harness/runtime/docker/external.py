@@ -153,6 +153,7 @@ class ExternalProcesses:
                     server=status.pid,
                     address=addresses[0],
                     besides=addresses[1:],
+                    container=status.id,
                 )
             except EnvironmentFailure:
                 # The server may have ended in the meantime.
