@@ -6,6 +6,7 @@ All functions raise OSError if a call fails.
 from __future__ import annotations
 
 import ctypes
+import errno
 import os
 import socket
 import struct
@@ -33,11 +34,13 @@ _PR_SET_PDEATHSIG = 1
 _PR_CAPBSET_DROP = 24
 _PTRACE_SEIZE = 0x4206
 _MFD_CLOEXEC = 1
-_SYS_PIDFD_OPEN = 434
+_SYS_PIDFD_SEND_SIGNAL, _SYS_PIDFD_OPEN = 424, 434
 _AT_FDCWD, _STATX_BTIME = -100, 0x800
 _HOST_NAME_MAX = 64
 _SYS_STATX = {"x86_64": 332, "aarch64": 291}
 _SYS_BPF = {"x86_64": 321, "aarch64": 280}
+_OWN_NETNS = Path("/proc/thread-self/ns/net")
+"""/proc/self would show the namespace of the main thread."""
 
 _libc = ctypes.CDLL(None, use_errno=True)
 
@@ -88,6 +91,11 @@ def pidfd_open(pid: int) -> int:
     descriptor: int = _libc.syscall(_SYS_PIDFD_OPEN, pid, 0)
     _check("pidfd_open", min(descriptor, 0))
     return descriptor
+
+
+def pidfd_send_signal(pidfd: int, number: int) -> None:
+    """pidfd_send_signal(2): signals the process of a pidfd, even if another one has its ID now."""
+    _check("pidfd_send_signal", _libc.syscall(_SYS_PIDFD_SEND_SIGNAL, pidfd, int(number), None, 0))
 
 
 def bpf(command: int, request: bytes) -> int:
@@ -177,8 +185,8 @@ def seize(pid: int) -> None:
     _check("ptrace", _libc.ptrace(ctypes.c_int(_PTRACE_SEIZE), ctypes.c_int(pid), None, None))
 
 
-def open_netns(pid: int | str = "self") -> int:
-    """Opens the network namespace of a process and returns the file descriptor.
+def open_netns(pid: int | str = "thread-self") -> int:
+    """Opens the network namespace of a process, or of this thread. Returns the file descriptor.
 
     The namespace exists at least as long as the descriptor is open.
     """
@@ -200,9 +208,11 @@ def new_netns() -> int:
 
     The namespace exists as long as the descriptor is open or a process is in it.
     """
+    former = _OWN_NETNS.stat()
     with _netns_restored():
         unshare(CLONE_NEWNET)
-        # /proc/self shows the namespace of the main thread. This code runs in that thread.
+        if os.path.samestat(_OWN_NETNS.stat(), former):  # The caller would change the host.
+            raise OSError(errno.EINVAL, "unshare: the network namespace is still the same")
         return open_netns()
 
 
@@ -215,7 +225,7 @@ def in_netns(fd: int | None) -> Iterator[None]:
     loop, because other tasks would then run in that namespace, too.
     """
     # Without the right to change namespaces, setns fails even for the current one.
-    if fd is None or os.fstat(fd).st_ino == Path("/proc/thread-self/ns/net").stat().st_ino:
+    if fd is None or os.fstat(fd).st_ino == _OWN_NETNS.stat().st_ino:
         yield
         return
     with _netns_restored():

@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from harness.agent import linux
+from harness.agent.enclosures import Enclosure
 from harness.agent.netlink import Netlink, attributes
 
 Link = tuple[str, str]
@@ -103,6 +104,7 @@ class Machine:
         besides: its IPv4 addresses in further networks.
         find: finds the server's processes, if the node's network has other processes, too.
         shared: whether only the sockets of these processes are the server's.
+        enclosure: the container, if the agent also sees the processes of the host.
     """
 
     node: str
@@ -114,6 +116,7 @@ class Machine:
     besides: tuple[str, ...] = ()
     find: Callable[[], list[Process]] | None = None
     shared: bool = False
+    enclosure: Enclosure | None = None
 
 
 @dataclass(frozen=True)
@@ -140,18 +143,27 @@ class Process:
 def server_processes(machine: Machine) -> list[Process]:
     """All living processes of the node's server, the oldest first.
 
-    These are the processes in the node's network namespace, except the container's init. Only root
-    can leave a network namespace. So a server's process is found even if it has changed its parent
-    or its session. A node with ``find`` uses that function instead.
+    These are the :func:`node_processes` except the container's init. A node with ``find`` uses that
+    function instead.
     """
     if machine.find is not None:
         return machine.find()
-    here = os.fstat(machine.netns)
+    return [it for it in node_processes(machine) if it.pid != machine.init]
+
+
+def node_processes(machine: Machine) -> list[Process]:
+    """The living processes in the node's network namespace and its enclosure, the oldest first.
+
+    Only root can leave a network namespace. So a process is found even if it has changed its parent
+    or its session.
+    """
+    here, enclosure = os.fstat(machine.netns), machine.enclosure
 
     def is_inside(folder: str) -> bool:  # A run asks very often, and pathlib is slow.
-        return os.path.samestat(os.stat(f"{folder}/ns/net"), here)  # noqa: PTH116
+        is_in_network = os.path.samestat(os.stat(f"{folder}/ns/net"), here)  # noqa: PTH116
+        return is_in_network and (enclosure is None or enclosure.has(folder))
 
-    return [it for it in _scan(is_inside, zombies=False) if it.pid != machine.init]
+    return _scan(is_inside, zombies=False)
 
 
 def find_processes(
@@ -276,6 +288,14 @@ def start_time(pid: int) -> int | None:
     except OSError:
         return None
     return None if process.state in "ZX" else process.started
+
+
+def is_unchanged(process: Process) -> bool:
+    """Whether the ID of a process still means this process."""
+    try:
+        return _read(process.pid).started == process.started
+    except OSError:
+        return False
 
 
 def _read(pid: int) -> Process:

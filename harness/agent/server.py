@@ -23,6 +23,7 @@ from harness.agent import PROTOCOL, abilities, linux, machines
 from harness.agent.clock import containers
 from harness.agent.clock.clocks import NodeTracer
 from harness.agent.disk import copies, disks, temporary
+from harness.agent.enclosures import open_container
 from harness.agent.machines import CLIENTS, Behaviour, Link, Machine
 from harness.agent.network import host_names, localhost, old_sockets, rules
 from harness.agent.network.bridge import MAX_NODES, Bridge, address
@@ -58,7 +59,7 @@ class Agent:
         {"id": 8, "error": "no such node: 'n9'"}
 
     An error also has ``"code": "not running"`` if the server has no running process. A link is
-    ``[from, to]``. A node's *server* is every process in its network namespace except ``init``.
+    ``[from, to]``. A node's *server* is every process in its network and container except ``init``.
     """
 
     def __init__(self, bridge: Bridge | None = None, channel: socket.socket | None = None) -> None:
@@ -166,8 +167,7 @@ class Agent:
         for machine in own:
             # This ends the container, even if the harness is dead and cannot remove it.
             if machine.init is not None:
-                with suppress(ProcessLookupError):
-                    os.kill(machine.init, signal.SIGKILL)
+                processes.send(machines.node_processes(machine), signal.SIGKILL)
         if self._bridge is not None:
             os._exit(0)
 
@@ -260,24 +260,39 @@ class Agent:
             "report_paths": sorted(self._report_paths),
         }
 
-    def _do_register(self, node: str, init: int, address: str, home: str) -> None:
-        """Adds a container that the harness started.
+    def _do_register(
+        self, node: str, init: int, address: str, home: str, container: str = ""
+    ) -> None:
+        """Adds a container that the harness started. ``container`` is its ID.
 
         The process ``init`` keeps the container alive.
         """
         if node in self._machines:
             raise Refused(f"{node} is already registered")
-        self._add(Machine(node, address, linux.open_netns(init), Path(home), init))
+        netns, enclosure = open_container(init, container)
+        self._add(Machine(node, address, netns, Path(home), init, enclosure=enclosure))
 
-    def _do_borrow(self, node: str, server: int, address: str, besides: list[str]) -> None:
+    def _do_borrow(
+        self, node: str, server: int, address: str, besides: list[str], container: str = ""
+    ) -> None:
         """Registers an external container.
 
         The harness requests this after each start of the container. A restarted container has a new
         network namespace without the agent's rules, and perhaps another address. The agent applies
         the current faults there before it answers the request.
         """
-        netns = linux.open_netns(server)
-        self._add(Machine(node, address, netns, NO_HOME, external=True, besides=tuple(besides)))
+        netns, enclosure = open_container(server, container)
+        self._add(
+            Machine(
+                node,
+                address,
+                netns,
+                NO_HOME,
+                external=True,
+                besides=tuple(besides),
+                enclosure=enclosure,
+            )
+        )
         self._tracer(node).find = containers.processes_of(server)
 
     def _add(self, machine: Machine) -> None:
@@ -475,7 +490,7 @@ class Agent:
             requests = socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET)
             requests.connect(f"\0{channel}")
             requests.send(token.encode())
-        self._clients = ClientNetwork(None if init is None else linux.open_netns(init), requests)
+        self._clients = ClientNetwork(None if init is None else open_container(init)[0], requests)
 
     def _do_names(self, names: dict[str, list[str]]) -> None:
         """Sets the names that clients resolve. Only these addresses can be reached."""

@@ -6,6 +6,8 @@ machine has no such connections after a power loss.
 
 from __future__ import annotations
 
+import os
+import re
 import socket
 import struct
 from collections.abc import Iterable
@@ -21,6 +23,9 @@ _SOCK_DIAG, _DESTROY = 4, 21
 _CONNECTIONS = 0xFFF & ~(1 << LISTEN)
 """Open ones are included, because the last thread of a killed server may close them late."""
 _IDENTITY = slice(4, 52)
+_TIMER, _TIME_WAIT_TIMER = 2, 3
+_CLOSES_ORPHANS = (6, 11)
+"""Before this version of Linux, a destroyed socket without a process may stay for ever."""
 _BATCH = 500
 _MOST_WAITING = Path("/proc/sys/net/ipv4/tcp_max_tw_buckets")
 
@@ -39,12 +44,18 @@ def remove(machine: Machine) -> None:
     if machine.external:
         return
     with suppress(OSError), linux.in_netns(machine.netns), closing(Netlink(_SOCK_DIAG)) as netlink:
+        is_all_safe = _kernel_version() >= _CLOSES_ORPHANS
         requests = [
             _request(family, body[_IDENTITY])
             for family, body in dump_sockets(socket.IPPROTO_TCP, _CONNECTIONS)
+            if is_all_safe or body[_TIMER] == _TIME_WAIT_TIMER
         ]
         for start in range(0, len(requests), _BATCH):  # The kernel acts before send returns.
             netlink.socket.send(b"".join(requests[start : start + _BATCH]))
+
+
+def _kernel_version() -> tuple[int, ...]:
+    return tuple(map(int, re.findall(r"\d+", os.uname().release)[:2]))
 
 
 def _request(family: int, identity: bytes) -> bytes:

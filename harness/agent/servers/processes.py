@@ -10,8 +10,8 @@ import time
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 
-from harness.agent.linux import in_netns
-from harness.agent.machines import Machine, Process
+from harness.agent import linux
+from harness.agent.machines import Machine, Process, is_unchanged
 
 Find = Callable[[], list[Process]]
 """Returns the current processes of a server."""
@@ -39,7 +39,7 @@ def spawn(
     Raises:
         OSError: the program or the node's home does not exist.
     """
-    with (machine.home / LOG).open("ab") as log, in_netns(machine.netns):
+    with (machine.home / LOG).open("ab") as log, linux.in_netns(machine.netns):
         child = subprocess.Popen(
             argv,
             stdin=subprocess.DEVNULL,
@@ -111,10 +111,24 @@ def state(processes: Sequence[Process]) -> tuple[str, int | None]:
 
 
 def send(processes: Sequence[Process], number: signal.Signals) -> None:
-    """Sends a signal to each process. Ignores processes that have ended."""
+    """Sends a signal to each process. Ignores processes that have ended, whoever has their ID."""
     for process in processes:
         with suppress(ProcessLookupError):
+            _send(process, number)
+
+
+def _send(process: Process, number: signal.Signals) -> None:
+    try:
+        pidfd = linux.pidfd_open(process.pid)
+    except OSError:  # Linux before 5.3 has no pidfd, and a seccomp filter may forbid it.
+        if is_unchanged(process):
             os.kill(process.pid, number)
+        return
+    try:
+        if is_unchanged(process):  # So the pidfd, which was opened before, means this process.
+            linux.pidfd_send_signal(pidfd, number)
+    finally:
+        os.close(pidfd)
 
 
 _EFFECTS: Mapping[signal.Signals, Callable[[list[Process]], bool]] = {
