@@ -537,10 +537,14 @@ class Agent:
         if self._meetings and self._bridge and node not in self._old_files:
             self._old_files[node] = old_files(self._machine(node), self._started)
         has_disk = self._disks is not None and node in self._disks.mount_points
-        if self._meetings and not (has_disk and self._ask_disk(node, "stalls_shutdown")):
-            self._report_paths.update(lost_paths_of(self._machine(node)))
+        if not has_disk:  # A process that waits for its disk could block the agent.
+            self._note_report_paths(node)
         is_stuck = partial(self._ask_disk, node, "stalls_shutdown") if has_disk else bool
         return {"ended": await processes.stop(self._server(node), timeout_s, is_stuck)}
+
+    def _note_report_paths(self, node: str) -> None:
+        if self._meetings:
+            self._report_paths.update(lost_paths_of(self._machine(node)))
 
     async def _do_pause(self, node: str) -> None:
         """Stops all processes of the server with SIGSTOP."""
@@ -755,6 +759,7 @@ class Agent:
         if self._disks is not None:
             for node in self._disks.mount_points:
                 self._disks.ask(node, "end_set_up", settled=settled)
+                self._note_report_paths(node)
 
     def _do_add_syncs(self, names: list[str]) -> None:
         """Lets all disks make these syncs, which the servers omit."""

@@ -30,7 +30,7 @@ _HEAD = re.compile(
 _HINTS = re.compile("DATA RACE|Sanitizer|runtime error|== ")
 """Every head has one of these texts. Looking for them is much faster."""
 _END = re.compile(r"^(SUMMARY: \w+Sanitizer|={18}$)")
-_HALT = re.compile(r"\d==\s*(Exit program on first error|ABORTING)")
+_HALT = re.compile(r"\d== Exit program on first error")
 _STACK_OR_NOTE = re.compile(r"\s|\S+ note: |note: |<memory cannot be printed>|$")
 """The lines that follow the head of a report of undefined behaviour, which may have no summary."""
 _PLACE = re.compile(r"(?<![^\s(])[^\s(]+\.[a-z]{1,4}:\d+")
@@ -58,7 +58,7 @@ def ends_with_report(lines: Sequence[str]) -> bool:
 
 
 def ends_with_halt(lines: Sequence[str]) -> bool:
-    """Whether a detector says that it ends the server. The user chooses the exit code for that."""
+    """Whether Valgrind says that it ends the server. The user chooses the exit code for that."""
     return bool(lines and _HALT.search(ESCAPE.sub("", lines[-1])) and _last_report(lines))
 
 
