@@ -17,7 +17,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from harness.core.results.crash_findings import CRASH_STATES
-from harness.runs.sharing import family
+from harness.core.util.children import family
 from harness.store import load_run
 
 PROGRESS = re.compile(r" [1-9][\d,]* of [\d,]+ crash states$")

@@ -58,6 +58,7 @@ class Helper:
             stdout=subprocess.DEVNULL,
             pass_fds=descriptors,
         )
+        self.pid = self._process.pid
         theirs.close()
 
     def ask(self, request: object, descriptors: Sequence[int] = ()) -> Any:

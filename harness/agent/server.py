@@ -19,7 +19,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-from harness.agent import PROTOCOL, abilities, linux, machines
+from harness.agent import PROTOCOL, abilities, linux, machines, memory
 from harness.agent.clock import containers
 from harness.agent.clock.clocks import NodeTracer
 from harness.agent.disk import copies, disks, temporary
@@ -131,7 +131,7 @@ class Agent:
             if inspect.isawaitable(answer):
                 answer = await answer
             reply = {"id": number, "ok": answer or {}}
-        except NotRunning as error:
+        except (NotRunning, memory.OverBudget) as error:
             reply = {"id": number, "error": str(error), "code": error.code}
         except (Refused, ToolFailed, processes.SignalFailed) as error:
             reply = {"id": number, "error": str(error)}
@@ -142,6 +142,11 @@ class Agent:
             reply = {"id": number, "error": f"not a request: {type(error).__name__}: {error}"}
         sys.stdout.write(json.dumps(reply) + "\n")
         sys.stdout.flush()
+        if reply.get("code") == memory.OverBudget.code:
+            # Only the agent's end frees the disks, and the harness may be too slow.
+            log(str(reply["error"]))
+            self._clean_up()
+            os._exit(1)
 
     def _clean_up(self) -> None:
         """Kills the servers and undoes the faults.
@@ -796,6 +801,26 @@ class Agent:
         if self._limits is None:
             self._limits = limits.Limits(name)
         self._limits.limit(self._machine(node), cpu, memory, files=files)
+
+    async def _do_guard_memory(self, **budget: Any) -> None:
+        """Answers only if the run exceeds its :class:`~harness.agent.memory.Budget`.
+
+        The agent has then stopped the servers, and ends.
+        """
+        try:
+            await memory.guard(memory.Budget(**budget), self._own_pids)
+        except memory.OverBudget:
+            # After a kill, Docker could restart an external container.
+            for node in self._machines:
+                processes.send(self._server(node)(), signal.SIGSTOP)
+            raise
+
+    def _own_pids(self) -> list[int]:
+        """The processes of the servers and of the disks."""
+        if self._bridge is not None:  # The agent sees no other processes than those of the run.
+            return [process.pid for process in machines.find_processes()]
+        found = [process.pid for node in self._machines for process in self._server(node)()]
+        return [*found, self._disks.pid] if self._disks else found
 
     def _do_hits(self, node: str) -> Answer:
         """Returns how often the limits took effect.

@@ -239,7 +239,7 @@ class ClusterTraits(_Traits):
     """The optional members of the clusters that a runtime makes."""
 
     watches: Callable[[], Iterable[Coroutine[Any, Any, None]]] | None = None
-    """Gives coroutines that never return. One raises EnvironmentFailure when control is lost."""
+    """Gives coroutines that run beside the cluster. One ends the run with an EnvironmentFailure."""
     threads: ThreadControl | None = None
     """Holds threads of the servers, if the runtime has the capability ``threads``."""
     bound_addresses: Callable[[], Awaitable[Mapping[str, Sequence[tuple[str, int]]]]] | None = None

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator, Callable, Collection, Sequence
-from contextlib import AsyncExitStack, aclosing, asynccontextmanager, suppress
+from contextlib import AsyncExitStack, aclosing, asynccontextmanager, nullcontext, suppress
 from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
@@ -174,8 +174,9 @@ async def run_phases(
     ):
         if plan.runtime in LOCAL_LOGS and not isinstance(target, ExternalContainers):
             journal.subscribe(held.enter_context(timing_logs([*map(cluster.home, cluster.nodes)])))
-        if plan.runtime in LOCAL_LOGS:
-            held.enter_context(assertions.collecting(cluster))
+        held.enter_context(
+            assertions.collecting(cluster) if plan.runtime in LOCAL_LOGS else nullcontext()
+        )
         ready = await set_up(run, cluster, journal)
         run = ready.run
         plan = run.plan

@@ -145,15 +145,21 @@ async def provisioned(
 
 @asynccontextmanager
 async def in_control(cluster: Cluster) -> AsyncIterator[None]:
-    """Ends the block with an EnvironmentFailure if the harness loses control of a node."""
+    """Ends the block with an EnvironmentFailure if a node is lost, or memory runs out."""
     if (make_watches := ClusterTraits.of(cluster).watches) is None:
         yield
         return
+    failure = None
     async with task_group() as group:
         watches = [group.create_task(it, name="control") for it in make_watches()]
-        yield
+        try:
+            yield
+        except Exception as error:  # The group would replace its cause.
+            failure = error
         for watch in watches:
             watch.cancel()
+    if failure:
+        raise failure
 
 
 @asynccontextmanager

@@ -19,7 +19,7 @@ KEEP = ("log.txt", "trace.jsonl", REMOTE_TRACE, READINGS, CLIENT_LOG, ASSERTIONS
 
 
 def tidy_homes(nodes: Path) -> None:
-    """Keeps the logs, traces and detectors' reports of each node. Lists and removes all other files.
+    """Keeps each node's logs, traces and reports of detectors. Lists and removes other files.
 
     A server may have left anything here. Links are never followed, and no file causes an error.
     """

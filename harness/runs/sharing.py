@@ -8,12 +8,12 @@ import stat
 import time
 from collections.abc import Iterator
 from contextlib import suppress
-from io import FileIO
 from pathlib import Path
 
 from harness.agent.disk.temporary import HOMES
 from harness.core.plan import VM, RunSpec
 from harness.core.programs import cache_folder
+from harness.core.util.children import family
 from harness.runs.plan.hosting import Hosting
 
 _ABSOLUTE = re.compile(r"(?:(?<=://)|(?<![\w./}]))/(?!/)[^\s'\",;:&|<>)]+")
@@ -86,19 +86,6 @@ def written_outside(pid: int, own: Path) -> str:
             known.add(path)
         if time.monotonic() > until:
             return ""
-
-
-def family(pid: int) -> Iterator[int]:
-    """A process and its descendants.
-
-    A suite asks several times a second, and each client is a thread. So pathlib is too slow.
-    """
-    yield pid
-    with suppress(OSError):
-        for thread in os.listdir(f"/proc/{pid}/task"):  # noqa: PTH208
-            with suppress(OSError), FileIO(f"/proc/{pid}/task/{thread}/children") as children:
-                for child in children.readall().split():
-                    yield from family(int(child))
 
 
 def _written(pid: int) -> Iterator[str]:

@@ -10,10 +10,10 @@ import asyncio
 import itertools
 import math
 from collections import Counter, defaultdict
-from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Collection, Coroutine, Iterable, Mapping, Sequence
 from dataclasses import asdict, dataclass, field, replace
 from pathlib import Path
-from typing import TypeAlias
+from typing import Any, TypeAlias
 
 from harness.agent.network.tcp_proxy import Streams
 from harness.core.capabilities.calls import CALLS, Catch, Seen, Trap
@@ -44,6 +44,7 @@ from harness.core.operators import COMMAND, extended
 from harness.runtime.client_network import ClientNetwork
 from harness.runtime.detours import Paths
 from harness.runtime.disks import Disks
+from harness.runtime.memory_guard import guard_nodes
 from harness.runtime.threads import Threads
 from harness.runtime.transport import ANSWER_S, Agent, Requests
 
@@ -557,10 +558,15 @@ class AgentCluster(BaseCluster):
     resources: ResourceControl
     disks: DiskControl = field(init=False)
     client_network: ClientNetwork | None = field(default=None, kw_only=True)
+    guards_memory: bool = field(default=True, kw_only=True)
 
     def __post_init__(self) -> None:
         self.clocks, self.disks = Clocks(self.agent), Disks(self.agent)
         self.threads = Threads(self.agent)
+
+    def watches(self) -> list[Coroutine[Any, Any, None]]:
+        """See :class:`~harness.core.traits.ClusterTraits`."""
+        return [guard_nodes(self.agent)] if self.guards_memory else []
 
 
 class ChoosesShaper:

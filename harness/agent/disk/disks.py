@@ -37,6 +37,7 @@ class Disks:
 
     Attributes:
         mount_points: node → where its disk is mounted, as a path in the node's mount namespace.
+        pid: the process whose memory holds the files.
     """
 
     def __init__(self, machines: Sequence[Machine], mount_points: Mapping[str, str]) -> None:
@@ -54,6 +55,7 @@ class Disks:
         inits = {machine.node: machine.init for machine in machines}
         connections = [_open_device() for _ in mount_points]
         self._helper = Helper("disk.fuse", "keeps the nodes' disks", connections, RECORDING_S)
+        self.pid = self._helper.pid
         # The helper answers only after it has entered a mount namespace of its own. It must not
         # inherit the mounts.
         self.ask(self._nodes[0], "counts")

@@ -13,10 +13,11 @@ import asyncio
 import os
 import signal
 import threading
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from concurrent.futures import Future
 from contextlib import ExitStack, suppress
 from functools import cached_property
+from io import FileIO
 from subprocess import DEVNULL, Popen, TimeoutExpired
 from tempfile import TemporaryFile
 from typing import Any
@@ -179,3 +180,16 @@ def die_with_parent() -> None:
             os.kill(os.getpid(), signal.SIGKILL)
 
     threading.Thread(target=watch, daemon=True).start()
+
+
+def family(pid: int) -> Iterator[int]:
+    """A process and its descendants.
+
+    A suite asks several times a second, and each client is a thread. So pathlib is too slow.
+    """
+    yield pid
+    with suppress(OSError):
+        for thread in os.listdir(f"/proc/{pid}/task"):  # noqa: PTH208
+            with suppress(OSError), FileIO(f"/proc/{pid}/task/{thread}/children") as children:
+                for child in children.readall().split():
+                    yield from family(int(child))

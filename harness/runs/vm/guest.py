@@ -105,7 +105,9 @@ class Guest:
         others = [f"services/{it}.log" for it in self._services if it not in plan.nodes]
         self._mirror = Mirror(FOLDER, [*_GROWING, *self._of_nodes(*KEEP), *others])
         self._system = System(replace(plan.spec, runtime="auto"))
-        self._system.picked = as_asked(ExportedRuntime(project) if project else NetnsRuntime())
+        runtime = ExportedRuntime(project) if project else NetnsRuntime()
+        runtime.guards_memory = False  # The emulator limits the guest's memory.
+        self._system.picked = as_asked(runtime)
         run = prepare_on(self._system, plan.spec, plan)
         self._folder = RunFolder(FOLDER, self._folder.meta)  # The set-up begins now.
         self._folder.save_plan(plan, WorkloadTraits.of(run.workload).defines)

@@ -6,7 +6,7 @@ import asyncio
 import itertools
 import json
 import signal
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Coroutine, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
@@ -16,11 +16,13 @@ from harness.core.cluster import CLIENTS, Place, ProcessState, ServerSpec
 from harness.core.cluster.processes import BeforeStart, announced
 from harness.core.errors import EnvironmentFailure
 from harness.core.server_assertions import ASSERTIONS_FILE
+from harness.core.util.children import family
 from harness.core.util.tasks import cancel_all
 from harness.runtime.controls import BaseCluster
 from harness.runtime.maelstrom.programs import Program
 from harness.runtime.maelstrom.router import Router
 from harness.runtime.maelstrom.services import Body, Service
+from harness.runtime.memory_guard import guard_processes
 
 HARNESS_CLIENT = "c0"
 """The client that initializes the nodes. Other clients have other numbers."""
@@ -261,6 +263,18 @@ class Processes:
         done, _ = await asyncio.wait([member.task], timeout=timeout_s)
         return bool(done)
 
+    def _programs(self) -> list[Program]:
+        return [member.program for member in self._members.values() if member.program]
+
+    def pids(self) -> list[int]:
+        """The processes of all programs."""
+        return [pid for program in self._programs() for pid in family(program.process.pid)]
+
+    def kill_at_once(self) -> None:
+        """Kills all programs, without waiting for their end."""
+        for program in self._programs():
+            program.process.signal_group(signal.SIGKILL)
+
     async def close(self) -> None:
         """Kills all programs."""
         for node in self._members:
@@ -298,6 +312,10 @@ class MaelstromCluster(BaseCluster):
     processes: Processes
     dispatcher: Dispatcher
     runtime: str = "maelstrom"
+
+    def watches(self) -> list[Coroutine[Any, Any, None]]:
+        """See :class:`~harness.core.traits.ClusterTraits`."""
+        return [guard_processes(self.processes.pids, self.processes.kill_at_once)]
 
     def place(self, node: str) -> Place:
         """The paths and addresses that the node's server uses.

@@ -102,6 +102,7 @@ class NetnsRuntime(ChoosesShaper):
     """Implements :class:`~harness.core.cluster.Runtime`."""
 
     name = "netns"
+    guards_memory = True
     _agent_mode = "cluster"
 
     def missing(self) -> str | None:
@@ -146,6 +147,7 @@ class NetnsRuntime(ChoosesShaper):
             if self._is_linked(request):
                 await agent.request("link_homes", folder=str(request.folder))
             cluster = await _build(agent, request, homes, self._short_homes(request))
+            cluster.guards_memory = self.guards_memory
             if TargetTraits.of(request.target).inherits_environment:
                 await agent.request("watch_set_up")
                 stack.push_async_callback(save_signs, agent, request.folder)

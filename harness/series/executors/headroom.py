@@ -9,14 +9,15 @@ from __future__ import annotations
 
 import os
 import time
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 from math import exp, inf
 from pathlib import Path
 
+from harness.agent.memory import own_groups
+from harness.core.util.children import family
 from harness.engine.liveness.overload import blocked_ns
-from harness.runs.sharing import family
 
 PROCESSORS, BLOCKED, MEMORY = 0.95, 0.6, 0.6
 """The targets: the busy share of the processors, the share of the time in which tasks wait for the
@@ -62,7 +63,7 @@ def usage(root: Path = Path("/")) -> Usage | None:
     # The kernel measures idle time exactly, but only samples the busy time.
     idle = [int(rows[core][3]) + int(rows[core][4]) for core in cores if core in rows] or [0]
     busy_s = [now - sum(idle) / len(idle) / os.sysconf("SC_CLK_TCK")]
-    for group in _groups(root):  # The limits of a container, in cgroups of version 2 and 1.
+    for group in own_groups(root):  # The limits of a container, in cgroups of version 2 and 1.
         with suppress(OSError, ValueError):
             quota, period = map(int, (group / "cpu.max").read_text().split())
             busy_s.append(int(_table(group / "cpu.stat")["usage_usec"][0]) / 1e6 * period / quota)
@@ -105,16 +106,6 @@ def _own_processor_s() -> float:
 
 def _table(path: Path) -> dict[str, list[str]]:
     return {words[0]: words[1:] for words in map(str.split, path.read_text().splitlines()) if words}
-
-
-def _groups(root: Path) -> Iterator[Path]:
-    """The folders of this process's cgroups, and of their parents."""
-    with suppress(OSError):
-        for line in (root / "proc/self/cgroup").read_text().splitlines():
-            _, controllers, path = line.split(":", 2)
-            if {"", "cpu", "memory"} & {*controllers.split(",")}:
-                for group in (own := Path(path.lstrip("/")), *own.parents):
-                    yield root / "sys/fs/cgroup" / controllers / group
 
 
 @dataclass(slots=True)
