@@ -12,12 +12,12 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Coroutine, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 from datetime import datetime
 from pathlib import Path
-from typing import TypeAlias
+from typing import Any, TypeAlias
 
 from harness.core.cluster import NetworkControl, ProcessState, ResourceControl, ServerSpec
 from harness.core.cluster.node_logs import save_times
@@ -33,6 +33,7 @@ from harness.runtime.docker.calls import Calls
 from harness.runtime.docker.engine import ContainerStatus, Engine, EngineFailure, NotFound
 from harness.runtime.docker.owner import RESUME
 from harness.runtime.docker.provisioner import Provisioner
+from harness.runtime.memory_guard import guard_nodes
 from harness.runtime.netns import groups
 from harness.runtime.port_forwarder import LOOPBACK
 from harness.runtime.threads import Threads
@@ -296,6 +297,12 @@ class ExternalCluster(BaseCluster):
     addresses?"""
     runtime: str = "docker"
     client_network: ClientNetwork | None = None
+    is_own: bool = field(default=False, kw_only=True)
+    """Whether the run has started the containers, and may therefore stop them."""
+
+    def watches(self) -> list[Coroutine[Any, Any, None]]:
+        """See :class:`~harness.core.traits.ClusterTraits`."""
+        return [guard_nodes(self.processes.agent)] if self.is_own else []
 
     @property
     def nodes(self) -> tuple[str, ...]:
@@ -382,6 +389,7 @@ class ExternalProvisioner(Provisioner):
             clocks=Clocks(self.agent),
             threads=Threads(self.agent) if self.external.compose else None,
             publish=self.publish,
+            is_own=bool(self.external.compose),
             client_network=await self._enter_clients(processes),
         )
 
