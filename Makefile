@@ -191,6 +191,10 @@ SOAK_TESTS := $(addprefix soak-,$(NAMED_PARTS) rest)
 SOAK_RUNS  := soak-raft-docker soak-raft-netns
 .PHONY: $(SOAK_TESTS) $(SOAK_RUNS)
 
+# If the machine crashes, the end of this file shows the tests, the free memory and kernel messages.
+SOAK_LOG ?= build/soak.log
+LOGGED   := $(BIN)/python -m tests.support.soak_log $(SOAK_LOG)
+
 # All parts, one after another, even if one has failed.
 soak:
 	$(MAKE) --no-print-directory --jobs 1 --keep-going $(SOAK_TESTS) $(SOAK_RUNS)
@@ -199,11 +203,11 @@ soak-parts:
 	@printf '%s\n' $(SOAK_TESTS) $(SOAK_RUNS)
 
 $(SOAK_TESTS): soak-%: $(VENV)/.installed-dev
-	HYPOTHESIS_PROFILE=soak $(WAITING) -m '(soak or hypothesis) and not remote' --timeout 7200 $(SOAK_$*) $(ARGS)
+	$(LOGGED) env HYPOTHESIS_PROFILE=soak $(WAITING) -m '(soak or hypothesis) and not remote' --timeout 7200 $(SOAK_$*) $(ARGS)
 
 # The correct reference cluster under the basic faults, on one runtime.
 $(SOAK_RUNS): soak-raft-%: $(VENV)/.installed-dev
-	$(BIN)/python benchmarks/soak.py --runtimes $* --runs 1 $(RAFT_ARGS)
+	$(LOGGED) $(BIN)/python benchmarks/soak.py --runtimes $* --runs 1 $(RAFT_ARGS)
 
 # Removes what runs left, the images of the nodes, and everything that was installed here.
 # Docker lists the newest image first, so each one goes before the image that it was built from.

@@ -22,10 +22,12 @@ from hypothesis.internal.conjecture import providers
 from xdist.scheduler import LoadScopeScheduling
 
 from harness.privacy.redaction import REMEMBERED
+from tests.support import soak_log
 from tests.support.leftover_processes import none_left
 
 TESTS = Path(__file__).parent
 CI = os.environ.get("CI") == "true"
+SOAK_LOG = os.environ.get(soak_log.VARIABLE)
 
 UNTIMED = hypothesis.settings(
     deadline=None, suppress_health_check=[hypothesis.HealthCheck.too_slow], print_blob=True
@@ -157,10 +159,17 @@ def pytest_runtest_protocol(item: pytest.Item) -> Generator[None, object, object
     with Path(__file__).open() as lock:
         if "docker" in names:
             fcntl.flock(lock, fcntl.LOCK_EX if "alone" in names else fcntl.LOCK_SH)
+        note_in_soak(f"begins {item.nodeid}")
         try:
             return (yield)
         finally:
             fcntl.flock(lock, fcntl.LOCK_UN)  # A forked process may keep the file open.
+            note_in_soak(f"ends {item.nodeid}")
+
+
+def note_in_soak(text: str) -> None:
+    if SOAK_LOG:
+        soak_log.append(Path(SOAK_LOG), text)
 
 
 def pytest_runtest_setup(item: pytest.Item) -> None:
