@@ -3,16 +3,19 @@
 import asyncio
 import secrets
 from dataclasses import replace
+from types import SimpleNamespace
 
 import pytest
 
 from harness.agent.memory import Budget
 from harness.core.cluster import Provision, ServerSpec
 from harness.core.errors import EnvironmentFailure
+from harness.core.protocols import Containers
 from harness.engine.set_up import in_control
 from harness.runtime.docker.runtime import DockerRuntime
 from harness.runtime.netns import NetnsRuntime
 from tests.cli.commands import need
+from tests.compose.compose_files import write
 
 TAKEN = 160 << 20
 WAYS = {
@@ -21,6 +24,14 @@ WAYS = {
     "temporary": f"for _ in range(160): file(os.environ['TMPDIR']).write(bytes({1 << 20}))",
 }
 PROGRAM = "import os, signal\nfile = lambda at: open(at + '/f', 'ab', 0)\n{}\nsignal.pause()"
+ENDED = r"^The run was ended .* used [12]\d\d MiB"
+
+
+@pytest.fixture(autouse=True)
+def _tiny_budget(monkeypatch):
+    """The machine counts as full, although the servers take little."""
+    tiny = replace(Budget.of_this_machine(), reserve=1 << 60, granted=TAKEN - (10 << 20))
+    monkeypatch.setattr(Budget, "of_this_machine", lambda: tiny)
 
 
 @pytest.mark.parametrize(
@@ -32,10 +43,8 @@ PROGRAM = "import os, signal\nfile = lambda at: open(at + '/f', 'ab', 0)\n{}\nsi
         pytest.param("docker", "heap", marks=[pytest.mark.docker, pytest.mark.soak]),
     ],
 )
-def test_a_run_ends_above_its_budget(tmp_path, monkeypatch, name, way):
+def test_a_run_ends_above_its_budget(tmp_path, name, way):
     need(name)
-    tiny = replace(Budget.of_this_machine(), reserve=1 << 60, granted=TAKEN - (10 << 20))
-    monkeypatch.setattr(Budget, "of_this_machine", lambda: tiny)
     runtime = NetnsRuntime() if name == "netns" else DockerRuntime()
     request = Provision(secrets.token_hex(4), ("n1",), tmp_path / "nodes", disks=way == "disk")
 
@@ -45,5 +54,28 @@ def test_a_run_ends_above_its_budget(tmp_path, monkeypatch, name, way):
             await cluster.processes.launch("n1", ServerSpec(argv))
             await asyncio.wait_for(asyncio.Event().wait(), 60)
 
-    with pytest.raises(EnvironmentFailure, match=r"^The run was ended .* used [12]\d\d MiB"):
+    with pytest.raises(EnvironmentFailure, match=ENDED):
+        asyncio.run(grow())
+
+
+@pytest.mark.soak
+@pytest.mark.docker
+def test_a_service_of_a_compose_file_has_a_budget(tmp_path, image):
+    program = PROGRAM.format(WAYS["temporary"])
+    service = {
+        "image": image,
+        "command": ["python3", "-c", program],
+        "environment": {"TMPDIR": "/scratch"},
+        "tmpfs": ["/scratch"],
+        "restart": "always",
+    }
+    target = SimpleNamespace(containers=Containers(write(tmp_path, {"a": service})))
+    request = Provision(secrets.token_hex(4), ("a",), tmp_path / "nodes", target=target)
+
+    async def grow():
+        async with DockerRuntime().provision(request) as cluster, in_control(cluster):
+            await cluster.processes.launch("a", ServerSpec(()))
+            await asyncio.wait_for(asyncio.Event().wait(), 60)
+
+    with pytest.raises(EnvironmentFailure, match=ENDED):
         asyncio.run(grow())

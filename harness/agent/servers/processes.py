@@ -111,7 +111,7 @@ def state(processes: Sequence[Process]) -> tuple[str, int | None]:
 
 
 def send(processes: Sequence[Process], number: signal.Signals) -> None:
-    """Sends a signal to each process. Ignores processes that have ended, whoever has their ID."""
+    """Sends a signal to each process. Ignores those that have ended, even if their ID is reused."""
     for process in processes:
         with suppress(ProcessLookupError):
             _send(process, number)
