@@ -19,10 +19,11 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-from harness.agent import PROTOCOL, abilities, linux, machines
+from harness.agent import PROTOCOL, abilities, linux, machines, memory
 from harness.agent.clock import containers
 from harness.agent.clock.clocks import NodeTracer
 from harness.agent.disk import copies, disks, temporary
+from harness.agent.enclosures import open_container
 from harness.agent.machines import CLIENTS, Behaviour, Link, Machine
 from harness.agent.network import host_names, localhost, old_sockets, rules
 from harness.agent.network.bridge import MAX_NODES, Bridge, address
@@ -34,6 +35,7 @@ from harness.agent.network.sockets import ServerSockets
 from harness.agent.servers import forks, limits, processes
 from harness.agent.servers.cgroups import PREFIX
 from harness.agent.servers.old_files import old_files
+from harness.agent.servers.report_paths import lost_paths, lost_paths_of
 from harness.agent.servers.serving import Serving
 from harness.agent.tools import NotRunning, Refused, ToolFailed, log
 
@@ -57,7 +59,7 @@ class Agent:
         {"id": 8, "error": "no such node: 'n9'"}
 
     An error also has ``"code": "not running"`` if the server has no running process. A link is
-    ``[from, to]``. A node's *server* is every process in its network namespace except ``init``.
+    ``[from, to]``. A node's *server* is every process in its network and container except ``init``.
     """
 
     def __init__(self, bridge: Bridge | None = None, channel: socket.socket | None = None) -> None:
@@ -90,6 +92,7 @@ class Agent:
         self._started = time.time()
         self._meetings: Meetings | None = None
         self._old_files: dict[str, list[str]] = {}
+        self._report_paths: set[str] = set()
 
     async def serve(self) -> None:
         """Serves until standard input ends or a signal comes, then cleans up."""
@@ -128,7 +131,7 @@ class Agent:
             if inspect.isawaitable(answer):
                 answer = await answer
             reply = {"id": number, "ok": answer or {}}
-        except NotRunning as error:
+        except (NotRunning, memory.OverBudget) as error:
             reply = {"id": number, "error": str(error), "code": error.code}
         except (Refused, ToolFailed, processes.SignalFailed) as error:
             reply = {"id": number, "error": str(error)}
@@ -139,6 +142,11 @@ class Agent:
             reply = {"id": number, "error": f"not a request: {type(error).__name__}: {error}"}
         sys.stdout.write(json.dumps(reply) + "\n")
         sys.stdout.flush()
+        if reply.get("code") == memory.OverBudget.code:
+            # Only the agent's end frees the disks, and the harness may be too slow.
+            log(str(reply["error"]))
+            self._clean_up()
+            os._exit(1)
 
     def _clean_up(self) -> None:
         """Kills the servers and undoes the faults.
@@ -164,8 +172,7 @@ class Agent:
         for machine in own:
             # This ends the container, even if the harness is dead and cannot remove it.
             if machine.init is not None:
-                with suppress(ProcessLookupError):
-                    os.kill(machine.init, signal.SIGKILL)
+                processes.send(machines.node_processes(machine), signal.SIGKILL)
         if self._bridge is not None:
             os._exit(0)
 
@@ -255,26 +262,42 @@ class Agent:
             "groups": groups,
             "all_listen": bool(groups) and all(ports),
             "old_files": [path for paths in self._old_files.values() for path in paths[:1]],
+            "report_paths": sorted(self._report_paths),
         }
 
-    def _do_register(self, node: str, init: int, address: str, home: str) -> None:
-        """Adds a container that the harness started.
+    def _do_register(
+        self, node: str, init: int, address: str, home: str, container: str = ""
+    ) -> None:
+        """Adds a container that the harness started. ``container`` is its ID.
 
         The process ``init`` keeps the container alive.
         """
         if node in self._machines:
             raise Refused(f"{node} is already registered")
-        self._add(Machine(node, address, linux.open_netns(init), Path(home), init))
+        netns, enclosure = open_container(init, container)
+        self._add(Machine(node, address, netns, Path(home), init, enclosure=enclosure))
 
-    def _do_borrow(self, node: str, server: int, address: str, besides: list[str]) -> None:
+    def _do_borrow(
+        self, node: str, server: int, address: str, besides: list[str], container: str = ""
+    ) -> None:
         """Registers an external container.
 
         The harness requests this after each start of the container. A restarted container has a new
         network namespace without the agent's rules, and perhaps another address. The agent applies
         the current faults there before it answers the request.
         """
-        netns = linux.open_netns(server)
-        self._add(Machine(node, address, netns, NO_HOME, external=True, besides=tuple(besides)))
+        netns, enclosure = open_container(server, container)
+        self._add(
+            Machine(
+                node,
+                address,
+                netns,
+                NO_HOME,
+                external=True,
+                besides=tuple(besides),
+                enclosure=enclosure,
+            )
+        )
         self._tracer(node).find = containers.processes_of(server)
 
     def _add(self, machine: Machine) -> None:
@@ -472,7 +495,7 @@ class Agent:
             requests = socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET)
             requests.connect(f"\0{channel}")
             requests.send(token.encode())
-        self._clients = ClientNetwork(None if init is None else linux.open_netns(init), requests)
+        self._clients = ClientNetwork(None if init is None else open_container(init)[0], requests)
 
     def _do_names(self, names: dict[str, list[str]]) -> None:
         """Sets the names that clients resolve. Only these addresses can be reached."""
@@ -489,6 +512,10 @@ class Agent:
         """
         if self._bridge is not None:
             env = {**temporary.variables(self._machine(node).node), **env}
+        if self._meetings and node not in self._first:  # A detector may end the server at once.
+            home = str(self._machine(node).home)
+            texts = ["\0".join(argv), *map("=".join, env.items())]
+            self._report_paths |= lost_paths(texts, home, [home, env.get("HOME", home)])
         skew = self._tracer(node).before_exec()
         if env.get(forks.VARIABLE) == "1" and node in self._first and skew is None:
             if node not in self._fork_servers:
@@ -515,8 +542,14 @@ class Agent:
         if self._meetings and self._bridge and node not in self._old_files:
             self._old_files[node] = old_files(self._machine(node), self._started)
         has_disk = self._disks is not None and node in self._disks.mount_points
+        if not has_disk:  # A process that waits for its disk could block the agent.
+            self._note_report_paths(node)
         is_stuck = partial(self._ask_disk, node, "stalls_shutdown") if has_disk else bool
         return {"ended": await processes.stop(self._server(node), timeout_s, is_stuck)}
+
+    def _note_report_paths(self, node: str) -> None:
+        if self._meetings:
+            self._report_paths.update(lost_paths_of(self._machine(node)))
 
     async def _do_pause(self, node: str) -> None:
         """Stops all processes of the server with SIGSTOP."""
@@ -731,6 +764,7 @@ class Agent:
         if self._disks is not None:
             for node in self._disks.mount_points:
                 self._disks.ask(node, "end_set_up", settled=settled)
+                self._note_report_paths(node)
 
     def _do_add_syncs(self, names: list[str]) -> None:
         """Lets all disks make these syncs, which the servers omit."""
@@ -767,6 +801,26 @@ class Agent:
         if self._limits is None:
             self._limits = limits.Limits(name)
         self._limits.limit(self._machine(node), cpu, memory, files=files)
+
+    async def _do_guard_memory(self, **budget: Any) -> None:
+        """Answers only if the run exceeds its :class:`~harness.agent.memory.Budget`.
+
+        The agent has then stopped the servers, and ends.
+        """
+        try:
+            await memory.guard(memory.Budget(**budget), self._own_pids)
+        except memory.OverBudget:
+            # After a kill, Docker could restart an external container.
+            for node in self._machines:
+                processes.send(self._server(node)(), signal.SIGSTOP)
+            raise
+
+    def _own_pids(self) -> list[int]:
+        """The processes of the servers and of the disks."""
+        if self._bridge is not None:  # The agent sees no other processes than those of the run.
+            return [process.pid for process in machines.find_processes()]
+        found = [process.pid for node in self._machines for process in self._server(node)()]
+        return [*found, self._disks.pid] if self._disks else found
 
     def _do_hits(self, node: str) -> Answer:
         """Returns how often the limits took effect.
