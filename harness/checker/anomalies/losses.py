@@ -4,9 +4,9 @@
 this key. There are two cases:
 
 * A run of the harness ends with *final reads*: after all faults have been undone, clients with
-  process numbers from ``FIRST_FINAL`` on read every key, and nothing changes any more. Only final
-  reads count. If the run was interrupted before them, no loss is reported, because the node that
-  answered an earlier read may have had old data.
+  process numbers from ``FIRST_FINAL`` on read every key, and nothing changes any more. Only the last
+  final read of each node counts. If the run was interrupted before them, no loss is reported,
+  because the node that answered an earlier read may have had old data.
 * If a history does not name its nodes, the read that began last counts, together with all reads
   that overlap it. Jepsen's ``set-full`` does the same.
 
@@ -30,7 +30,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from harness.core.findings import MISSING, VIOLATES_EVERY_LEVEL, WRONG_BALANCES
-from harness.core.history.columns import between, latest, of_form, samples
+from harness.core.history.columns import between, having, latest, of_form, samples
 from harness.core.operations import FIRST_FINAL, Operation, Outcome
 from harness.core.verdict import Anomaly
 
@@ -78,8 +78,16 @@ def last_reads(reads: Sequence[Operation], changes: Sequence[Operation]) -> Sequ
     after = between(answered, "start", low=since + 1)
     final = of_form(after, lambda it: it.final)
     if final or not after or any(it.node is not None for it in samples(after)):
-        return final
+        return _last_of_each_node(final)
     return between(answered, "end", low=latest(after, "start")[0].start)
+
+
+def _last_of_each_node(reads: Sequence[Operation]) -> Sequence[Operation]:
+    """A run asks again after an old answer. If the node then has the data, it was only stale."""
+    if len(reads) < 2 or any(read.node is None for read in samples(reads)):
+        return reads
+    last = {(read.node, read.call): read.index for read in reads}
+    return reads if len(last) == len(reads) else having(reads, "index", [*last.values()])
 
 
 def successful(operations: Sequence[Operation]) -> Sequence[Operation]:

@@ -71,8 +71,6 @@ def losses(keys: Mapping[Value, Sequence[Operation]]) -> tuple[Loss, ...]:
         legal = frozenset(written_value(it) for it in writes if may_be_last(it, last))
         # A value that was never written, or whose write was refused, does not show a loss.
         older = {None, *map(written_value, acknowledged)} - legal
-        if all(it.node for it in final):
-            final = [*{it.node: it for it in final}.values()]  # A node may have been asked again.
         old = [it for it in final if read_value(it) in older]
         if not old:
             continue

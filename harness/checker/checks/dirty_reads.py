@@ -41,9 +41,16 @@ def _dirty_read(key: Value, operations: Sequence[Operation]) -> Anomaly | None:
     if not final:
         return None
     read = {read_value(it): it for it in reads if not it.final or it.node is None}
-    done = {written_value(it) for it in writes if it.outcome is Outcome.OK}
-    only_read = read.keys() - done
-    effective = [it for it in writes if it.outcome is Outcome.OK or written_value(it) in only_read]
+    done = [write for write in writes if write.outcome is Outcome.OK]
+    # A read of nothing may have the initial state, so it does not show that a delete took effect.
+    only_read = read.keys() - {None, *map(written_value, done)}
+    # If several writes have one value, a read may have got it from the earliest.
+    sources = {
+        value: write
+        for write in sorted(writes, key=lambda write: -write.start)
+        if (value := written_value(write)) in only_read and write.start <= (read[value].end or 0)
+    }
+    effective = [*done, *sources.values()]
     last = max(effective, key=lambda it: it.start, default=None)
     if last is None or last.outcome is Outcome.OK:
         return None

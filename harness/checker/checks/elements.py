@@ -172,8 +172,8 @@ def missing(
     last reads lack are left out, because :func:`losses` reports them.
 
     There is one *stale read* for each of these reads, with the element that had been known for the
-    longest time. There is one exception: an element that was never acknowledged and is in no later
-    read has *vanished*, and there is one anomaly for each such element.
+    longest time. There is one exception: an element that was never acknowledged and is in none of
+    the last reads has *vanished*, and there is one anomaly for each such element.
 
     Args:
         growth: the additions and reads of one key.
@@ -202,11 +202,12 @@ def missing(
         if lacks:
             stale.append((read, lacks))
     # An element may appear and disappear several times before it is gone.
-    gone = {it for it in again if growth.last and all(it not in one.present for one in growth.last)}
+    at_the_end = frozenset[Value]().union(*(read.present for read in growth.last))
     vanished = {
         value
         for value in first
-        if growth.elements[value].acknowledged is None and (value not in again or value in gone)
+        if growth.elements[value].acknowledged is None
+        and value not in (at_the_end if growth.last else again)
     }
     found = [(read, value, 1) for value, read in first.items() if value in vanished]
     for read, lacks in stale:

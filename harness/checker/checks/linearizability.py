@@ -8,6 +8,7 @@ from collections.abc import Callable, Hashable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Literal, TypeAlias, TypeVar, cast
 
+from harness.checker.anomalies.losses import last_reads
 from harness.checker.anomalies.results import counted, in_key, listed
 from harness.checker.anomalies.writes import answered_reads, ending, losses
 from harness.checker.checks.stale_reads import delays
@@ -361,11 +362,13 @@ def _worst_read(found: Violation, stale: Mapping[int, int], limits: Limits) -> V
         return found
     worst = max(reads, key=lambda it: stale[it.index])
     delay_ns = stale[worst.index]
+    changes = of_form(found.operations, lambda it: it.call.f not in PLAIN_READS)
+    last = last_reads(answered_reads(found.operations), changes)
 
     def without(others: Sequence[Operation], needed: Sequence[Operation]) -> Violation | None:
         indices = {it.index for it in others} - {it.index for it in needed}
         left = having(found.operations, "index", indices, not_=True)
-        other = replace(found, operations=left, culprit=worst, delay_ns=delay_ns)
+        other = replace(found, operations=left, culprit=worst, delay_ns=delay_ns, last_reads=last)
         return other if other.can_be_shown(limits) else None
 
     if shown := without(reads, [worst]):

@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from collections import Counter, defaultdict
-from collections.abc import Sequence
+from collections.abc import Hashable, Sequence
 from dataclasses import dataclass, replace
+from math import inf
 
 from harness.checker.anomalies.losses import last_reads
 from harness.checker.anomalies.results import repeated
@@ -15,6 +16,9 @@ from harness.core.values import Value, show
 
 _COLLECTS = frozenset({"append", "add", "enqueue"})
 """Functions that add a value without replacing another one."""
+
+_REPLACES = frozenset({"write", "cas"})
+"""Functions that replace the whole value. Models turn a delete into a write."""
 
 _ADDED = {"enqueue": "enqueued", "add": "added", "append": "appended"}
 """Function → the word for a value that it added to a collection.
@@ -80,6 +84,10 @@ def classify(
         return facts.miscounted(facts.traffic.reaches)
     found = facts.never_written() or facts.too_often() or facts.missed()
     return found if found.kind != findings.STALE_READ else facts.dirty_read() or found
+
+
+def _end(operation: Operation) -> float:
+    return inf if operation.end is None else operation.end
 
 
 class _Facts:
@@ -229,16 +237,17 @@ class _Facts:
                 return Classification(findings.DEQUEUED_OUT_OF_ORDER)
             case Action(f="txn"):
                 return Classification(findings.IMPOSSIBLE_TRANSACTION)
-        needs = set(self.traffic.needs)
-        missed = [
-            traffic
-            for _, known, traffic in before
-            if known.f in _COLLECTS and not needs.issuperset(traffic.brings)
+        needs = self._returned(self.traffic)
+        added = [(item, known, traffic) for item, known, traffic in before if known.f in _COLLECTS]
+        replaced_until = self._replaced_until()
+        lasting = [
+            (known, traffic) for item, known, traffic in added if item.start > replaced_until
         ]
-        if missed:
+        if any(not needs.issuperset(traffic.brings) for _, _, traffic in added):
+            missed = [traffic for _, traffic in lasting if not needs.issuperset(traffic.brings)]
             return self._stale_or_lost(missed, collected=True)
         appended = Counter(
-            value for _, known, traffic in before if known.f == "append" for value in traffic.brings
+            value for known, traffic in lasting if known.f == "append" for value in traffic.brings
         )
         for value, times in appended.items():
             there = self.traffic.needs.count(value)
@@ -266,6 +275,15 @@ class _Facts:
                 return self._stale_or_lost([replace(traffic, brings=tuple(last))])
         return Classification(findings.STALE_READ if before else findings.CONTRADICTORY_READS)
 
+    def _returned(self, traffic: Traffic) -> set[Hashable]:
+        """The values of a read. One that needs no write has the initial value, as after a delete."""
+        return {*traffic.needs} or {self.model.init}
+
+    def _replaced_until(self) -> float:
+        """A write may have replaced each element of a collection that was added by this time."""
+        writes = (item for item, known, _ in self.effective if known.f in _REPLACES)
+        return max(map(_end, writes), default=-inf)
+
     def dirty_read(self) -> Classification | None:
         """Classifies a culprit that lacks a value which an earlier read had returned.
 
@@ -279,11 +297,26 @@ class _Facts:
             return None
         for item, known, traffic in reversed(self.before):
             lacks = [value for value in traffic.needs if value not in self.traffic.needs]
-            outcomes = ({it.outcome for it in self.writers[value]} for value in lacks)
-            if known.f == "read" and {Outcome.INFO} in outcomes:
+            if known.f == "read" and any(map(self._was_undone, lacks)):
                 because = "but this value was never acknowledged, and later reads do not return it"
                 return Classification(findings.DIRTY_READ, because, wrong=item)
         return None
+
+    def _was_undone(self, value: Value) -> bool:
+        """Whether a value was never acknowledged, and the culprit's answer has not replaced it."""
+        sources = self.writers[value]
+        if {source.outcome for source in sources} != {Outcome.INFO}:
+            return False
+        since = min(source.start for source in sources)
+        if any(source.call.f in _COLLECTS for source in sources):
+            return since > self._replaced_until()
+        returned = self._returned(self.traffic)
+        are_whole = all(known.f not in _COLLECTS for _, known, _ in self.effective)
+        return not any(
+            _end(item) >= since and not (are_whole and returned.isdisjoint(traffic.brings))
+            for item, known, traffic in self.effective
+            if known.f in _REPLACES and item not in sources
+        )
 
     def _stale_or_lost(
         self, missed: Sequence[Traffic], *, collected: bool = False
@@ -297,7 +330,7 @@ class _Facts:
         must be a final read, or must have begun after the culprit returned.
         """
         last = self._last()
-        seen = {value for _, traffic in last for value in traffic.needs}
+        seen = {value for _, traffic in last for value in self._returned(traffic)}
         lost = any(not seen.intersection(traffic.brings) for traffic in missed)
         sure = collected or any(it.final or it.start > self.end for it, _ in last)
         if not (last and lost and sure):
@@ -321,7 +354,8 @@ class _Facts:
         """The operations that show the final state and have the same function as the culprit."""
         reads, changes = list[Operation](), list[Operation]()
         for item, known, traffic in self.effective:
-            if traffic.brings or traffic.delta or (known.f == "dequeue" and traffic.needs):
+            takes = known.f == "dequeue" and traffic.needs
+            if traffic.brings or traffic.delta or takes or known.f == "write":
                 changes.append(item)
             elif known.f == self.action.f:
                 reads.append(item)

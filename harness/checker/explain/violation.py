@@ -53,6 +53,7 @@ class Violation:
         culprit: the operation that cannot be linearized. No legal order gets past its return.
         timed: whether the history has real times. If not, the sentences have no durations.
         delay_ns: if the culprit is a stale read, for how long its value had been replaced.
+        last_reads: those that show the final state, if ``operations`` leaves out some reads.
     """
 
     key: Value
@@ -61,6 +62,7 @@ class Violation:
     model: Model
     timed: bool = True
     delay_ns: int = field(default=0, kw_only=True)
+    last_reads: Sequence[Operation] = field(default=(), kw_only=True)
 
     @functools.cached_property
     def _strongest(self) -> Sequence[Operation]:
@@ -104,7 +106,7 @@ class Violation:
                 near, proof = None, operations
         wrong = having(proof, "index", [culprit.index])[0]
         kept, values = shrink(self._strongest or proof, wrong, model, budget(SHRINK_S))
-        named = classify(related, kept, wrong, model)
+        named = self._classified(related, kept, wrong)
         if digest is not None:
             kept = [*having(operations, "index", [it.index for it in kept])]
         # Only the digest of a set shows the possible states, as far as its elements go.
@@ -143,9 +145,16 @@ class Violation:
         if digest := self._digest(Budget(Limits().at_most(QUICK_S))):
             wrong = having(digest.operations, "index", [wrong.index])[0]
             real = having(operations, "index", [it.index for it in digest.operations])
-            return self._named(classify(digest.operations, (), wrong, self.model), real, None)
-        named = classify(operations, (), wrong, self.model)
+            return self._named(self._classified(digest.operations, (), wrong), real, None)
+        named = self._classified(operations, (), wrong)
         return self._named(named, self._strongest or operations, None)
+
+    def _classified(
+        self, operations: Sequence[Operation], kept: Sequence[Operation], wrong: Operation
+    ) -> Classification:
+        if self.last_reads:
+            operations = in_order_of_call([*self.last_reads, *operations])
+        return classify(operations, kept, wrong, self.model)
 
     def _digest(self, budget: Budget) -> Digest | None:
         """A digest that fails at the culprit. None if there is none, or the history is short."""
