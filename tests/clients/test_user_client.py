@@ -7,6 +7,7 @@ call.
 from __future__ import annotations
 
 import asyncio
+import select
 import socket
 import subprocess
 import sys
@@ -213,6 +214,28 @@ def test_with_shared_connections_a_refusal_proves_nothing() -> None:
         address = server.getsockname()
         done = [invoke(Pooled, Call("write", "k", value))[0] for value in (1, 2)]
     assert [it.outcome for it in done] == [Outcome.OK, Outcome.INFO]
+
+
+@pytest.mark.linux
+@pytest.mark.parametrize("is_reset", [False, True])
+def test_the_dead_connection_of_an_idle_client_carries_no_request(is_reset: bool) -> None:
+    """A walk keeps clients that have not called their node since it was killed."""
+    idle: list[socket.socket] = []
+
+    class Connecting:
+        def __init__(self, node: Node) -> None: ...
+
+        def write(self, key: str, value: int) -> None:
+            idle.append(socket.create_connection(address))
+
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        address = server.getsockname()
+        invoke(Connecting, Call("write", "k", 1))
+        if not is_reset:
+            server.accept()[0].close()
+    with idle[0]:
+        assert select.select(idle, [], [], 30)[0]
+        assert invoke(Connecting, Call("write", "k", 2))[0].outcome is Outcome.FAIL
 
 
 def test_after_a_success_a_refusal_proves_nothing() -> None:

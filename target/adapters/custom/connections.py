@@ -9,7 +9,7 @@ import contextvars
 import logging
 import sys
 from contextlib import suppress
-from socket import socket
+from socket import IPPROTO_TCP, socket
 from threading import Lock
 from typing import Any
 from weakref import WeakKeyDictionary
@@ -17,6 +17,11 @@ from weakref import WeakKeyDictionary
 from harness.core.util.sockets import network_of
 from harness.target.adapters.custom.client_node import Node, private_nodes
 from harness.target.adapters.custom.shared_core import OF_PROCESS, STARTS
+
+_TCP_INFO = 11
+"""The option of Linux whose first byte is the state of a connection."""
+_CLOSED_STATES = (7, 8)
+"""CLOSE, for example after a reset, and CLOSE_WAIT."""
 
 _connections: contextvars.ContextVar[list[Any] | None] = contextvars.ContextVar(
     "connecting", default=None
@@ -69,9 +74,19 @@ def _note_destination(made: socket, address: Any, host_network: bytes) -> None:
 
 
 def open_connections() -> set[str]:
-    """The addresses to which clients have open sockets."""
+    """The addresses to which clients have sockets that can still carry a request."""
     made = (it() for it in _sockets.keyrefs())
-    return {_sockets[it] for it in made if it is not None and it.fileno() >= 0}
+    return {_sockets[it] for it in made if it is not None and not _has_ended(it)}
+
+
+def _has_ended(connection: socket) -> bool:
+    """Whether either side has closed a connection. An idle client does not notice a dead server."""
+    if connection.fileno() < 0:
+        return True
+    if sys.platform == "linux":
+        with suppress(OSError):  # It is no TCP socket.
+            return connection.getsockopt(IPPROTO_TCP, _TCP_INFO, 1)[0] in _CLOSED_STATES
+    return False
 
 
 def watch_libraries(host_network: bytes = b"") -> None:
