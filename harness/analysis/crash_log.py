@@ -134,9 +134,14 @@ def quoted(line: str) -> str:
 
 
 def quoted_at(lines: Sequence[str], place: int) -> str:
-    """A line of a log for a sentence. If it only announces a panic, the message follows it."""
+    """:func:`message_at` for a sentence."""
+    return quoted(message_at(lines, place))
+
+
+def message_at(lines: Sequence[str], place: int) -> str:
+    """A line of a log. If it only announces a panic, the message follows it."""
     following = lines[place + 1 : place + 2] if _ANNOUNCES.search(lines[place]) else ()
-    return quoted(" ".join(line.strip() for line in (lines[place], *following)))
+    return " ".join(line.strip() for line in (lines[place], *following))
 
 
 def is_by_design(line: str) -> bool:

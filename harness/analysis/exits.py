@@ -16,22 +16,25 @@ if a supervisor restarts the server, the harness sees a fatal signal only if the
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from harness.analysis.crash_log import (
     crash_line,
     exit_line,
     is_by_design,
     is_crash_by_design,
+    message_at,
     quoted,
     quoted_at,
     telling_line,
 )
 from harness.analysis.detectors import ends_with_report, is_report
 from harness.analysis.log_entries import is_panic
+from harness.analysis.report_places import place_of
 from harness.analysis.signals import fatal_signal, is_deliberate, may_be_on_purpose
 from harness.core.cluster import Cluster
-from harness.core.cluster.node_logs import lines_since
+from harness.core.cluster.node_logs import ESCAPE, lines_since
+from harness.core.verdict import Anomaly
 
 CRASH = "crash"
 """An exit that is a violation."""
@@ -40,6 +43,7 @@ EXPECTED = "expected"
 UNEXPLAINED = "unexplained"
 HALTED = (1, 66, 77)
 """The exit codes with which sanitizers and race detectors end a program."""
+LONGEST_MESSAGE = 2000
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,9 +68,27 @@ class Exited:
     @property
     def line(self) -> str:
         """The line that says most about the reason. Empty if the server has logged nothing."""
+        return quoted_at(self.lines, self._telling) if self.lines else ""
+
+    @property
+    def _telling(self) -> int:
         if self.was_halted:
-            return quoted(next(filter(is_report, reversed(self.lines))))
-        return quoted_at(self.lines, telling_line(self.lines)) if self.lines else ""
+            return max(place for place, line in enumerate(self.lines) if is_report(line))
+        return telling_line(self.lines)
+
+    @property
+    def is_wordless(self) -> bool:
+        """Whether a signal has ended the server, and its last line may be much older."""
+        return self.is_bug and not self.was_halted and crash_line(self.lines) is None
+
+    def known_by(self, anomaly: Anomaly) -> Anomaly:
+        """A violation with what tells this exit from those of other defects."""
+        if self.is_wordless or not self.lines:
+            return replace(anomaly, message=self.signal)
+        first = self._telling
+        place = place_of(self.lines[first:]) if is_report(self.lines[first]) else ""
+        message = ESCAPE.sub("", message_at(self.lines, first))
+        return replace(anomaly, message=message[:LONGEST_MESSAGE], place=place)
 
     @property
     def message(self) -> str:

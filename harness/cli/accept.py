@@ -118,7 +118,7 @@ def _show(entries: list[Entry]) -> None:
             " The faults under avoid could show it again. So a suite that chooses its runs now "
             "tries them only in searches of crash states, which can tell defects apart."
         )
-    if any(entry.symptoms for entry in entries):
+    if any(entry.symptoms and not entry.tested_cause for entry in entries):
         words += (
             " No repair was tested for an entry with symptoms. It covers only its scope, "
             "but there it also covers any other defect that looks the same."

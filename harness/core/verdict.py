@@ -113,7 +113,9 @@ class Anomaly:
         unserved: ``read`` or ``write``, if the violation is that such calls were not served.
         sequence: what the clients saw of a log or of a stream of events.
         detail: what tells it from other violations of its kind: the name of the broken rule, or the
-            message with which a server has exited.
+            message with which a server has exited, as it is quoted.
+        message: what a dead server is known by: its whole message, or else its fatal signal.
+        place: where in the source a sanitizer has ended the server.
     """
 
     kind: str
@@ -134,6 +136,8 @@ class Anomaly:
     unserved: str = ""
     sequence: SequenceView | None = None
     detail: str = ""
+    message: str = ""
+    place: str = ""
 
 
 LINEARIZABLE = "linearizable"

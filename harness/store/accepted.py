@@ -24,6 +24,7 @@ HEAD = """\
 # To stop accepting a finding, delete its entries.
 """
 _KEYS = {field.name.replace("_", "-"): field.name for field in fields(Entry)}
+_IDS = ("id", "guess", "tested-cause")
 
 
 def accepted_for(config: Path | str = "") -> Accepted:
@@ -99,11 +100,11 @@ def _entry(table: Mapping[str, Any], where: str) -> Entry:
         if _KEYS[key] in (*SCOPE, "found_with", "added_syncs", "avoid", "suspects"):
             values[_KEYS[key]] = _items(key, value, where)
         elif isinstance(value, str):
-            values[key] = value.strip().lower() if key in ("id", "guess") else value
+            values[_KEYS[key]] = value.strip().lower() if key in _IDS else value
         else:
             raise UsageError(f"{where}: {key} must be a text in quotes.")
-    for key in ("id", *values.keys() & {"guess"}):
-        if not ID.fullmatch(values.get(key, "")):
+    for key in _IDS:
+        if (key == "id" or key in table) and not ID.fullmatch(values.get(_KEYS[key], "")):
             words = f"{key} must be the {ID_LENGTH} letters and digits that name the finding"
             raise UsageError(f"{where}: {words}.")
     if not values.get("reason", "").strip():

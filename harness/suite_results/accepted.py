@@ -3,6 +3,9 @@
 The id of a tested cause stands for one repair, so the id is enough. The id of a guess can be the
 same for several defects. So its entry must state a scope, and covers nothing outside it.
 
+A dead server has the id of its message. If its cause was tested, its entry has a scope for the runs
+that do not test it, and names the cause as ``tested-cause`` for those that do.
+
 A finding can have several entries, of which one must fit. All races have the same id. Each exit
 message of a server, and each rule of an application, is a symptom of its own. These keys do not
 limit an entry:
@@ -12,9 +15,8 @@ limit an entry:
   not show again as a guess. Searches of crash states still show it.
 - ``avoid``: If no fix can be simulated, a suite that chooses its runs leaves these faults out
   instead. Its searches of crash states still try them.
-- ``suspects``: A server did not start after a power loss had undone what these syncs would save.
-  The entry also covers the finding of a search that tests one of them, if the server exits with
-  the same message. The entry's own scope would cover that failure in any other run.
+- ``suspects``: Only version 0.7.0 wrote it, because a test changed the id of a dead server. The
+  entry also covers a tested finding with one of these syncs, and with the same message.
 - ``rate``: In how many of the runs that could show the finding it has shown, such as ``2/5``.
 - ``found-with``: A single run reports the finding as absent only if it has one of these values of
   ``--nemesis``.
@@ -61,6 +63,7 @@ class Entry:
     reason: str = ""
     harm: str = ""
     guess: str = ""
+    tested_cause: str = field(default="", kw_only=True)
     found_with: tuple[str, ...] = ()
     rate: str = field(default="", kw_only=True, compare=False)
     added_syncs: tuple[str, ...] = field(default=(), kw_only=True)
@@ -80,11 +83,16 @@ class Entry:
             return f"it was accepted for “{self.harm}”, and now shows “{defect.harm.value}”"
         if not (is_specific(defect, seen) or (self.symptoms and (self.faults or self.nemeses))):
             return "its entry states no scope, which only a tested repair can replace"
-        if self.symptoms and not any(stands_for(one, seen) for one in self.symptoms):
+        if self.tested_cause and defect.tested_id:
+            if self.tested_cause not in (defect.id, *defect.other_ids):
+                return "it was accepted for another tested cause"
+        elif self.symptoms and not any(stands_for(one, seen) for one in self.symptoms):
             return f"its scope lacks the symptom “{seen.symptom}”"
         if self.rules and seen.rule not in ("", *self.rules):
             return f"its scope lacks the rule “{seen.rule}”"
-        if self.faults and {*self.faults}.isdisjoint((ANY, *seen.faults)):
+        # A search has only its own crash, but its test says which other faults can do the same.
+        able = defect.faults if self.id != defect.tested_id and seen.exit_message else ()
+        if self.faults and {*self.faults}.isdisjoint((ANY, *seen.faults, *able)):
             return f"its scope needs the fault {' or '.join(self.faults)}"
         limits: dict[str, tuple[object, Sequence[object]]] = {
             "nemesis": (seen.nemesis, [*map(_in_order, self.nemeses)]),
@@ -105,8 +113,13 @@ class Entry:
         if not (defect.is_tested and defect.sightings) or self._is_exceeded_by(defect):
             return False
         ids = {id_of(self.system, name) for name in self.suspects}
-        symptoms = {seen.symptom for seen in defect.sightings}
-        return defect.id in ids and symptoms <= {*self.symptoms}
+        symptoms = {seen.former_symptom or seen.symptom for seen in defect.sightings}
+        return defect.tested_id in ids and symptoms <= {*self.symptoms}
+
+    @property
+    def ids(self) -> set[str]:
+        """The ids by which runs know its finding."""
+        return {self.id, self.guess, self.tested_cause} - {""}
 
     def is_about(self, spec: RunSpec) -> bool:
         """Whether it may be about the system of a run. A user's own entry may not name one."""
@@ -159,7 +172,7 @@ class Accepted:
         """The finding with the user's reason, or else with what its scope lacks."""
         defect = replace(defect, accepted="", outside="")
         ids = {defect.id, *defect.other_ids}
-        entries = [entry for entry in self.entries if ids & {entry.id, entry.guess}]
+        entries = [entry for entry in self.entries if ids & entry.ids]
         for entry in () if entries else self.entries:
             if entry.has_suspected(defect):
                 return replace(defect, id=entry.id, accepted=entry.reason)
@@ -167,7 +180,7 @@ class Accepted:
         for seen in defect.sightings if entries else ():
             misses = [entry.misses(defect, seen) for entry in entries]
             if all(misses):
-                is_named = defect.id in (entries[-1].id, entries[-1].guess)
+                is_named = defect.id in entries[-1].ids
                 return replace(defect, outside=misses[-1] if is_named else "")
             covering.append(entries[misses.index("")])
         if not covering:
@@ -179,7 +192,7 @@ class Accepted:
     def absent(self, shown: Iterable[Defect], tested: Sequence[RunSpec]) -> list[Absent]:
         """The accepted findings that some conclusive runs have not shown."""
         ids = {defect.id for defect in shown}
-        present = {entry.id for entry in self.entries if ids & {entry.id, entry.guess}}
+        present = {entry.id for entry in self.entries if ids & entry.ids}
         sought, gone = set[str](), set[str]()
         for entry in self.entries:
             if runs := sum(self._can_show(entry, spec) for spec in tested):
@@ -257,11 +270,14 @@ def entries_for(
         if defect.is_tested and harm is not Harm.NEW_NODE:
             syncs = fix_of(defect)
             blank = replace(blank, added_syncs=syncs, avoid=() if syncs else defect.faults)
+        if defect.tested_id not in ("", finding.id):
+            blank = replace(blank, tested_cause=defect.tested_id)
         for seen in defect.sightings:
             entry = replace(blank, found_with=(seen.nemesis,))
-            entry = entry if is_specific(defect, seen) else _with_scope(entry, seen, faults)
-            if not finding.is_tested and ": " in seen.symptom:  # Many defects share a bare kind.
-                entry = replace(entry, suspects=defect.missing_syncs)
+            if not is_specific(defect, seen):
+                entry = _with_scope(entry, seen, faults)
+            elif seen.exit_message and entry.tested_cause:
+                entry = _with_scope(entry, seen, sorted({*defect.faults, *seen.faults}))
             key = replace(entry, **dict.fromkeys(_MERGED, ()))  # type: ignore[arg-type]
             merged[key] = _union(merged.get(key, entry), entry)
     return [*merged.values()]
@@ -273,12 +289,12 @@ def with_rate(entry: Entry, found: Sequence[RunSpec], tried: Sequence[RunSpec]) 
     return replace(entry, rate=f"{hits}/{runs}") if 0 < hits <= runs else entry
 
 
-_MERGED = ("found_with", "suspects", "symptoms", "rules", "faults", "workloads", "nodes")
+_MERGED = ("found_with", "symptoms", "rules", "faults", "workloads", "nodes")
 """Entries that differ only in these fields become one."""
 
 
 def _with_scope(entry: Entry, seen: Sighting, faults: Sequence[str]) -> Entry:
-    """A likely cause is part of the id. Without one, only the options of the run are known."""
+    """A likely cause or a message is part of the id. Otherwise only the run's options are known."""
     kind = seen.symptom.partition(": ")[0]
     needs_workload = family_of(kind) == Family.APPLICATION or not (
         seen.cause or faults or Harm.of(kind) is Harm.NO_SERVICE
@@ -291,7 +307,7 @@ def _with_scope(entry: Entry, seen: Sighting, faults: Sequence[str]) -> Entry:
         workloads=(seen.workload,) if needs_workload else (),
         isolation=(seen.isolation,) if seen.isolation else (),
     )
-    if faults or seen.cause:
+    if faults or seen.cause or seen.exit_message:
         return entry
     return replace(entry, found_with=(), nemeses=(seen.nemesis,), nodes=(seen.nodes,))
 

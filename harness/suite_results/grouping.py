@@ -14,11 +14,13 @@ from harness.core import findings
 from harness.core.findings import Severity, finding
 from harness.core.results import causes
 from harness.core.results.defects import Defect, Harm, Sighting, guess_key, harm_name, id_of
-from harness.core.results.likeness import Likeness, depth_of, likeness
+from harness.core.results.likeness import Likeness, depth_of, has_other_detail, likeness
 
 _NOT_RECOVERED = (findings.DOES_NOT_START_AGAIN, findings.NO_PROGRESS_AFTER_THE_HEAL)
 _OF_ANY_FILE = (causes.NOT_ON_DISK, causes.EXITS)
 """Guesses that fit any mistake with files."""
+_OF_ANY_EXIT = (causes.EXITS, causes.PERHAPS, findings.SERVER_CRASHED)
+"""The beginnings of guesses that fit any exit message."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,6 +58,17 @@ class Signs:
         return self.defect.detail if self.defect else ""
 
     @property
+    def exit(self) -> Sighting | None:
+        """How its server has died, if the finding is about that."""
+        first = self.defect.sightings[:1] if self.defect else ()
+        return next((seen for seen in first if seen.exit_message), None)
+
+    @property
+    def exit_message(self) -> str:
+        """What its dead server is known by. Empty for other findings."""
+        return self.exit.exit_message if self.exit else ""
+
+    @property
     def is_independent(self) -> bool:
         """Whether its run has shown that it does not follow from lost or wrong data."""
         if not (self.defect and depth_of(self.symptom)):
@@ -79,7 +92,7 @@ class Group:
 
     def takes(self, signs: Signs) -> bool:
         """Whether a run can belong to this failure, if its own guess is left aside."""
-        if signs.system != self.system:
+        if signs.system != self.system or self._has_other_message(signs):
             return False
         if self.cause == causes.UNPROTECTED_UPSERT:  # Its rule names it in each run that it fits.
             return False
@@ -92,8 +105,13 @@ class Group:
             return not self._is_ruled_out(signs)
         return self.likeness_of(signs) >= Likeness.FOLLOWS
 
+    def _has_other_message(self, signs: Signs) -> bool:
+        """Whether the servers of this failure have died, and none as that of a run."""
+        new, known = signs.exit, [own.exit for own in self.signs if own.exit]
+        return bool(new and known and all(has_other_detail(seen, new) for seen in known))
+
     def _is_ruled_out(self, signs: Signs) -> bool:
-        """Whether a server has another message, after a power loss that has undone other things."""
+        """Whether a server has a new message, after a power loss that has undone other things."""
         tested, suspected = self.defect.missing_syncs, signs.defect and signs.defect.missing_syncs
         if not (signs.defect and tested and suspected):
             return False
@@ -116,7 +134,8 @@ class Group:
     def is_repeated_in(self, other: Group) -> bool:
         """Whether a run of another group has a violation of the same family."""
         return other.system == self.system and any(
-            self.likeness_of(signs) >= Likeness.SAME_FAMILY for signs in other.signs
+            self.likeness_of(signs) >= Likeness.SAME_FAMILY and not self._has_other_message(signs)
+            for signs in other.signs
         )
 
     def _can_occur_with(self, faults: frozenset[str]) -> bool:
@@ -147,6 +166,9 @@ class Group:
 
     def continues(self, earlier: Group) -> bool:
         """Whether this is the failure that an earlier suite found."""
+        if self.system == earlier.system and self.worst.exit and earlier.worst.exit:
+            is_same_test = self.defect.is_tested and self.cause == earlier.cause
+            return is_same_test or not all(map(earlier._has_other_message, self.signs))
         if self.cause and earlier.cause:
             return (self.system, self.cause) == (earlier.system, earlier.cause)
         return earlier.takes(self.worst)
@@ -178,8 +200,9 @@ class Group:
 def group(found: Iterable[Signs]) -> list[Group]:
     """Divides signs into failures.
 
-    Different causes are different failures, unless one replaces the other. Signs without a cause
-    join a failure that explains them, if possible one with the same symptom.
+    Different causes are different failures, unless one replaces the other. So are different exit
+    messages, unless they have the same tested cause. Signs without a cause join a failure that
+    explains them, if possible one with the same symptom.
     """
 
     def order(signs: Signs) -> tuple[object, ...]:
@@ -189,6 +212,8 @@ def group(found: Iterable[Signs]) -> list[Group]:
     for signs in sorted(found, key=order):
         if signs.cause:
             fitting = [it for it in groups if (it.system, it.cause) == (signs.system, signs.cause)]
+            if not signs.is_tested and signs.cause.startswith(_OF_ANY_EXIT):
+                fitting = [it for it in fitting if it.signs[0].exit_message == signs.exit_message]
             fitting = [known for known in groups if known.replaces(signs)] or fitting
         else:
             fitting = [it for it in groups if it.takes(signs)]
@@ -223,7 +248,7 @@ def each_id_once(groups: Iterable[Group]) -> list[Group]:
     return [*joined.values()]
 
 
-def _rank(signs: Signs) -> tuple[int, Severity, str, str, bool, int, list[str]]:
+def _rank(signs: Signs) -> tuple[int, Severity, str, str, bool, int, list[str], str]:
     """Orders signs so that each comes after the signs that can explain it."""
     reach = bool(signs.faults), -len(signs.faults), sorted(signs.faults)
     return (
@@ -232,4 +257,5 @@ def _rank(signs: Signs) -> tuple[int, Severity, str, str, bool, int, list[str]]:
         signs.symptom,
         signs.cause,
         *reach,
+        signs.exit_message,
     )

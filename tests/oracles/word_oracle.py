@@ -1,6 +1,6 @@
 """The terms of docs/verdicts.md, decided by their definitions alone, for the history of one key.
 
-It shares no code with the checkers. A write replaces the value, and ``add`` and ``append`` extend it.
+It shares no code with the checkers. A write replaces the value, and an addition extends it.
 """
 
 from __future__ import annotations

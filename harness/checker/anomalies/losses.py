@@ -4,8 +4,8 @@
 this key. There are two cases:
 
 * A run of the harness ends with *final reads*: after all faults have been undone, clients with
-  process numbers from ``FIRST_FINAL`` on read every key, and nothing changes any more. Only the last
-  final read of each node counts. If the run was interrupted before them, no loss is reported,
+  process numbers from ``FIRST_FINAL`` on read every key, and nothing changes any more. Only the
+  last final read of each node counts. If the run was interrupted before them, no loss is reported,
   because the node that answered an earlier read may have had old data.
 * If a history does not name its nodes, the read that began last counts, together with all reads
   that overlap it. Jepsen's ``set-full`` does the same.

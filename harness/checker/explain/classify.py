@@ -276,7 +276,7 @@ class _Facts:
         return Classification(findings.STALE_READ if before else findings.CONTRADICTORY_READS)
 
     def _returned(self, traffic: Traffic) -> set[Hashable]:
-        """The values of a read. One that needs no write has the initial value, as after a delete."""
+        """The values of a read. After a delete, a read has the initial value and needs none."""
         return {*traffic.needs} or {self.model.init}
 
     def _replaced_until(self) -> float:

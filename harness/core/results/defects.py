@@ -70,6 +70,7 @@ class Sighting:
         nemesis: the value of ``--nemesis``.
         faults: those that took effect. Without a cause, only those before the violation count.
         rule: the rule of Raft or of storage that the traces show as broken, if any.
+        former_symptom: the symptom in version 0.7.0, if that was another one. It had fewer words.
     """
 
     symptom: str
@@ -80,6 +81,7 @@ class Sighting:
     isolation: str = ""
     faults: tuple[str, ...] = ()
     rule: str = ""
+    former_symptom: str = ""
 
     @property
     def kind(self) -> str:
@@ -88,8 +90,13 @@ class Sighting:
 
     @property
     def detail(self) -> str:
-        """The exit message of a server, or the rule of an application. Empty for other kinds."""
+        """A server's exit message or assertion, or an application's rule. Else empty."""
         return self.symptom.partition(": ")[2]
+
+    @property
+    def exit_message(self) -> str:
+        """What a dead server is known by. Empty for other violations."""
+        return self.detail if Harm.of(self.kind) is Harm.NO_SERVICE else ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -116,6 +123,7 @@ class Defect:
         detail: the rule or the symptom that tells it from another finding with the same cause.
         missing_syncs: those that simulate the fix of a tested finding. For a guess, those that may
             have kept its server from starting.
+        tested_id: the id of its tested cause. It differs from ``id`` if a server has died.
     """
 
     id: str
@@ -135,6 +143,7 @@ class Defect:
     other_ids: tuple[str, ...] = ()
     detail: str = ""
     missing_syncs: tuple[str, ...] = ()
+    tested_id: str = ""
 
     @property
     def cause_id(self) -> str:
@@ -168,6 +177,11 @@ def harm_name(kind: str) -> str:
 def guess_key(name: str) -> str:
     """The key of a finding that was not tested, from its cause or the name of its harm."""
     return f"guess: {name}"
+
+
+def exit_key(message: str) -> str:
+    """The key of a finding in which a server has died, whether or not its cause was tested."""
+    return f"exit: {message}"
 
 
 def id_of(system: str, key: str) -> str:

@@ -73,11 +73,11 @@ _OF_ONE_CAUSE = (_ANSWERS, _TOO_MUCH)
 def likeness(known: Sighting, new: Sighting, *, in_one_run: bool = False) -> Likeness:
     """Compares the causes and the symptoms. An empty cause matches any other.
 
-    Two exit messages, or two rules of an application, are different defects.
+    Two exit messages, two assertions, or two rules of an application are different defects.
     """
     if _differ(_cause(known), _cause(new)):
         return Likeness.OTHER
-    if known.symptom == new.symptom:
+    if _has_same_symptom(known, new):
         return Likeness.SAME_KIND
     origin, family = family_of(known.kind), family_of(new.kind)
     if origin == family:
@@ -124,11 +124,21 @@ def implies(known: Sighting, new: Sighting) -> bool:
     return bool(new.cause or family_of(known.kind) == Family.LOST) and is_milder(known, new)
 
 
+def has_other_detail(known: Sighting, new: Sighting) -> bool:
+    """Whether two violations name different messages or rules."""
+    return _differ(known.detail, new.detail) and not _has_same_symptom(known, new)
+
+
 def depth_of(kind: str) -> int:
     """0 unless lost and extra data explain a kind. Each kind comes after those that explain it."""
     family = family_of(kind)
     steps = ({Family.DIRTY}, {Family.NO_SNAPSHOT}, {Family.WRITE_SKEW}, _ANSWERS)
     return next((depth for depth, families in enumerate(steps, 1) if family in families), 0)
+
+
+def _has_same_symptom(known: Sighting, new: Sighting) -> bool:
+    """Either may have been stored by an earlier version."""
+    return known.symptom in (new.symptom, new.former_symptom) or known.former_symptom == new.symptom
 
 
 def _cause(seen: Sighting) -> str:

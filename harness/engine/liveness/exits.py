@@ -12,7 +12,7 @@ import asyncio
 from collections import Counter
 from dataclasses import dataclass, field, replace
 
-from harness.analysis.crash_log import crash_line, quoted, telling_line
+from harness.analysis.crash_log import quoted, telling_line
 from harness.analysis.exits import CRASH, EXPECTED, UNEXPLAINED, Exited, Setting, kind_of
 from harness.core import findings
 from harness.core.cluster import ExplainsExits, Supervised
@@ -63,8 +63,8 @@ class Exit:
     def __str__(self) -> str:
         did = "crashed" if self.kind == CRASH else "exited"
         said = self.exited.message
-        if self.exited.is_bug and self.exited.lines and crash_line(self.exited.lines) is None:
-            said = f"after it had logged “{self.exited.line}”"  # The line may be much older.
+        if self.exited.is_wordless and self.exited.lines:
+            said = f"after it had logged “{self.exited.line}”"
         if self.reason:  # The last line of a server that was killed explains nothing.
             is_telling = self.kind == CRASH and self.exited.lines
             said = f"{said} ({self.reason})" if is_telling else f"({self.reason})"
@@ -233,6 +233,10 @@ class Exits:
         served_ns = next((call.start for call in answers), 0)
         return next((at_ns for at_ns in times if at_ns >= served_ns), FOREVER)
 
+    def last_of(self, node: str) -> Exited | None:
+        """The latest exit of a node that the harness did not ask for."""
+        return next((one.exited for one in reversed(self.found) if one.node == node), None)
+
     def expected(self) -> set[str]:
         """The nodes whose latest exit had a harmless reason. An operator would restart them."""
         latest = {it.node: it.kind for it in self.found}
@@ -279,7 +283,7 @@ def _anomaly(crash: Exit) -> Anomaly:
     first = max(0, min(len(lines) - QUOTED, telling_line(lines) - 1))
     around = lines[first : first + QUOTED]
     steps = (sentence, *(f"Log of {crash.node}: {quoted(line)}" for line in around))
-    return Anomaly(
+    anomaly = Anomaly(
         findings.SERVER_CRASHED,
         sentence,
         at_ns=crash.at_ns,
@@ -287,3 +291,4 @@ def _anomaly(crash: Exit) -> Anomaly:
         nodes=(crash.node,),
         detail=crash.exited.line,
     )
+    return crash.exited.known_by(anomaly)

@@ -27,6 +27,10 @@ RESTART_S = 5.0
 """How long the engine watches whether a restarted server exits again."""
 DIAGNOSIS_S = 3.0
 """How long the engine still waits for a cluster that has refused to let a fault be undone."""
+IN_A_LOOP = (
+    "The server ran again after a restart. If it exits on purpose and expects a supervisor, "
+    "start it in a loop"
+)
 
 
 async def recover(
@@ -191,11 +195,12 @@ async def _no_recovery(exits: Exits, limit_s: float, words: str, unserved: str) 
     waiting = {node for one in injector.aiming.spec.services if one.after for node in one.nodes}
     # A server that starts slowly also takes long to reach its damaged data.
     watch_s = max(RESTART_S, limit_s / 3) if injector.paced else RESTART_S
-    detail = ""
+    detail, dead = "", None
     suspects = sorted(cluster.nodes, key=exits.failing_since_ns)
     for node in sorted(suspects, key=lambda node: (node in waiting, node in damaged)):
         if not await _is_gone(cluster, node):
             continue
+        dead = dead or exits.last_of(node)
         steps = steps or (f"{node} had exited.", _last_words(Exited.at(cluster, node)))
         if exited := await _next_exit(cluster, node, watch_s):
             kind, nodes = findings.DOES_NOT_START_AGAIN, (node,)
@@ -203,9 +208,11 @@ async def _no_recovery(exits: Exits, limit_s: float, words: str, unserved: str) 
             after = f" after {hit[-1]}" if hit else ""
             sentence = f"{node} {kind}{after}"
             said = _last_words(exited) if exited.lines else "its last start logged nothing"
-            steps, detail = (f"{sentence}.", said), exited.line
+            steps, detail, dead = (f"{sentence}.", said), exited.line, exited
             reason = f"no recovery within {limit_s:.0f} s: {sentence}; {said}"
             break
+    if dead and kind != findings.DOES_NOT_START_AGAIN and not dead.has_crashed:
+        sentence = f"{sentence.removesuffix('.')}. {IN_A_LOOP}"
     anomaly = Anomaly(
         kind,
         sentence,
@@ -215,6 +222,7 @@ async def _no_recovery(exits: Exits, limit_s: float, words: str, unserved: str) 
         unserved=unserved,
         detail=detail,
     )
+    anomaly = dead.known_by(anomaly) if dead else anomaly
     figures = {"not_undone": tuple(it.id for it in left)}
     return CheckResult(LIVENESS, Verdict.INVALID, reason, (anomaly,), figures)
 

@@ -389,10 +389,7 @@ class Search:
         return diagnosis
 
     async def _described(self, last: Timeline, diagnosis: Diagnosis) -> Outline:
-        """The symptom of a missing sync has the server's message, as it has in a live run.
-
-        That of a guess does not, because users have accepted it without one.
-        """
+        """Only a missing sync gets the ``detail`` of an exit, as in the entries of 0.7.0."""
         outline = await described(self.servers, last, diagnosis)
         if not (diagnosis.repair and last.failure and last.failure.message):
             return outline

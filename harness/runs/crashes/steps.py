@@ -432,22 +432,24 @@ class Steps:
         is_crash = kind_of(exited, setting) == CRASH
         words = f"{node} {did} {exited.message}"
         if error and is_crash:
-            self._fail(findings.SERVER_CRASHED, f"{words} ({exited.signal})", node)
+            self._fail(findings.SERVER_CRASHED, f"{words} ({exited.signal})", node, exited)
         is_violation = is_crash or kind == findings.DOES_NOT_START_AGAIN
-        self._end(kind if is_violation else "", words, node, exited.line)
+        self._end(kind if is_violation else "", words, node, exited)
 
-    def _end(self, kind: str, words: str, exited: str = "", message: str = "") -> NoReturn:
+    def _end(self, kind: str, words: str, node: str = "", exited: Exited | None = None) -> NoReturn:
         """Ends a life in which the server does not serve. A disk error allows that."""
         if self.timeline.life.error:
             raise Ended
-        self._fail(kind, words, exited, message)
+        self._fail(kind, words, node, exited)
 
-    def _fail(self, kind: str, words: str, exited: str, message: str = "") -> NoReturn:
+    def _fail(self, kind: str, words: str, node: str, exited: Exited | None) -> NoReturn:
         """Ends the life with a violation, or without a verdict if ``kind`` is empty."""
         result = CheckResult(LIVENESS, Verdict.UNKNOWN, words)
         if kind:
-            nodes = (exited or self.timeline.node,)
+            nodes = (node or self.timeline.node,)
             anomaly = Anomaly(kind, f"{words}.", at_ns=self.timeline.now(), nodes=nodes)
+            anomaly = exited.known_by(anomaly) if exited else anomaly
             result = CheckResult(LIVENESS, Verdict.INVALID, words, (anomaly,))
-        self.timeline.failure = Failure(result, self.is_patient, exited, message)
+        quote = exited.line if exited and not self.timeline.life.error else ""
+        self.timeline.failure = Failure(result, self.is_patient, node, quote)
         raise Ended

@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterator
 from dataclasses import replace
 from functools import partial
 
-from harness.core.results.causes import RACE, Cause
+from harness.core.findings import SERVER_CRASHED
+from harness.core.results.causes import EXITS, RACE, Cause
 from harness.core.results.crash_findings import Diagnosis, ListedFinding, listed_findings
-from harness.core.results.defects import Defect, Harm, guess_key, harm_name, id_of
+from harness.core.results.defects import Defect, Harm, exit_key, guess_key, harm_name, id_of
 from harness.core.run import RunRecord
 from harness.core.verdict import Anomaly, gravest
 from harness.runs.triage.acceptance import missing_syncs
@@ -16,8 +18,8 @@ from harness.runs.triage.cause import own_diagnosis, without_secrets
 from harness.runs.triage.context import Context
 from harness.runs.triage.headline import sentence_of
 from harness.runs.triage.separation import Part, separate
-from harness.runs.triage.sightings import as_compared, symptom_of
-from harness.suite_results.accepted import system_of
+from harness.runs.triage.sightings import as_compared, former_symptom_of
+from harness.suite_results.accepted import is_specific, system_of
 from harness.suite_results.grouping import Signs
 
 
@@ -29,8 +31,23 @@ def list_findings(record: RunRecord, context: Context) -> RunRecord:
     defects = _of_run(record, own, own_diagnosis(record), context)
     for found in listed_findings(record.results):
         defects += _of_folder(record, found, context) if found.folder else []
+    defects = _one_for_each_test(defects)
     ending = replace(record.ending, defects=without_secrets(tuple(defects), record))
     return replace(record, ending=ending)
+
+
+def _one_for_each_test(defects: list[Defect]) -> list[Defect]:
+    """Where the messages and the tested causes of a search disagree, the causes decide."""
+    pairs = {(one.id, one.tested_id) for one in defects if one.tested_id}
+    names, causes = Counter(name for name, _ in pairs), Counter(cause for _, cause in pairs)
+    unclear = {cause for name, cause in pairs if names[name] > 1 or causes[cause] > 1}
+    return [_renamed(one, one.tested_id) if one.tested_id in unclear else one for one in defects]
+
+
+def _renamed(defect: Defect, name: str) -> Defect:
+    """Entries with its previous id still cover it."""
+    other_ids = {defect.id, *defect.other_ids} - {name}
+    return replace(defect, id=name, other_ids=tuple(sorted(other_ids)))
 
 
 def _of_folder(search: RunRecord, found: ListedFinding, context: Context) -> list[Defect]:
@@ -77,14 +94,20 @@ def _of_run(
 
 
 def _effect(defect: Defect) -> tuple[str, str]:
-    """The kind of harm, and the exit message or the application's rule, if there is one."""
-    return harm_name(defect.symptom), defect.sightings[0].detail
+    """The kind of harm, and the application's rule, if there is one. Or else the exit message."""
+    seen = defect.sightings[0]
+    return "" if seen.exit_message else harm_name(defect.symptom), seen.detail
 
 
 def _as_consequence(defect: Defect, origin: Defect) -> Defect:
-    """It joins its origin after each has been compared with the accepted findings."""
-    other_ids = {defect.id, *defect.other_ids} - {origin.id}
-    return replace(defect, id=origin.id, detail=origin.detail, other_ids=tuple(sorted(other_ids)))
+    """It joins its origin after each has been compared with the accepted findings.
+
+    An exit with another message stands for itself, but 0.7.0 gave it the id of its origin.
+    """
+    if defect.sightings[0].exit_message and origin.sightings[0].exit_message:
+        former = {*defect.other_ids, origin.id, *origin.other_ids} - {defect.id}
+        return replace(defect, other_ids=tuple(sorted(former)))
+    return replace(_renamed(defect, origin.id), detail=origin.detail)
 
 
 def _told_apart(record: RunRecord, defect: Defect, part: Part) -> Defect:
@@ -102,7 +125,7 @@ def _told_apart(record: RunRecord, defect: Defect, part: Part) -> Defect:
 
 
 def _detail(part: Part) -> str:
-    return part.rule or symptom_of(part.anomaly)
+    return part.rule or former_symptom_of(part.anomaly)
 
 
 def _defect(record: RunRecord, part: Part, diagnosis: Diagnosis | None = None) -> Defect:
@@ -131,13 +154,20 @@ def _defect(record: RunRecord, part: Part, diagnosis: Diagnosis | None = None) -
         for result in record.results
         if part.anomaly in result.anomalies
     )
-    return replace(
+    seen = part.sighting(record)
+    defect = replace(
         defect,
-        sightings=(part.sighting(record),),
+        sightings=(seen,),
         other_ids=tuple(sorted(former)),
         violation=next(places, None),
         missing_syncs=missing_syncs(record, part.anomaly, diagnosis),
+        tested_id=defect.id if is_specific(defect, seen) else "",
     )
+    # Only traces name the same cause in each run. A test may lack the time, and guesses vary.
+    is_traced = bool(record.traces) and part.cause.id not in ("", EXITS, SERVER_CRASHED)
+    if seen.exit_message and not is_traced:
+        return _renamed(defect, id_of(system, exit_key(seen.exit_message)))
+    return defect
 
 
 def _other_keys(part: Part) -> Iterator[str]:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from dataclasses import replace
+from itertools import islice
 from math import inf
 
 from harness.checker.causes.requests import refused_repetition
@@ -14,13 +15,17 @@ from harness.core.run import RunRecord
 from harness.core.verdict import Anomaly
 from harness.suite_results.accepted import nemesis_of
 
-MOST_WORDS = 16
+MOST_WORDS = 40
 """A symptom has at most this many words of a server's message."""
-_CHANGING = re.compile(
-    r"[\w.+@=~-]*(/[\w.+@=~-]*)+|\S*…\S*|\w*\d\w*"
-    r"|\b(Jan|Feb|Mar|Apr|May|Jun|Jul|Aug|Sep|Oct|Nov|Dec|Mon|Tue|Wed|Thu|Fri|Sat|Sun)\b"
-)
-"""The parts of a message that differ between runs: paths, cut words, numbers and dates."""
+_FORMER_WORDS = 16
+_DATES = r"\b(Jan|Feb|Mar|Apr|May|Jun|Jul|Aug|Sep|Oct|Nov|Dec|Mon|Tue|Wed|Thu|Fri|Sat|Sun)\b"
+_PATH = re.compile(r"[\w.+@=~-]*(/[\w.+@=~-]*)+")
+_CHANGING = re.compile(rf"\S*…\S*|\w*\d\w*|{_DATES}")
+"""The parts of a message that differ between runs: cut words, numbers and dates."""
+_FORMER_CHANGING = re.compile(f"{_PATH.pattern}|{_CHANGING.pattern}")
+_FIXED_NAME = re.compile(r"[a-z_.-]+|\w+\.[a-z]+")
+"""The name of a file that is neither numbered nor random."""
+_WORD = re.compile(r"\w+|(?<= )([<>]=?|[!=]=)(?= )")
 
 
 def sighting_of(record: RunRecord, anomaly: Anomaly, cause: str) -> Sighting:
@@ -34,14 +39,16 @@ def sighting_of(record: RunRecord, anomaly: Anomaly, cause: str) -> Sighting:
         for fault in record.ordinary_faults
         if fault.had_any_effect and fault.asked_ns <= until_ns
     }
+    symptom, former = symptom_of(anomaly), former_symptom_of(anomaly)
     return Sighting(
-        symptom_of(anomaly),
+        symptom,
         cause,
         nemesis_of(spec),
         spec.workload_name,
         len(record.plan.nodes),
         spec.isolation,
         tuple(sorted(faults)),
+        former_symptom="" if former == symptom else former,
     )
 
 
@@ -53,6 +60,27 @@ def as_compared(record: RunRecord, anomaly: Anomaly) -> Anomaly:
 
 def symptom_of(anomaly: Anomaly) -> str:
     """The kind of a violation, and the part of its detail that is the same in all runs."""
+    detail = " ".join(anomaly.detail.split())
+    if Harm.of(anomaly.kind) is Harm.NO_SERVICE:
+        words = _lasting_words(anomaly.message or anomaly.detail)
+        detail = " in ".join(filter(None, (words, anomaly.place)))
+    return ": ".join(filter(None, (anomaly.kind, detail)))
+
+
+def _lasting_words(message: str) -> str:
+    """Of a path, only the name of the file stays."""
+
+    def name(path: re.Match[str]) -> str:
+        last = path[0].rpartition("/")[2]
+        return last if _FIXED_NAME.fullmatch(last) else "."
+
+    words = _WORD.finditer(_CHANGING.sub(".", _PATH.sub(name, message)))
+    return " ".join(word[0] for word in islice(words, MOST_WORDS))
+
+
+def former_symptom_of(anomaly: Anomaly) -> str:
+    """The symptom in version 0.7.0. Users have committed it, and ids that follow from it."""
     is_message = Harm.of(anomaly.kind) is Harm.NO_SERVICE
-    words = re.findall(r"\w+", _CHANGING.sub(" ", anomaly.detail) if is_message else anomaly.detail)
-    return ": ".join(filter(None, (anomaly.kind, " ".join(words[:MOST_WORDS]))))
+    text = _FORMER_CHANGING.sub(" ", anomaly.detail) if is_message else anomaly.detail
+    words = re.findall(r"\w+", text)[:_FORMER_WORDS]
+    return ": ".join(filter(None, (anomaly.kind, " ".join(words))))

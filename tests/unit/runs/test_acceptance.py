@@ -12,6 +12,7 @@ from pathlib import Path
 
 import pytest
 
+from harness.analysis.exits import Exited
 from harness.core import findings
 from harness.core.errors import EnvironmentFailure, UsageError
 from harness.core.plan import RunSpec
@@ -220,6 +221,65 @@ def test_each_rule_and_each_message_is_a_symptom_of_its_own(kind, details) -> No
     assert (code(same, accepting(first)), code(other, accepting(first))) == (0, 1)
 
 
+ZOOKEEPER = (
+    "Caused by: java.io.EOFException",
+    "Caused by: java.io.IOException: No snapshot found, but there are log entries.",
+    "Caused by: java.io.IOException: The accepted epoch, 1 is less than the current epoch, 2",
+)
+
+
+def no_start(line: str) -> Anomaly:
+    return Exited([line]).known_by(violation(causes.EXITS, causes.EXITS, detail=line))
+
+
+def test_three_messages_have_three_ids_and_their_old_entry_still_covers_them() -> None:
+    runs = [run(no_start(line)) for line in ZOOKEEPER]
+    assert len({judge(record).ending.defects[0].id for record in runs}) == 3
+    symptoms = (
+        "does not start again: Caused by java io EOFException",
+        "does not start again: Caused by java io IOException No snapshot found but there are log "
+        "entries",
+    )
+    name = id_of("raft", "guess: does not start again")
+    old = Accepted((Entry(name, reason="x", symptoms=symptoms, faults=("partition",)),))
+    assert [code(record, old) for record in runs] == [0, 0, 1]
+
+
+def test_two_messages_of_one_run_are_two_findings() -> None:
+    crash = violation(findings.SERVER_CRASHED, detail="panic: no term")
+    assert len(judge(run(crash, no_start("panic: no term"))).ending.defects) == 1
+    both = run(crash, no_start("panic: no log"))
+    assert len(judge(both).ending.defects) == 2
+    symptoms = "server crashed: panic no term", "does not start again: panic no log"
+    name = id_of("raft", "guess: server crashed")
+    assert code(both, Accepted((Entry(name, reason="x", symptoms=symptoms, faults=("any",)),))) == 0
+
+
+def test_a_memory_error_covers_none_at_another_place_unless_its_entry_is_old() -> None:
+    head = "==7==ERROR: AddressSanitizer: heap-use-after-free on address 0x602"
+    cache, index = (
+        run(violation(findings.SERVER_CRASHED, detail=head, message=head, place=place))
+        for place in ("in_cache (kv.c)", "in_index (kv.c)")
+    )
+    assert (code(cache, accepting(cache)), code(index, accepting(cache))) == (0, 1)
+    symptom = "server crashed: ERROR AddressSanitizer heap use after free on address"
+    name = id_of("raft", "guess: server crashed")
+    old = Accepted((Entry(name, reason="x", symptoms=(symptom,), faults=("any",)),))
+    assert (code(cache, old), code(index, old)) == (0, 0)
+
+
+@pytest.mark.parametrize(
+    ("rule", "is_covered"), [("commit-first", True), ("", True), ("one-vote", False)]
+)
+def test_an_entry_covers_only_its_broken_rules(rule: str, is_covered: bool) -> None:
+    seen = Sighting(LOSS, causes.UNREPLICATED, faults=("kill",), rule="commit-first")
+    defect = Defect("1111111", "lost data", Harm.LOST, sightings=(seen,))
+    accepted = Accepted((*entries_for("db", defect, [defect], "known"),))
+    judged = accepted.judge(replace(defect, sightings=(replace(seen, rule=rule),)))
+    assert bool(judged.accepted) == is_covered
+    assert is_covered or rule in judged.outside
+
+
 def test_a_tested_cause_needs_no_scope_but_covers_no_worse_harm() -> None:
     defect = replace(TESTED, sightings=IN_SEARCH)
     accepted = Accepted((*entries_for("db", defect, [defect], "known"),))
@@ -328,6 +388,10 @@ def test_the_guesses_that_a_suite_has_joined_get_a_scope() -> None:
     [
         ({"faults": records.inadequate().faults}, ExitCode.INADEQUATE),
         ({"more": [CheckResult("other", Verdict.UNKNOWN, "no time")]}, ExitCode.UNKNOWN),
+        (
+            {"more": [CheckResult("other", Verdict.INVALID, "", (violation(),), limit="9 s")]},
+            ExitCode.UNKNOWN,
+        ),
         ({"trouble": EnvironmentFailure("no Docker")}, ExitCode.ENVIRONMENT),
         ({"trouble": KeyboardInterrupt()}, ExitCode.INTERRUPTED),
         (

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from contextlib import closing
 from dataclasses import asdict, replace
+from functools import partial
 from pathlib import Path
 from unittest.mock import AsyncMock, Mock, call
 
@@ -23,6 +24,7 @@ from harness.core.verdict import Anomaly, CheckResult, ExitCode, Verdict
 from harness.engine.set_up import _add_syncs
 from harness.reports.findings import absent_words
 from harness.runs.crashes.cases import Case
+from harness.runs.crashes.causes import guess as search_guess
 from harness.runs.crashes.description import Outline
 from harness.runs.crashes.diagnoses import WITHOUT_SYNCS, Site, missing_sync, unsynced
 from harness.runs.crashes.search import Search
@@ -32,6 +34,7 @@ from harness.runs.execute import going_on
 from harness.runs.judge.remarks import remarks
 from harness.runs.judge.verdict import ending
 from harness.runs.plan.prepare import prepare
+from harness.runs.triage.defects import _one_for_each_test
 from harness.runs.triage.steps import STORED, triage
 from harness.series.job import SuiteJob
 from harness.series.suite_log import SuiteLog
@@ -47,7 +50,7 @@ WRITE, CREATION = Undone("write", "wal/*.log"), Undone("create", "wal/*.log", "w
 EXIT = Anomaly(
     findings.DOES_NOT_START_AGAIN, "", nodes=("n1",), at_ns=records.ms(50), detail="no snapshot"
 )
-
+LOSS = Anomaly(findings.LOST_WRITE, "", at_ns=records.ms(50))
 
 FIX = "sync the folder snap"
 SEARCH, WALK = RunSpec(nemeses=("crash:every",), nodes=3), RunSpec(nemeses=("walk",), nodes=3)
@@ -144,7 +147,7 @@ def accepting(defect: Defect) -> Accepted:
 
 def test_a_folder_has_one_id_and_each_file_has_its_own() -> None:
     kinds = RENAME, REMOVAL, CREATION, WRITE, replace(WRITE, verb="truncate")
-    first, *others = (found(kind).id for kind in kinds)
+    first, *others = (found(kind, LOSS).id for kind in kinds)
     assert first == others[0] == id_of("raft", FIX)
     assert len({*others}) == len(others)
 
@@ -162,8 +165,8 @@ def test_an_entry_avoids_faults_only_if_it_has_no_fix(tmp_path, monkeypatch) -> 
     add_entries(accepting(found(RENAME)).entries)
     (entry,) = accepted_for().entries
     assert (entry.added_syncs, entry.avoid) == ((FIX,), ())
-    partial = replace(WITHOUT_SYNCS, added_syncs=(FIX,))
-    (entry,) = accepting(finding(walk(), diagnosis=partial)).entries
+    incomplete = replace(WITHOUT_SYNCS, added_syncs=(FIX,))
+    (entry,) = accepting(finding(walk(), diagnosis=incomplete)).entries
     assert not entry.added_syncs and "power" in entry.avoid
 
 
@@ -182,9 +185,54 @@ def test_the_fix_of_a_new_node_is_not_simulated() -> None:
         (WRITE, EXIT, False),
     ],
 )
-def test_an_accepted_exit_covers_a_search_only_for_its_suspects(kind, anomaly, is_covered) -> None:
-    record = walk(loss("n1", 10, CREATION), loss("n1", 20, RENAME), loss("n2", 30, WRITE))
-    assert bool(found(kind, anomaly, accepting(finding(record))).accepted) == is_covered
+def test_an_exit_of_version_0_7_covers_a_search_only_for_its_suspects(kind, anomaly, is_covered):
+    entry = Entry(
+        id_of("raft", f"guess: {EXITS}"),
+        "raft",
+        reason="known",
+        harm="no service",
+        suspects=(FIX,),
+        symptoms=(f"{EXIT.kind}: {EXIT.detail}",),
+        faults=("power",),
+    )
+    assert bool(found(kind, anomaly, Accepted((entry,))).accepted) == is_covered
+
+
+def guessed(anomaly: Anomaly = EXIT, accepted: Accepted = NOTHING) -> Defect:
+    """The finding of a search that had no time for a test."""
+    return finding(
+        walk(loss("n1", 20)), anomaly, search_guess("a kill during a catch-up"), accepted
+    )
+
+
+def after_power_loss(anomaly: Anomaly = EXIT, accepted: Accepted = NOTHING) -> Defect:
+    return finding(walk(loss("n1", 20, RENAME)), anomaly, None, accepted)
+
+
+@pytest.mark.parametrize("first", [after_power_loss, guessed, partial(found, RENAME)])
+@pytest.mark.parametrize("later", [after_power_loss, guessed, partial(found, RENAME)])
+def test_a_dead_server_has_one_id_whether_or_not_its_cause_was_tested(first, later) -> None:
+    other = replace(EXIT, detail="another message")
+    assert first().id == later().id != later(other).id
+    accepted = accepting(first())
+    assert later(EXIT, accepted).accepted
+    assert not later(LOSS, accepted).accepted
+    assert bool(later(other, accepted).accepted) == (first().is_tested and later().is_tested)
+
+
+def test_a_tested_cause_covers_no_other_one_with_the_same_message(tmp_path, monkeypatch) -> None:
+    monkeypatch.chdir(tmp_path)
+    add_entries(accepting(found(RENAME)).entries)
+    assert found(REMOVAL, accepted=accepted_for()).accepted
+    assert "another tested cause" in found(WRITE, accepted=accepted_for()).outside
+
+
+def test_in_one_search_each_tested_cause_is_one_finding() -> None:
+    other = replace(EXIT, detail="another message")
+    rename, removal, write = found(RENAME), found(REMOVAL, other), found(WRITE)
+    assert _one_for_each_test([rename, found(WRITE, other)]) == [rename, found(WRITE, other)]
+    assert [one.id for one in _one_for_each_test([rename, removal])] == [rename.tested_id] * 2
+    assert len({one.id for one in _one_for_each_test([rename, write])}) == 2
 
 
 def test_an_exit_without_a_message_covers_no_search() -> None:

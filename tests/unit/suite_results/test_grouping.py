@@ -26,7 +26,7 @@ def searched(symptom: str, cause: str, harm: Harm, faults: str = "crash power") 
 
 def refusal(cause: str, message: str, *syncs: str) -> Signs:
     """A server does not start. ``syncs`` are the tested fix, or those that may be missing."""
-    symptom, is_tested = findings.DOES_NOT_START_AGAIN, cause != causes.EXITS
+    symptom, is_tested = findings.DOES_NOT_START_AGAIN, cause.startswith("a missing sync")
     signs = searched(symptom, cause, Harm.NO_SERVICE)
     seen = Sighting(f"{symptom}: {message}", cause)
     defect = replace(signs.defect, is_tested=is_tested, sightings=(seen,), missing_syncs=syncs)
@@ -52,13 +52,21 @@ FAILURES = {
         [run("lost write", causes.UNREPLICATED, faults="power")],
     ],
     "or be served": [[searched(causes.EXITS, "a missing sync", Harm.NO_SERVICE), UNSYNCED]],
-    "another message after the loss of other files": [
+    "each exit message is a failure": [
         [
             refusal("a missing sync of snap", "no snapshot", "sync snap"),
             refusal(causes.EXITS, "no snapshot", "sync lock"),
-            refusal(causes.EXITS, "an old snapshot", "sync log", "sync snap"),
         ],
+        [refusal(causes.EXITS, "an old snapshot", "sync log", "sync snap")],
         [refusal(causes.EXITS, "a short log", "sync log")],
+    ],
+    "a crash of a search is known by its message too": [
+        [refusal("perhaps a kill", "a short log"), refusal(causes.EXITS, "a short log")],
+        [refusal("perhaps a kill", "no snapshot")],
+    ],
+    "an exit after the loss of other files": [
+        [replace(NO_SYNC, defect=replace(NO_SYNC.defect, missing_syncs=("sync log",)))],
+        [refusal(causes.EXITS, "no snapshot", "sync snap")],
     ],
     "two tested causes": [[NO_SYNC], [searched("lost write", "a missing sync of b", Harm.LOST)]],
     "a new node explains nothing": [
@@ -124,6 +132,8 @@ def test_runs_are_grouped_in_any_order(name: str) -> None:
         ([STALE], [LOSS], False),
         ([run(FORGOTTEN, FORGOTTEN)], [run(FORGOTTEN, causes.NOT_ON_DISK)], True),
         ([run(causes.EXITS, causes.EXITS)], [run(causes.EXITS, causes.NOT_ON_DISK)], False),
+        ([refusal(causes.EXITS, "a short log")], [refusal(causes.EXITS, "no snapshot")], False),
+        ([refusal(causes.EXITS, "a short log")], [refusal("a missing sync", "a short log")], True),
         ([run("G2-item")], [run("lost-update")], False),
         ([run("lost-update")], [run("G2-item")], True),
         ([run("G-single-item-realtime")], [run("G2-item")], False),
