@@ -14,7 +14,13 @@ from harness.core import findings
 from harness.core.findings import Severity, finding
 from harness.core.results import causes
 from harness.core.results.defects import Defect, Harm, Sighting, guess_key, harm_name, id_of
-from harness.core.results.likeness import Likeness, depth_of, has_other_detail, likeness
+from harness.core.results.likeness import (
+    Likeness,
+    depth_of,
+    has_other_detail,
+    likeness,
+    reads_own_copy,
+)
 
 _NOT_RECOVERED = (findings.DOES_NOT_START_AGAIN, findings.NO_PROGRESS_AFTER_THE_HEAL)
 _OF_ANY_FILE = (causes.NOT_ON_DISK, causes.EXITS)
@@ -67,6 +73,11 @@ class Signs:
     def exit_message(self) -> str:
         """What its dead server is known by. Empty for other findings."""
         return self.exit.exit_message if self.exit else ""
+
+    @property
+    def reads_own_copy(self) -> bool:
+        """Whether its guess is that a follower, or an old leader, has answered alone."""
+        return all(map(reads_own_copy, (self.defect and self.defect.sightings[:1]) or [self.seen]))
 
     @property
     def is_independent(self) -> bool:
@@ -147,7 +158,7 @@ class Group:
             if defect.harm is Harm.NEW_NODE:  # Other runs inject no fault so early.
                 return False
             return not defect.faults or not faults.isdisjoint(defect.faults)
-        if self.cause == causes.RACE:
+        if self.cause == causes.RACE or self._is_of_followers:
             return True
         proven = [own.faults for own in self.signs if own.cause]
         if proven and (needed := frozenset.intersection(*proven)):
@@ -158,10 +169,17 @@ class Group:
     def _is_of_files(self) -> bool:
         return self.defect.is_tested and bool(self.defect.faults)
 
+    @property
+    def _is_of_followers(self) -> bool:
+        """Whether followers serve their own copies. These are old even without a fault."""
+        return self.cause == causes.LAGGING_FOLLOWER and self.signs[0].reads_own_copy
+
     def replaces(self, signs: Signs) -> bool:
         """Whether this failure is a better explanation than the guess of a run."""
         if signs.cause == causes.HELD:
             return self.cause == causes.RACE and self.takes(signs)
+        if signs.reads_own_copy:
+            return self._is_of_followers and self.takes(signs)
         return self._is_of_files and signs.cause in _OF_ANY_FILE and self.takes(signs)
 
     def continues(self, earlier: Group) -> bool:
@@ -206,7 +224,8 @@ def group(found: Iterable[Signs]) -> list[Group]:
     """
 
     def order(signs: Signs) -> tuple[object, ...]:
-        return not signs.is_tested, not signs.cause, signs.cause == causes.HELD, _rank(signs)
+        is_replaceable = signs.cause in (causes.HELD, causes.OLD_LEADER)
+        return not signs.is_tested, not signs.cause, is_replaceable, _rank(signs)
 
     groups: list[Group] = []
     for signs in sorted(found, key=order):

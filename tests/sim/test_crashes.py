@@ -182,6 +182,7 @@ def test_exits_of_other_systems(
     assert result is not None and (UNEXPLAINED_EXITS in result.figures) is doubt
     if code is ExitCode.VALID:
         assert ("bye" in record.ending.sentence) is doubt
+    assert ("in a loop" in record.ending.sentence) is (doubt and code is ExitCode.VIOLATION)
 
 
 @pytest.mark.parametrize(

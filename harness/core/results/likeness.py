@@ -11,6 +11,7 @@ Guesses vary between runs, so a repetition passes a cause only to avoid an accep
 
 from __future__ import annotations
 
+from dataclasses import replace
 from enum import IntEnum
 
 from harness.core.findings import BUILT_IN, Family, family_of
@@ -75,6 +76,8 @@ def likeness(known: Sighting, new: Sighting, *, in_one_run: bool = False) -> Lik
 
     Two exit messages, two assertions, or two rules of an application are different defects.
     """
+    if in_one_run and reads_own_copy(known) and reads_own_copy(new):
+        known, new = replace(known, cause=""), replace(new, cause="")
     if _differ(_cause(known), _cause(new)):
         return Likeness.OTHER
     if _has_same_symptom(known, new):
@@ -122,6 +125,15 @@ def implies(known: Sighting, new: Sighting) -> bool:
     if known.symptom == new.symptom or (new.detail and new.detail == known.detail):
         return True
     return bool(new.cause or family_of(known.kind) == Family.LOST) and is_milder(known, new)
+
+
+def reads_own_copy(seen: Sighting) -> bool:
+    """Whether a node has answered without asking the others, by a guess that only names its role.
+
+    Chance decides which node that is. Only traces can show that two roles have two defects.
+    """
+    is_of_role = seen.cause in (causes.LAGGING_FOLLOWER, causes.OLD_LEADER) and not seen.rule
+    return is_of_role and family_of(seen.kind) == Family.READS
 
 
 def has_other_detail(known: Sighting, new: Sighting) -> bool:

@@ -7,7 +7,7 @@ import tomllib
 import xml.etree.ElementTree as ET
 from contextlib import closing
 from dataclasses import replace
-from itertools import islice
+from itertools import islice, permutations
 from pathlib import Path
 
 import pytest
@@ -181,6 +181,17 @@ def test_a_consequence_shares_the_id_but_not_the_acceptance(consequence: Anomaly
     assert (code(both, only_loss), code(both, accepting(both))) == (1, 0)
     # Earlier versions have written an entry for each.
     assert code(both, accepting(run(consequence), before=only_loss)) == 0
+
+
+@pytest.mark.parametrize("roles", [*permutations((causes.OLD_LEADER, causes.LAGGING_FOLLOWER))])
+def test_the_old_reads_of_leaders_and_followers_are_one_finding(roles: tuple[str, str]) -> None:
+    first, second = (violation(findings.STALE_READ, role) for role in roles)
+    both = run(first, second)
+    assert len(judge(both).ending.defects) == 1
+    assert (code(both, accepting(both)), code(both, accepting(run(first), faults=["any"]))) == (
+        0,
+        0,
+    )
 
 
 def test_an_earlier_crash_is_no_consequence() -> None:

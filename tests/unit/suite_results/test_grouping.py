@@ -100,6 +100,15 @@ FAILURES = {
     "two causes of one symptom": [[DISCARDED], [run("lost element", causes.NOT_ON_DISK)]],
     "the same symptom is preferred": [[DISCARDED, LOSS], [NOT_SYNCED, run("lost write")]],
     "an old copy loses nothing": [[FOLLOWER, STALE], [LOSS]],
+    "old copies explain the old reads of each node, under any fault": [
+        [
+            run("stale read", causes.LAGGING_FOLLOWER, faults="kill"),
+            run("stale read", causes.OLD_LEADER, faults="partition"),
+            run("contradictory reads", faults="pause"),
+            run("stale read", "perhaps a slow majority"),
+        ],
+        [run("lost write", causes.UNREPLICATED, faults="partition")],
+    ],
     "a loss explains nodes that differ": [[LOSS, run("missing at some nodes")]],
     "a refused write explains no doubled one": [[run("phantom element")], [TWICE]],
     "a crash in another run stands for itself": [[LOSS], [run("server crashed")]],
