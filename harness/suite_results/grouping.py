@@ -18,6 +18,7 @@ from harness.core.results.likeness import (
     Likeness,
     depth_of,
     has_other_detail,
+    is_of_followers,
     likeness,
     reads_own_copy,
 )
@@ -64,20 +65,9 @@ class Signs:
         return self.defect.detail if self.defect else ""
 
     @property
-    def exit(self) -> Sighting | None:
-        """How its server has died, if the finding is about that."""
-        first = self.defect.sightings[:1] if self.defect else ()
-        return next((seen for seen in first if seen.exit_message), None)
-
-    @property
-    def exit_message(self) -> str:
-        """What its dead server is known by. Empty for other findings."""
-        return self.exit.exit_message if self.exit else ""
-
-    @property
-    def reads_own_copy(self) -> bool:
-        """Whether its guess is that a follower, or an old leader, has answered alone."""
-        return all(map(reads_own_copy, (self.defect and self.defect.sightings[:1]) or [self.seen]))
+    def first(self) -> Sighting:
+        """Like :attr:`seen`, but with the details of its finding, if it has one."""
+        return self.defect.sightings[0] if self.defect and self.defect.sightings else self.seen
 
     @property
     def is_independent(self) -> bool:
@@ -118,8 +108,10 @@ class Group:
 
     def _has_other_message(self, signs: Signs) -> bool:
         """Whether the servers of this failure have died, and none as that of a run."""
-        new, known = signs.exit, [own.exit for own in self.signs if own.exit]
-        return bool(new and known and all(has_other_detail(seen, new) for seen in known))
+        known = [own.first for own in self.signs if own.first.exit_message]
+        if not (known and signs.first.exit_message):
+            return False
+        return all(has_other_detail(seen, signs.first) for seen in known)
 
     def _is_ruled_out(self, signs: Signs) -> bool:
         """Whether a server has a new message, after a power loss that has undone other things."""
@@ -158,7 +150,7 @@ class Group:
             if defect.harm is Harm.NEW_NODE:  # Other runs inject no fault so early.
                 return False
             return not defect.faults or not faults.isdisjoint(defect.faults)
-        if self.cause == causes.RACE or self._is_of_followers:
+        if self.cause == causes.RACE or is_of_followers(self.signs[0].first):
             return True
         proven = [own.faults for own in self.signs if own.cause]
         if proven and (needed := frozenset.intersection(*proven)):
@@ -169,22 +161,18 @@ class Group:
     def _is_of_files(self) -> bool:
         return self.defect.is_tested and bool(self.defect.faults)
 
-    @property
-    def _is_of_followers(self) -> bool:
-        """Whether followers serve their own copies. These are old even without a fault."""
-        return self.cause == causes.LAGGING_FOLLOWER and self.signs[0].reads_own_copy
-
     def replaces(self, signs: Signs) -> bool:
         """Whether this failure is a better explanation than the guess of a run."""
         if signs.cause == causes.HELD:
             return self.cause == causes.RACE and self.takes(signs)
-        if signs.reads_own_copy:
-            return self._is_of_followers and self.takes(signs)
+        if reads_own_copy(signs.first):
+            return is_of_followers(self.signs[0].first) and self.takes(signs)
         return self._is_of_files and signs.cause in _OF_ANY_FILE and self.takes(signs)
 
     def continues(self, earlier: Group) -> bool:
         """Whether this is the failure that an earlier suite found."""
-        if self.system == earlier.system and self.worst.exit and earlier.worst.exit:
+        have_died = self.worst.first.exit_message and earlier.worst.first.exit_message
+        if self.system == earlier.system and have_died:
             is_same_test = self.defect.is_tested and self.cause == earlier.cause
             return is_same_test or not all(map(earlier._has_other_message, self.signs))
         if self.cause and earlier.cause:
@@ -232,7 +220,8 @@ def group(found: Iterable[Signs]) -> list[Group]:
         if signs.cause:
             fitting = [it for it in groups if (it.system, it.cause) == (signs.system, signs.cause)]
             if not signs.is_tested and signs.cause.startswith(_OF_ANY_EXIT):
-                fitting = [it for it in fitting if it.signs[0].exit_message == signs.exit_message]
+                message = signs.first.exit_message
+                fitting = [it for it in fitting if it.signs[0].first.exit_message == message]
             fitting = [known for known in groups if known.replaces(signs)] or fitting
         else:
             fitting = [it for it in groups if it.takes(signs)]
@@ -276,5 +265,5 @@ def _rank(signs: Signs) -> tuple[int, Severity, str, str, bool, int, list[str], 
         signs.symptom,
         signs.cause,
         *reach,
-        signs.exit_message,
+        signs.first.exit_message,
     )

@@ -136,6 +136,11 @@ def reads_own_copy(seen: Sighting) -> bool:
     return is_of_role and family_of(seen.kind) == Family.READS
 
 
+def is_of_followers(seen: Sighting) -> bool:
+    """Whether followers serve their own copies. These are old even without a fault."""
+    return seen.cause == causes.LAGGING_FOLLOWER and reads_own_copy(seen)
+
+
 def has_other_detail(known: Sighting, new: Sighting) -> bool:
     """Whether two violations name different messages or rules."""
     return _differ(known.detail, new.detail) and not _has_same_symptom(known, new)
@@ -150,7 +155,9 @@ def depth_of(kind: str) -> int:
 
 def _has_same_symptom(known: Sighting, new: Sighting) -> bool:
     """Either may have been stored by an earlier version."""
-    return known.symptom in (new.symptom, new.former_symptom) or known.former_symptom == new.symptom
+    if known.symptom in (new.symptom, new.former_symptom or new.symptom):
+        return True
+    return new.symptom == (known.former_symptom or known.symptom)
 
 
 def _cause(seen: Sighting) -> str:

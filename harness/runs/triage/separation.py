@@ -22,7 +22,13 @@ from harness.core.findings import Severity
 from harness.core.results.causes import Cause
 from harness.core.results.crash_findings import CRASH_STATES
 from harness.core.results.defects import Harm, Sighting
-from harness.core.results.likeness import Likeness, implies, is_repetition, likeness
+from harness.core.results.likeness import (
+    Likeness,
+    implies,
+    is_of_followers,
+    is_repetition,
+    likeness,
+)
 from harness.core.run import RunRecord
 from harness.core.verdict import Anomaly, Verdict, gravity
 from harness.runs.triage.cause import cause_of
@@ -164,7 +170,9 @@ def _has_led_to(record: RunRecord, known: Part, part: Part) -> bool:
     least = (
         Likeness.FOLLOWS if origin.cause or not seen.cause or is_outage else Likeness.SAME_FAMILY
     )
-    if likeness(origin, seen, in_one_run=True) < least or not _had_faults_for(record, known, part):
+    if likeness(origin, seen, in_one_run=True) < least:
+        return False
+    if not (is_of_followers(origin) or _had_faults_for(record, known, part)):
         return False
     if is_outage and Harm.of(origin.kind) is not Harm.NO_SERVICE:
         return _first_ns(record, origin.kind) < (part.anomaly.at_ns or 0)

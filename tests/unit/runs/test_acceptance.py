@@ -194,6 +194,13 @@ def test_the_old_reads_of_leaders_and_followers_are_one_finding(roles: tuple[str
     )
 
 
+def test_a_follower_is_behind_even_before_the_first_fault() -> None:
+    late = violation(findings.STALE_READ, causes.LAGGING_FOLLOWER)
+    both = run(late, violation(findings.STALE_READ, at_ns=BEFORE_FAULTS))
+    assert len(judge(both).ending.defects) == 1
+    assert (code(both, accepting(both)), code(both, accepting(run(late)))) == (0, 1)
+
+
 def test_an_earlier_crash_is_no_consequence() -> None:
     crash = violation(findings.SERVER_CRASHED, at_ns=records.ms(29_000))
     assert len(judge(run(violation(), crash)).ending.defects) == 2
