@@ -43,6 +43,9 @@ LOAD_READS = 10
 FOR_GOOD = "gone for good"
 """What a sentence says about data that no final read has returned."""
 
+UNPROVEN = "unproven_losses"
+"""The figure with the number of violations that would be losses if a majority had run."""
+
 KINDS = VIOLATES_EVERY_LEVEL | {MISSING, WRONG_BALANCES}
 """The ids of the findings about losses.
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from harness.checker.anomalies.losses import KINDS
+from harness.checker.anomalies.losses import KINDS, UNPROVEN
 from harness.checker.anomalies.results import counted, stale_words
 from harness.core.faults import Effect
 from harness.core.findings import LOST_RECORD, STALE_READ, Severity, finding
@@ -49,7 +49,7 @@ def headline(
     words = f"{name} {finding(anomaly.kind).headline}: {found}"
     if anomaly.sentence.lower().startswith(anomaly.kind):  # "Not sequential: process 1 …"
         words = f"{name} {finding(anomaly.kind).headline}. {anomaly.sentence.rstrip('.')}"
-    if anomaly.kind in KINDS:
+    if anomaly.kind in KINDS or UNPROVEN in result.figures:
         stale = stale_words(result.figures)
         return f"{words}; {stale}." if stale else f"{words}."
     unseen = NO_LOSS if tried_loss and _looked_for_losses(history) else ""

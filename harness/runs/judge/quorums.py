@@ -6,8 +6,9 @@ from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
 
+from harness.analysis.dead_servers import exit_times
 from harness.analysis.service import called_node
-from harness.checker.anomalies.losses import FOR_GOOD
+from harness.checker.anomalies.losses import FOR_GOOD, UNPROVEN
 from harness.checker.anomalies.results import listed
 from harness.core import findings
 from harness.core.errors import UsageError
@@ -15,17 +16,33 @@ from harness.core.history.columns import of_form
 from harness.core.operations import is_answer
 from harness.core.protocols import Evidence, Limits
 from harness.core.run import RunRecord
-from harness.core.verdict import LINEARIZABLE, READ_AFTER_WRITE, CheckResult, Verdict
+from harness.core.verdict import (
+    FRESH_READS,
+    LINEARIZABLE,
+    READ_AFTER_WRITE,
+    CheckResult,
+    Verdict,
+    gravity,
+)
 
 HINT_S = 2.0
 _REPLACED = frozenset({LINEARIZABLE, "set", "counter"})
 """The checks that the promise of quorum stores replaces."""
+_OF_A_MINORITY = {
+    findings.LOST_WRITE: findings.STALE_READ,
+    findings.LOST_ELEMENT: findings.STALE_READ,
+    findings.LOST_ADDITION: findings.STALE_READ,
+    findings.VANISHED_ELEMENT: findings.STALE_READ,
+    findings.DIRTY_READ: findings.CONTRADICTORY_READS,
+}
+"""What final reads prove if no majority runs. A node may then not even apply its own log."""
 
 
 def quorum_remarks(record: RunRecord, results: Sequence[CheckResult]) -> Iterator[str]:
     """Sentences about nodes that may still have lost data, and about a promise that holds."""
     anomalies = [anomaly for result in results for anomaly in result.anomalies]
-    if any(findings.finding(one.kind).severity is findings.Severity.LOST for one in anomalies):
+    is_lost = any(gravity(one.kind) == findings.Severity.LOST for one in anomalies)
+    if is_lost or any(UNPROVEN in result.figures for result in results):
         if nodes := _unread_nodes(record, results):
             yield (
                 f"The data may still be in the files of {listed(nodes)}, which answered no "
@@ -42,14 +59,33 @@ def with_unread_nodes(
     result: CheckResult, record: RunRecord, of_engine: Sequence[CheckResult]
 ) -> CheckResult:
     """Withdraws the claim that lost data is gone for good, if a node may still have it."""
-    if not (result.anomalies and _unread_nodes(record, of_engine)):
+    if not (result.anomalies and (unread := _unread_nodes(record, of_engine))):
         return result
 
     def milder(words: str) -> str:
         return words.replace(FOR_GOOD, "missing at each node that answered")
 
     anomalies = tuple(replace(one, sentence=milder(one.sentence)) for one in result.anomalies)
-    return replace(result, reason=milder(result.reason), anomalies=anomalies)
+    result = replace(result, reason=milder(result.reason), anomalies=anomalies)
+    assert record.plan
+    dead = exit_times(replace(record, results=tuple(of_engine))).keys() & unread
+    if 2 * len(dead) < len(record.plan.nodes) or record.plan.spec.promise not in FRESH_READS:
+        return result
+    return _as_stale(result)
+
+
+def _as_stale(result: CheckResult) -> CheckResult:
+    """The result without the claim that data is gone. Transactions have their own proofs."""
+    claims = [one for one in result.anomalies if one.kind in _OF_A_MINORITY]
+    if not claims or any(claim.transactions for claim in claims):
+        return result
+    anomalies = tuple(
+        replace(one, kind=_OF_A_MINORITY.get(one.kind, one.kind)) for one in result.anomalies
+    )
+    counted = {kind.replace(" ", "_") for kind in _OF_A_MINORITY}
+    figures = {name: value for name, value in result.figures.items() if name not in counted}
+    figures[UNPROVEN] = len(claims)
+    return replace(result, reason=anomalies[0].sentence, anomalies=anomalies, figures=figures)
 
 
 def _unread_nodes(record: RunRecord, results: Sequence[CheckResult]) -> list[str]:

@@ -8,11 +8,13 @@ from dataclasses import replace
 import pytest
 
 from harness.checker.checks.registry import CHECKERS, checks_for_promise
+from harness.checker.explain.headline import NO_LOSS, headline
 from harness.core import findings
 from harness.core.errors import UsageError
 from harness.core.operations import FIRST_FINAL, History
 from harness.core.protocols import Evidence, Limits
-from harness.core.verdict import READ_AFTER_WRITE, Anomaly, CheckResult, Verdict
+from harness.core.values import freeze
+from harness.core.verdict import CRASHES, READ_AFTER_WRITE, Anomaly, CheckResult, Verdict
 from harness.runs.judge.quorums import quorum_remarks, with_unread_nodes
 from tests.oracles.quorum_oracle import RESULTS, possible_results
 from tests.unit.checker.make import FAIL, INFO, OK, history, judged, kinds, operation, record
@@ -139,3 +141,24 @@ def test_data_is_not_gone_for_good_beside_a_node_that_is_not_back(recovery, node
     assert kinds(result) == {findings.LOST_ELEMENT}
     assert ("for good" in f"{result.reason} {result.anomalies[0].sentence}") is is_for_good
     assert ("files of n3" in " ".join(quorum_remarks(run, [result, liveness]))) is not is_for_good
+
+
+@pytest.mark.parametrize(
+    ("dead", "kind"), [(("n2", "n3"), findings.STALE_READ), (("n3",), findings.LOST_ELEMENT)]
+)
+def test_the_old_data_of_a_minority_proves_no_loss(dead, kind):
+    """A follower that runs may leave all reads to its leader."""
+    read = replace(operation("read", (), 3, 4), process=FIRST_FINAL, node="n1")
+    run = record([operation("add", 1, 1, 2), read])
+    exits = freeze([{"node": node, "at_ns": 2} for node in dead])
+    of_engine = [
+        CheckResult("liveness", Verdict.INVALID, ""),
+        CheckResult(CRASHES, Verdict.VALID, "", figures={"exits": exits}),
+    ]
+    lost = CHECKERS["set"].check(Evidence(run.history), Limits())
+    result = with_unread_nodes(lost, run, of_engine)
+    assert kinds(result) == {kind}
+    words = headline("x", [result], run.history, tried_loss=True)
+    assert ("lost" in words + result.reason) is (kind == findings.LOST_ELEMENT)
+    assert NO_LOSS not in words
+    assert "n3" in " ".join(quorum_remarks(run, [result, *of_engine]))
