@@ -11,6 +11,7 @@ Guesses vary between runs, so a repetition passes a cause only to avoid an accep
 
 from __future__ import annotations
 
+from dataclasses import replace
 from enum import IntEnum
 
 from harness.core.findings import BUILT_IN, Family, family_of
@@ -73,11 +74,13 @@ _OF_ONE_CAUSE = (_ANSWERS, _TOO_MUCH)
 def likeness(known: Sighting, new: Sighting, *, in_one_run: bool = False) -> Likeness:
     """Compares the causes and the symptoms. An empty cause matches any other.
 
-    Two exit messages, or two rules of an application, are different defects.
+    Two exit messages, two assertions, or two rules of an application are different defects.
     """
+    if in_one_run and reads_own_copy(known) and reads_own_copy(new):
+        known, new = replace(known, cause=""), replace(new, cause="")
     if _differ(_cause(known), _cause(new)):
         return Likeness.OTHER
-    if known.symptom == new.symptom:
+    if _has_same_symptom(known, new):
         return Likeness.SAME_KIND
     origin, family = family_of(known.kind), family_of(new.kind)
     if origin == family:
@@ -124,11 +127,37 @@ def implies(known: Sighting, new: Sighting) -> bool:
     return bool(new.cause or family_of(known.kind) == Family.LOST) and is_milder(known, new)
 
 
+def reads_own_copy(seen: Sighting) -> bool:
+    """Whether a node has answered without asking the others, by a guess that only names its role.
+
+    Chance decides which node that is. Only traces can show that two roles have two defects.
+    """
+    is_of_role = seen.cause in (causes.LAGGING_FOLLOWER, causes.OLD_LEADER) and not seen.rule
+    return is_of_role and family_of(seen.kind) == Family.READS
+
+
+def is_of_followers(seen: Sighting) -> bool:
+    """Whether followers serve their own copies. These are old even without a fault."""
+    return seen.cause == causes.LAGGING_FOLLOWER and reads_own_copy(seen)
+
+
+def has_other_detail(known: Sighting, new: Sighting) -> bool:
+    """Whether two violations name different messages or rules."""
+    return _differ(known.detail, new.detail) and not _has_same_symptom(known, new)
+
+
 def depth_of(kind: str) -> int:
     """0 unless lost and extra data explain a kind. Each kind comes after those that explain it."""
     family = family_of(kind)
     steps = ({Family.DIRTY}, {Family.NO_SNAPSHOT}, {Family.WRITE_SKEW}, _ANSWERS)
     return next((depth for depth, families in enumerate(steps, 1) if family in families), 0)
+
+
+def _has_same_symptom(known: Sighting, new: Sighting) -> bool:
+    """Either may have been stored by an earlier version."""
+    if known.symptom in (new.symptom, new.former_symptom or new.symptom):
+        return True
+    return new.symptom == (known.former_symptom or known.symptom)
 
 
 def _cause(seen: Sighting) -> str:

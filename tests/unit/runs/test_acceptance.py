@@ -7,11 +7,12 @@ import tomllib
 import xml.etree.ElementTree as ET
 from contextlib import closing
 from dataclasses import replace
-from itertools import islice
+from itertools import islice, permutations
 from pathlib import Path
 
 import pytest
 
+from harness.analysis.exits import Exited
 from harness.core import findings
 from harness.core.errors import EnvironmentFailure, UsageError
 from harness.core.plan import RunSpec
@@ -182,6 +183,24 @@ def test_a_consequence_shares_the_id_but_not_the_acceptance(consequence: Anomaly
     assert code(both, accepting(run(consequence), before=only_loss)) == 0
 
 
+@pytest.mark.parametrize("roles", [*permutations((causes.OLD_LEADER, causes.LAGGING_FOLLOWER))])
+def test_the_old_reads_of_leaders_and_followers_are_one_finding(roles: tuple[str, str]) -> None:
+    first, second = (violation(findings.STALE_READ, role) for role in roles)
+    both = run(first, second)
+    assert len(judge(both).ending.defects) == 1
+    assert (code(both, accepting(both)), code(both, accepting(run(first), faults=["any"]))) == (
+        0,
+        0,
+    )
+
+
+def test_a_follower_is_behind_even_before_the_first_fault() -> None:
+    late = violation(findings.STALE_READ, causes.LAGGING_FOLLOWER)
+    both = run(late, violation(findings.STALE_READ, at_ns=BEFORE_FAULTS))
+    assert len(judge(both).ending.defects) == 1
+    assert (code(both, accepting(both)), code(both, accepting(run(late)))) == (0, 1)
+
+
 def test_an_earlier_crash_is_no_consequence() -> None:
     crash = violation(findings.SERVER_CRASHED, at_ns=records.ms(29_000))
     assert len(judge(run(violation(), crash)).ending.defects) == 2
@@ -218,6 +237,65 @@ def test_lost_data_explains_later_old_answers() -> None:
 def test_each_rule_and_each_message_is_a_symptom_of_its_own(kind, details) -> None:
     first, same, other = (run(violation(kind, "one cause", detail=text)) for text in details)
     assert (code(same, accepting(first)), code(other, accepting(first))) == (0, 1)
+
+
+ZOOKEEPER = (
+    "Caused by: java.io.EOFException",
+    "Caused by: java.io.IOException: No snapshot found, but there are log entries.",
+    "Caused by: java.io.IOException: The accepted epoch, 1 is less than the current epoch, 2",
+)
+
+
+def no_start(line: str) -> Anomaly:
+    return Exited([line]).known_by(violation(causes.EXITS, causes.EXITS, detail=line))
+
+
+def test_three_messages_have_three_ids_and_their_old_entry_still_covers_them() -> None:
+    runs = [run(no_start(line)) for line in ZOOKEEPER]
+    assert len({judge(record).ending.defects[0].id for record in runs}) == 3
+    symptoms = (
+        "does not start again: Caused by java io EOFException",
+        "does not start again: Caused by java io IOException No snapshot found but there are log "
+        "entries",
+    )
+    name = id_of("raft", "guess: does not start again")
+    old = Accepted((Entry(name, reason="x", symptoms=symptoms, faults=("partition",)),))
+    assert [code(record, old) for record in runs] == [0, 0, 1]
+
+
+def test_two_messages_of_one_run_are_two_findings() -> None:
+    crash = violation(findings.SERVER_CRASHED, detail="panic: no term")
+    assert len(judge(run(crash, no_start("panic: no term"))).ending.defects) == 1
+    both = run(crash, no_start("panic: no log"))
+    assert len(judge(both).ending.defects) == 2
+    symptoms = "server crashed: panic no term", "does not start again: panic no log"
+    name = id_of("raft", "guess: server crashed")
+    assert code(both, Accepted((Entry(name, reason="x", symptoms=symptoms, faults=("any",)),))) == 0
+
+
+def test_a_memory_error_covers_none_at_another_place_unless_its_entry_is_old() -> None:
+    head = "==7==ERROR: AddressSanitizer: heap-use-after-free on address 0x602"
+    cache, index = (
+        run(violation(findings.SERVER_CRASHED, detail=head, message=head, place=place))
+        for place in ("in_cache (kv.c)", "in_index (kv.c)")
+    )
+    assert (code(cache, accepting(cache)), code(index, accepting(cache))) == (0, 1)
+    symptom = "server crashed: ERROR AddressSanitizer heap use after free on address"
+    name = id_of("raft", "guess: server crashed")
+    old = Accepted((Entry(name, reason="x", symptoms=(symptom,), faults=("any",)),))
+    assert (code(cache, old), code(index, old)) == (0, 0)
+
+
+@pytest.mark.parametrize(
+    ("rule", "is_covered"), [("commit-first", True), ("", True), ("one-vote", False)]
+)
+def test_an_entry_covers_only_its_broken_rules(rule: str, is_covered: bool) -> None:
+    seen = Sighting(LOSS, causes.UNREPLICATED, faults=("kill",), rule="commit-first")
+    defect = Defect("1111111", "lost data", Harm.LOST, sightings=(seen,))
+    accepted = Accepted((*entries_for("db", defect, [defect], "known"),))
+    judged = accepted.judge(replace(defect, sightings=(replace(seen, rule=rule),)))
+    assert bool(judged.accepted) == is_covered
+    assert is_covered or rule in judged.outside
 
 
 def test_a_tested_cause_needs_no_scope_but_covers_no_worse_harm() -> None:
@@ -328,6 +406,10 @@ def test_the_guesses_that_a_suite_has_joined_get_a_scope() -> None:
     [
         ({"faults": records.inadequate().faults}, ExitCode.INADEQUATE),
         ({"more": [CheckResult("other", Verdict.UNKNOWN, "no time")]}, ExitCode.UNKNOWN),
+        (
+            {"more": [CheckResult("other", Verdict.INVALID, "", (violation(),), limit="9 s")]},
+            ExitCode.UNKNOWN,
+        ),
         ({"trouble": EnvironmentFailure("no Docker")}, ExitCode.ENVIRONMENT),
         ({"trouble": KeyboardInterrupt()}, ExitCode.INTERRUPTED),
         (
