@@ -60,6 +60,11 @@ def _words(command: str) -> list[str]:
         raise UsageError(f"The command of a service cannot be split: {error}.") from None
 
 
+def is_heading(word: str) -> bool:
+    """Whether the command of a service begins after this word."""
+    return bool(_HEADING.fullmatch(word))
+
+
 def service_commands(server: str) -> dict[Service, str]:
     """The command of each service in a value of ``--server``. Empty if it is a single command.
 

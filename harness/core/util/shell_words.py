@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Iterable
 
 QUOTED = re.compile(r"""'[^']*'|"(?:\\.|[^"\\])*"|\\.""", re.DOTALL)
 """Matches a text in quotes, or one escaped character."""
@@ -12,6 +13,12 @@ _WORD = re.compile(rf"""(?:[^ \t\r\n'"\\]|{QUOTED.pattern})+""", re.DOTALL)
 def written_words(command: str) -> list[str]:
     """The words that ``shlex.split`` finds, but with their quotes."""
     return _WORD.findall(command)
+
+
+def with_words(command: str, words: Iterable[str]) -> str:
+    """The command with another text for each of its :func:`written_words`."""
+    others = iter(words)
+    return _WORD.sub(lambda _: next(others), command)
 
 
 def in_one_line(command: str) -> str:

@@ -21,9 +21,9 @@ from harness.core.plan import REFERENCE, RunSpec
 from harness.core.util.depth import MAX_DEPTH, TOO_DEEP, not_too_deep
 from harness.core.util.terminal import terminal
 from harness.runs.plan import plugins
+from harness.runs.plan.config_paths import beside
 from harness.runs.plan.conflicts import DETAILS, STARTS, Conflict, has_own_client
 from harness.runs.plan.options import FIELDS, spec_from, texts
-from harness.runs.plan.plugins import names_an_application
 from harness.runs.plan.services import with_server
 from harness.target.adapters.sql.url import without_password
 
@@ -62,9 +62,6 @@ KEYS: Mapping[str, str] = {
     for key in PLACES.get(name, (f"run.{name}",))
 }
 """Maps each ``table.key`` of the file to the name of its option."""
-
-PATHS = ("target.compose", "client.file")
-"""Keys whose values are paths relative to the folder of the file."""
 
 CALLS = ("client", "sql", "sql_replica", "sql_variety", "actions")
 """Options that say how to call a system. A test that has one replaces those of the file."""
@@ -342,12 +339,7 @@ def _options(entries: Iterable[tuple[str, Any]], path: Path) -> Iterator[tuple[s
     for key, value in with_server(values, "target.server").items():
         if key not in KEYS:
             raise unknown_key(key, path, [*KEYS, "services"])
-        is_path = key in PATHS or (KEYS[key] == "embedded" and plugins.names_a_class(str(value)))
-        if KEYS[key] == "compose" and isinstance(value, list):
-            value = join_paths(str(path.parent / str(file)) for file in value)
-        elif is_path or (KEYS[key] == "workload" and names_an_application(str(value))):
-            value = str(path.parent / str(value))
-        elif KEYS[key] in OF_THE_COMMAND:
+        if KEYS[key] in OF_THE_COMMAND:
             value = str(value)  # The command parses it like an argument.
         if _counts(KEYS[key]):
-            yield KEYS[key], value
+            yield KEYS[key], beside(path, key, KEYS[key], value)
