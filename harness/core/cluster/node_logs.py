@@ -46,9 +46,14 @@ def lines_since(log: Path, offset: int) -> list[str]:
         with log.open("rb") as file:
             # A log that is shorter than before was replaced.
             file.seek(max(offset if offset <= size else 0, size - TAIL_BYTES))
-            text = file.read().decode(errors="replace")
+            return last_lines_of(file.read())
     except OSError:
         return []
+
+
+def last_lines_of(output: bytes) -> list[str]:
+    """Like :func:`lines_since`, for output that is in no file."""
+    text = output[-TAIL_BYTES:].decode(errors="replace")
     return [line.rstrip() for line in text.splitlines() if line.strip(" ^~")]
 
 

@@ -7,7 +7,7 @@ client.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import partial
@@ -37,7 +37,7 @@ from harness.runtime.docker.compose_nodes import has_container, is_active, senti
 from harness.runtime.docker.compose_services import join_networks
 from harness.runtime.docker.data_folders import Choice
 from harness.runtime.docker.engine import SERVICE, ContainerStatus, Engine
-from harness.runtime.docker.external import ExternalProvisioner, log_of
+from harness.runtime.docker.external import ExternalProvisioner, last_words, log_of
 from harness.runtime.docker.owner import RUN, project_of
 
 _POLL_S = 0.1
@@ -104,7 +104,7 @@ class ComposeProvisioner(ExternalProvisioner):
             words = str(error)
             for service, container in (await self._services()).items():
                 words = words.replace(container[:12], service)
-            raise EnvironmentFailure(words) from None
+            raise EnvironmentFailure(await self._with_exits(words, ())) from None
         services = await self._services()
         for node in self.request.nodes:
             if node not in services:
@@ -238,11 +238,8 @@ class ComposeProvisioner(ExternalProvisioner):
                         f"services/{name}.log."
                     )
                 await asyncio.sleep(_POLL_S)
-            if status.exit_code:
-                raise EnvironmentFailure(
-                    f"Service {name} ended with exit code {status.exit_code}. See "
-                    f"services/{name}.log."
-                )
+            if status.exit_code:  # The caller adds its last words.
+                raise EnvironmentFailure(f"the Compose file does not start: {name} has failed")
 
     async def _up(self, *arguments: str) -> None:
         path = self.request.folder.parent / "compose.json"
@@ -297,11 +294,23 @@ class ComposeProvisioner(ExternalProvisioner):
     async def explain(self, failure: NodeFailure) -> NodeFailure:
         """Also names the other services that have failed, because one may found the cluster."""
         first, newline, others = str(failure).partition("\n")
-        for service, container in (await self._services()).items():
-            code = (await self.calls(self.engine.inspect, container)).exit_code
-            if code and service not in self.request.nodes:
-                first += f". Service {service} ended with exit code {code} (services/{service}.log)"
+        first = await self._with_exits(first, self.request.nodes)
         return await ExternalProvisioner.explain(self, NodeFailure(first + newline + others))
+
+    async def _with_exits(self, message: str, known: Collection[str]) -> str:
+        """Adds why services have failed, except for those that are ``known`` to the message."""
+        has_node = False
+        for service, container in sorted((await self._services()).items()):
+            status = await self.calls(self.engine.inspect, container)
+            is_node = service in self.request.nodes
+            # Further nodes would mostly repeat the message of the first.
+            if status.exit_code and service not in known and not (is_node and has_node):
+                words = await self.calls(last_words, self.engine, status)
+                log = f"nodes/{service}/log.txt" if is_node else f"services/{service}.log"
+                code, has_node = status.exit_code, has_node or is_node
+                message = message.rstrip(".")
+                message += f". Service {service} ended with exit code {code}{words} ({log})"
+        return message
 
     async def save(self) -> None:
         """Saves the logs of all services, and lists the files on the disks."""

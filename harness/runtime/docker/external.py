@@ -19,8 +19,9 @@ from datetime import datetime
 from pathlib import Path
 from typing import TypeAlias
 
+from harness.analysis.exits import Exited
 from harness.core.cluster import NetworkControl, ProcessState, ResourceControl, ServerSpec
-from harness.core.cluster.node_logs import save_times
+from harness.core.cluster.node_logs import last_lines_of, save_times
 from harness.core.cluster.processes import BeforeStart
 from harness.core.cluster.services import HasServices, Service
 from harness.core.errors import EnvironmentFailure, NodeFailure, UsageError
@@ -83,6 +84,14 @@ def log_of(engine: Engine, container: str, known: bytes = b"") -> bytes:
         return known or f"There is no log: {error}\n".encode()
 
 
+def last_words(engine: Engine, status: ContainerStatus) -> str:
+    """Quotes why a container has ended, as the end of a sentence. Empty if it logged nothing."""
+    with suppress(EngineFailure):
+        if line := Exited(last_lines_of(engine.log(status.id)), status.exit_code).line:
+            return f" and the message “{line}”"
+    return ""
+
+
 @dataclass(slots=True)
 class ExternalProcesses:
     """Starts, stops and pauses external containers, and thereby the servers in them.
@@ -133,10 +142,21 @@ class ExternalProcesses:
         loop = asyncio.get_running_loop()
         until = loop.time() + _HEALTHY_S
         while status.health not in ("", "healthy") and node not in self.ended_jobs:
-            if loop.time() > until:
+            is_late = loop.time() > until
+            if status.state == "exited" or (is_late and not status.pid):
+                await self.require_running(node, status)
+            if is_late:
                 raise NodeFailure(f"{node} is {status.health} after {_HEALTHY_S:.0f} s")
             await asyncio.sleep(_POLL_S)
             status = await self.inspect(node)
+
+    async def require_running(self, node: str, status: ContainerStatus) -> None:
+        """Raises NodeFailure if the container has ended, unless it is a job."""
+        if not status.pid and node not in self.ended_jobs:
+            words = await self.calls(last_words, self.engine, status)
+            raise NodeFailure(
+                f"{node} does not run: it ended with exit code {status.exit_code}{words}"
+            )
 
     async def inspect(self, node: str) -> ContainerStatus:
         """The status of the node's container.
@@ -359,10 +379,10 @@ class ExternalProvisioner(Provisioner):
         )
         processes.setting_up = self.groups
         statuses = await together(*map(processes.status, request.nodes))
-        shared = processes.shared = _shared_networks(statuses, request.nodes, processes.ended_jobs)
+        shared = processes.shared = await _shared_networks(processes, statuses, request.nodes)
         await self.start_clients(shared)
         statuses = [await processes.inspect(node) for node in request.nodes]
-        _shared_networks(statuses, request.nodes, processes.ended_jobs)
+        await _shared_networks(processes, statuses, request.nodes)
         gateways = [at for it in statuses for name in shared for _, at in it.addresses_in(name)]
         for name in () if all(gateways) else shared:
             gateways += await self.calls(engine.host_addresses, name)
@@ -439,8 +459,8 @@ class ExternalProvisioner(Provisioner):
                 await self.processes.save_log(node)
 
 
-def _shared_networks(
-    statuses: Sequence[ContainerStatus], nodes: Sequence[str], jobs: set[str]
+async def _shared_networks(
+    processes: ExternalProcesses, statuses: Sequence[ContainerStatus], nodes: Sequence[str]
 ) -> tuple[str, ...]:
     """The networks that all nodes share, followed by those that only some nodes are in.
 
@@ -448,8 +468,7 @@ def _shared_networks(
         NodeFailure: there is no common network, or a container has ended.
     """
     for node, status in zip(nodes, statuses, strict=True):
-        if not status.pid and node not in jobs:
-            raise NodeFailure(f"{node} does not run: it ended with exit code {status.exit_code}")
+        await processes.require_running(node, status)
     if not (statuses := [status for status in statuses if status.pid]):
         raise NodeFailure("all services have ended")
     common = [name for name in statuses[0].networks if all(name in it.networks for it in statuses)]
