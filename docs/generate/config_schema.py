@@ -13,7 +13,7 @@ from typing import Any
 import click
 
 from harness.cli.run import run_command
-from harness.cli.suite import OF_THE_SYSTEM, suite_command
+from harness.cli.suite import OF_EACH_RUN, suite_command
 from harness.core.cluster.services import MOST_NODES
 from harness.runs.plan.config import FILE, KEYS, SUITE_LISTS
 from harness.runs.plan.options import FIELDS, TYPES, option_of
@@ -50,7 +50,8 @@ def schema() -> Mapping[str, Any]:
     } | {
         flag.removeprefix("--"): _of_option(it)
         for it in suite_command.params
-        if isinstance(it, click.Option) and it.name not in ("help", "dry_run", *OF_THE_SYSTEM)
+        if isinstance(it, click.Option)
+        and it.name not in ("help", "dry_run", "config_option", *OF_EACH_RUN)
         for flag in it.opts
     }
     service = {

@@ -78,6 +78,9 @@ GROUPS = {
 }
 """The sections of ``--help-all``. All other options are in one more section at the end."""
 
+COUNT_NAMES = ("test-count", "seeds", "trials", "tries")
+"""The names of the option for the number of runs."""
+
 _HELP_ALL = help_all_option("Show all options.")
 
 
@@ -174,7 +177,7 @@ def count_option(flag: str, default: int | None, help: str) -> Callable[[Command
     Every command accepts all names of this option, such as ``--seeds`` and ``--trials``. The help
     shows ``flag`` first.
     """
-    others = (it for it in ("--test-count", "--seeds", "--trials", "--tries") if it != flag)
+    others = (f"--{name}" for name in COUNT_NAMES if f"--{name}" != flag)
     name = flag.removeprefix("--").replace("-", "_")
     kind = click.IntRange(1)
     return click.option(flag, *others, name, type=kind, default=default, help=help)

@@ -182,6 +182,7 @@ def run_suite(
         run_series(strategy, executor, part, lambda pending: log.show(pending[:most]), is_real)
         return strategy.has_stopped
 
+    has_used_budget = False
     try:
         with reporting_full_disk(scratch):
             scratch.mkdir()
@@ -194,6 +195,7 @@ def run_suite(
         for specs, share in turns:
             if specs and not log.full_disk and run(specs, budget.part(share)):
                 return ExitCode.VIOLATION
+        has_used_budget = not log.full_disk
     except KeyboardInterrupt:
         return ExitCode.INTERRUPTED
     except DiskFull as error:
@@ -205,9 +207,16 @@ def run_suite(
         shutil.rmtree(scratch, ignore_errors=True)
         log.store_waiting()
         if explorer:
-            log.results.set_checklist(log.number, explorer.rows, explorer.needed_budget_s)
-            log.results.set_hints(log.number, explorer.untested(log.results.suite(log.number)))
+            _store_gaps(log, explorer, has_used_budget=has_used_budget)
     return log.code
+
+
+def _store_gaps(log: SuiteLog, explorer: Explorer, *, has_used_budget: bool) -> None:
+    """A suite that has ended early does not show that its budget was too short."""
+    results, number = log.results, log.number
+    results.set_checklist(number, explorer.rows, explorer.needed_budget_s if has_used_budget else 0)
+    untested = explorer.untested(results.suite(number), has_used_budget=has_used_budget)
+    results.set_hints(number, untested)
 
 
 def _has_own_time(spec: RunSpec, elsewhere: bool) -> bool:

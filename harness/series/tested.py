@@ -25,11 +25,11 @@ def tested_code(config: Path, specs: Iterable[RunSpec], out: Path) -> Tested:
     An edit of ``config`` is no change here, because suites compare the options themselves.
     """
     commit = _git(config.parent, "rev-parse", "--verify", "HEAD").decode().strip()
-    named = sorted({path for spec in specs for path in _named_files(spec)})
+    named = sorted({path for spec in specs for path in named_files(spec)})
     return Tested(
         commit,
         _digest(_changes(config, out)) if commit else "",
-        _digest(filter(None, map(_content, named))),
+        _digest(filter(None, map(content_digest, named))),
         f"{__version__} {code()}",
     )
 
@@ -46,10 +46,10 @@ def _changes(config: Path, out: Path) -> Iterator[bytes]:
     for name in filter(None, listed.split(b"\0")):
         path = Path(os.path.normpath(folder.resolve() / os.fsdecode(name)))
         if "__pycache__" not in path.parts and not any(map(path.is_relative_to, results)):
-            yield name + _content(path)
+            yield name + content_digest(path)
 
 
-def _named_files(spec: RunSpec) -> Iterator[Path]:
+def named_files(spec: RunSpec) -> Iterator[Path]:
     """Yields the words of the options that may be files. git may ignore such a file."""
     words = [file for path in split_paths(spec.compose) for file in with_override(path)]
     words += [spec.kubernetes, spec.client.partition(":")[0], *spec.plugins]
@@ -60,7 +60,7 @@ def _named_files(spec: RunSpec) -> Iterator[Path]:
     return (Path(word).absolute() for word in words)
 
 
-def _content(path: Path) -> bytes:
+def content_digest(path: Path) -> bytes:
     """A digest of a file. Empty if this is not a regular file, or if it cannot be read."""
     with suppress(OSError):
         if path.is_file():

@@ -47,6 +47,7 @@ from harness.store.failures import FINDINGS, RUNS, failures, has_old_secrets, sp
 from harness.store.full_disk import reporting_full_disk, reserve
 from harness.store.promises import PROMISES, add_promises, promises
 from harness.store.reductions import REDUCTIONS, SmallRun, add_small_run, with_small_runs
+from harness.store.subjects import SUBJECTS, set_subject, subject_of
 from harness.suite_results.campaign import (
     Combination,
     Covered,
@@ -57,6 +58,7 @@ from harness.suite_results.campaign import (
     Suite,
 )
 from harness.suite_results.novelty import Tested
+from harness.suite_results.subject import Subject
 from harness.suite_results.turns import Turn
 
 FILE = "results.sqlite"
@@ -319,6 +321,15 @@ class Results:
         return self._with_secrets(f"suite-{suite}", text) if text else None
 
     @_transaction
+    def set_subject(self, suite: int, subject: Subject) -> None:
+        """Stores what a suite tests."""
+        set_subject(self._db, suite, subject)
+
+    def subject(self, suite: int) -> Subject | None:
+        """What the last suite tests. None if an earlier version has begun it."""
+        return subject_of(self._db, suite)
+
+    @_transaction
     def set_hints(self, suite: int, hints: Sequence[str]) -> None:
         """Stores what such a suite cannot test."""
         text = "\n".join(" ".join(it.split()) for it in hints)
@@ -533,7 +544,7 @@ def _convert(db: sqlite3.Connection, version: int) -> None:
     with db:
         db.execute("begin immediate")
         STORED[FILE].convert(db, version, FILE)
-        tables = PROMISES, DEFECTS, ACCEPTED_RUNS, CHECKLISTS, REDUCTIONS
+        tables = PROMISES, DEFECTS, ACCEPTED_RUNS, CHECKLISTS, REDUCTIONS, SUBJECTS
         for statement in (*_SCHEMA.split(";"), *tables):
             db.execute(statement)
         db.execute(f"pragma user_version = {STORED[FILE].version}")

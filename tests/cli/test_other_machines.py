@@ -241,6 +241,16 @@ def test_a_file_allows_runs_only_without_a_terminal(
     assert len(calls("provision")) == 1
 
 
+@pytest.mark.parametrize("faults", ["", "--nemesis all"])
+def test_a_suite_says_before_its_question_how_to_allow_more_faults(faults: str) -> None:
+    fake = Path("fake.py")
+    fake.write_text(fake.read_text().replace('"the fake has no such fault"', "None"))
+    system = f"--hosts a,b,c --server no-such-program --client {RIGHT} --plugin fake.py"
+    done = harness(f"suite {system} --budget 1m {faults}")
+    assert_refused(done)
+    assert done.stdout.endswith("pass --nemesis all.\n") == (not faults)
+
+
 def test_a_suite_asks_again_when_it_is_resumed(terminal: Terminal) -> None:
     Path("harness.toml").write_text(
         f"{CONFIG}[suite]\noptions = [{{run.rate=90}}, {{run.rate=80}}]"

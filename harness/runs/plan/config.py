@@ -201,6 +201,16 @@ def read_suite(path: Path) -> dict[str, Any]:
     return {name: it for name, it in found if name not in SUITE_LISTS and _counts(name)}
 
 
+def of_the_runs(path: Path) -> dict[str, Any]:
+    """The keys that decide what the runs of a suite test, with their values as they are written."""
+    return {
+        key: value
+        for key, value in _entries(_tables(path))
+        if key.removeprefix("suite.") in (*SUITE_LISTS, "services")
+        or KEYS.get(key) not in (None, "yes", "seed", *OF_THE_COMMAND)
+    }
+
+
 def _counts(name: str) -> bool:
     """A file cannot answer the question for a user who is at a terminal."""
     return name != "yes" or terminal() is None

@@ -38,8 +38,8 @@ _KEY = re.compile(
     r"""(?m)(?:^|[\s=:"'])(?=[^\s="']*[A-Za-z]-?\d)([^\s=:"'()]{8,}=*)(?=["']|\s*$)"""
 )
 """A value with letters and digits. In a private file, it counts as a secret under any name."""
-_CODE = re.compile(r"\.(py|[cm]?js|ts|go|rs|java|kt|rb|php|cs|c|cc|cpp|lua|pl|exs?|clj)")
-_CONFIGURATION = re.compile(
+CODE = re.compile(r"\.(py|[cm]?js|ts|go|rs|java|kt|rb|php|cs|c|cc|cpp|lua|pl|exs?|clj)")
+CONFIGURATION = re.compile(
     r".*\.((ba)?sh|conf|config|cfg|cnf|ini|toml|ya?ml|json|xml|hcl|properties|sql)(\.\w+)?"
     r"|Dockerfile.*"
 )
@@ -65,7 +65,7 @@ class File:
 
     def source(self, redactor: Redactor) -> Source:
         """The file as it is stored."""
-        hide = redactor.code if _CODE.fullmatch(self.path.suffix) else redactor.configuration
+        hide = redactor.code if CODE.fullmatch(self.path.suffix) else redactor.configuration
         name, text = clean(path_words(self.path)), hide(self.text)
         digest = hashlib.sha256(text.encode()).hexdigest()[:12]
         if self.left_out == _OWNER_ONLY:
@@ -86,7 +86,7 @@ def learn_secrets(spec: RunSpec) -> tuple[list[File], Redactor]:
     for file in files:
         file.source(redactor)
     # A variable with any name is a secret if it is used as one.
-    texts = [spec.server, *(file.text for file in files if not _CODE.fullmatch(file.path.suffix))]
+    texts = [spec.server, *(file.text for file in files if not CODE.fullmatch(file.path.suffix))]
     for text in (text for text in texts if "$" in text):
         for variables in (os.environ, dict(_ASSIGNMENT.findall("\n".join(texts)))):
             template = Template(re.sub(r"(\$\{\w+):?[-?][^}]*", r"\1", text))
@@ -134,7 +134,7 @@ def _with_neighbours(paths: list[Path], part: str) -> Iterator[File]:
             if len(seen) > MOST_FILES:
                 yield File(path, part, "", f"it and any others exceed the {MOST_FILES} files")
                 return
-            if part == SERVER and path not in named and _CODE.fullmatch(path.suffix):
+            if part == SERVER and path not in named and CODE.fullmatch(path.suffix):
                 file = replace(file, left_out=file.left_out or _OWN_SOURCE)
             yield file
             paths += _neighbours(file) if file.left_out in ("", _OWNER_ONLY) else ()
@@ -153,6 +153,11 @@ def _neighbours(file: File) -> Iterator[Path]:
                     yield path
 
 
+def may_be_secret(path: Path) -> bool:
+    """Whether a file that is no source code has the name or the mode of a secret."""
+    return not CODE.fullmatch(path.suffix) and bool(is_private(path) or _PRIVATE.search(path.name))
+
+
 def _read(path: Path, part: str) -> File | None:
     """Reads a file. None if it is a program or other binary data."""
     try:
@@ -167,7 +172,7 @@ def _read(path: Path, part: str) -> File | None:
     text = raw.decode(errors="replace").replace("\r\n", "\n")
     if is_private(path):
         return File(path, part, text, _OWNER_ONLY)
-    known = _CODE.fullmatch(path.suffix) or _CONFIGURATION.fullmatch(path.name) or text[:2] == "#!"
+    known = CODE.fullmatch(path.suffix) or CONFIGURATION.fullmatch(path.name) or text[:2] == "#!"
     private = (
         not known
         or re.fullmatch(r"\s*[^\s=:]+=*\s*", text)

@@ -529,6 +529,11 @@ class Engine:
             },
         )
 
+    def image_of(self, container: str) -> str:
+        """The id of the image from which a container was made."""
+        with _errors_named(f"inspecting container {container[:40]}"):
+            return str(self._api.inspect_container(container)["Image"])
+
     def changed_files(self, container: str) -> list[OtherFile]:
         """Files that differ from those of the image. Of many files, each folder gives some."""
         with _errors_named("listing a container's changes"):

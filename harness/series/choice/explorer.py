@@ -129,6 +129,11 @@ class Explorer:
         return self._pace.needed_budget_s(self._space.sizes[0], self.spec.recovery_timeout_s)
 
     @property
+    def chooses_faults(self) -> bool:
+        """False if the user has named the faults, or must allow them first."""
+        return self._space.chooses_faults
+
+    @property
     def hints(self) -> list[str]:
         """What is not tested, and why."""
         return self._feedback.hints
@@ -207,7 +212,7 @@ class Explorer:
             self.learn(replace(turn, reached=reached))
             left_s, seed = left_s - wall_s, seed + 1
 
-    def untested(self, suite: Suite) -> list[str]:
+    def untested(self, suite: Suite, *, has_used_budget: bool = True) -> list[str]:
         """What would have been possible but has no conclusive run, and then the :attr:`hints`."""
         space = self._space
         tested = [made.spec for made in suite.combinations if made.tested]
@@ -223,6 +228,7 @@ class Explorer:
             used = {getattr(spec, name) for spec in (*tested, self.usual.spec)}
             missed[:0] = [f"{name}={value}" for value in values if value and value not in used]
         more = f"raise --budget to {budget_words(self.next_budget_s)} for more"
+        more = more if has_used_budget else "the suite ended early"
         late = [f"{', '.join(missed)}: {more}"] if missed and tested else []
         return public([*late, *self.hints], redactor_for(self.spec))
 

@@ -174,7 +174,7 @@ class SearchSpace:
         if stands_alone(self.spec, system):
             needs["put {peers:PORT} in the command, or pass --nodes"].append("more nodes")
         if not self.chooses_faults and not system.refusal("kill"):
-            needs['set nemesis = "all"'].append("other faults")
+            needs["pass --nemesis all"].append("other faults")
         elif system.refusal("kill"):
             needs["they need servers from --server or --compose"].append("faults")
         else:

@@ -284,7 +284,15 @@ def test_services_lose_their_disk_faults_only_if_their_disks_are_unused(suite, i
 
 def test_an_interrupted_suite_does_not_blame_the_budget(suite):
     code, _, text = suite(Mock(side_effect=KeyboardInterrupt))
-    assert code == 130 and "--resume" in text and "no time" not in text and "raise" not in text
+    assert code == 130 and "--resume" in text and "no time" not in text
+    assert "--budget" not in text
+
+
+def test_a_suite_that_ends_early_advises_no_budget_anywhere(suite):
+    code, _, text = suite(Mock(side_effect=[0, KeyboardInterrupt]), "--json")
+    assert code == 130 and "the suite ended early" in text
+    assert json.loads(text.splitlines()[-1])["checklist"]["needed_budget_s"] is None
+    assert "--budget" not in text + Path("runs/index.html").read_text()
 
 
 def test_a_rare_failure_is_counted_among_all_runs_with_its_faults(suite):

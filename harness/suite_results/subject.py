@@ -1,0 +1,37 @@
+"""What a suite tests. Its results count only as long as this stays the same."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+
+
+@dataclass(frozen=True, slots=True)
+class Subject:
+    """The digests of a system and of its options.
+
+    Attributes:
+        config: the path of the harness.toml, which may not exist.
+        described: a digest of its keys that apply to runs.
+        typed: those of the options on the command line, by their flags.
+        code: those of files, by their paths, and of other parts, by their names in a sentence.
+        images: the ids of images, by such names. An image that is not pulled yet is missing.
+    """
+
+    config: str = ""
+    described: str = ""
+    typed: Mapping[str, str] = field(default_factory=dict)
+    code: Mapping[str, str] = field(default_factory=dict)
+    images: Mapping[str, str] = field(default_factory=dict)
+
+    def changed_options(self, now: Subject) -> list[str]:
+        """A command that continues a suite need not repeat the options."""
+        flags = [flag for flag, digest in now.typed.items() if self.typed.get(flag) != digest]
+        return flags if self.described == now.described else [now.config, *flags]
+
+    def changed_code(self, now: Subject) -> list[str]:
+        """The edited parts come first, because they often explain the added and removed ones."""
+        before, after = self.code, now.code
+        edited = [name for name in before if after.get(name, before[name]) != before[name]]
+        images = [name for name, one in self.images.items() if now.images.get(name) != one]
+        return [*edited, *images] or sorted(before.keys() ^ after.keys())
