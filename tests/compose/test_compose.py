@@ -127,7 +127,7 @@ def test_a_node_that_ends_is_reported_with_the_option_that_chooses_nodes(image, 
     with pytest.raises(harness.EnvironmentFailure) as raised:
         asyncio.run(harness.cluster(compose=file, client=Store).__aenter__())
     assert str(raised.value).startswith("c does not ")
-    assert "Service init ended with exit code 1" in str(raised.value)
+    assert "Service init ended with exit code 1 and the message “cat: init" in str(raised.value)
     assert "The nodes are b c. Choose others with --nodes." in str(raised.value)
     assert not left_over()
 
