@@ -62,6 +62,8 @@ class PreparedRun:
     """The rehearsal of an earlier run, which replaces that of this run."""
     when_ready: Callable[[], PreparedRun] | None = field(default=None, kw_only=True)
     """Returns the run that takes over the started servers. So seeds can share a set-up."""
+    on_start: Callable[[float], None] | None = field(default=None, kw_only=True)
+    """Gets the seconds that the servers took to start, as soon as they serve."""
     visits: Mapping[str, int] = field(default_factory=dict, kw_only=True)
     """How often the earlier runs of a suite have visited each fault point, by its name."""
     jobs: int = field(default=1, kw_only=True)

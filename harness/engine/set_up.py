@@ -76,6 +76,8 @@ async def set_up(run: PreparedRun, cluster: Cluster, journal: Journal) -> SetUp:
     began_ns = journal.now()
     await start(cluster, target, plan.spec.ready_timeout_s, journal.note, settled=plan.spec.settled)
     start_s = (journal.now() - began_ns) / SECOND
+    if run.on_start:
+        run.on_start(start_s)
     run = run.as_started()
     new_plan = None if run.plan is plan else run.plan
     if isinstance(target, ChecksClient):

@@ -47,6 +47,12 @@ class Deadline(threading.Event):
         """Whether the budget has ended."""
         return time.time() >= self._until
 
+    def shorten(self, until: float, needed_s: float) -> None:
+        """Ends the run at ``until`` at the latest, and at once if it would need longer."""
+        self._until = min(self._until, until)
+        if time.time() + needed_s > self._until:
+            self._until = min(self._until, time.time())
+
     def has_cut(self) -> bool:
         """Whether the run may have had less time than it needed."""
         return self._has_cut_load or self.is_over()

@@ -10,8 +10,10 @@ from math import inf
 from harness.core.modes import mode_of
 from harness.core.plan import RunSpec
 from harness.reports.exports.suites import label
+from harness.runs.deadline import AFTER_LOAD_S
 from harness.series.choice.explorer import Choice, Explorer
 from harness.series.driver import Budget
+from harness.series.starts import Start
 from harness.series.suite_log import SuiteLog
 from harness.suite_results.accepted import fix_of
 from harness.suite_results.campaign import RunSummary
@@ -69,9 +71,20 @@ class Exploration:
         choice = self._explorer.choose(left_s if self._is_real else inf) if left_s >= 0 else None
         return choice or (self._repeats.pop(0) if self._repeats else None)
 
+    def learn_start(self, start: Start) -> None:
+        """After the first start of a slow server, says what the budget allows."""
+        if words := self._explorer.learn_start(start, self._budget.left_s()):
+            self._log.progress.line(words)
+
     def learn(self, run: RunSummary) -> bool:
         """Returns whether the run has a new finding."""
         choice = self._chosen.pop(run.spec.seed)
+        if run.cut:
+            self._explorer.forget(run.spec, run.wall_s)
+        if run.cut and self._budget.left_s() > AFTER_LOAD_S and not run.full_disk:
+            name = label(choice.combination)
+            self._log.say(f"{name} needs too much of this budget, so it was ended.", run)
+            return False
         if "time_limit_s" not in run.spec.given:  # The suite derives it from its budget.
             run = replace(
                 run, sentence=run.sentence.replace("Raise --time-limit", "Raise --budget")

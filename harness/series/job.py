@@ -5,9 +5,10 @@ from __future__ import annotations
 import sys
 import time
 from collections import Counter
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import redirect_stdout
 from dataclasses import dataclass, field, replace
+from functools import partial
 from io import BytesIO, TextIOWrapper
 from multiprocessing.connection import Connection
 from pathlib import Path
@@ -53,6 +54,7 @@ from harness.runs.execute import going_on, run_once, run_quietly, with_known_syn
 from harness.runs.plan.prepare import prepare
 from harness.runs.plan.workload import workload_kind
 from harness.runs.triage.steps import SERIES, triage
+from harness.series.starts import Start, ignores_time_limit
 from harness.store import load_run
 from harness.store.full_disk import reporting_full_disk
 from harness.store.layout import LOG, NODES
@@ -194,6 +196,8 @@ class Job:
         visits: those of earlier runs to fault points, by :func:`scope_of`. The caller updates them.
         accepted: the user's accepted findings. Other machines do not have the file.
         syncs: the missing syncs that earlier runs have found, by system. The caller updates them.
+        on_start: hears at once how long the servers took. In a worker, ``parent`` does.
+        longest_search_s: the limit for a chosen search whose time limit does not end it.
     """
 
     folder: Path
@@ -203,6 +207,8 @@ class Job:
     visits: Mapping[object, Mapping[str, int]] = field(default_factory=dict, kw_only=True)
     accepted: Accepted = field(default=NOTHING, kw_only=True)
     syncs: Mapping[str, frozenset[str]] = field(default_factory=dict, kw_only=True)
+    on_start: Callable[[Start], None] | None = field(default=None, kw_only=True)
+    longest_search_s: float = field(default=float("inf"), kw_only=True)
 
     def __call__(self, spec: RunSpec) -> RunSummary:
         """Makes the run and returns its summary. If it cannot be prepared, this has the error."""
@@ -225,6 +231,7 @@ class Job:
                 record = run_quietly(run, out)
             else:
                 run = replace(run, visits=self.visits.get(scope_of(spec), {}))
+                run = replace(run, on_start=partial(self._started, spec, deadline, time.time()))
                 record = self.make(replace(run, on_load=deadline.on_load), out, deadline)
         except Exception as raised:
             if not isinstance(error := blamed(raised), HarnessError):
@@ -244,6 +251,15 @@ class Job:
             if code in (ExitCode.INTERRUPTED, ExitCode.INADEQUATE, ExitCode.UNKNOWN):
                 return replace(tried, cut=deadline.phase)
         return self.complete(record, tried)
+
+    def _started(self, spec: RunSpec, deadline: Deadline, began: float, start_s: float) -> None:
+        start, mode = Start(spec.nodes, start_s), mode_of(spec)
+        if self.parent:
+            self.parent.send(start)
+        elif self.on_start:
+            self.on_start(start)
+        if ignores_time_limit(mode) and self.longest_search_s < float("inf"):
+            deadline.shorten(began + self.longest_search_s, start.further_s(mode))
 
     def make(self, run: PreparedRun, out: Path, deadline: Deadline) -> RunRecord:
         """Makes a run that is not simulated."""

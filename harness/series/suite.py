@@ -28,6 +28,7 @@ from harness.series.executors.side_by_side import on_real_nodes
 from harness.series.executors.worker_pool import on_all_cores
 from harness.series.exploration import Exploration
 from harness.series.job import SuiteJob
+from harness.series.starts import SEARCH_SHARE
 from harness.series.suite_log import SuiteLog
 from harness.store.full_disk import reporting_full_disk
 from harness.store.results import UNDER_WAY
@@ -163,19 +164,24 @@ def run_suite(
             accepted=log.accepted,
             syncs=log.syncs,
         )
+        runs: Matrix | Exploration
+        on_start = None
+        if explorer:
+            runs = Exploration(log, explorer, fits, part, is_real=is_real(specs[0]))
+            on_start = runs.learn_start
+            if explorer.chooses_faults:
+                job = replace(job, longest_search_s=SEARCH_SHARE * part.left_s())
+        else:
+            runs = Matrix(log, specs, fits)
         executor: Executor
         # Two workers must not inject faults into the same machines, so these runs stay here.
         if scheduler and not specs[0].is_remote:
             executor = DaskExecutor(scheduler, job, is_real, {*map(is_real, specs)})
         elif is_real(specs[0]):
+            job = replace(job, on_start=on_start)
             executor = on_real_nodes(specs, job, jobs, log.progress.line, ordered=False)
         else:
             executor = on_all_cores(job, jobs)
-        runs: Matrix | Exploration
-        if explorer:
-            runs = Exploration(log, explorer, fits, part, is_real=is_real(specs[0]))
-        else:
-            runs = Matrix(log, specs, fits)
         strategy = _Stopping(runs, fail_fast)
         # Simulations are submitted in advance, so only the oldest ones take place.
         most = None if scheduler or is_real(specs[0]) else jobs or cores()

@@ -235,7 +235,13 @@ def without_marks(run: PreparedRun, refusal: str) -> SystemRun:
     """A run that has not begun its load, for new servers and with small values."""
     again = prepare_again(run.plan)
     again.counting.refusal = refusal
-    return replace(again, on_load=run.on_load, own_style=run.own_style, visits=run.visits)
+    return replace(
+        again,
+        on_start=run.on_start,
+        on_load=run.on_load,
+        own_style=run.own_style,
+        visits=run.visits,
+    )
 
 
 def prepare_on(system: System, spec: RunSpec, stored: Plan | None = None) -> SystemRun:

@@ -37,6 +37,8 @@ from harness.series.choice.progress import Progress, due
 from harness.series.choice.rotation import Rotation
 from harness.series.choice.scenarios import (
     ALL,
+    COPIES,
+    FOR_COPIES,
     LOSSES,
     QUIET,
     READS,
@@ -48,6 +50,7 @@ from harness.series.choice.scenarios import (
 )
 from harness.series.choice.search_space import SearchSpace, unless_given
 from harness.series.choice.time_shares import TimeShares
+from harness.series.starts import SEARCH_SHARE, VERY_SLOW_S, Start
 from harness.suite_results.accepted import NOTHING, Accepted
 from harness.suite_results.campaign import Combination, Suite
 from harness.suite_results.turns import Turn
@@ -107,6 +110,7 @@ class Explorer:
         self._feedback = Feedback(space, accepted.of_system(space.system.spec))
         self._pace = Pace(budget_s)
         self._has_stuck_walk = False
+        self._cut_copies_s: float | None = None
         usual = self._load(self._adapted(ALL))
         self.usual = _combination(self._with_faults(self._adapted(ALL), usual) or usual)
         self.rows = self._allowed_rows() if space.walks else []
@@ -126,7 +130,9 @@ class Explorer:
         """A budget for the needed rows. 0 if a walk has had its time, and still gave no verdict."""
         if self._has_stuck_walk or not self._space.workloads:
             return 0.0
-        return self._pace.needed_budget_s(self._space.sizes[0], self.spec.recovery_timeout_s)
+        needed_s = self._pace.needed_budget_s(self._space.sizes[0], self.spec.recovery_timeout_s)
+        # Restarts can be much slower than the first start, so a search gets twice its time.
+        return max(needed_s, 2 * (self._cut_copies_s or 0) / SEARCH_SHARE)
 
     @property
     def chooses_faults(self) -> bool:
@@ -145,12 +151,14 @@ class Explorer:
 
     def choose(self, left_s: float = inf) -> Choice | None:
         """The next run that can end within ``left_s``. Its scenario has then had its turn."""
-        groups = [*self._groups] if self._space.workloads else []
+        groups = [*self._groups] if self._space.workloads and not self._awaits_result() else []
         turns = self._rotation.turns
         while groups:
             group = self._due(groups)
             groups.remove(group)
             scenarios = [self._adapted(scenario) for scenario in self._groups[group].scenarios]
+            if COPIES in scenarios and not self._has_time_for_copies(left_s):
+                scenarios = [FOR_COPIES]
             if self._owes_restart():
                 scenarios.insert(0, RESTART_ALL)
             for scenario in sorted(scenarios, key=lambda scenario: turns[scenario.name]):
@@ -160,6 +168,14 @@ class Explorer:
                     self._rotation.count(scenario.name, combination.spec)
                     return Choice(group, scenario.name, combination)
         return None
+
+    def _awaits_result(self) -> bool:
+        is_very_slow = self._pace.start(self._space.sizes[0]).seconds >= VERY_SLOW_S
+        return is_very_slow and bool(self._progress.running) and not self._progress.ended
+
+    def _has_time_for_copies(self, left_s: float) -> bool:
+        nodes = self._space.size_for(COPIES.nodes)
+        return self._cut_copies_s is None and self._pace.has_time(COPIES.mode, nodes, left_s)
 
     def _due(self, groups: list[str]) -> str:
         if not self._space.walks:
@@ -176,6 +192,20 @@ class Explorer:
         self._shares.begin(spec.seed, group, spec.time_limit_s)
         self._progress.running[spec.seed] = group
         self._feedback.owes_milder_walk &= group != WALKS.name
+
+    def learn_start(self, start: Start, left_s: float) -> str:
+        """Learns from a run that still takes place. The first time, returns what to expect."""
+        is_first = not self._pace.knows_start
+        self._pace.learn_start(start)
+        has_rows = bool(self._progress.lacking)
+        return self._pace.outlook(start.nodes, left_s, has_rows=has_rows) if is_first else ""
+
+    def forget(self, spec: RunSpec, wall_s: float) -> None:
+        """Ends a run that had too little time for a verdict, so that others aim at its rows."""
+        self._shares.end(spec.seed, wall_s)
+        del self._progress.running[spec.seed]
+        if COPIES.faults in spec.nemeses:
+            self._cut_copies_s = wall_s
 
     def learn(self, turn: Turn) -> bool:
         """Learns from a run. Returns False if it only showed that a choice does not fit."""
@@ -259,6 +289,8 @@ class Explorer:
             return None
         load = self._shortened(scenario, self._load(scenario), left_s)
         if not load or not (spec := self._with_faults(scenario, load)):
+            return None
+        if space.chooses_faults and not self._pace.has_time(mode_of(spec), spec.nodes, left_s):
             return None
         if scenario is STATES:
             is_search = space.chooses_faults and spec.nodes == 1 and mode_of(spec).restores_disks

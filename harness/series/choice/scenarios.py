@@ -137,8 +137,10 @@ _SMALL_NETWORK_WALK = replace(_NETWORK_WALK, nodes=3)
 """Three nodes reach each order of leaders sooner, but some orders need five."""
 _CLUSTER_STATES = Scenario("crash:every", 70, LOSSES, datasets=LARGE_FIRST, shortest_s=45)
 """Large data comes first, because only then are keys deleted, which a compaction can remove."""
-_COPIES = Scenario("crash:copies", 10, (*PLAIN_LOSSES, *READS), datasets=(SMALL,))
+COPIES = Scenario("crash:copies", 10, (*PLAIN_LOSSES, *READS), datasets=(SMALL,))
 """It takes only seconds, and tests the cause of a loss that a walk could only guess."""
+FOR_COPIES = replace(COPIES, faults="power:all", seconds=20, lengths=(1,), shortest_s=10)
+"""Replaces it if the servers start too slowly. It finds the plainest losses with one restart."""
 _CONFLICTS = replace(TRANSACTIONS, seconds=6)
 """Walks get transactions late, and have too little load for their conflicts."""
 _PHANTOMS = replace(_CONFLICTS, seconds=5, wants=(CLOSED_PREDICATE,))
@@ -164,7 +166,7 @@ _OF_SMALL_WALKS = tuple(
 )
 WALKS = Group("walk", 6, (_WALK,), rows=_OF_SMALL_WALKS)
 CLUSTER = (
-    Group("copies", 0.5, (_COPIES,), 60, is_urgent=True, rows=(checklist.ALL_LOSE_POWER,)),
+    Group("copies", 0.5, (COPIES,), 60, is_urgent=True, rows=(checklist.ALL_LOSE_POWER,)),
     WALKS,
     Group("small network walk", 2.8, (_SMALL_NETWORK_WALK,), rows=_OF_HOPS),
     Group("network walk", 1.8, (_NETWORK_WALK,), rows=_OF_HOPS),

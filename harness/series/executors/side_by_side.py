@@ -23,6 +23,7 @@ from harness.series.driver import POLL_S, Executor
 from harness.series.executors.headroom import Headroom
 from harness.series.executors.worker_pool import InProcess, Started
 from harness.series.job import Job
+from harness.series.starts import Start
 from harness.suite_results.campaign import RunSummary
 
 MOST_PER_CORE = 4
@@ -51,7 +52,8 @@ class _Run:
 
     Attributes:
         before: the result of an attempt beside other runs. The run is then repeated alone.
-        pipe: both ends. The worker sends its id when the load begins. Any message to it stops it.
+        pipe: both ends. The worker sends the start of its servers, and its id when the load begins.
+            Any message to it stops it.
     """
 
     spec: RunSpec
@@ -132,14 +134,15 @@ class SideBySide:
             for other in others:
                 run.was_alone = other.was_alone = False
             self._workers = self._workers or Workers(self.jobs or MOST_PER_CORE * cores(), self.job)
-            run.future = self._workers.start(replace(self.job, parent=run.pipe[1]), run.spec)
+            job = replace(self.job, parent=run.pipe[1], on_start=None)
+            run.future = self._workers.start(job, run.spec)
 
     def ended(self) -> Iterator[RunSummary]:
         self._start_waiting()
         done, _ = wait(running := self._running(), POLL_S, FIRST_COMPLETED)
         for future, run in running.items():
-            if run.pipe[0].poll():
-                self._load_began(run, run.pipe[0].recv())
+            while run.pipe[0].poll():
+                self._receive(run, run.pipe[0].recv())
             if future in done:
                 self._finish(run, result_of(future))
         for run in [*self._runs]:
@@ -148,6 +151,12 @@ class SideBySide:
                 yield run.result
             elif self.ordered:
                 return
+
+    def _receive(self, run: _Run, message: Start | int) -> None:
+        if not isinstance(message, Start):
+            self._load_began(run, message)
+        elif self.job.on_start:
+            self.job.on_start(message)
 
     def _load_began(self, run: _Run, pid: int) -> None:
         spec, run.has_load = run.spec, True
