@@ -21,9 +21,9 @@ from harness.core.plan import REFERENCE, RunSpec
 from harness.core.util.depth import MAX_DEPTH, TOO_DEEP, not_too_deep
 from harness.core.util.terminal import terminal
 from harness.runs.plan import plugins
+from harness.runs.plan.config_paths import beside
 from harness.runs.plan.conflicts import DETAILS, STARTS, Conflict, has_own_client
 from harness.runs.plan.options import FIELDS, spec_from, texts
-from harness.runs.plan.plugins import names_an_application
 from harness.runs.plan.services import with_server
 from harness.target.adapters.sql.url import without_password
 
@@ -62,9 +62,6 @@ KEYS: Mapping[str, str] = {
     for key in PLACES.get(name, (f"run.{name}",))
 }
 """Maps each ``table.key`` of the file to the name of its option."""
-
-PATHS = ("target.compose", "client.file")
-"""Keys whose values are paths relative to the folder of the file."""
 
 CALLS = ("client", "sql", "sql_replica", "sql_variety", "actions")
 """Options that say how to call a system. A test that has one replaces those of the file."""
@@ -202,6 +199,16 @@ def read_suite(path: Path) -> dict[str, Any]:
     """
     found = _suite(_tables(path), path).items()
     return {name: it for name, it in found if name not in SUITE_LISTS and _counts(name)}
+
+
+def of_the_runs(path: Path) -> dict[str, Any]:
+    """The keys that decide what the runs of a suite test, with their values as they are written."""
+    return {
+        key: value
+        for key, value in _entries(_tables(path))
+        if key.removeprefix("suite.") in (*SUITE_LISTS, "services")
+        or KEYS.get(key) not in (None, "yes", "seed", *OF_THE_COMMAND)
+    }
 
 
 def _counts(name: str) -> bool:
@@ -342,12 +349,7 @@ def _options(entries: Iterable[tuple[str, Any]], path: Path) -> Iterator[tuple[s
     for key, value in with_server(values, "target.server").items():
         if key not in KEYS:
             raise unknown_key(key, path, [*KEYS, "services"])
-        is_path = key in PATHS or (KEYS[key] == "embedded" and plugins.names_a_class(str(value)))
-        if KEYS[key] == "compose" and isinstance(value, list):
-            value = join_paths(str(path.parent / str(file)) for file in value)
-        elif is_path or (KEYS[key] == "workload" and names_an_application(str(value))):
-            value = str(path.parent / str(value))
-        elif KEYS[key] in OF_THE_COMMAND:
+        if KEYS[key] in OF_THE_COMMAND:
             value = str(value)  # The command parses it like an argument.
         if _counts(KEYS[key]):
-            yield KEYS[key], value
+            yield KEYS[key], beside(path, key, KEYS[key], value)
