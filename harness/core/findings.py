@@ -65,6 +65,10 @@ class Family(StrEnum):
     CRASH = "crash"
 
 
+UNKNOWN_HARM = "broke a promise"
+"""The headline of a kind from a plug-in that states none."""
+
+
 @dataclass(frozen=True, slots=True)
 class Finding:
     """A kind of violation.
@@ -82,7 +86,7 @@ class Finding:
 
     id: str
     severity: Severity = Severity.OTHER
-    headline: str = "broke a promise"
+    headline: str = UNKNOWN_HARM
     explanation: str = ""
     title: str = ""
     family: str = ""
@@ -364,7 +368,7 @@ NO_SERVICE, NO_SERVICE_AT_A_NODE = _group(
 ) = _group(
     Severity.OTHER,
     Family.NODE_LOGS,
-    "broke a promise",
+    "put its data at risk",
     ("a commit beyond the log", "A node committed an entry that its log does not have."),
     ("a committed entry forgotten", "A node restarted without an entry that it had committed."),
     ("different voters at one index", "Two nodes have different voters after the same entry."),
@@ -375,7 +379,7 @@ NO_SERVICE, NO_SERVICE_AT_A_NODE = _group(
 (NO_PRE_VOTE,) = _group(
     Severity.OTHER,
     _ALONE,
-    "broke a promise",
+    "put its leader at risk",
     (
         "terms that nobody consented to",
         "A node started an election without a successful pre-vote.",
@@ -395,7 +399,7 @@ NO_SERVICE, NO_SERVICE_AT_A_NODE = _group(
 ) = _group(
     Severity.OTHER,
     Family.READS,
-    "broke a promise",
+    "gave contradictory answers",
     (
         "cas refused although the value matched",
         "The expected value was there, but the call was refused.",
@@ -420,13 +424,13 @@ NO_SERVICE, NO_SERVICE_AT_A_NODE = _group(
 (DEQUEUED_OUT_OF_ORDER,) = _group(
     Severity.OTHER,
     Family.DELIVERY,
-    "broke a promise",
+    "delivered elements in the wrong order",
     ("dequeued out of order", "A queue returned an element before an older one."),
 )
 LOCK_GIVEN_OUT_OF_TURN, LOCK_LOST, RELEASE_WITHOUT_LOCK, TOKEN_WENT_BACK = _group(
     Severity.OTHER,
     Family.LOCKS,
-    "broke a promise",
+    "mishandled a lock",
     ("lock given out of turn", "A client received a lock that was not free."),
     ("lock lost", "A client had not released the lock, but no longer held it."),
     ("release of a lock that was not held", "A client released a lock that it did not hold."),
@@ -435,14 +439,14 @@ LOCK_GIVEN_OUT_OF_TURN, LOCK_LOST, RELEASE_WITHOUT_LOCK, TOKEN_WENT_BACK = _grou
 NOT_A_NUMBER, WRONG_ECHO = _group(
     Severity.OTHER,
     Family.MALFORMED,
-    "broke a promise",
+    "gave an impossible answer",
     ("not a number", "A counter returned a value that is not a whole number."),
     ("wrong echo", "The answer differs from what was sent."),
 )
 WRONG_ORDER_HINT, VERSION_WENT_BACK, ONE_VERSION_OF_TWO_VALUES = _group(
     Severity.OTHER,
     Family.NUMBERS,
-    "broke a promise",
+    "returned contradictory versions",
     (
         "wrong order hint",
         "The revision in an answer contradicts real time.",
@@ -531,7 +535,7 @@ G1B, FUTURE_READ = _group(
 INCOMPATIBLE_ORDER, OWN_ORDER = _group(
     Severity.OTHER,
     Family.DIRTY,
-    "broke its isolation level",
+    "let transactions interfere",
     (
         "incompatible-order",
         "Of two reads of a list, neither is the beginning of the other.",
@@ -542,7 +546,7 @@ INCOMPATIBLE_ORDER, OWN_ORDER = _group(
 INTERNAL, LOST_UPDATE = _group(
     Severity.OTHER,
     Family.NO_SNAPSHOT,
-    "broke its isolation level",
+    "let transactions interfere",
     (
         "internal",
         "A transaction made a non-repeatable read, or did not read its own write.",
@@ -557,7 +561,7 @@ INTERNAL, LOST_UPDATE = _group(
 PREDICATE_READ_MISS, MISSED_WRITE = _group(
     Severity.OTHER,
     Family.READS,
-    "broke its isolation level",
+    "let transactions interfere",
     ("predicate-read-miss", "A query lacks a row that matched all the time.", "missing row"),
     (
         "missed-write",
@@ -597,13 +601,13 @@ for _family, _cycles in _CYCLES.items():
     _group(
         Severity.OTHER,
         _family,
-        "broke its isolation level",
+        "let transactions interfere",
         *((id, f"{explanation}.", title) for id, explanation, title in _cycles),
     )
     _group(
         Severity.OTHER,
         Family.READS,
-        "broke its isolation level",
+        "let transactions interfere",
         *(
             (
                 f"{id}-{suffix}",
