@@ -326,7 +326,7 @@ class Failure:
     Attributes:
         system: the system under test.
         word: the outcome of the runs.
-        title: the cause for people, or else the harm. Empty without a violation.
+        title: the harm, for people. Empty without a violation.
         cause: the id of the cause (:mod:`harness.core.results.causes`). Empty if it is unknown.
         symptoms: for each finding, the number of runs in which it was the most severe one.
         kind: the kind of the first run, see :class:`RunSummary`.

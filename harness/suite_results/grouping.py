@@ -15,6 +15,7 @@ from harness.core.findings import Severity, finding
 from harness.core.results import causes
 from harness.core.results.defects import Defect, Harm, Sighting, guess_key, harm_name, id_of
 from harness.core.results.likeness import Likeness, depth_of, likeness
+from harness.core.results.titles import titled
 
 _NOT_RECOVERED = (findings.DOES_NOT_START_AGAIN, findings.NO_PROGRESS_AFTER_THE_HEAL)
 _OF_ANY_FILE = (causes.NOT_ON_DISK, causes.EXITS)
@@ -44,13 +45,6 @@ class Signs:
         return Sighting(self.symptom or self.word, self.cause)
 
     @property
-    def title(self) -> str:
-        """The name for people: the cause, or else the harm. Empty without a violation."""
-        if self.cause:
-            return causes.TITLES.get(self.cause) or str(finding(self.cause))
-        return finding(self.symptom).headline if self.symptom else ""
-
-    @property
     def detail(self) -> str:
         """What tells it from another finding of its run with the same cause."""
         return self.defect.detail if self.defect else ""
@@ -66,7 +60,7 @@ class Signs:
     def guess(self, words: str = "") -> Defect:
         """The finding of a violation whose cause was not tested. ``words`` describe the cause."""
         name = id_of(self.system, guess_key(self.cause or harm_name(self.seen.symptom)))
-        return Defect(name, self.title, Harm.of(self.symptom), self.symptom, words)
+        return titled(Defect(name, "", Harm.of(self.symptom), self.symptom, words))
 
 
 @dataclass(slots=True)
@@ -166,13 +160,13 @@ class Group:
             return replace(worst, cause=self.cause).guess()
         best = min(found, key=lambda one: (not one.is_tested, one.harm.rank, one.is_beside))
         harms = (one.defect.harm if one.defect else Harm.of(one.symptom) for one in self.signs)
-        return replace(best, harm=min(harms, key=lambda harm: harm.rank), symptom=worst.symptom)
+        harm = min(harms, key=lambda harm: harm.rank)
+        return titled(replace(best, harm=harm, symptom=worst.symptom))
 
     @property
     def title(self) -> str:
-        """The name for people: the cause, or else the harm. Empty without a violation."""
-        title = replace(self.worst, cause=self.cause).title
-        return f"{title} ({self.worst.detail})" if self.worst.detail else title
+        """The name for people: the harm. Empty without a violation."""
+        return self.defect.title
 
 
 def group(found: Iterable[Signs]) -> list[Group]:

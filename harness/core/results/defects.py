@@ -98,7 +98,7 @@ class Defect:
 
     Attributes:
         id: the same for other seeds, workloads and machines.
-        title: a short phrase that names the cause, or else the harm.
+        title: a short phrase that names the harm (:mod:`.titles`).
         symptom: the kind of its most severe violation (:mod:`harness.core.findings`).
         cause: one or two sentences. Empty if there is not even a guess.
         is_tested: whether the failure was gone when the harness removed this cause. Otherwise the

@@ -9,6 +9,7 @@ from functools import partial
 from harness.core.results.causes import RACE, Cause
 from harness.core.results.crash_findings import Diagnosis, ListedFinding, listed_findings
 from harness.core.results.defects import Defect, Harm, guess_key, harm_name, id_of
+from harness.core.results.titles import titled
 from harness.core.run import RunRecord
 from harness.core.verdict import Anomaly, gravest
 from harness.runs.triage.acceptance import missing_syncs
@@ -29,7 +30,7 @@ def list_findings(record: RunRecord, context: Context) -> RunRecord:
     defects = _of_run(record, own, own_diagnosis(record), context)
     for found in listed_findings(record.results):
         defects += _of_folder(record, found, context) if found.folder else []
-    ending = replace(record.ending, defects=without_secrets(tuple(defects), record))
+    ending = replace(record.ending, defects=without_secrets(tuple(map(titled, defects)), record))
     return replace(record, ending=ending)
 
 
@@ -94,7 +95,6 @@ def _told_apart(record: RunRecord, defect: Defect, part: Part) -> Defect:
     return replace(
         defect,
         id=id_of(system_of(record.plan.spec), f"{part.cause.id}: {detail}"),
-        title=f"{defect.title} ({detail})",
         detail=detail,
         # An entry of version 0.5.0 names no rule, so it would cover both.
         other_ids=() if part.rule else (defect.id, *defect.other_ids),
@@ -116,7 +116,7 @@ def _defect(record: RunRecord, part: Part, diagnosis: Diagnosis | None = None) -
         key = key if diagnosis.key == RACE else diagnosis.key
         harm = Harm.NEW_NODE if diagnosis.is_of_new_node else defect.harm
         defect = Defect(
-            *(id_of(system, key), diagnosis.title, harm, signs.symptom, diagnosis.words),
+            *(id_of(system, key), "", harm, signs.symptom, diagnosis.words),
             is_tested=diagnosis.is_tested,
             faults=diagnosis.faults,
         )
