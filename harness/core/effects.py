@@ -112,6 +112,7 @@ class EffectSpan:
         skew: for ``CLOCK_SKEWED``, the skew, if it also applies to the times in the server's log.
         undone: for ``POWER_LOST`` on real nodes, the lost operations, the oldest first.
         has_synced: for the same, whether the server had made any sync since the load began.
+        emptied: for the same, the paths of the files that have lost all their data.
     """
 
     kind: Effect
@@ -123,6 +124,7 @@ class EffectSpan:
     skew: ClockSkew | None = None
     undone: tuple[Undone, ...] = field(default=(), kw_only=True, repr=False)
     has_synced: bool = field(default=True, kw_only=True, repr=False)
+    emptied: tuple[str, ...] = field(default=(), kw_only=True, repr=False)
 
     def overlaps(self, since_ns: float, until_ns: float) -> bool:
         """Whether the effect was in force at some time between these two."""

@@ -88,7 +88,8 @@ class Disks:
     async def last_loss(self, node: str) -> LostFiles:
         answer = await self._agent.request("last_loss", node=node)
         lost = LostFiles(*(answer[it] for it in LostFiles._fields))
-        return lost._replace(operations=tuple(Undone(*kind) for kind in answer["operations"]))
+        operations = tuple(Undone(*kind) for kind in answer["operations"])
+        return lost._replace(operations=operations, emptied=tuple(lost.emptied))
 
     async def add_syncs(self, names: Collection[str]) -> None:
         await self._agent.request("add_syncs", names=[*names])

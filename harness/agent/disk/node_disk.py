@@ -307,6 +307,7 @@ class NodeDisk(Device):
             "syncs": self.sync_count,
             "rereads": self.rereads,
             "operations": self._operations,
+            "emptied": [_printable(path) for path in paths if path in blank][:_KINDS],
         }
 
     def wipe(self, keep: Collection[str] = ()) -> int:

@@ -20,6 +20,7 @@ class LostFiles(NamedTuple):
         syncs: how often it has synced since the cluster first served.
         rereads: how often it has turned to read a file of its own since then.
         operations: the kinds of operations that were undone, the oldest first.
+        emptied: the files that it has left empty or with only zeros, the smallest first.
     """
 
     words: str
@@ -28,6 +29,7 @@ class LostFiles(NamedTuple):
     syncs: int = 0
     rereads: int = 0
     operations: tuple[Undone, ...] = ()
+    emptied: tuple[str, ...] = ()
 
 
 class OtherFile(NamedTuple):

@@ -69,6 +69,7 @@ class Recorder:
                 detail=lost.words,
                 undone=lost.operations,
                 has_synced=bool(lost.syncs),
+                emptied=lost.emptied,
             )
             if files := lost.of_first_start:
                 kind = Effect.FIRST_START_LOST
