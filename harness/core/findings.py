@@ -67,6 +67,7 @@ class Family(StrEnum):
 
 UNKNOWN_HARM = "broke a promise"
 """The headline of a kind from a plug-in that states none."""
+CONTRADICTORY = "gave contradictory answers"
 
 
 @dataclass(frozen=True, slots=True)
@@ -399,7 +400,7 @@ NO_SERVICE, NO_SERVICE_AT_A_NODE = _group(
 ) = _group(
     Severity.OTHER,
     Family.READS,
-    "gave contradictory answers",
+    CONTRADICTORY,
     (
         "cas refused although the value matched",
         "The expected value was there, but the call was refused.",

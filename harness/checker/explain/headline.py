@@ -11,6 +11,7 @@ from harness.core.findings import LOST_RECORD, STALE_READ, Severity, finding
 from harness.core.history.columns import samples
 from harness.core.isolation import ISOLATION_LEVELS, level_words
 from harness.core.operations import PLAIN_READS, History, Outcome
+from harness.core.results.titles import harm_words
 from harness.core.run import RunRecord
 from harness.core.verdict import LEVELS, Anomaly, CheckResult, Verdict, gravest
 
@@ -46,9 +47,10 @@ def headline(
             return f"{name} lost data: {lost:,} of {counted(total, 'record')} disappeared."
     first, space, rest = anomaly.sentence.rstrip(".").partition(" ")
     found = f"{first.lower() if first in _OPENING else first}{space}{rest}"
-    words = f"{name} {finding(anomaly.kind).headline}: {found}"
+    harm = harm_words(anomaly.kind, result.checker)
+    words = f"{name} {harm}: {found}"
     if anomaly.sentence.lower().startswith(anomaly.kind):  # "Not sequential: process 1 …"
-        words = f"{name} {finding(anomaly.kind).headline}. {anomaly.sentence.rstrip('.')}"
+        words = f"{name} {harm}. {anomaly.sentence.rstrip('.')}"
     if anomaly.kind in KINDS:
         stale = stale_words(result.figures)
         return f"{words}; {stale}." if stale else f"{words}."

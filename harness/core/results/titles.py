@@ -8,9 +8,18 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from harness.core.findings import FINDINGS, UNKNOWN_HARM, Family, Severity, family_of, finding
+from harness.core.findings import (
+    CONTRADICTORY,
+    FINDINGS,
+    UNKNOWN_HARM,
+    Family,
+    Severity,
+    family_of,
+    finding,
+)
 from harness.core.results.causes import TITLES
 from harness.core.results.defects import Defect, Harm
+from harness.core.verdict import OBJECT_PROMISES
 
 NO_START = "a server does not start again"
 
@@ -23,14 +32,22 @@ def titled(defect: Defect) -> Defect:
     return replace(defect, title=f"{harm} ({fact})" if fact else harm)
 
 
+def harm_words(kind: str, check: str) -> str:
+    """What a system did. The checks of consistency levels name some kinds after their level."""
+    words = finding(kind).headline
+    return CONTRADICTORY if words == UNKNOWN_HARM and check in OBJECT_PROMISES else words
+
+
 def _harm(defect: Defect) -> str:
     kind = finding(defect.symptom)
     if defect.harm is Harm.NEW_NODE:
         return defect.harm.value
     if family_of(kind.id) == Family.NO_START:
         return NO_START
-    if kind.headline != UNKNOWN_HARM:
-        return kind.headline
+    if (
+        harm := harm_words(kind.id, defect.violation[0] if defect.violation else "")
+    ) != UNKNOWN_HARM:
+        return harm
     # A check that lists no violations has only its own name and its reason.
     is_bare = defect.sentence and not defect.violation
     return defect.sentence.removesuffix(".") if is_bare else str(kind)
