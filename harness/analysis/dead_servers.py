@@ -68,7 +68,7 @@ def dead_since(record: RunRecord, anomaly: Anomaly) -> int | None:
 
 
 def _after_exits(record: RunRecord, node: str, exits: list[int]) -> Iterator[Death]:
-    signs = _signs_of_life(record, node)
+    signs = signs_of_life(record, node)
     stops = (span for fault in record.faults for span in fault.spans(Effect.DOWN, node=node))
     restarts = [span.end_ns for span in stops if span.end_ns]
 
@@ -90,7 +90,7 @@ def _after_exits(record: RunRecord, node: str, exits: list[int]) -> Iterator[Dea
             yield Death(node, max(failed, default=exit_ns), end_ns)
 
 
-def _signs_of_life(record: RunRecord, node: str) -> list[int]:
+def signs_of_life(record: RunRecord, node: str) -> list[int]:
     """When the node has reported a role, or has got a call that it answered."""
     answered = of_form(
         record.history.operations,

@@ -17,6 +17,7 @@ from urllib.parse import quote
 from jinja2 import Environment, PackageLoader, StrictUndefined
 from markupsafe import Markup
 
+from harness.analysis.power_losses import undone_words
 from harness.core.cluster.node_logs import ESCAPE
 from harness.core.effects import Effect
 from harness.core.findings import finding
@@ -143,7 +144,7 @@ def _red_line(report: Report) -> str:
 def _remarks(report: Report) -> list[str]:
     """The notes, without those about a power loss that the table of steps shows in its place."""
     in_table = [
-        f"({fault.id}) undid {span.detail}."
+        f"({fault.id}) undid {undone_words(span)}."
         for fault in report.record.faults
         for span in fault.spans(Effect.POWER_LOST)
         if report.facts and report.story and report.story.place_at(span.start_ns) is not None

@@ -179,6 +179,7 @@ RULES = (
     Row(Basis.TIMES, copies.wrong_step, (Family.READS,)),
     Row(Basis.TIMES, holds.only_held_point),
     Row(Basis.TIMES, requests.perhaps_retried),
+    Row(Basis.TIMES, servers.file_behind_harm),
     Row(Basis.HINT, _empty_value),
     Row(Basis.HINT, holds.several_held_points),
     Row(Basis.HINT, copies.story),

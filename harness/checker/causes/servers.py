@@ -12,7 +12,9 @@ from harness.analysis.operation_context import (
     cut_off_since,
     named_by,
 )
+from harness.analysis.power_losses import undone_words
 from harness.checker.anomalies.results import listed
+from harness.checker.causes.broken_files import broken_file
 from harness.checker.causes.durability import DAMAGE, crashes_of_all
 from harness.checker.causes.stalls import last_crash
 from harness.core import findings
@@ -68,7 +70,10 @@ def exits(record: RunRecord, anomaly: Anomaly) -> Cause | None:
     reason = _FOLDERS.sub("…/", anomaly.steps[-1])
     reason = reason if len(reason) <= LAST_WORDS else f"{reason[: LAST_WORDS - 1]}…"
     words = f"The server on {_node(anomaly) or 'a node'} exits on its own; {reason}"
-    evidence = (words, *_harm_to_files(record, anomaly))
+    if guess := broken_file(record, anomaly):
+        evidence: tuple[str, ...] = (f"{guess} {words}",)
+    else:
+        evidence = (words, *_harm_to_files(record, anomaly))
     return Cause(causes.EXITS, _node(anomaly), anomaly.at_ns, evidence)
 
 
@@ -79,13 +84,21 @@ def _harm_to_files(record: RunRecord, anomaly: Anomaly) -> Iterator[str]:
     """
     node, dead_ns = _node(anomaly), dead_since(record, anomaly) or anomaly.at_ns or 0
     losses = sorted(
-        (span.start_ns, short_name(fault), span.detail)
+        (span.start_ns, short_name(fault), undone_words(span))
         for fault in record.faults
         for span in fault.spans(Effect.POWER_LOST, node=node)
         if span.detail and span.start_ns <= dead_ns
     )
     for _, name, detail in losses[-MOST_LOSSES:]:
         yield f"The power loss of {node} ({name}) undid {detail}."
+
+
+def file_behind_harm(record: RunRecord, anomaly: Anomaly) -> Cause | None:
+    """Rule: a power loss has broken a file. Outages and failed starts have rules of their own."""
+    if anomaly.kind in (*STALLS, findings.DOES_NOT_START_AGAIN):
+        return None
+    words = broken_file(record, anomaly)
+    return Cause(evidence=(words,)) if words else None
 
 
 def logged_error(record: RunRecord, anomaly: Anomaly) -> Cause | None:

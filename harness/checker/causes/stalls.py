@@ -8,6 +8,7 @@ from collections.abc import Iterator
 from harness.analysis.crash_log import quoted
 from harness.analysis.log_entries import Level, level_of
 from harness.analysis.operation_context import how_ended
+from harness.analysis.power_losses import undone_words
 from harness.checker.anomalies.results import listed
 from harness.core.cluster.node_logs import ESCAPE
 from harness.core.faults import Effect, FaultRecord
@@ -43,12 +44,12 @@ def _end_words(fault: FaultRecord) -> str:
 def _changed_files(record: RunRecord, crashes: list[FaultRecord]) -> Iterator[str]:
     """What a power loss undid, at best on a node that complains about one of these files."""
     spans = [span for fault in crashes for span in fault.spans(Effect.POWER_LOST)]
-    losses = [(node, span.detail) for span in spans if span.detail for node in span.nodes]
+    losses = [(node, span) for span in spans if span.detail for node in span.nodes]
     if not losses:
         return
-    logged = ((*loss, _complaint(record.logs.get(loss[0], ""), loss[1])) for loss in losses)
-    node, detail, line = max(logged, key=lambda loss: bool(loss[2]))
-    yield f"On {node}, the power loss undid {detail}."
+    logged = ((*loss, _complaint(record.logs.get(loss[0], ""), loss[1].detail)) for loss in losses)
+    node, span, line = max(logged, key=lambda loss: bool(loss[2]))
+    yield f"On {node}, the power loss undid {undone_words(span)}."
     if line:
         yield f"{node} logged “{quoted(line)}”."
 

@@ -7,12 +7,13 @@ from contextlib import suppress
 
 from harness.analysis.crash_log import quoted
 from harness.analysis.exits import Exited
+from harness.analysis.power_losses import faults_before_exit
 from harness.analysis.restarts import STARTS, bring_back
 from harness.core import findings
 from harness.core.cluster import Cluster, HasDisks, Supervised
 from harness.core.cluster.services import possible_jobs
 from harness.core.errors import EnvironmentFailure, NodeFailure, named_in
-from harness.core.faults import Effect, FaultRecord
+from harness.core.faults import FaultRecord
 from harness.core.units import SECOND
 from harness.core.util.reference_counts import MAY_EXIT_LATER
 from harness.core.verdict import Anomaly, CheckResult, Verdict
@@ -199,8 +200,8 @@ async def _no_recovery(exits: Exits, limit_s: float, words: str, unserved: str) 
         steps = steps or (f"{node} had exited.", _last_words(Exited.at(cluster, node)))
         if exited := await _next_exit(cluster, node, watch_s):
             kind, nodes = findings.DOES_NOT_START_AGAIN, (node,)
-            hit = [long_name(one) for one in records if _has_ended(one, node)]
-            after = f" after {hit[-1]}" if hit else ""
+            blamed = faults_before_exit(records, node, exits.failing_since_ns(node), exited.line)
+            after = f" after {' and '.join(map(long_name, blamed))}" if blamed else ""
             sentence = f"{node} {kind}{after}"
             said = _last_words(exited) if exited.lines else "its last start logged nothing"
             steps, detail = (f"{sentence}.", said), exited.line
@@ -217,11 +218,6 @@ async def _no_recovery(exits: Exits, limit_s: float, words: str, unserved: str) 
     )
     figures = {"not_undone": tuple(it.id for it in left)}
     return CheckResult(LIVENESS, Verdict.INVALID, reason, (anomaly,), figures)
-
-
-def _has_ended(fault: FaultRecord, node: str) -> bool:
-    """Whether a fault has ended the server of a node, or has made it exit."""
-    return any(node in it.nodes for it in fault.spans(Effect.DOWN, Effect.RESTARTED))
 
 
 def _unfinished(faults: list[FaultRecord]) -> str:
