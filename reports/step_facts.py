@@ -9,7 +9,9 @@ from itertools import pairwise
 from typing import NamedTuple
 
 from harness.analysis.dead_servers import exit_times
+from harness.analysis.explained_lines import unexplained
 from harness.analysis.log_entries import Entry, parse
+from harness.analysis.power_losses import undone_words
 from harness.analysis.rare_lines import Chosen, Weight, choose, message_of
 from harness.core.cluster.node_logs import ESCAPE
 from harness.core.effects import Effect
@@ -96,7 +98,7 @@ def most_telling(facts: Sequence[Fact], most: int) -> list[Fact]:
 def _harms(record: RunRecord, story: Story) -> Iterator[tuple[int, Fact]]:
     for span in (span for fault in record.faults for span in fault.spans(*_HARMS)):
         if span.detail and (place := story.place_at(span.start_ns)) is not None:
-            words = shorten(_HARMS[span.kind].format(span.detail), LONGEST_LINE)
+            words = shorten(_HARMS[span.kind].format(undone_words(span)), 2 * LONGEST_LINE)
             yield place, Fact(span.start_ns, tuple(span.nodes), words, Weight.TROUBLE)
 
 
@@ -136,14 +138,17 @@ def _logged(record: RunRecord, story: Story, focus_ns: int) -> Iterator[tuple[in
     """The times before and after the walk are periods too, because they show what is usual."""
     starts = [scene.began_ns for scene in story.scenes]
     starts.append(story.scenes[-1].ended_ns + LATE_NS)
-    periods = defaultdict[tuple[str, int], list[Entry]](list)
+    entries = defaultdict[str, list[Entry]](list)
     for node, log in (record.read_logs(focus_ns) if record.read_logs else {}).items():
         lines = [line[:LONGEST_PARSED] for line in ESCAPE.sub("", log.text).split("\n")]
         times = logs.line_times(record, node, lines, log.received_ns)
         timed = zip(times, lines, strict=True)
         for entry in parse((at if sure else None, line) for (at, sure), line in timed if line):
             if entry.time is not None and entry.head.strip():
-                periods[node, bisect_right(starts, entry.time) - 1].append(entry)
+                entries[node].append(entry)
+    periods = defaultdict[tuple[str, int], list[Entry]](list)
+    for node, entry in unexplained(record, entries):
+        periods[node, bisect_right(starts, entry.time or 0) - 1].append(entry)
     for (node, place), chosen in choose(periods).items():
         if 0 <= place < len(story.scenes):
             for line in chosen:

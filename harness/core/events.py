@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from dataclasses import dataclass
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TypeAlias
 
@@ -58,6 +58,7 @@ class LoadBegan:
     ``origin_ns`` is this moment on CLOCK_MONOTONIC. All calls, faults and samples come later.
     ``model`` and ``checkers`` name the model and the checks for the history. ``settings`` is
     what the clients ask of the system. ``plan`` is the new plan, if the set-up has changed it.
+    ``addresses`` are those at which the nodes reach each other.
     """
 
     origin_ns: int
@@ -65,6 +66,7 @@ class LoadBegan:
     checkers: tuple[str, ...] = ()
     settings: Settings | None = None
     plan: Plan | None = None
+    addresses: Mapping[str, str] = field(default_factory=dict)
 
 
 @record

@@ -213,6 +213,7 @@ class RunRecord:
         repeats: what later runs have shown about the violation.
         crash: the crashes that the violation needs, if a search of crash states has found it.
         unused_disks: whether no tested service has written to its data folder. It is not stored.
+        addresses: those at which the nodes reach each other. Earlier versions did not store them.
         read_logs: reads as much of each log as a report can hold, around a run time.
         read_copies: reads :attr:`copies` when they are first needed.
     """
@@ -250,6 +251,7 @@ class RunRecord:
     repeats: Repeats = field(default_factory=Repeats, kw_only=True)
     crash: CrashFinding | None = field(default=None, kw_only=True, repr=False)
     unused_disks: bool = field(default=False, kw_only=True, compare=False, repr=False)
+    addresses: Mapping[str, str] = field(default_factory=dict, kw_only=True, repr=False)
     read_logs: LogReader | None = field(default=None, kw_only=True, compare=False, repr=False)
     read_copies: CopiesReader | None = field(default=None, kw_only=True, compare=False, repr=False)
 

@@ -65,10 +65,13 @@ class Journal:
         checkers: tuple[str, ...] = (),
         settings: Settings | None = None,
         plan: Plan | None = None,
+        addresses: Mapping[str, str] | None = None,
     ) -> None:
         """Records that the load starts. Times count from this moment."""
         self.origin_ns = self._clock.monotonic_ns()
-        self.publish(LoadBegan(self.origin_ns, model, checkers, settings, plan))
+        self.publish(
+            LoadBegan(self.origin_ns, model, checkers, settings, plan, {**(addresses or {})})
+        )
 
     def now(self) -> int:
         """The current time, in nanoseconds since the start of the load.

@@ -194,7 +194,9 @@ async def run_phases(
             visits=run.visits,
         )
         injector.is_delayed = bool(delay_doubt(plan) or plan.lasting.client_trip_ms)
-        journal.begin_load(run.workload.model, run.checkers, ready.settings, ready.new_plan)
+        journal.begin_load(
+            run.workload.model, run.checkers, ready.settings, ready.new_plan, cluster.addresses
+        )
         recording.origin_ns = journal.origin_ns
         journal.phase("warm-up" if plan.schedule else "load")
         observers = [asyncio.create_task(_sample(cluster, delays.target, injector), name="sampler")]

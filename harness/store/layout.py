@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from collections.abc import Mapping
+from dataclasses import dataclass, field
 
 from harness.core.faults import FaultRecord
 from harness.core.operations import Function
@@ -49,6 +50,7 @@ class Meta:
         noticed: the violation that the live checker found, if it found one.
         settings: what the clients asked of the system. None before the load began.
         functions: the functions that the workload defines, so that reports need no plug-in.
+        addresses: those at which the nodes reach each other, by their names.
     """
 
     version: int
@@ -62,6 +64,7 @@ class Meta:
     noticed: Noticed | None = None
     settings: Settings | None = None
     functions: tuple[Function, ...] = ()
+    addresses: Mapping[str, str] = field(default_factory=dict)
 
 
 @dataclass(frozen=True, slots=True)

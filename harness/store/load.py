@@ -122,6 +122,7 @@ def load_run(folder: Path) -> RunRecord:
         traces=traces,
         origin_ns=origin_ns,
         settings=meta.settings,
+        addresses=meta.addresses,
         setup=setup,
         crash=_read(folder / CRASH_FILE, CrashFinding),
         secrets=tuple(read_echoes(folder, setup)) if setup else (),

@@ -131,6 +131,7 @@ class RunFolder:
             checkers=load.checkers,
             phases=before,
             settings=load.settings,
+            addresses=load.addresses,
         )
         clock = here()
         began = datetime.fromtimestamp(clock.wall_ns() // 1_000_000_000, UTC)
