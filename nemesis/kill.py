@@ -10,6 +10,7 @@ from collections.abc import Mapping
 from functools import partial
 from random import Random
 
+from harness.analysis.power_losses import short_list
 from harness.core.capabilities.power import tracker_of
 from harness.core.cluster import PowerControl, ProcessControl, ProcessState, Supervised
 from harness.core.errors import EnvironmentFailure
@@ -121,7 +122,8 @@ class PowerFault(KillFault):
         if not any(it.was_used for it in losses.values()):
             words = "no server has written to its data folder, so the disk was not tested"
             return Proof(False, words, {**proof.figures, NO_DATA: True})
-        lost = [f"; {it} lost {losses[it].words}" for it in self.down if losses[it].words]
+        lists = {node: short_list(losses[node].words, losses[node].emptied) for node in self.down}
+        lost = [f"; {node} lost {words}" for node, words in lists.items() if words]
         return proof.plus("".join(lost) or "; nothing was lost", lost_bytes=size)
 
     async def end(self, context: FaultContext) -> Proof:

@@ -19,11 +19,11 @@ from bisect import bisect_right
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from enum import Enum, auto
-from itertools import accumulate
+from itertools import accumulate, product
 
-from harness.analysis.dead_servers import signs_of_life
+from harness.analysis.dead_servers import deaths, signs_of_life
 from harness.analysis.log_entries import Entry, Level
-from harness.core.effects import Effect
+from harness.core.effects import Effect, EffectSpan
 from harness.core.history.columns import FOREVER
 from harness.core.run import RunRecord
 from harness.core.units import SECOND
@@ -79,14 +79,13 @@ class _Absences:
         self.nodes = record.plan.nodes if record.plan else ()
         away = defaultdict[tuple[str, str], list[tuple[int, int]]](list)
         starting = defaultdict[str, list[tuple[int, int]]](list)
-        for fault in record.faults:
-            for span in fault.spans(Effect.DOWN, Effect.PAUSED, Effect.INTERRUPTED, Effect.CUT):
-                period = span.start_ns, FOREVER if span.end_ns is None else span.end_ns
-                links = [*span.links, *((one, other) for one in span.nodes for other in self.nodes)]
-                for one, other in links:
-                    away[one, other].append(period)
-                    away[other, one].append(period)
-                for node in span.nodes if span.kind is Effect.DOWN else ():
+        for span in _spans(record):
+            period = span.start_ns, FOREVER if span.end_ns is None else span.end_ns
+            for one, other in (*span.links, *product(span.nodes, self.nodes)):
+                away[one, other].append(period)
+                away[other, one].append(period)
+            if span.kind is Effect.DOWN:
+                for node in span.nodes:
                     starting[node].append(period)
         self._away = {link: _Periods(periods) for link, periods in away.items()}
         self._starting = {node: _until_alive(record, node, some) for node, some in starting.items()}
@@ -108,6 +107,14 @@ class _Absences:
         if starting := self._starting.get(peer):
             back_ns = max(back_ns, starting.end_before(at_ns))
         return _Peer.JUST_BACK if at_ns <= back_ns + LATE_NS else _Peer.REACHABLE
+
+
+def _spans(record: RunRecord) -> Iterator[EffectSpan]:
+    """A server that has died counts as down too, because the steps report its exits anyway."""
+    for fault in record.faults:
+        yield from fault.spans(Effect.DOWN, Effect.PAUSED, Effect.INTERRUPTED, Effect.CUT)
+    for death in deaths(record):
+        yield EffectSpan(Effect.DOWN, (death.node,), (), death.start_ns, death.end_ns)
 
 
 def _names_of(record: RunRecord, node: str) -> list[str]:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from typing import NamedTuple
 
 from harness.core.effects import DATA_LOSS, Effect, EffectSpan
@@ -37,11 +37,16 @@ class Suspect(NamedTuple):
 
 
 def undone_words(span: EffectSpan) -> str:
-    """The ``detail`` of an effect. Of a long list of files, the emptied ones are kept first."""
-    if len(span.detail) <= LONGEST or span.kind in DATA_LOSS:
-        return span.detail
-    items = re.split(r", | and ", span.detail)
-    items.sort(key=lambda item: {*item.split()}.isdisjoint(span.emptied))
+    """The ``detail`` of an effect, with a short list of files."""
+    return span.detail if span.kind in DATA_LOSS else short_list(span.detail, span.emptied)
+
+
+def short_list(words: str, emptied: Collection[str]) -> str:
+    """What a power loss has undone. Of a long list, the emptied files are kept first."""
+    if len(words) <= LONGEST:
+        return words
+    items = re.split(r", | and ", words)
+    items.sort(key=lambda item: {*item.split()}.isdisjoint(emptied))
     shown: list[str] = []
     for item in map(without_folders, items):
         if shown and len(", ".join((*shown, item))) > LONGEST:

@@ -37,7 +37,9 @@ def _behind_exit(record: RunRecord, anomaly: Anomaly) -> str:
     words = _loss_words(suspect, node)
     if suspect.is_evident:
         return f"{words}."
-    has_worked = any(at_ns > suspect.span.start_ns for at_ns in signs_of_life(record, node))
+    # A server still answers for a moment after the harness has decided to end it.
+    restart_ns = suspect.span.end_ns or suspect.span.start_ns
+    has_worked = any(at_ns > restart_ns for at_ns in signs_of_life(record, node))
     return "" if has_worked else f"{words}, and {node} has not answered since."
 
 

@@ -5,7 +5,6 @@ from __future__ import annotations
 from math import inf
 
 from harness.analysis.operation_context import STALLS, end_of, named_by, shows_data
-from harness.analysis.power_losses import undone_words
 from harness.checker.explain.disk_faults import accepted_damage
 from harness.core import findings
 from harness.core.faults import Effect
@@ -51,8 +50,7 @@ def _power_losses(record: RunRecord, anomaly: Anomaly) -> list[str]:
     found: dict[str, str] = {}
     for span, fault in after or reversed(losses):
         for node in span.nodes:
-            words = f"The power loss of {node} ({fault}) undid {undone_words(span)}."
-            found.setdefault(node, words)
+            found.setdefault(node, f"The power loss of {node} ({fault}) undid {span.detail}.")
     nodes = [it for it in found if it in anomaly.nodes] or [*found]
     return [found[it] for it in sorted(nodes[:SHOWN])] + _first_start(record, anomaly, until)
 
@@ -71,7 +69,7 @@ def _first_start(record: RunRecord, anomaly: Anomaly, until: float) -> list[str]
         )
 
     return [
-        f"{span.nodes[0]} had not synced {undone_words(span)} since its first start ({fault.id}). "
+        f"{span.nodes[0]} had not synced {span.detail} since its first start ({fault.id}). "
         "To look for other bugs, pass --settled."
         for fault in record.faults
         for span in fault.spans(Effect.FIRST_START_LOST, node=node)

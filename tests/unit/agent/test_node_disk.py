@@ -78,6 +78,7 @@ def test_a_loss_names_an_emptied_file_first(disk):
     disk.write(identity, 0, b"id")
     disk.lose_power()
     assert disk.last_loss()["words"].startswith("2 bytes of me (now empty), 199 bytes of log0,")
+    assert disk.last_loss()["emptied"] == ["me"]
 
 
 def test_only_the_chosen_page_is_unreadable_and_the_log_gets_one_failure(disk):
