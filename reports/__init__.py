@@ -7,12 +7,13 @@ All views show the same :class:`~harness.reports.model.Report`, which :func:`bui
 
 from pathlib import Path
 
+from harness.core.results.finding_files import file_of, files_beside
 from harness.core.run import RunRecord
 from harness.core.util.files import replace_file
 from harness.privacy.private_files import protect
 from harness.reports.exports.json_output import json_line
 from harness.reports.isolation import SCRIPT_FILE
-from harness.reports.model import ISSUE_FILE, Report, build
+from harness.reports.model import ISSUE_FILE, REPORT_FILE, Report, build
 
 __all__ = ["build", "json_line", "write", "write_if_possible"]
 
@@ -20,29 +21,44 @@ __all__ = ["build", "json_line", "write", "write_if_possible"]
 def write(run: RunRecord | Report, folder: Path) -> Path:
     """Writes ``report.html`` and ``junit.xml`` into ``folder``. Returns the path of the report.
 
-    For a violation, also writes a bug report, and the SQL script of any transactions. The run's
-    files with secrets become private first, because copies of a folder lose their modes.
+    For a violation, also writes a bug report, and the SQL script of any transactions. Each further
+    finding gets a page and a bug report of its own. The run's files with secrets become private
+    first, because copies of a folder lose their modes.
 
     Raises:
         OSError: the folder cannot be written.
     """
-    from harness.reports.exports import (
-        issue,
-        junit,  # Their libraries load slowly.
-    )
-    from harness.reports.pages import html
+    from harness.reports.exports import junit  # Its library loads slowly.
 
     report = build(run)
-    if folder == report.record.folder:
-        protect(report.record)
-    if report.proof and (script := report.proof.script()):
-        replace_file(folder / SCRIPT_FILE, script.encode())
-    if text := issue.text(report):
-        replace_file(folder / ISSUE_FILE, text.encode())
-    path = folder / "report.html"
-    replace_file(path, html.render(report, text).encode())
-    if xml := report.record.extras.attempt("file junit.xml", lambda: junit.render(report), ""):
+    record = report.record
+    if folder == record.folder:
+        protect(record)
+    path = _write_finding(report, folder)
+    if record.ending.focus:
+        return path
+    if xml := record.extras.attempt("file junit.xml", lambda: junit.render(report), ""):
         replace_file(folder / "junit.xml", xml.encode())
+    # With other accepted findings, another one may have had the headline.
+    for name in (REPORT_FILE, ISSUE_FILE, SCRIPT_FILE):
+        for old in files_beside(folder, name):
+            old.unlink()
+    for defect in record.ending.beside:
+        _write_finding(build(record.about(defect)), folder)
+    return path
+
+
+def _write_finding(report: Report, folder: Path) -> Path:
+    from harness.reports.exports import issue
+    from harness.reports.pages import html  # Its libraries load slowly.
+
+    finding = report.record.ending.focus
+    if report.proof and (script := report.proof.script()):
+        replace_file(folder / file_of(SCRIPT_FILE, finding), script.encode())
+    if text := issue.text(report):
+        replace_file(folder / file_of(ISSUE_FILE, finding), text.encode())
+    path = folder / file_of(REPORT_FILE, finding)
+    replace_file(path, html.render(report, text).encode())
     return path
 
 

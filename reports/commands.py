@@ -43,8 +43,12 @@ def commands_for(record: RunRecord, *, has_cause: bool) -> tuple[Command, ...]:
     For a run, the first command repeats it.
     """
     found = _offered(record)
+    if record.ending.focus:
+        found = _for_further_finding(record, found)
     plan = record.plan
-    if plan and not record.check_options and (new := findings.first_new(record.ending.defects)):
+    how = record.ending
+    new = findings.first_new(one for one in how.defects if one is how.own or not how.focus)
+    if plan and not record.check_options and new:
         command = findings.accept_command(new, findings.out_of(record.folder))
         found["accept"] = Command(
             findings.ACCEPT, command, "Lets later runs pass with this finding."
@@ -139,6 +143,18 @@ def _offered(record: RunRecord) -> dict[str, Command]:
                 explain = folder_command("explain", folder)
                 found["explain"] = Command("Find when it went wrong", explain, words)
     return found
+
+
+def _for_further_finding(record: RunRecord, found: dict[str, Command]) -> dict[str, Command]:
+    """Commands examine the finding in the run's headline, unless another check selects this one."""
+    how = record.ending
+    checks = [one.violation[0] for one in how.defects if one.violation and not one.folder]
+    own = how.own.violation[0] if how.own and how.own.violation else ""
+    of_headline = "confirm", "explain", "shrink"
+    kept = {name: command for name, command in found.items() if name not in of_headline}
+    if (shrink := found.get("shrink")) and checks.count(own) == 1:
+        kept["shrink"] = replace(shrink, text=clean(f"{shrink.text} --check {shlex.quote(own)}"))
+    return kept
 
 
 def _with_other_setting(record: RunRecord, plan: Plan) -> Command | None:

@@ -13,6 +13,7 @@ from pathlib import Path
 
 from harness.analysis.crash_log import telling_line
 from harness.core.clients.user_code import TRACEBACK
+from harness.core.results.finding_files import file_of
 from harness.core.results.outcome import RunOutcome
 from harness.core.run import RunRecord
 from harness.core.units import show_ms
@@ -21,7 +22,14 @@ from harness.privacy.public import public, redactor_for
 from harness.reports import crashes, findings, reduction, sequence, story
 from harness.reports.counterexample import Counterexample
 from harness.reports.isolation import Proof
-from harness.reports.model import ISSUE_FILE, UNCLEAR, Report, fault_summary, report_path
+from harness.reports.model import (
+    ISSUE_FILE,
+    REPORT_FILE,
+    UNCLEAR,
+    Report,
+    fault_summary,
+    report_path,
+)
 from harness.reports.opening import opening
 from harness.reports.screen import Part, abridged, fit, height, title_line, wrapped
 from harness.reports.textline import WIDTH, sentences, timeline
@@ -198,11 +206,14 @@ def _places_in_file(report: Report) -> list[str]:
 def _next_steps(report: Report, path: Path | None) -> tuple[list[Row], list[Row]]:
     """The rows that belong to the evidence, and the last ones. The page has all commands."""
     record, best, files = report.record, report.next_step, list[Row]()
-    issue = record.folder / ISSUE_FILE
+    issue = record.folder / file_of(ISSUE_FILE, record.ending.focus)
     if report.anomaly and not (record.check_options or report.published) and issue.is_file():
         files.append(("Bug report to file", clean(path_words(issue))))
-    if report.proof and (script := report.proof.script_file(record.folder)):
+    if report.proof and (script := report.proof.script_file(record.folder, record.ending.focus)):
         files.append(("Repeat it by hand", clean(path_words(script))))
+    for defect in record.ending.beside:
+        if (page := record.folder / findings.file_in_run(defect, REPORT_FILE)).is_file():
+            files.append((f"Report of {clean(defect.id)}", clean(path_words(page))))
     # A CI log may be all that is left of a run.
     for again in report.commands[: 1 if record.plan else 0]:
         files += [] if best and best.text.startswith(again.text) else [(again.label, again.text)]

@@ -7,6 +7,7 @@ from collections.abc import Iterable
 from pathlib import Path
 
 from harness.core.results.defects import Absent, Defect
+from harness.core.results.finding_files import file_of
 from harness.core.run import Ending
 from harness.reports.words import clean, path_words, shorten
 from harness.suite_results.accepted import FILE
@@ -34,6 +35,17 @@ def status(defect: Defect) -> str:
     if defect.accepted:
         return accepted_words(defect)
     return defect.outside and shorten(f"{FILE} has {defect.id}, but {defect.outside}.")
+
+
+def file_in_run(defect: Defect, name: str) -> str:
+    """The path of a finding's report or bug report, within the folder of its run."""
+    file = file_of(name, defect.id if defect.is_beside else "")
+    return f"{defect.folder}/{file}" if defect.folder else file
+
+
+def has_page(defect: Defect, ending: Ending) -> bool:
+    """False for a check that has failed without naming a violation."""
+    return bool(defect.folder or not defect.is_beside or defect in ending.beside)
 
 
 def further_words(defect: Defect) -> str:

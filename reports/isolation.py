@@ -15,7 +15,9 @@ from harness.core.findings import finding
 from harness.core.history.columns import having
 from harness.core.isolation import ISOLATION_LEVELS, SESSION
 from harness.core.operations import Operation, Outcome
+from harness.core.results.defects import leading_violation
 from harness.core.results.extras import Extras
+from harness.core.results.finding_files import file_of
 from harness.core.run import RunRecord
 from harness.core.transactions import ShownTransaction
 from harness.core.verdict import Anomaly, CheckResult, Verdict, gravity
@@ -165,9 +167,9 @@ class Proof:
         ]
         return script(self.anomaly, self.operations, self.database, why)
 
-    def script_file(self, folder: Path) -> Path | None:
+    def script_file(self, folder: Path, finding: str = "") -> Path | None:
         """The file in a run's folder that has this script. Another promise has another script."""
-        path = folder / SCRIPT_FILE
+        path = folder / file_of(SCRIPT_FILE, finding)
         with suppress(OSError):
             return path if path.read_bytes() == self.script().encode() else None
         return None
@@ -222,11 +224,27 @@ def isolation_of(record: RunRecord) -> Isolation | None:
     result = next((it for it in record.results if it.checker in ISOLATION_LEVELS), None)
     if result is None:
         return None
-    proofs = tuple(Proof.of(it, result.checker, record) for it in examples(result))
+    if (shown := _of_own_finding(record, result)) is None:
+        return None
+    proofs = tuple(Proof.of(it, result.checker, record) for it in shown)
     asked = record.plan.spec.isolation if record.plan else ""
     if result.anomalies:
         return Isolation(result, asked, proofs, None)
     return Isolation(result, asked, (), proofs[0] if proofs else None)
+
+
+def _of_own_finding(record: RunRecord, result: CheckResult) -> list[Anomaly] | None:
+    """The examples, without those of other findings. None if the check shows only such findings."""
+    how = record.ending
+    own = leading_violation(how.own, record.results)
+    if not (how.beside and own):
+        return examples(result)
+    others = (one for one in how.defects if one is not how.own and not one.folder)
+    taken = {seen.kind for one in others for seen in one.sightings}
+    if own[0] is not result and any(anomaly.kind in taken for anomaly in result.anomalies):
+        return None
+    first = [own[1]] if own[0] is result and own[1].transactions else []
+    return first + [one for one in examples(result) if one.kind not in (*taken, own[1].kind)]
 
 
 def examples(result: CheckResult) -> list[Anomaly]:

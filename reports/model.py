@@ -15,7 +15,9 @@ from harness.analysis.operation_context import (
     restarted_by,
     write_of,
 )
+from harness.analysis.power_losses import undone_words
 from harness.core.aims import takes_turns
+from harness.core.effects import Effect
 from harness.core.faults import FaultRecord, called_during
 from harness.core.findings import Severity, finding
 from harness.core.history.columns import between, of_form
@@ -23,8 +25,9 @@ from harness.core.isolation import ISOLATION_LEVELS
 from harness.core.nemeses.names import FaultName, fault_name
 from harness.core.operations import History, Operation
 from harness.core.plan import Plan
-from harness.core.results.causes import EXITS, TITLES, UNKNOWN, Cause
+from harness.core.results.causes import EXITS, UNKNOWN, Cause, sentence_about
 from harness.core.results.defects import Defect, leading_violation
+from harness.core.results.finding_files import file_of
 from harness.core.results.outcome import RunOutcome
 from harness.core.results.reduction import Reduction
 from harness.core.results.settings import Settings
@@ -57,8 +60,8 @@ from harness.reports.words import (
 )
 from harness.sql.published_bugs import PublishedBug, published_bug
 
-ISSUE_FILE = "issue.md"
-"""The name of the bug report in the folder of a run."""
+REPORT_FILE, ISSUE_FILE = "report.html", "issue.md"
+"""The names of the page and of the bug report in the folder of a run."""
 UNCLEAR = "The cause is not clear."
 
 
@@ -181,6 +184,8 @@ class Report:
         """The words before the cause, which say whether it was tested."""
         cause = self.record.ending.cause or Cause()
         is_guess = cause.id not in ("", EXITS) and not (self.defect and self.defect.is_tested)
+        if self.reduction and self.reduction.guess in cause.evidence:
+            is_guess = False  # The small run states it.
         return "Also seen" if self.has_small_run and not is_guess else cause_label(self.defect)
 
     @property
@@ -302,12 +307,11 @@ def build(run: RunRecord | Report) -> Report:
     proven = [_without_healing(fault) for fault in faults if fault.had_any_effect]
     attempt = run.extras.attempt
     cause = run.ending.cause or Cause()
-    # Suites name a cause by its title, even if it has no evidence beyond the violation.
-    title = TITLES.get(cause.id)
-    evidence = cause.evidence or ((f"{title[0].upper()}{title[1:]}.",) if title else ())
+    evidence = cause.evidence or (*filter(None, [sentence_about(cause.id)]),)
     if small := _small_run(run):
         told = small.missing_sync.words if small.missing_sync else ""
-        evidence = tuple(one.removeprefix(f"{UNKNOWN} ") for one in evidence if one != told)
+        rest = (one.removeprefix(f"{UNKNOWN} ").removeprefix(small.guess) for one in evidence)
+        evidence = tuple(one.strip() for one in rest if one not in ("", told))
     found = (*map(clean, evidence), *_needed_faults(run)) if anomaly else ()
     commands = commands_for(run, has_cause=bool(found))
     settings, unknown_settings = _settings(run)
@@ -406,7 +410,9 @@ def run_name(record: RunRecord) -> str:
 
 def report_path(record: RunRecord) -> Path | None:
     """The path of a run's report. None for a recorded history, which has no run folder."""
-    return None if record.plan is None else record.folder / "report.html"
+    return (
+        None if record.plan is None else record.folder / file_of(REPORT_FILE, record.ending.focus)
+    )
 
 
 def fault_summary(record: RunRecord) -> tuple[str, str]:
@@ -518,6 +524,16 @@ def _left_out_of_all(optional: tuple[str, ...], record: RunRecord) -> list[str]:
     return found
 
 
+def short_remarks(record: RunRecord) -> list[str]:
+    """The remarks with short lists of files. JSON has the whole lists."""
+    remarks = [*record.ending.own_remarks]
+    kinds = Effect.POWER_LOST, Effect.FIRST_START_LOST
+    spans = (span for fault in record.faults for span in fault.spans(*kinds) if span.detail)
+    for span in sorted(spans, key=lambda span: -len(span.detail)):  # One list may begin another.
+        remarks = [remark.replace(span.detail, undone_words(span)) for remark in remarks]
+    return remarks
+
+
 def _notes(
     record: RunRecord,
     anomaly: Anomaly | None,
@@ -535,7 +551,7 @@ def _notes(
                 notes += map(clean, circumstances(record, culprit_of(record, anomaly)))
             if anomaly and anomaly.moments and record.machine_clocks:
                 notes.append(clock_words(record))
-            notes += strengths(record)
+            notes += () if record.ending.focus else strengths(record)
             if record.noticed is not None:
                 notes.append(noticed_words(record.noticed))
             is_known = found_causes or (record.ending.cause and record.ending.cause.id)
@@ -557,5 +573,5 @@ def _notes(
             more = "This run does not show whether the system is correct."
             notes = [f"Also, {clean(reason)}." for reason in reasons if reason not in sentence]
             notes += [more] if plan else []
-    remarks = map(clean, record.ending.remarks)
+    remarks = map(clean, short_remarks(record))
     return (*(it for it in remarks if it not in " ".join(found_causes)), *notes)

@@ -101,14 +101,14 @@ def main_sentence(result: CheckResult) -> str:
     return result.anomalies[0].sentence if result.anomalies else result.reason
 
 
-TESTED = "Cause (tested)"
+TESTED, GUESSED = "Cause (tested)", "Likely cause (a guess)"
 
 
 def cause_label(defect: Defect | None) -> str:
     """The words before the cause of a finding. A cause that was not tested is called a guess."""
     if defect and defect.cause.startswith(UNKNOWN):
         return "Evidence"
-    return TESTED if defect and defect.is_tested else "Likely cause (a guess)"
+    return TESTED if defect and defect.is_tested else GUESSED
 
 
 def budget_words(seconds: float) -> str:

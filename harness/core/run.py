@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from harness.core.cluster.machine_clocks import MachineClock, uncertainty_ns
@@ -12,7 +12,7 @@ from harness.core.faults import FaultRecord
 from harness.core.operations import History
 from harness.core.plan import Plan
 from harness.core.protocols import Limits
-from harness.core.results.causes import Cause
+from harness.core.results.causes import Account, Cause
 from harness.core.results.copies import Copies
 from harness.core.results.crash_findings import CrashFinding
 from harness.core.results.defects import Absent, Defect
@@ -102,6 +102,7 @@ class Ending:
         otherwise: how a run with a violation would have ended without it. Older versions did not
             store it.
         otherwise_sentence: the reason, unless the run would have passed.
+        focus: the id of the finding that :meth:`about` has chosen. It is empty in a stored run.
     """
 
     word: str
@@ -117,6 +118,7 @@ class Ending:
     absent: tuple[Absent, ...] = ()
     otherwise: ExitCode | None = None
     otherwise_sentence: str = ""
+    focus: str = ""
 
     @classmethod
     def of(cls, outcome: RunOutcome, words: str, adequacy: Adequacy | None = None) -> Ending:
@@ -132,7 +134,34 @@ class Ending:
     @property
     def own(self) -> Defect | None:
         """The finding of the violation in the headline."""
-        return next((one for one in self.defects if not (one.folder or one.is_beside)), None)
+        here = (one for one in self.defects if not one.folder)
+        if self.focus:
+            return next((one for one in here if one.id == self.focus), None)
+        return next((one for one in here if not one.is_beside), None)
+
+    @property
+    def beside(self) -> tuple[Defect, ...]:
+        """The further findings that have their evidence in this run, and a page of their own."""
+        here = (one for one in self.defects if one.is_beside and not one.folder)
+        return tuple(one for one in here if one.violation and (one.sentence or one.account))
+
+    @property
+    def own_remarks(self) -> tuple[str, ...]:
+        """The remarks about the violation in the headline, and those about the whole run."""
+        own = self.own.account.remarks if self.own and self.own.account else ()
+        taken = {words for one in self.defects if one.account for words in one.account.remarks}
+        return *own, *(words for words in self.remarks if words not in taken)
+
+    def led_by(self, defect: Defect) -> Ending:
+        """The ending with the headline and the cause of another one of its findings."""
+        short = Cause(defect.cause_id, evidence=(defect.cause,) if defect.cause else ())
+        account = defect.account or Account(short)  # Earlier versions did not store it.
+        sentence = account.sentence or defect.sentence
+        return replace(self, sentence=sentence, cause=account.cause, needed=(), plain_restarts=())
+
+    def about(self, defect: Defect) -> Ending:
+        """The ending as the page of a finding in :attr:`beside` shows it."""
+        return replace(self.led_by(defect), focus=defect.id)
 
     @property
     def is_accepted(self) -> bool:
@@ -211,6 +240,7 @@ class RunRecord:
         setup: the files and versions that were tested. None if they were not recorded.
         secrets: the secrets of the set-up that the logs or the history repeat.
         repeats: what later runs have shown about the violation.
+        repeats_beside: the same for the findings beside the headline, by their ids.
         crash: the crashes that the violation needs, if a search of crash states has found it.
         unused_disks: whether no tested service has written to its data folder. It is not stored.
         addresses: those at which the nodes reach each other. Earlier versions did not store them.
@@ -249,11 +279,26 @@ class RunRecord:
     secrets: tuple[str, ...] = field(default=(), kw_only=True, repr=False)
     merged: tuple[Path, ...] = field(default=(), kw_only=True, repr=False)
     repeats: Repeats = field(default_factory=Repeats, kw_only=True)
+    repeats_beside: Mapping[str, Repeats] = field(default_factory=dict, kw_only=True, repr=False)
     crash: CrashFinding | None = field(default=None, kw_only=True, repr=False)
     unused_disks: bool = field(default=False, kw_only=True, compare=False, repr=False)
     addresses: Mapping[str, str] = field(default_factory=dict, kw_only=True, repr=False)
     read_logs: LogReader | None = field(default=None, kw_only=True, compare=False, repr=False)
     read_copies: CopiesReader | None = field(default=None, kw_only=True, compare=False, repr=False)
+
+    def about(self, defect: Defect) -> RunRecord:
+        """The run as an example of one of its findings. Never store the result's ending."""
+        if defect not in self.ending.beside:
+            return self
+        repeats = self.repeats_beside.get(defect.id, Repeats(finding=defect.id))
+        ending = self.ending.about(defect)
+        return replace(self, ending=ending, repeats=repeats, explanation=None, noticed=None)
+
+    def about_check(self, check: str) -> RunRecord:
+        """The run as an example of the finding that a check shows, if possible the headline's."""
+        findings = (one for one in (self.ending.own, *self.ending.beside) if one)
+        shown = (one for one in findings if one.violation and one.violation[0] == check)
+        return next(map(self.about, shown), self)
 
     @property
     def copies(self) -> Copies | None:

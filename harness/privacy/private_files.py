@@ -5,6 +5,7 @@ from __future__ import annotations
 from contextlib import suppress
 from pathlib import Path
 
+from harness.core.results.finding_files import files_beside
 from harness.core.run import RunRecord
 from harness.core.util.files import PRIVATE, is_private
 from harness.privacy.public import has_secret, redactor_for
@@ -19,7 +20,8 @@ _CHUNK = 1 << 20
 def raw_files(folder: Path) -> list[Path]:
     """The files of a run in which secrets are not replaced."""
     files = (path for path in folder.rglob("*") if path.is_file() and not path.is_symlink())
-    return sorted({*files} - {folder / name for name in _CLEANED})
+    cleaned = (path for name in _CLEANED for path in (folder / name, *files_beside(folder, name)))
+    return sorted({*files} - {*cleaned})
 
 
 def protect(record: RunRecord) -> None:

@@ -77,7 +77,7 @@ def public_record(record: RunRecord) -> RunRecord:
     # The logs come first, because they may name a password that the server has generated.
     logs = {node: _public_log(text, redactor) for node, text in record.logs.items()}
     names = ("ending", "results", "faults", "settings", "explanation", "repeats", "crash")
-    parts = {name: public(getattr(record, name), redactor) for name in names}
+    parts = {name: public(getattr(record, name), redactor) for name in (*names, "repeats_beside")}
     public_error = cache(redactor.output)
     operations = [
         replace(call, error=public_error(call.error)) if call.error else call

@@ -119,6 +119,8 @@ def _kind(record: RunRecord) -> str:
     For a violation, the text names the check that found the first violation, and the most severe
     finding of this check. For any other failure, it is the outcome.
     """
+    if record.ending.beside and (own := leading_violation(record.ending.own, record.results)):
+        return f"{own[0].checker}: {own[1].kind}"  # The first violation may be of another finding.
     certain = first_violation(record)
     found = gravest(it for it in record.results if certain and it.checker == certain.checker)
     if found is not None:

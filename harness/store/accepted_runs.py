@@ -24,6 +24,7 @@ def add_accepted(db: sqlite3.Connection, combination: int, run: RunSummary, fold
     for defect in run.accepted:
         is_own = run.judged and not (defect.folder or defect.is_beside)
         sentence = run.judged.sentence if run.judged and is_own else defect.sentence
+        sentence = sentence or (defect.account.sentence if defect.account else "")
         shown, sentence = public((defect, sentence), redactor_for(run.spec))
         place = folder and f"{folder}/{defect.folder}".rstrip("/")
         values = combination, run.spec.seed, to_json(shown).decode(), sentence, place
@@ -44,7 +45,8 @@ def accepted_findings(
     for number, seed, text, sentence, folder in db.execute(query, (suite,)):
         defect = parse(text.encode(), Defect, "results.sqlite")
         spec = replace(combinations[number].spec, seed=seed)
-        runs[defect.id].append((number, defect, Example(spec, sentence, folder)))
+        beside = defect.id if defect.is_beside else ""
+        runs[defect.id].append((number, defect, Example(spec, sentence, folder, beside)))
     found = []
     for shown in runs.values():
         _, defect, first = min(shown, key=lambda run: (not run[2].folder, not run[1].is_tested))

@@ -75,7 +75,9 @@ class _Failed:
     @property
     def example(self) -> Example:
         """The run as a summary shows it."""
-        return Example(replace(self.spec, seed=self.seed), self.sentence, self.folder)
+        defect = self.signs.defect
+        beside = defect.id if defect and defect.is_beside else ""
+        return Example(replace(self.spec, seed=self.seed), self.sentence, self.folder, beside)
 
 
 @dataclass(frozen=True, slots=True)

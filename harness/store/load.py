@@ -18,6 +18,7 @@ from harness.core.plan import Plan
 from harness.core.protocols import Evidence
 from harness.core.results.crash_findings import CRASH_FILE, CrashFinding
 from harness.core.results.explanation import Explanation
+from harness.core.results.finding_files import files_beside
 from harness.core.results.outcome import RunOutcome
 from harness.core.results.setup import Repeats, Setup
 from harness.core.results.stored_formats import STORED
@@ -127,9 +128,15 @@ def load_run(folder: Path) -> RunRecord:
         crash=_read(folder / CRASH_FILE, CrashFinding),
         secrets=tuple(read_echoes(folder, setup)) if setup else (),
         repeats=_read(folder / REPEATS, Repeats) or Repeats(),
+        repeats_beside=_repeats_beside(folder),
         transcripts=partial(load_transcripts, folder) if (folder / STATEMENTS).exists() else None,
     )
     return replace(record, read_copies=StoredCopies(record))
+
+
+def _repeats_beside(folder: Path) -> dict[str, Repeats]:
+    stored = (_read(path, Repeats, REPEATS) for path in files_beside(folder, REPEATS))
+    return {repeats.finding: repeats for repeats in stored if repeats}
 
 
 def list_runs(out: Path, most: int | None = None) -> Iterator[Listed]:
@@ -259,9 +266,9 @@ def _plan(path: Path) -> Plan | None:
     return replace(plan, spec=replace(plan.spec, sql_variety=()))
 
 
-def _read(path: Path, kind: type[T]) -> T | None:
+def _read(path: Path, kind: type[T], format: str = "") -> T | None:
     raw = _content(path)
-    return None if raw is None else parse(raw, kind, str(path), format=path.name)
+    return None if raw is None else parse(raw, kind, str(path), format=format or path.name)
 
 
 def _lines(path: Path, kind: type[T]) -> Iterator[T]:

@@ -7,6 +7,7 @@ from contextlib import suppress
 from mmap import ACCESS_READ, mmap
 from pathlib import Path
 
+from harness.core.results.finding_files import file_of
 from harness.core.results.setup import Repeats, Setup
 from harness.core.util.files import replace_file
 from harness.privacy.private_files import raw_files
@@ -15,9 +16,10 @@ from harness.store.layout import PLAN, REPEATS, SETUP, VERDICT
 
 
 def save(folder: Path, content: Setup | Repeats) -> None:
-    """Writes setup.json or repeats.json."""
+    """Writes setup.json or repeats.json. Each further finding has its own file of repeats."""
     name = SETUP if isinstance(content, Setup) else REPEATS
-    replace_file(folder / name, to_json(content, format=name, indent=True))
+    finding = content.finding if isinstance(content, Repeats) else ""
+    replace_file(folder / file_of(name, finding), to_json(content, format=name, indent=True))
 
 
 def find_echoes(folder: Path, secrets: Collection[str]) -> Iterator[tuple[str, int, int]]:

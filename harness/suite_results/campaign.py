@@ -311,12 +311,13 @@ class Example:
     """A run that the results of a suite show, such as the first run with a certain failure.
 
     ``folder`` is relative to the folder that contains all runs. It is empty if the run was not
-    kept.
+    kept. ``beside`` is the id that the failure has in the run, if another one has the headline.
     """
 
     spec: RunSpec
     sentence: str
     folder: str = ""
+    beside: str = ""
 
 
 @dataclass(frozen=True, slots=True)

@@ -23,7 +23,7 @@ from harness.core.units import SECOND
 from harness.core.verdict import REMARK, Anomaly
 from harness.reports import crashes, reduction, sequence, steps
 from harness.reports.exports import log_excerpt, markdown
-from harness.reports.model import Report
+from harness.reports.model import Report, short_remarks
 from harness.reports.story import Story
 from harness.reports.told_steps import ToldStep, told_steps
 from harness.reports.words import counted, folder_command, instant, run_command, shorten
@@ -125,8 +125,9 @@ class _Issue:
         return markdown.block(self._relative("\n".join(lines)), language)
 
     def _summary(self) -> Iterator[str]:
-        report, name, kind = self.report, self.plan.spec.target, finding(self.anomaly.kind)
-        title = f"{self.plan.spec.subject(self.release or name)}: {kind}"
+        report, name = self.report, self.plan.spec.target
+        harm = report.defect.title if report.defect else finding(self.anomaly.kind)
+        title = f"{self.plan.spec.subject(self.release or name)}: {harm}"
         yield f"# {self._prose(title)}"
         yield markdown.prose(shorten(self._relative(self.record.ending.sentence), 1000))
         if report.reduction:
@@ -231,7 +232,7 @@ class _Issue:
         """The remarks about the servers. Those of the checks, and options, concern the tester."""
         of_checks = [result.figures.get(REMARK) for result in self.record.results]
         causes = " ".join(self.report.causes)
-        remarks = (remark for remark in self.record.ending.remarks if remark not in of_checks)
+        remarks = (remark for remark in short_remarks(self.record) if remark not in of_checks)
         return [_without_advice(remark) for remark in remarks if remark not in causes]
 
     def _frequency(self) -> Iterator[str]:

@@ -11,6 +11,7 @@ import json
 from dataclasses import asdict
 
 from harness.core.faults import PART_OF
+from harness.core.results.defects import Defect
 from harness.core.results.explanation import Explanation
 from harness.core.results.extras import NOT_SHOWN
 from harness.core.run import RunRecord
@@ -20,7 +21,7 @@ from harness.core.walks import story_of, tried_situations, walks_of
 from harness.privacy.public import public_record
 from harness.reports import findings
 from harness.reports.isolation import Proof
-from harness.reports.model import report_path
+from harness.reports.model import ISSUE_FILE, REPORT_FILE, report_path
 from harness.reports.words import path_words
 
 MOST_ANOMALIES = 20
@@ -86,13 +87,27 @@ def context_data(record: RunRecord) -> dict[str, object]:
     """
     settings = record.settings
     return {
-        "findings": [*map(findings.to_data, record.ending.defects)],
+        "findings": [_finding_data(record, defect) for defect in record.ending.defects],
         "absent": [one.id for one in record.ending.absent],
-        "remarks": record.ending.remarks,
+        "remarks": record.ending.own_remarks,
         "settings": dict(settings.values) if settings and settings.values else None,
         "settings_error": settings.error if settings and settings.error else None,
         "explanation": record.explanation and explanation_data(record.explanation),
     }
+
+
+def _finding_data(record: RunRecord, defect: Defect) -> dict[str, object]:
+    """A finding with its headline, and the paths of its own page and bug report."""
+    how = record.ending
+    sentence = defect.account.sentence if defect.account else ""
+    sentence = how.sentence if defect is how.own else sentence or defect.sentence
+
+    def path_of(name: str) -> str | None:
+        path = record.folder / findings.file_in_run(defect, name)
+        return path_words(path) if record.plan and path.is_file() else None
+
+    files = {"report": path_of(REPORT_FILE), "issue": path_of(ISSUE_FILE)}
+    return findings.to_data(defect) | {"sentence": sentence or None} | files
 
 
 def explanation_data(explanation: Explanation) -> dict[str, object]:

@@ -14,6 +14,8 @@ from pathlib import Path
 from harness.core.findings import finding
 from harness.core.modes import mode_of
 from harness.core.nemeses.names import fault_name
+from harness.core.results.causes import PERHAPS, sentence_about
+from harness.core.results.finding_files import file_of
 from harness.core.results.outcome import ACCEPTED, RunOutcome
 from harness.core.results.reduction import Reduction
 from harness.core.walks import SITUATION
@@ -21,7 +23,7 @@ from harness.reports import findings, reduction
 from harness.reports.exports import checklist
 from harness.reports.exports.annotations import fenced, inline
 from harness.reports.exports.junit import add_case, document
-from harness.reports.model import ISSUE_FILE
+from harness.reports.model import ISSUE_FILE, REPORT_FILE
 from harness.reports.words import (
     cause_label,
     clean,
@@ -68,8 +70,21 @@ def left(suite: Suite) -> list[Combination]:
 
 
 def title(failure: Failure) -> str:
-    """The name of a failure: its cause, its harm, or its outcome."""
+    """The name of a failure: its harm, or else its outcome."""
     return clean(failure.title or outcome(failure.word))
+
+
+def violations(suite: Suite) -> list[Failure]:
+    """The findings that are not accepted, the worst first."""
+    return [failure for failure in suite.failures if failure.word == RunOutcome.BROKEN.word]
+
+
+def one_line(failure: Failure) -> str:
+    """A finding in the list with which each view of a suite begins."""
+    name = f" [{failure.defect.id}]" if failure.defect else ""
+    return clean(
+        f"{failure.system}: {title(failure)}{name}, in {counted(failure.share.found, 'run')}"
+    )
 
 
 def status(failure: Failure) -> str:
@@ -151,7 +166,7 @@ def why_inconclusive(suite: Suite) -> str:
 
 def has_violation(suite: Suite) -> bool:
     """Whether the suite is broken. It is then never called inconclusive."""
-    return any(failure.word == RunOutcome.BROKEN.word for failure in suite.failures)
+    return bool(violations(suite))
 
 
 def checklist_remarks(suite: Suite) -> list[str]:
@@ -193,7 +208,18 @@ def cause(failure: Failure) -> str:
     defect, small = failure.defect, small_run(failure)
     if small:
         return ": ".join(reduction.cause(small))
-    return f"{cause_label(defect)}: {shorten(defect.cause)}" if defect and defect.cause else ""
+    words = cause_words(failure)
+    return words and f"{cause_label(defect)}: {shorten(words)}"
+
+
+def cause_words(failure: Failure) -> str:
+    """The cause that the runs of a failure have named."""
+    if not failure.defect:
+        return ""
+    # Early versions stored only the id of a cause.
+    name = str(finding(failure.cause.removeprefix(PERHAPS)))
+    by_id = sentence_about(failure.cause) or (name and f"{name[0].upper()}{name[1:]}.")
+    return failure.defect.cause or by_id
 
 
 def small_run(failure: Failure) -> Reduction | None:
@@ -251,10 +277,20 @@ def facts(failure: Failure, suite: Suite) -> list[tuple[str, str]]:
     return [(name, text) for name, text in rows if text]
 
 
-def report_of(example: Example, out: Path) -> str:
-    """The path of a run's report. Empty if the run was not kept."""
-    page = out / example.folder / "report.html"
-    return path_words(page) if example.folder and page.is_file() else ""
+def file_in(example: Example, out: Path, name: str = REPORT_FILE) -> str:
+    """The report or the bug report about an example, relative to ``out``. Empty if there is none.
+
+    Earlier versions wrote only one report for all findings of a run.
+    """
+    own = f"{example.folder}/{file_of(name, example.beside)}"
+    paths = (own, f"{example.folder}/{name}") if name == REPORT_FILE else (own,)
+    return next((path for path in paths if example.folder and (out / path).is_file()), "")
+
+
+def report_of(example: Example, out: Path, name: str = REPORT_FILE) -> str:
+    """The same as a path for the user."""
+    path = file_in(example, out, name)
+    return path and path_words(out / path)
 
 
 def _details(failure: Failure, suite: Suite, out: Path) -> Iterator[str]:
@@ -265,8 +301,7 @@ def _details(failure: Failure, suite: Suite, out: Path) -> Iterator[str]:
     rows.append(("fixed?", confirm_command(failure, out)))
     for name, example in examples(failure):
         rows += [(name, command_for(failure, example, out)), ("report", report_of(example, out))]
-    if failure.first.folder and (issue := out / failure.first.folder / ISSUE_FILE).is_file():
-        rows.append(("to file", path_words(issue)))
+    rows.append(("to file", report_of(failure.first, out, ISSUE_FILE)))
     yield from (f"  {name:<8} {text}" for name, text in rows if text)
 
 
@@ -303,7 +338,8 @@ def examples(failure: Failure) -> list[tuple[str, Example]]:
 
 def to_markdown(suite: Suite, out: Path) -> str:
     """A list of the failures and a table of the combinations, for the summary of a CI job."""
-    rows = []
+    rows = [f"{number}. {inline(one_line(one))}" for number, one in enumerate(violations(suite), 1)]
+    rows += [""] if rows else []
     for one in filter(is_failure, suite.failures):
         parts = (
             f"{one.system}: {title(one)}",
@@ -315,6 +351,8 @@ def to_markdown(suite: Suite, out: Path) -> str:
         rows.append(f"- {inline('; '.join(filter(None, parts)))}")
         if lines := reduction.with_cause(one.reduction):
             rows += ["", textwrap.indent(fenced("\n".join(lines)), "  "), ""]
+        if not small_run(one) and (words := cause(one)):
+            rows.append(f"  - {inline(words)}")
     rows += [f"- {inline(words)}" for words in notices(suite)]
     rows += [f"- Covered {name}: {inline(text)}" for name, text in coverage(suite).items()]
     if suite.covered:
@@ -404,8 +442,13 @@ def words_of(it: Combination) -> str:
     return f"{outcomes(it.words) or 'none'}{missing}"
 
 
-def to_data(suite: Suite, exit_code: int) -> dict[str, object]:
-    """The summary for ``--json``."""
+def to_data(suite: Suite, exit_code: int, out: Path | None = None) -> dict[str, object]:
+    """The summary for ``--json``. Its paths are relative to ``out``, the folder of the runs."""
+
+    def files(example: Example) -> dict[str, str | None]:
+        names = {"report": REPORT_FILE, "issue": ISSUE_FILE}
+        return {key: (out and file_in(example, out, name)) or None for key, name in names.items()}
+
     return {
         "exit_code": exit_code,
         "began": suite.began,
@@ -439,6 +482,7 @@ def to_data(suite: Suite, exit_code: int) -> dict[str, object]:
                         "sentence": one.sentence,
                         "run": one.folder or None,
                         "command": spec_command(one.spec),
+                        **files(one),
                     }
                     for name, one in (("first", it.first), ("quickest", it.quickest))
                 },
@@ -446,7 +490,9 @@ def to_data(suite: Suite, exit_code: int) -> dict[str, object]:
             for it in suite.failures
         ],
         "accepted": [
-            findings.to_data(one.defect) | {"found": one.runs, "run": one.first.folder or None}
+            findings.to_data(one.defect)
+            | {"found": one.runs, "run": one.first.folder or None}
+            | files(one.first)
             for one in suite.accepted
         ],
         "absent": [one.id for one in suite.absent],

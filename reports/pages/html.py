@@ -274,7 +274,8 @@ def _inside(report: Report) -> Anomaly | None:
     """
     if report.anomaly is None or not (report.counterexample or report.anomaly.transactions):
         return report.anomaly
-    inside = [it for it in report.others if it.moments]
+    taken = {seen.kind for defect in report.others_found for seen in defect.sightings}
+    inside = [it for it in report.others if it.moments and it.kind not in taken]
     return min(inside, key=lambda it: it.at_ns or 0, default=None)
 
 

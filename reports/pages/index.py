@@ -78,7 +78,7 @@ def render(index: Index, base: Path, *, live: bool = False) -> str:
     runs = [_row(it, base, live=live) for it in index.runs]
     suite = index.suite
     every = suite.failures if suite else ()
-    failures = [failure for failure in every if failure.word == BROKEN]
+    failures = suites.violations(suite) if suite else []
     unclear = [failure for failure in every if not suites.is_failure(failure)]
     # Runs from before the suite have tested other code, or other accepted findings.
     began = re.sub(r"\W", "", suite.began)[:STAMP] if suite else ""
@@ -103,7 +103,10 @@ def render(index: Index, base: Path, *, live: bool = False) -> str:
         began=began,
         newest=NEWEST,
         base=base,
-        link=lambda folder: f"{quote(folder)}/report.html" if folder else "",
+        link=lambda example: quote(
+            suites.file_in(example, base) or f"{example.folder}/report.html"
+        ),
+        violations=failures,
     )
 
 
@@ -129,8 +132,7 @@ def _headline(
         systems = sorted({it.system for it in failures})
         failed = count(sum(it.words.get(BROKEN, 0) for it in suite.combinations))
         done = counted(sum(it.done for it in suite.combinations), "run")
-        whose = "their" if len(systems) > 1 else "its"
-        return f"{', '.join(systems)} broke {whose} promises in {failed} of {done}"
+        return f"{', '.join(systems)}: {counted(len(failures), 'finding')}, in {failed} of {done}"
     if broken:
         return f"{counted(broken, 'run')}{' after the suite' if suite else ''} found a violation"
     if suite and suite.ended and not suite.is_conclusive:

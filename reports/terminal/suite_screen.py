@@ -66,12 +66,19 @@ class Summary:
     next_budget_s: float = 0.0
 
     def lines(self) -> list[str]:
-        """What was tested, then each failure once, and last the verdict with the next step."""
+        """A line for each finding, what was tested, each failure, and the verdict."""
         end = ["", *self._verdict()]
-        before = *self._gaps(), *self._coverage(), *self._checklist()
+        before = *self._overview(), *self._gaps(), *self._coverage(), *self._checklist()
         if self._violations:  # Accepted findings must not take their room.
             return [*before, *self._accepted(), *self._failures(HEIGHT - _rows(end)), *end]
         return [*before, *self._failures(HEIGHT - _rows(end)), *self._accepted(), *end]
+
+    def _overview(self) -> Iterator[str]:
+        """Its lines are not wrapped, so that each finding has exactly one."""
+        if self._violations:
+            yield from ("", "Findings:")
+        for number, failure in enumerate(self._violations, 1):
+            yield f"  {number}. {suites.one_line(failure)}"
 
     def _accepted(self) -> Iterator[str]:
         yield from [""] if self.suite.accepted or self.suite.absent else []
@@ -147,7 +154,7 @@ class Summary:
 
     @property
     def _violations(self) -> list[Failure]:
-        return [one for one in self.suite.failures if one.word == RunOutcome.BROKEN.word]
+        return suites.violations(self.suite)
 
     def _failures(self, room: int) -> list[str]:
         """The other failures come before the violations, so they are the first to scroll away."""

@@ -35,6 +35,20 @@ class Cause:
         return " ".join(filter(None, (*self.evidence, self.trace)))
 
 
+@dataclass(frozen=True, slots=True)
+class Account:
+    """What the page of a finding says first, if its run has several findings.
+
+    Attributes:
+        sentence: its headline.
+        remarks: those that are only about its violation.
+    """
+
+    cause: Cause
+    sentence: str = ""
+    remarks: tuple[str, ...] = ()
+
+
 UNREPLICATED = findings.ACKNOWLEDGED_TOO_EARLY
 NOT_ON_DISK = "not on disk"
 NEVER_SYNCS = "the system never syncs its writes"
@@ -110,6 +124,13 @@ TITLES = {
     LEFTOVER_DATA: "the data of an earlier run is still there",
 }
 """The names of the causes for people. Other causes have the name of their finding."""
+
+
+def sentence_about(cause: str) -> str:
+    """The sentence for a cause without any evidence beyond its violation. It may be empty."""
+    title = TITLES.get(cause, "")
+    return title and f"{title[0].upper()}{title[1:]}."
+
 
 ADVICE = {
     UNREPLICATED: "Check that the answer waits until a majority has stored this very entry.",

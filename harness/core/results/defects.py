@@ -6,12 +6,13 @@ The name *finding* is taken here by the kinds of violations (:mod:`harness.core.
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from enum import Enum
 from hashlib import sha256
 
 from harness.core import findings
 from harness.core.findings import Family, Severity, family_of, finding
+from harness.core.results.causes import Account
 from harness.core.verdict import Anomaly, CheckResult, gravest
 
 ID_LENGTH = 7
@@ -116,6 +117,7 @@ class Defect:
         detail: the rule or the symptom that tells it from another finding with the same cause.
         missing_syncs: those that simulate the fix of a tested finding. For a guess, those that may
             have kept its server from starting.
+        account: what its own page needs. None if its run has no other finding.
     """
 
     id: str
@@ -135,6 +137,7 @@ class Defect:
     other_ids: tuple[str, ...] = ()
     detail: str = ""
     missing_syncs: tuple[str, ...] = ()
+    account: Account | None = field(default=None, repr=False)
 
     @property
     def cause_id(self) -> str:

@@ -68,9 +68,11 @@ class Repeats:
         smallest: the folder of the run that ``harness shrink`` made of this one.
         steps: the faults and calls of that run.
         reduction: for a walk on real nodes, its own small run, or the one that was made of it.
+        finding: the id of the finding that they are about. Empty for that of the run's headline.
     """
 
     counts: Mapping[str, tuple[int, int]] = field(default_factory=dict)
     smallest: str = ""
     steps: tuple[str, ...] = ()
     reduction: Reduction | None = None
+    finding: str = ""

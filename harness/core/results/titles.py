@@ -41,7 +41,7 @@ def harm_words(kind: str, check: str) -> str:
 def _harm(defect: Defect) -> str:
     kind = finding(defect.symptom)
     if defect.harm is Harm.NEW_NODE:
-        return defect.harm.value
+        return str(Harm.NEW_NODE.value)
     if family_of(kind.id) == Family.NO_START:
         return NO_START
     if (

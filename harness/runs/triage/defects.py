@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 from functools import partial
 
-from harness.core.results.causes import RACE, Cause
+from harness.core.results.causes import RACE, Account, Cause
 from harness.core.results.crash_findings import Diagnosis, ListedFinding, listed_findings
 from harness.core.results.defects import Defect, Harm, guess_key, harm_name, id_of
 from harness.core.results.titles import titled
@@ -73,6 +73,7 @@ def _of_run(
             defect = _as_consequence(defect, defects[part.origin])
         elif twins and (part.rule or all(_effect(one) != _effect(defect) for one in twins)):
             defect = _told_apart(record, defect, part)
+        defect = replace(defect, account=Account(part.cause))
         defects.append(replace(defect, is_beside=True, sentence=sentence_of(record, part.anomaly)))
     return defects
 

@@ -1,14 +1,37 @@
-"""The step that gives the headline to the worst finding that is not accepted."""
+"""The steps that give each finding a headline, and the run that of its worst new finding."""
 
 from __future__ import annotations
 
 from dataclasses import replace
 
 from harness.checker.explain.headline import headline
-from harness.core.results.causes import Cause
+from harness.core.results.causes import Account, Cause
+from harness.core.results.defects import Defect, leading_violation
 from harness.core.run import RunRecord
 from harness.core.verdict import Anomaly, gravest
+from harness.privacy.public import public, redactor_for
+from harness.runs.judge.lost_files import lost_files
 from harness.runs.triage.context import Context
+
+
+def give_accounts(record: RunRecord, _context: Context) -> RunRecord:
+    """Each of several findings keeps what its page says, whichever of them leads the run."""
+    how = record.ending
+    if not (how.beside and record.plan):
+        return record
+    redactor = redactor_for(record.plan.spec, record.secrets)
+
+    def with_account(defect: Defect) -> Defect:
+        shown = leading_violation(defect, record.results)
+        if defect.folder or not (defect.violation and shown):
+            return defect
+        cause = defect.account.cause if defect.account else how.cause or Cause()
+        remarks = public(tuple(lost_files(record, shown[1])), redactor)
+        sentence = defect.sentence or public(how.sentence, redactor)
+        return replace(defect, account=Account(cause, sentence, remarks))
+
+    defects = tuple(map(with_account, how.defects))
+    return replace(record, ending=replace(how, defects=defects))
 
 
 def lead_with_new(record: RunRecord, _context: Context) -> RunRecord:
@@ -21,9 +44,7 @@ def lead_with_new(record: RunRecord, _context: Context) -> RunRecord:
     defects = tuple(
         one if one.folder else replace(one, is_beside=one is not first) for one in how.defects
     )
-    cause = Cause(first.cause_id, evidence=(first.cause,) if first.cause else ())
-    how = replace(how, sentence=first.sentence, cause=cause, defects=defects)
-    return replace(record, ending=replace(how, needed=(), plain_restarts=()))
+    return replace(record, ending=replace(how.led_by(first), defects=defects))
 
 
 def led_by_worst(record: RunRecord) -> RunRecord:

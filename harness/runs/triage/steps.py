@@ -17,7 +17,7 @@ from harness.runs.triage.acceptance import accept, note_absent
 from harness.runs.triage.cause import name_cause
 from harness.runs.triage.context import Context
 from harness.runs.triage.defects import list_findings
-from harness.runs.triage.headline import lead_with_new
+from harness.runs.triage.headline import give_accounts, lead_with_new
 from harness.suite_results.accepted import NOTHING, Accepted
 
 if TYPE_CHECKING:
@@ -44,8 +44,14 @@ def _find_needed(record: RunRecord, context: Context) -> RunRecord:
 
 
 STEPS: tuple[Step, ...] = (
-    *(_play_scripts, name_cause, list_findings, accept),
-    *(lead_with_new, _find_needed, note_absent),
+    _play_scripts,
+    name_cause,
+    list_findings,
+    accept,
+    give_accounts,
+    lead_with_new,
+    _find_needed,
+    note_absent,
 )
 
 
@@ -108,5 +114,5 @@ def _store(record: RunRecord) -> None:
         other = load_run(record.folder / folder)
         other = replace(other, ending=replace(other.ending, defects=ordered(own)))
         save_judgement(other.folder, other.ending, other.results, other.digest)
-        if any(one.accepted or one.outside for one in own):
+        if any(one.accepted or one.outside or one.is_beside for one in own):
             reports.write_if_possible(other)
