@@ -35,8 +35,11 @@ def note_suite(suite: Suite, out: Path) -> None:
             record = load_run(out / folder)
             if record.plan and record.plan.shrunk_from:
                 continue
-            if not record.ending.own or record.ending.own.id in {one.id for one in failure.shown}:
+            ids = {one.id for one in failure.shown}
+            if not record.ending.own or record.ending.own.id in ids:
                 _store(record, _with(record.repeats, SUITE, failure.share))
+            for beside in (record.about(one) for one in record.ending.beside if one.id in ids):
+                _store(beside, _with(beside.repeats, SUITE, failure.share))
 
 
 def note_seeds(kept: Iterable[RunRecord], runs: Sequence[RunSummary]) -> None:

@@ -62,7 +62,7 @@ class SmallRuns:
             record = load_run(self.out / folder)
             shown = [defect for defect in record.ending.defects if defect.id in ids]
             if shown and is_reducible(record):
-                return record, shown[0]
+                return record.about(shown[0]), shown[0]
         return None
 
     def _reduce(

@@ -60,7 +60,9 @@ def _reduced(failure: Failure, small: SmallRun) -> Failure:
     known, failure = failure.defect, replace(failure, reduction=small.reduction)
     if not (small.defect and known):
         return failure
-    first = replace(failure.first, folder=small.reduction.folder, sentence=small.sentence)
+    first = replace(
+        failure.first, folder=small.reduction.folder, sentence=small.sentence, beside=""
+    )
     failure = replace(failure, first=first, shown=(*failure.shown, small.defect))
     harm = min(small.defect.harm, known.harm, key=lambda harm: harm.rank)
     return replace(failure, defect=replace(small.defect, harm=harm), title=small.defect.title)
