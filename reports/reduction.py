@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from harness.core.results.reduction import Reduction
-from harness.reports.words import TESTED, clean, counted
+from harness.reports.words import GUESSED, TESTED, clean, counted
 
 UNKNOWN = "Cause"
 """The label if no test has shown a cause."""
@@ -25,6 +25,8 @@ def cause(reduction: Reduction) -> tuple[str, str]:
     sync = reduction.missing_sync.words if reduction.missing_sync else ""
     if words := " ".join(filter(None, (sync, reduction.cause))):
         return TESTED, clean(words)
+    if reduction.guess:
+        return GUESSED, clean(reduction.guess)
     return UNKNOWN, "Unknown, because no test has shown which of these steps it needs."
 
 
@@ -70,6 +72,7 @@ def to_data(reduction: Reduction) -> dict[str, object]:
         "steps": [step.sentence for step in reduction.steps],
         "rounds": reduction.rounds,
         "needs": reduction.cause or None,
+        "guess": reduction.guess or None,
         "evidence": [*reduction.evidence],
         "facts": reduction.facts or None,
         "failed": reduction.failed,

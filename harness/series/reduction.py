@@ -8,7 +8,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from harness.checker.causes.likely import known_facts
+from harness.checker.causes.likely import known_facts, shared_guess
 from harness.core.findings import Family, family_of
 from harness.core.plan import VM, Plan
 from harness.core.results.defects import Harm
@@ -120,6 +120,11 @@ def reduce_walk(
     )
     record = _with_finding(replace(record, repeats=Repeats(reduction=reduction)), order, accepted)
     reduction = _with_story(reduction, record, failure, wanted)
+    if not (reduction.cause or reduction.missing_sync):
+        guess = shared_guess(record, wanted.anomalies(record)[0], order.known)
+        guess = public(guess, redactor_for(plan.spec, record.secrets))
+        facts = reduction.facts.replace(f"{guess} ", "") if guess else reduction.facts
+        reduction = replace(reduction, guess=guess, facts=facts)
     record = replace(record, repeats=Repeats(reduction=reduction))
     save(record.folder, record.repeats)
     write_views(record)

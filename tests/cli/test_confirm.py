@@ -10,6 +10,8 @@ from harness.core.verdict import ExitCode
 from harness.core.walks import ROUNDS, story_of
 from harness.debug.confirmation import Answer, Tally
 from harness.nemesis.walk.steps import Heal, Stop
+from harness.reports import reduction
+from harness.reports.words import TESTED
 from harness.store import load_run
 from tests.cli.commands import harness, last_json, need
 from tests.programs.example_store import SERVER, STORE
@@ -101,9 +103,11 @@ def test_a_small_run_begins_its_reports_with_its_steps(tmp_path):
     assert small.plan.schedule[0].fault.params[ROUNDS] > 1
     first = small.repeats.reduction.steps[0].sentence
     assert first == story_of(small.faults)[0].words
+    label, _ = reduction.cause(small.repeats.reduction)
+    assert label != TESTED
     for run in (small, walk):
         issue, page = ((run.folder / name).read_text() for name in ("issue.md", "report.html"))
-        assert issue.index(first) < issue.index("**Cause:** Unknown") < issue.index("## System")
+        assert issue.index(first) < issue.index(f"**{label}:** ") < issue.index("## System")
         assert first in re.search('<section class="verdict.*?</section>', page, re.DOTALL)[0]
     assert f"{small.folder.name}/report.html" in page
 

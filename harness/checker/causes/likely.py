@@ -25,6 +25,7 @@ from harness.checker.causes import (
     watches,
 )
 from harness.checker.causes.assertions import failed_assertion
+from harness.checker.causes.broken_files import broken_file
 from harness.checker.causes.choice import Basis, Row, choose
 from harness.checker.causes.transactions import published, weaker_than_promised
 from harness.checker.explain.doubts import doubts
@@ -34,6 +35,7 @@ from harness.core.history.payloads import EMPTY, LARGE, Payloads
 from harness.core.results import causes
 from harness.core.results.causes import Cause
 from harness.core.results.crash_findings import Diagnosis
+from harness.core.results.defects import Defect
 from harness.core.results.likeness import Likeness, is_repetition
 from harness.core.run import RunRecord
 from harness.core.units import show_ms
@@ -55,6 +57,17 @@ def known_facts(record: RunRecord, anomaly: Anomaly) -> str:
     """What the log of a dead server says, and what became of the copies of a write."""
     rows = Row(Basis.STATED, servers.exits), Row(Basis.HINT, copies.story)
     return choose(record, anomaly, rows).words.removeprefix(causes.UNKNOWN).strip()
+
+
+def shared_guess(small: RunRecord, anomaly: Anomaly, known: Defect | None) -> str:
+    """The likely cause of a small run: a broken file, or a guess that the original run had too."""
+    if words := broken_file(small, anomaly):
+        return words
+    own = small.ending.own
+    # That a server exits is only a symptom.
+    if own and known and own.cause_id == known.cause_id and own.cause_id not in ("", causes.EXITS):
+        return own.cause or causes.sentence_about(own.cause_id)
+    return ""
 
 
 def withdrawn_cause(record: RunRecord, anomaly: Anomaly) -> str:

@@ -30,6 +30,7 @@ class Reduction:
         evidence: sentences about the tests.
         failed, tried: how many of its repetitions have failed.
         facts: sentences about the copies of its write, or about the log of its dead server.
+        guess: the likely cause, if no test has shown one.
     """
 
     obstacle: str = ""
@@ -42,3 +43,4 @@ class Reduction:
     failed: int = 0
     tried: int = 0
     facts: str = ""
+    guess: str = ""
