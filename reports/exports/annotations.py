@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+from bisect import bisect_right
 from collections.abc import Mapping, Sequence
+from itertools import accumulate
 from pathlib import Path
 from typing import TextIO
 
@@ -16,6 +18,11 @@ from harness.reports.words import clean, shorten
 
 PER_KIND = 10
 """GitHub shows at most this many errors, and as many warnings, for each step."""
+
+MESSAGE_LIMIT = 4096
+"""GitHub's runner cuts the message of an annotation after this many characters."""
+LONGEST_CAUSE, LONGEST_COMMAND = 600, 1500
+CUT = "[The report has the rest.]"
 
 SUMMARY_LIMIT = 1 << 20
 """The maximum size of a summary in bytes. GitHub drops a larger one completely."""
@@ -82,21 +89,39 @@ def _lines(level: str, reports: Sequence[Report]) -> list[str]:
     found = []
     for number, report in enumerate(reports[:PER_KIND], 1):
         more = len(reports) - PER_KIND
-        rest = f"\nand {more} more" if number == PER_KIND and more > 0 else ""
-        cause = "".join(f"\n{report.cause_label}: {words}" for words in report.causes[:1])
-        again = "".join(f"\n{item.label}: {item.text}" for item in report.commands[:1])
-        facts = [report.headline, *reduction.with_cause(report.reduction)]
-        facts += filter(None, [report.level_line])
+        small = report.reduction if report.has_small_run else None
+        causes = [": ".join(reduction.cause(small))] if small else []
+        causes += [f"{report.cause_label}: {words}" for words in report.causes[:1]]
+        end = [shorten(words, LONGEST_CAUSE) for words in causes]
+        end += [shorten(f"{one.label}: {one.text}", LONGEST_COMMAND) for one in report.commands[:1]]
+        end += [f"and {more} more"] if number == PER_KIND and more > 0 else []
+        facts = [report.headline, *filter(None, [report.level_line])]
         if report.proof is not None:
             facts += report.proof.lines
         if any(defect.accepted or defect.outside for defect in report.record.ending.defects):
             facts += filter(None, [findings.status(report.defect) if report.defect else ""])
             facts += report.further
             facts += filter(None, [findings.obstacle(report.record.ending)])
+        facts += (line for line in reduction.with_cause(report.reduction) if line not in causes)
         title = f"{_short(report)}: {report.style[1]}"
-        words = _message("\n".join(facts) + cause + again + rest)
+        words = _message("\n".join(_fitted(facts, end)))
         found.append(f"::{level} title={_property(title)}::{words}")
     return found
+
+
+def _fitted(facts: Sequence[str], end: Sequence[str]) -> list[str]:
+    """As many of the first facts as fit into a message that has all lines of its end."""
+    lines = [clean(line) for line in facts]
+    if sum(map(_size, (*lines, *end))) <= MESSAGE_LIMIT:
+        return [*lines, *end]
+    room = MESSAGE_LIMIT - sum(map(_size, (CUT, *end)))
+    count = bisect_right([*accumulate(map(_size, lines))], room)
+    return [*lines[:count], CUT, *end]
+
+
+def _size(line: str) -> int:
+    """The length of a line with its end, as the runner counts it: in units of UTF-16."""
+    return len(line.encode("utf-16-le", "replace")) // 2 + 1
 
 
 def summary(reports: Sequence[Report]) -> str:

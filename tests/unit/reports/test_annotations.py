@@ -10,16 +10,19 @@ import io
 import re
 from dataclasses import replace
 from pathlib import Path
+from urllib.parse import unquote
 
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from harness.core.results.reduction import Reduction, SmallStep
+from harness.core.results.setup import Repeats
 from harness.core.run import Ending
 from harness.core.verdict import ExitCode
 from harness.reports.exports.annotations import SUMMARY_LIMIT, commands, emit, summary
 from harness.reports.model import build
-from tests.unit.reports import golden, records
+from tests.unit.reports import golden, records, transactions
 from tests.unit.reports.records import HOSTILE
 
 
@@ -107,3 +110,20 @@ def test_a_summary_that_cannot_be_written(tmp_path: Path) -> None:
     out = io.StringIO()
     emit([records.valid()], out, {"GITHUB_STEP_SUMMARY": str(tmp_path)})
     assert out.getvalue() == f"Cannot write the summary to {tmp_path}: Is a directory\n"
+
+
+def test_a_long_small_run_hides_neither_the_proof_nor_the_command() -> None:
+    steps = tuple(SmallStep(number, "n1 was cut off. 🙂" * 5) for number in range(1, 200))
+    skew = transactions.anomaly(
+        "G2-item",
+        [[("r", 1, ()), ("append", 2, 1)], [("r", 2, ()), ("append", 1, 1)]],
+        [(1, "rw", 1), (2, "rw", 2)],
+    )
+    small = Reduction(steps=steps, cause="It needs step 3.")
+    report = build(replace(transactions.run(skew), repeats=Repeats(reduction=small)))
+    (line,) = commands([report])
+    message = unquote(line.split("::", 2)[2])
+    assert 3900 < len(message.encode("utf-16-le")) // 2 <= 4096
+    assert report.proof and all(words in message for words in report.proof.lines)
+    assert message.count("It needs step 3.") == 1 and "  1  n1 was cut off." in message
+    assert message.endswith(report.commands[0].text)
