@@ -11,7 +11,7 @@ from harness.analysis.walk_suspects import likely_starts, scenes_before
 from harness.core.faults import FaultRecord
 from harness.core.run import RunRecord
 from harness.core.verdict import Anomaly
-from harness.core.walks import LIKE, STORY, Scene, story_of
+from harness.core.walks import LIKE, STEP, STORY, Scene, story_of
 from harness.reports.words import columns, counted, instant, shorten
 
 FEWEST_NEAR, MOST_NEAR = 4, 10
@@ -62,7 +62,13 @@ class Story:
 
     def place_of(self, fault: FaultRecord) -> int | None:
         """The place of the step that began a fault. None if no step did."""
-        return self.place_at(fault.began_ns or fault.asked_ns) if LIKE in fault.resolved else None
+        if LIKE not in fault.resolved:
+            return None
+        place = self.place_at(fault.began_ns or fault.asked_ns)
+        # The fault of a storm's step may begin only during a later step.
+        earlier = range(place, -1, -1) if place is not None else ()
+        own = (at for at in earlier if self.scenes[at].step == fault.resolved.get(STEP))
+        return next(own, place)
 
     def origin(self, fault: FaultRecord) -> str:
         """Says which step began a fault. Empty if the fault is no part of the walk."""

@@ -17,6 +17,7 @@ from harness.core.walks import LIKE, story_of, tallies_of
 from harness.debug.shrink.walk_plans import steps_in
 from harness.nemesis.walk.episodes import Episodes, agenda, chances
 from harness.nemesis.walk.steps import Add, Disturbance, Miss, Remove, Stop
+from harness.reports.story import Story
 from harness.runs.execute import run_quietly
 from harness.runs.plan.prepare import plan_of, prepare_again
 from harness.store import load_run
@@ -48,6 +49,9 @@ def test_the_faults_of_a_storm_overlap_and_end_before_the_next_step(tmp_path):
         assert one.began_ns < other.ended_ns and other.began_ns < one.ended_ns
     assert all(fault.undone and fault.ended_ns <= heal.began_ns for fault in faults.values())
     assert tallies_of(record.faults)[0].reached == {rows.STORM: 1, rows.MEMBERS: 1}
+    story = Story.of(record, None)
+    assert story.place_at(faults["membership"].began_ns) > 2
+    assert story.origin(faults["membership"]) == "in step 3"
 
 
 def test_a_removal_that_arrives_late_in_a_storm_is_undone(tmp_path, monkeypatch):
