@@ -99,7 +99,7 @@ def test_failures_appear_while_the_suite_runs(served: Served, page: Page) -> Non
     expect(page.get_by_text("It is still running.")).to_be_visible()
     folder = served.fail(3, LOST, f"7 additions are lost {HOSTILE}")
     expect(page.get_by_role("heading", level=1)).to_have_text(
-        f"{HOSTILE} broke its promises in 1 of 1 run"
+        f"{HOSTILE}: 1 finding, in 1 of 1 run"
     )
     title = re.compile(rf"^\s*✕ {re.escape(HOSTILE)}: lost data [0-9a-f]{{7}}\s*$")
     expect(page.locator(".failure h3")).to_have_text(title)

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import json
 import lzma
+import re
 import sqlite3
 import tarfile
 from collections.abc import Iterator, Mapping, Sequence
@@ -70,6 +71,8 @@ WITH_STEPS = ("register-crash", "register-crash-function", "register-pause-threa
 """The names of the runs whose faults record their steps, so that a replay can repeat them."""
 MADE_BY_READERS = {"warnings"}
 """Fields with texts that are created when a file is read. Versions may have different texts."""
+GROUPED = re.compile(r"\.failures\[\d+\](\.defect)?$")
+"""The findings of a suite. The reader groups its runs, and makes a title for each group."""
 
 
 @cache
@@ -98,7 +101,8 @@ def differences(then: Any, now: Any, where: str = "") -> Iterator[str]:
             for key, item in now.items():
                 yield from differences(then.get(str(key)), item, f"{where}.{key}")
         case dict(), _:
-            for name in then.keys() - MADE_BY_READERS:
+            made = {"title"} if GROUPED.search(where) else set()
+            for name in then.keys() - MADE_BY_READERS - made:
                 yield from differences(then[name], getattr(now, name), f"{where}.{name}")
         case list(), set() | frozenset():
             yield from differences(then, plain(now), where)

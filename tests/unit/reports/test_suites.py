@@ -14,7 +14,7 @@ import pytest
 
 from harness.core.plan import RunSpec
 from harness.core.results import causes
-from harness.core.results.defects import Defect, Harm
+from harness.core.results.defects import Defect, Harm, Sighting
 from harness.core.results.reduction import Reduction, SmallStep
 from harness.core.run import Listed
 from harness.core.verdict import ExitCode
@@ -74,7 +74,8 @@ def project(tmp_path: Path) -> Iterator[Project]:
 def test_one_bug_is_one_failure_and_then_known(project: Project) -> None:
     first = project.summary(OLD, LOSS, DISCARDED, STALE, PASSED)
     assert first.count("✕ shop") == 1
-    assert "before a majority has them  (new: no earlier suite tested these options)" in first
+    assert "shop  lost data  (new: no earlier suite tested these options)" in first
+    assert "(a guess): Writes are acknowledged before a majority has them.\n" in first
     assert "symptoms lost element (2), stale read (1)\n" in first
     assert "in 3 of 4 such runs" in first
     second = project.summary(OLD, STALE, PASSED)
@@ -102,7 +103,10 @@ def test_the_last_screen_has_each_finding_once_and_the_verdict(
     lines = printed(suite, 80)
     screen = "\n".join(lines[-23:])
     assert max(map(len, lines)) <= 80
-    counts = [screen.count(f"✕ shop  defect <{place}>") for place in range(number)]
+    ids = [failure.defect.id for failure in suite.failures if failure.defect]
+    heads = [line for line in lines[-23:] if line.startswith("✕ shop  lost data")]
+    counts = [sum(name in head for head in heads) for name in ids]
+    assert len(ids) == number and all(name in lines[2 + at] for at, name in enumerate(ids))
     assert max(counts) == 1 and "✕ BROKEN" in screen and screen.count("Next: ") == 1
     hidden = number - sum(counts)
     assert f"has {hidden} more findings" in screen if number == 40 else not hidden
@@ -148,7 +152,7 @@ def test_a_level_has_not_passed_beside_a_finding_of_wrong_data(project: Project)
 
 def test_the_next_step_after_a_published_bug_leaves_it_out(project: Project) -> None:
     text = project.summary(OLD, replace(STALE, cause=causes.UNPROTECTED_UPSERT))
-    assert "a published bug" in text and text.endswith(
+    assert "A published bug" in text and text.endswith(
         "--sql-variety no-writing-reads to the command"
     )
 
@@ -333,8 +337,10 @@ def test_a_failed_reduction_keeps_the_original_and_says_so(project: Project) -> 
 
 
 def test_a_walk_with_the_missing_sync_of_a_search_is_no_second_finding(project: Project) -> None:
-    sync = Defect("0123abc", "a missing sync of snap", Harm.LOST, "lost element", is_tested=True)
-    search = replace(LOSS, cause=sync.title, defect=sync)
+    seen = Sighting("lost element", "a missing sync of snap")
+    title = f"lost data ({seen.cause})"
+    sync = Defect("0123abc", title, Harm.LOST, seen.symptom, is_tested=True, sightings=(seen,))
+    search = replace(LOSS, cause=seen.cause, defect=sync)
     walk = guessed(replace(STALE, cause=causes.OLD_LEADER))
     assert len(project.suite(OLD, search, walk).failures) == 2
     small = SmallRun(SMALL, "Old.", replace(sync, harm=Harm.INCONSISTENT))

@@ -139,10 +139,10 @@ def test_a_failure_is_recognised_in_a_later_suite(
     assert (second.continues(first) or was_stored_as(second, first)) is same
 
 
-def test_the_title_is_the_cause_or_else_the_worst_harm() -> None:
+def test_the_title_is_the_worst_harm_and_no_guess() -> None:
     assert group([STALE, LOSS])[0].title == "lost data"
-    assert group([LOSS, NOT_SYNCED])[0].title == "acknowledged data is not on disk"
-    assert group([run("lost write", "the vote changed")])[0].title == "the vote changed"
+    assert group([LOSS, NOT_SYNCED])[0].title == "lost data"
+    assert group([run("lost write", "the vote changed")])[0].title == "lost data"
 
 
 def test_the_crash_of_a_search_is_no_cause_of_other_runs() -> None:

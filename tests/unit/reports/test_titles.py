@@ -1,0 +1,53 @@
+"""Tests that the title of a finding names its harm, and never a guess or a check."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+
+from harness.core import findings
+from harness.core.results import causes
+from harness.core.results.defects import Defect, Harm, Sighting
+from harness.core.results.titles import titled
+from harness.suite_results.grouping import Signs, group
+
+
+def defect(symptom: str, cause: str = "", *, is_tested: bool = False) -> Defect:
+    seen = Sighting(symptom, cause)
+    found = Defect("a", "", Harm.of(seen.kind), seen.kind, is_tested=is_tested, sightings=(seen,))
+    return replace(found, violation=("linearizable", 0))
+
+
+@pytest.mark.parametrize(
+    ("found", "title"),
+    [
+        (defect("lost write", "perhaps a kill during a catch-up"), "lost data"),
+        (defect("stale read", causes.OLD_LEADER), "returned old data"),
+        (defect("lost write", "a missing sync", is_tested=True), "lost data (a missing sync)"),
+        (defect("does not start again: no id"), "a server does not start again (no id)"),
+        (defect("broken invariant: no debts"), "broke its rules (no debts)"),
+        (defect("G2-item"), "let transactions interfere (write skew)"),
+        (defect("no service"), "stopped serving"),
+        (defect("not sequential"), "gave contradictory answers"),
+        (replace(defect("negative stock"), violation=("shop", 0)), "negative stock"),
+        (replace(defect("audit"), violation=None, sentence="Two owners."), "Two owners"),
+        (replace(defect("does not start again"), harm=Harm.NEW_NODE), "a new node cannot start"),
+    ],
+)
+def test_a_title(found: Defect, title: str) -> None:
+    assert titled(found).title == title
+
+
+def test_each_built_in_kind_states_its_harm() -> None:
+    headlines = {findings.finding(kind).headline for kind in findings.BUILT_IN}
+    assert findings.UNKNOWN_HARM not in headlines
+
+
+def test_a_suite_names_the_worst_harm_of_any_run() -> None:
+    stale, lost = defect("stale read", causes.UNREPLICATED), defect("lost write")
+    signs = [
+        Signs("x", "invalid", "", one.symptom, one.cause_id, defect=one) for one in (stale, lost)
+    ]
+    (failure,) = group(signs)
+    assert failure.title == failure.defect.title == "lost data"
