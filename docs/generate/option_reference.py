@@ -51,7 +51,7 @@ With `--json`, the last line of `harness run` is an object with these fields:
 | `run`, `report` | the paths of the run's folder and of its report |
 | `seed`, `digest` | the seed, and a hash of the recorded data |
 | `checkers` | each check's `verdict`, `reason`, `anomalies` and `strength` (levels kept) |
-| `findings` | each finding with its `id` and `cause`, and your reason in `accepted` |
+| `findings` | each finding with its `id`, `cause` and `report`, and your reason in `accepted` |
 | `absent` | the ids of [accepted findings](ci.md#accept-a-finding) that did not occur |
 | `stats` | the numbers of operations, faults and final reads |
 | `walk` | after a [walk](walk.md): its `steps`, and in `situations` the number of \
