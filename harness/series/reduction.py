@@ -8,8 +8,8 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from harness.checker.causes.likely import known_facts
-from harness.core.findings import Family, family_of, finding
+from harness.checker.causes.likely import known_facts, shared_guess
+from harness.core.findings import Family, family_of
 from harness.core.plan import VM, Plan
 from harness.core.results.defects import Defect, Harm
 from harness.core.results.reduction import Reduction, SmallStep
@@ -126,6 +126,11 @@ def reduce_walk(
         rate, reduction = Rate(), Reduction(folder=reduction.folder, evidence=(damage,))
     record = _with_finding(replace(record, repeats=Repeats(reduction=reduction)), order, accepted)
     reduction = _with_story(reduction, record, failure, wanted)
+    if not (reduction.cause or reduction.missing_sync):
+        guess = shared_guess(record, wanted.anomalies(record)[0], order.known)
+        guess = public(guess, redactor_for(plan.spec, record.secrets))
+        facts = reduction.facts.replace(f"{guess} ", "") if guess else reduction.facts
+        reduction = replace(reduction, guess=guess, facts=facts)
     record = replace(record, repeats=Repeats(reduction=reduction))
     save(record.folder, record.repeats)
     write_views(record)
@@ -159,17 +164,13 @@ def _with_story(
 
 
 def _with_finding(record: RunRecord, order: Order, accepted: Accepted) -> RunRecord:
-    """Guesses vary between runs, so the small run keeps the id that the user already knows.
-
-    Its title names a likely cause only if both runs have it.
-    """
+    """Guesses vary between runs, so the small run keeps the id that the user already knows."""
     record = replace(record, ending=replace(record.ending, cause=None, defects=()))
     record = triage(record, accepted, SERIES)
     own, known = record.ending.own, order.known
     if own and known and not own.is_tested and _are_alike(known, own):
         other_ids = tuple(sorted({own.id, *own.other_ids} - {known.id}))
-        title = own.title if own.cause_id == known.cause_id else finding(own.symptom).headline
-        same = replace(own, id=known.id, title=title, other_ids=other_ids)
+        same = replace(own, id=known.id, other_ids=other_ids)
         others = (one for one in record.ending.defects if one.id not in (own.id, known.id))
         record = replace(record, ending=replace(record.ending, defects=(same, *others)))
         save_judgement(record.folder, record.ending, record.results, record.digest)

@@ -311,12 +311,13 @@ class Example:
     """A run that the results of a suite show, such as the first run with a certain failure.
 
     ``folder`` is relative to the folder that contains all runs. It is empty if the run was not
-    kept.
+    kept. ``beside`` is the id that the failure has in the run, if another one has the headline.
     """
 
     spec: RunSpec
     sentence: str
     folder: str = ""
+    beside: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -326,7 +327,7 @@ class Failure:
     Attributes:
         system: the system under test.
         word: the outcome of the runs.
-        title: the cause for people, or else the harm. Empty without a violation.
+        title: the harm, for people. Empty without a violation.
         cause: the id of the cause (:mod:`harness.core.results.causes`). Empty if it is unknown.
         symptoms: for each finding, the number of runs in which it was the most severe one.
         kind: the kind of the first run, see :class:`RunSummary`.

@@ -6,12 +6,13 @@ The name *finding* is taken here by the kinds of violations (:mod:`harness.core.
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from enum import Enum
 from hashlib import sha256
 
 from harness.core import findings
 from harness.core.findings import Family, Severity, family_of, finding
+from harness.core.results.causes import Account
 from harness.core.verdict import Anomaly, CheckResult, gravest
 
 ID_LENGTH = 7
@@ -105,7 +106,7 @@ class Defect:
 
     Attributes:
         id: the same for other seeds, workloads and machines.
-        title: a short phrase that names the cause, or else the harm.
+        title: a short phrase that names the harm (:mod:`.titles`).
         symptom: the kind of its most severe violation (:mod:`harness.core.findings`).
         cause: one or two sentences. Empty if there is not even a guess.
         is_tested: whether the failure was gone when the harness removed this cause. Otherwise the
@@ -124,6 +125,7 @@ class Defect:
         missing_syncs: those that simulate the fix of a tested finding. For a guess, those that may
             have kept its server from starting.
         tested_id: the id of its tested cause. It differs from ``id`` if a server has died.
+        account: what its own page needs. None if its run has no other finding.
     """
 
     id: str
@@ -144,6 +146,7 @@ class Defect:
     detail: str = ""
     missing_syncs: tuple[str, ...] = ()
     tested_id: str = ""
+    account: Account | None = field(default=None, repr=False)
 
     @property
     def cause_id(self) -> str:

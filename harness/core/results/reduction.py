@@ -31,6 +31,7 @@ class Reduction:
         evidence: sentences about the tests.
         failed, tried: how many of its repetitions have failed.
         facts: sentences about the copies of its write, or about the log of its dead server.
+        guess: the likely cause, if no test has shown one.
     """
 
     obstacle: str = ""
@@ -44,3 +45,4 @@ class Reduction:
     tried: int = 0
     facts: str = ""
     length: int = 0
+    guess: str = ""

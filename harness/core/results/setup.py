@@ -71,6 +71,7 @@ class Repeats:
         reduction: for a walk on real nodes, its own small run, or the one that was made of it.
         rounds: how often the replays took the steps of their walk at most, or 1 without a walk. It
             is 0 if version 0.7.0 has counted them.
+        finding: the id of the finding that they are about. Empty for that of the run's headline.
     """
 
     counts: Mapping[str, tuple[int, int]] = field(default_factory=dict)
@@ -78,3 +79,4 @@ class Repeats:
     steps: tuple[str, ...] = ()
     reduction: Reduction | None = None
     rounds: int = 0
+    finding: str = ""

@@ -8,9 +8,10 @@ from dataclasses import replace
 from functools import partial
 
 from harness.core.findings import SERVER_CRASHED
-from harness.core.results.causes import EXITS, RACE, Cause
+from harness.core.results.causes import EXITS, RACE, Account, Cause
 from harness.core.results.crash_findings import Diagnosis, ListedFinding, listed_findings
 from harness.core.results.defects import Defect, Harm, exit_key, guess_key, harm_name, id_of
+from harness.core.results.titles import titled
 from harness.core.run import RunRecord
 from harness.core.verdict import Anomaly, gravest
 from harness.runs.triage.acceptance import missing_syncs
@@ -32,7 +33,7 @@ def list_findings(record: RunRecord, context: Context) -> RunRecord:
     for found in listed_findings(record.results):
         defects += _of_folder(record, found, context) if found.folder else []
     defects = _one_for_each_test(defects)
-    ending = replace(record.ending, defects=without_secrets(tuple(defects), record))
+    ending = replace(record.ending, defects=without_secrets(tuple(map(titled, defects)), record))
     return replace(record, ending=ending)
 
 
@@ -89,6 +90,7 @@ def _of_run(
             defect = _as_consequence(defect, defects[part.origin])
         elif twins and (part.rule or all(_effect(one) != _effect(defect) for one in twins)):
             defect = _told_apart(record, defect, part)
+        defect = replace(defect, account=Account(part.cause))
         defects.append(replace(defect, is_beside=True, sentence=sentence_of(record, part.anomaly)))
     return defects
 
@@ -117,7 +119,6 @@ def _told_apart(record: RunRecord, defect: Defect, part: Part) -> Defect:
     return replace(
         defect,
         id=id_of(system_of(record.plan.spec), f"{part.cause.id}: {detail}"),
-        title=f"{defect.title} ({detail})",
         detail=detail,
         # An entry of version 0.5.0 names no rule, so it would cover both.
         other_ids=() if part.rule else (defect.id, *defect.other_ids),
@@ -139,7 +140,7 @@ def _defect(record: RunRecord, part: Part, diagnosis: Diagnosis | None = None) -
         key = key if diagnosis.key == RACE else diagnosis.key
         harm = Harm.NEW_NODE if diagnosis.is_of_new_node else defect.harm
         defect = Defect(
-            *(id_of(system, key), diagnosis.title, harm, signs.symptom, diagnosis.words),
+            *(id_of(system, key), "", harm, signs.symptom, diagnosis.words),
             is_tested=diagnosis.is_tested,
             faults=diagnosis.faults,
         )
