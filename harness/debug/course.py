@@ -12,6 +12,7 @@ from dataclasses import dataclass, field, replace
 from math import inf
 from typing import NamedTuple
 
+from harness.analysis.detectors import is_report
 from harness.analysis.operation_context import end_of, leaders_at
 from harness.analysis.reachability import spared_majority
 from harness.analysis.walk_suspects import scenes_before
@@ -31,6 +32,7 @@ from harness.nemesis.walk.steps import stride_of
 
 WRITTEN = "a write was acknowledged"
 _REPORTED = "the servers reported on their assertions"
+_DETECTED = "the server had a sanitizer"
 
 
 class Followed(NamedTuple):
@@ -71,6 +73,8 @@ class Course:
         if anomaly and anomaly.kind == FAILED_ASSERTION:
             is_unreachable = anomaly.detail in listed_in(record.results, UNREACHABLE)
             events[_REPORTED if is_unreachable else _evaluated(anomaly.detail)] = 1
+        if anomaly and (anomaly.place or is_report(anomaly.detail)) and _has_detector(record):
+            events[_DETECTED] = 1
         return cls(dict(events), *_steps_before(record, anomaly))
 
     def with_any_amounts(self) -> Course:
@@ -96,6 +100,7 @@ class Course:
         events |= _events(record, faults, writes, by_id=False)
         events.update(map(_evaluated, listed_in(record.results, EVALUATED)))
         events[_REPORTED] = any(result.checker == ASSERTIONS for result in record.results)
+        events[_DETECTED] = _has_detector(record)
         for event, count in self.events.items():
             if not events[event]:
                 yield f"in the original run, {event}, but not in this one"
@@ -170,6 +175,10 @@ def _events(
                 events[f"another node took over during {name}"] += 1
         since_ns = began_ns
     return +events
+
+
+def _has_detector(record: RunRecord) -> bool:
+    return record.setup is not None and record.setup.has_detector
 
 
 def _evaluated(message: str) -> str:

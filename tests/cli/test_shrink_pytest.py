@@ -9,8 +9,9 @@ import pytest
 
 import harness
 from harness.core.faults import Effect, EffectSpan, FaultRecord, FaultSpec, Proof
-from harness.core.operations import Outcome
-from harness.debug.shrink.named_faults import named_faults
+from harness.core.nemeses.names import parse_fault
+from harness.core.operations import Call, History, Outcome
+from harness.debug.shrink.named_faults import NamedFault, named_faults
 from harness.debug.shrink.pytest_file import _options, write_test
 from harness.debug.shrink.statements import Statements, literal
 from harness.debug.wanted import Wanted
@@ -23,6 +24,7 @@ from tests.cli.commands import harness as command
 from tests.cli.commands import last_json, need, run_pytest
 from tests.programs.example_store import SERVER, STORE
 from tests.support.rates import at_rate
+from tests.unit.reports import records
 
 NODES = ("n1", "n2", "n3", "n4", "n5")
 
@@ -68,9 +70,24 @@ def test_a_script_follows_the_leaders_of_its_run(tmp_path):
     assert lines[1].startswith(f"{old}, ") and "leader_first" in lines[1]
     election = next(line for line in lines[at:] if "leader_first" in line)
     assert old not in election and lines.index(election) < lines.index("kill.end()")
+    assert lines[lines.index(election) - 1] == f"system.wait_for_leader(other_than={old})"
+    assert any('"cas"' in line and "required=True" in line for line in lines)
+    assert not any('"read"' in line and "required=True" in line for line in lines)
     calls = sum(line.startswith(("system.call", "system.send")) for line in lines)
     assert calls == sum(not done.final for done in record.history.operations)
     ast.parse("\n".join(lines))
+
+
+def test_a_fault_of_a_script_waits_for_the_writes_that_had_ended_before_it():
+    calls = [records.op(2 * at, at, Call("write", "k", at), at, 9, node="n1") for at in (1, 2)]
+    kill = NamedFault(parse_fault("kill@n1"), records.ms(10), records.ms(20))
+    record = replace(records.valid(), history=History(tuple(calls)), faults=(), roles=())
+    assert [*Statements(record, record.plan, [kill])][:4] == [
+        'write_1 = system.send("n1", "write", "k", 1)',
+        'system.call("n1", "write", "k", 2, required=True)',
+        "write_1.result()",
+        'kill = system.inject("kill@n1")',
+    ]
 
 
 def test_a_test_leaves_a_secret_in_the_file_and_fails_if_it_tests_nothing(tmp_path, monkeypatch):
@@ -160,4 +177,23 @@ def test_with_netns_checked_calls_show_a_lost_write():
         assert system.call("n1", "read", "k").result == 1
         system.inject("kill@n1")
         with pytest.raises(AssertionError, match=r"^linearizable: "):
+            system.check(("read", "k"))
+
+
+@pytest.mark.netns
+def test_with_netns_a_script_fails_if_the_server_refuses_all_writes(tmp_path):
+    need("netns")
+    client = tmp_path / "read_only.py"
+    client.write_text(
+        "import harness\n"
+        "class ReadOnly:\n"
+        "    def __init__(self, node): pass\n"
+        "    def read(self, key): return None\n"
+        "    def write(self, key, value): raise harness.Failed('read-only')\n"
+    )
+    options = {"server": SERVER, "client": client, "workload": "register", "nodes": 1}
+    with harness.cluster(**options, runtime="netns", recovery_timeout=1) as system:
+        with pytest.raises(AssertionError, match=r"write did not succeed at n1 .*read-only"):
+            system.call("n1", "write", "k", 1, required=True)
+        with pytest.raises(AssertionError, match="write did not succeed"):
             system.check(("read", "k"))

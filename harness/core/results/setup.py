@@ -41,6 +41,7 @@ class Setup:
         packages: the packages or images of the servers, with their versions.
         drivers: the Python packages that the client imports, with their versions.
         guest_kernel: the release of the kernel in the emulated machine, if there was one.
+        has_detector: whether one of these programs is known to have a sanitizer.
         echoes: the file, offset and length at which the run's folder repeats a secret. So reports
             can hide it, although it is not stored here.
     """
@@ -53,6 +54,7 @@ class Setup:
     drivers: tuple[str, ...] = ()
     echoes: tuple[tuple[str, int, int], ...] = ()
     guest_kernel: str = ""
+    has_detector: bool = False
 
     def matches(self, other: Setup) -> bool:
         """Whether no file and no program has changed. A helper may run in only one of the runs."""

@@ -9,6 +9,7 @@ from collections.abc import Iterator, Sequence
 from itertools import groupby, pairwise
 from typing import NamedTuple
 
+from harness.analysis.operation_context import end_of
 from harness.analysis.reachability import spared_majority
 from harness.core.nemeses.names import FaultName, fault_name
 from harness.core.operations import OR_PEER, Call, Operation, Outcome
@@ -74,6 +75,8 @@ class Statements:
         self._pasts: dict[str, tuple[object, ...]] = dict.fromkeys(plan.nodes, ())
         """What the faults have done to each node so far."""
         self._handles: dict[NamedFault, str] = {}
+        self._awaited: dict[str, int] = {}
+        """The variables of the writes that are under way, and when they ended in the run."""
         self._numbers: Counter[str] = Counter()
 
     def __iter__(self) -> Iterator[str]:
@@ -88,6 +91,8 @@ class Statements:
             pause_s = (at_ns - now_ns) / SECOND
             if pause_s >= SHORTEST_PAUSE_S and not isinstance(event, Elected):
                 yield f"time.sleep({pause_s:.2f})"
+            if isinstance(event, Begin):
+                yield from self._await_writes(at_ns)
             if isinstance(event, Elected) and (deposed := self._deposed(event)):
                 yield f"system.wait_for_leader(other_than={self._node(deposed)})"
             statement, ended_ns = self._statement(event, now_ns, next_ns)
@@ -114,6 +119,21 @@ class Statements:
         yield from (
             (done.start, done) for done in self._record.history.operations if not done.final
         )
+
+    def _handle_of(self, sent: Operation) -> str:
+        """The beginning of an assignment, if a later fault must wait for this write."""
+        precedes_fault = any(end_of(sent) <= fault.start_ns for fault in self._faults)
+        if not (precedes_fault and is_owed(self._record, sent)):
+            return ""
+        self._numbers["write"] += 1
+        name = f"write_{self._numbers['write']}"
+        self._awaited[name] = end_of(sent)
+        return f"{name} = "
+
+    def _await_writes(self, at_ns: int) -> Iterator[str]:
+        for name in [name for name, end_ns in self._awaited.items() if end_ns <= at_ns]:
+            del self._awaited[name]
+            yield f"{name}.result()"
 
     def _deposed(self, elected: Elected) -> str:
         """The last leader, if a fault has taken it away. Then any fix must elect another one."""
@@ -148,7 +168,7 @@ class Statements:
         node = self._node((event.node or "").removesuffix(OR_PEER))
         end_ns = event.end if event.outcome is not Outcome.INFO else None
         if end_ns is None or (next_ns is not None and next_ns < end_ns):
-            return f"system.send({node}, {_arguments(event.call)})", 0
+            return f"{self._handle_of(event)}system.send({node}, {_arguments(event.call)})", 0
         required = ", required=True" if is_owed(self._record, event) else ""
         return f"system.call({node}, {_arguments(event.call)}{required})", end_ns
 

@@ -12,11 +12,13 @@ from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from dataclasses import dataclass
 from importlib import metadata
+from mmap import ACCESS_READ, mmap
 from pathlib import Path
 
 from harness.runtime.programs import run
 
 LIMIT_S = 5.0
+_OF_DETECTORS = b"san_init", b"__ubsan_handle", b"vgpreload"
 
 
 @dataclass(frozen=True, slots=True)
@@ -39,6 +41,17 @@ def writers_of(log: Path) -> Iterator[Process]:
                 status = (folder / "exe").stat()
                 stamp = f"{status.st_size} {status.st_mtime_ns}"
                 yield Process((folder / "exe").readlink(), stamp, tuple(argv))
+
+
+def has_detector(program: Path) -> bool:
+    """Whether a program was built with a sanitizer or a race detector, or is Valgrind."""
+    with (
+        suppress(OSError, ValueError),
+        program.open("rb") as file,
+        mmap(file.fileno(), 0, access=ACCESS_READ) as content,
+    ):
+        return any(content.find(symbol) >= 0 for symbol in _OF_DETECTORS)
+    return False
 
 
 def of_processes(processes: Iterable[Process]) -> Iterator[str]:

@@ -75,6 +75,7 @@ class SetupRecorder:
             tuple(it.source(redactor) for it in self._files),
             {ascii(it.program.name)[1:-1]: it.stamp for it in self._processes},
             self._wall_ns,
+            has_detector=any(packages.has_detector(one.program) for one in self._processes),
         )
         if record.ending.exit_code is ExitCode.VIOLATION:
             setup = self._in_full(setup, redactor)

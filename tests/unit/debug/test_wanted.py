@@ -8,6 +8,7 @@ from harness.core import findings
 from harness.core.faults import Proof
 from harness.core.operations import Call, History, Outcome
 from harness.core.results.defects import Defect, Harm
+from harness.core.results.setup import Setup
 from harness.core.server_assertions import ASSERTIONS, EVALUATED, UNREACHABLE
 from harness.core.verdict import IDLE, Anomaly, CheckResult, ExitCode, Verdict
 from harness.debug.bisect import trial as bisection
@@ -107,6 +108,14 @@ class TestCourse:
     def test_the_fault_must_take_effect_again(self):
         idle = replace(POWER, bit=Proof(False, "there was no server"))
         assert wanted_of(LOSS).shown_in(passed(faults=(idle,))) is Shown.UNCLEAR
+
+    @pytest.mark.parametrize(("has_it", "shown"), [(False, Shown.UNCLEAR), (True, Shown.PASSED)])
+    def test_the_next_build_must_have_the_sanitizer_too(self, has_it, shown):
+        then = failed(
+            findings.SERVER_CRASHED, detail="ERROR: AddressSanitizer: heap-use-after-free"
+        )
+        wanted = wanted_of(replace(then, setup=Setup(has_detector=True)))
+        assert wanted.shown_in(replace(passed(), setup=Setup(has_detector=has_it))) is shown
 
     def test_the_check_must_have_something_to_judge(self):
         idle = CheckResult("linearizable", Verdict.VALID, "", figures={IDLE: True})
