@@ -54,7 +54,7 @@ class Tally:
         needed: the result of :func:`runs_needed`.
         rounds: how often the runs that measured the rate took the steps of their walk. A pass with
             fewer complete rounds had fewer chances to fail, so it is worth less.
-        measuring: the number of runs if ``needed`` is None.
+        measuring: the number of runs that measure the rate.
     """
 
     needed: int | None
@@ -75,10 +75,10 @@ class Tally:
 
     @property
     def missing(self) -> int:
-        """The least number of further runs. Without a rate, they measure it."""
+        """The least number of further runs. They measure a rate that is unknown or vague."""
         if self.rate.unclear > FEW_UNCLEAR + UNCLEAR_EACH * self.rate.tried:
             return 0
-        if self.needed is None:
+        if self.needed is None or (self.failed and self.needed > self.measuring):
             return max(0, self.measuring - self.rate.tried)
         return 0 if self.failed else max(0, self.needed - int(self._worth))
 

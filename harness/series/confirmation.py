@@ -122,8 +122,9 @@ class Repetitions:
             self.doubt = f"{judged.shortfall}." if judged.shortfall else run.sentence
             self.say(f"A run does not count: {self.doubt}")
             self.other = record if judged.shown is Shown.OTHER else self.other
-        # Failed runs end sooner, so a rate needs the others too.
-        return not tally.missing and not (self._pending and self.is_unchanged)
+        if not self.is_unchanged:
+            return bool(tally.failed) or not tally.missing
+        return not (tally.missing or self._pending)  # A rate needs the slower runs too.
 
 
 @dataclass(frozen=True, slots=True)

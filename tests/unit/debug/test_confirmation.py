@@ -48,6 +48,11 @@ def test_runs_that_do_not_count_are_repeated_only_for_a_while():
     assert tally_of(4, *[Shown.UNCLEAR] * 6).missing == 0
 
 
+def test_a_failure_ends_the_runs_unless_the_rate_is_vague():
+    assert tally_of(4, Shown.SAME).missing == 0
+    assert tally_of(99, Shown.SAME).missing == MEASURING - 1
+
+
 def test_a_pass_with_few_complete_rounds_is_worth_less():
     assert tally_of(2, *[PASS] * 5, rounds=3).missing == 1
     assert tally_of(2, *[PASS] * 6, rounds=3).answer is Answer.FIXED
@@ -82,8 +87,8 @@ def measurement(failed):
     return tally_of(None, *[Shown.SAME] * failed, *[PASS] * (MEASURING - failed)).measured
 
 
-def chance_of_wrong_fixed(chance, first_runs, measurements):
-    """A user measures until the rate suffices, changes nothing that matters, and then confirms."""
+def chance_of_wrong_fixed(chance, first_runs, patience, measurements=30):
+    """A user measures until few passes suffice, changes nothing that matters, and confirms."""
     rates = {
         Rate.from_counts(failed, first_runs): share
         for failed, share in binomial(first_runs, chance).items()
@@ -92,7 +97,7 @@ def chance_of_wrong_fixed(chance, first_runs, measurements):
     for _ in range(measurements + 1):
         later = defaultdict(float)
         for rate, share in rates.items():
-            if passes := passes_until_fixed(rate):
+            if (passes := passes_until_fixed(rate)) and passes <= patience:
                 wrong += share * (1 - chance) ** passes
                 continue
             for failed, part in binomial(MEASURING, chance).items():
@@ -102,7 +107,8 @@ def chance_of_wrong_fixed(chance, first_runs, measurements):
 
 
 @pytest.mark.parametrize("first_runs", [0, 5, 12])
-def test_the_whole_procedure_is_wrong_less_often_than_it_says(first_runs):
+@pytest.mark.parametrize("patience", [10, 30, 100])
+def test_the_whole_procedure_is_wrong_less_often_than_it_says(first_runs, patience):
     chances = 0.01, 0.02, 0.03, 0.05, 0.08, 0.1, 0.15, 0.2, 0.3, 0.5, 0.7, 0.9
-    wrong = [chance_of_wrong_fixed(chance, first_runs, measurements=30) for chance in chances]
+    wrong = [chance_of_wrong_fixed(chance, first_runs, patience) for chance in chances]
     assert LUCK / 10 < max(wrong) <= LUCK
