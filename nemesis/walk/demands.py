@@ -30,25 +30,18 @@ PATIENCE = 2.5
 _BEFORE = "earlier in this run or in another one"
 
 
-def is_sound_majority(walker: Walker, nodes: Sequence[str]) -> bool:
-    """Whether these nodes are unharmed, and a majority without the members that are being changed.
-
-    They are then a majority of the old members and of the new ones.
-    """
-    is_harmed = not {*nodes}.isdisjoint((*walker.stopped, walker.failing, walker.emptied))
-    return not is_harmed and 2 * len(_voters(walker, nodes)) > len(walker.order)
-
-
-def _voters(walker: Walker, nodes: Sequence[str]) -> list[str]:
-    changing = changed_nodes(walker.context)
-    return [node for node in nodes if node not in changing]
-
-
 def owes_write(walker: Walker, nodes: Sequence[str]) -> bool:
-    """Whether these nodes must take a write if they are connected."""
-    if not (is_sound_majority(walker, nodes) and walker.parts.recovery_s):
+    """Whether these nodes must take a write if they are connected.
+
+    They must contain a majority even without the members that are being changed. This is then a
+    majority of the old members and of the new ones.
+    """
+    changing = changed_nodes(walker.context)
+    voters = [node for node in nodes if node not in changing]
+    is_harmed = not {*nodes}.isdisjoint((*walker.stopped, walker.failing, walker.emptied))
+    if is_harmed or 2 * len(voters) <= len(walker.order) or not walker.parts.recovery_s:
         return False
-    return WRITE in walker.owed or walker.abilities.can_serve(_voters(walker, nodes))
+    return WRITE in walker.owed or walker.abilities.can_serve(voters)
 
 
 async def await_write(walker: Walker, nodes: Sequence[str], way: str = "", first: str = "") -> str:

@@ -6,7 +6,7 @@ import pytest
 
 from harness.debug.walk_plans import with_steps
 from harness.debug.wanted import Shown, wanted_of
-from harness.nemesis.walk.steps import CrashInWrites, Flood, Heal, Miss, Stop
+from harness.nemesis.walk.steps import CrashInWrites, Flood, Heal, Miss, Remove, Stop
 from harness.runs.execute import run_quietly
 from harness.runs.plan.prepare import plan_of, prepare_again
 from tests.support.walks import hop, numbered, walked
@@ -48,6 +48,12 @@ def test_a_step_that_misses_its_aim_is_named(failed, tmp_path, step, shortfall):
     judged = again(failed, tmp_path, [*STEPS[:2], step, Heal()])
     assert judged.shown is Shown.UNCLEAR
     assert judged.shortfall.startswith("in step 3") and shortfall in judged.shortfall
+
+
+def test_a_hop_inside_a_change_of_the_members_must_serve_too(failed, tmp_path):
+    removal = Remove(nodes=(1,), way="remove", hops=(hop(1, 2, limit_ms=1),))
+    judged = again(failed, tmp_path, [removal, Heal()])
+    assert judged == (Shown.UNCLEAR, 0, "in step 1, the majority did not serve")
 
 
 def test_an_aim_that_the_failed_run_has_missed_too_is_not_required(tmp_path):

@@ -21,7 +21,6 @@ from harness.nemesis.walk.delivery import Delivery
 from harness.nemesis.walk.demands import (
     FIRST_SHARE,
     WRITE,
-    is_sound_majority,
     owes_write,
     require_write,
     try_write,
@@ -293,7 +292,7 @@ class _Hopping:
         if not server:
             waited_s = (walker.now() - self._links.opened_ns) / SECOND
             walker.say(f"{listed(nodes)} did not serve within {waited_s:.1f} s.")
-            self._miss("the majority did not serve")
+            walker.expect(False, "the majority did not serve")
             walker.abilities.note_tests(() if walker.is_over else self._tests, has_served=False)
             return False
         self._note_service(led, served_ns - self._links.opened_ns)
@@ -321,16 +320,11 @@ class _Hopping:
         walker.owed.add(WRITE)
         return await require_write(walker, nodes, hop.way)
 
-    def _miss(self, words: str) -> None:
-        """A correct system may stop nodes that are no majority of the old and the new members."""
-        if is_sound_majority(self._walker, self._nodes):
-            self._walker.expect(False, words)
-
     async def _after_time_out(self, words: str) -> None:
         """Ends a hop that should have been cut short, but has not got that far."""
         walker, nodes = self._walker, listed(self._nodes)
         walker.say(f"{nodes} {words} in time.")
-        self._miss(f"the majority {words} in time")
+        walker.expect(False, f"the majority {words} in time")
         if await self._insist():
             walker.say("They took a write when all their messages passed.")
             walker.leader = await self._calls.leader(self._nodes, ASK_S[1:2])
