@@ -331,16 +331,24 @@ def _code(value: Value) -> str:
 
 
 def _without_numbers(codes: Mapping[int, str]) -> dict[int, str]:
-    """Makes ids and counts alike, so that only a sign, a text or their absence tells them apart.
+    """The code of each call, with ``n`` in place of each word that has a digit.
 
-    0 stays if it repeats, because it is then no id.
+    A field may hold a new id after each success, and an error otherwise. The ids ``17`` and ``a3f``
+    then both become ``n``, but ``-1`` becomes ``-n``, and ``timeout`` stays.
     """
-    kept = "0" if Counter(codes.values())["0"] > 1 else ""
+    zero_is_status = Counter(codes.values())["0"] > 1  # An id would not repeat.
+    shapes = {}
+    for index, code in codes.items():
+        if code == "0" and zero_is_status:
+            shapes[index] = code
+        else:
+            shapes[index] = _WORD.sub(_n_if_it_has_a_digit, code)
+    return shapes
 
-    def shape(word: re.Match[str]) -> str:
-        return "n" if any(map(str.isdigit, word[0])) else word[0]
 
-    return {i: code if code == kept else _WORD.sub(shape, code) for i, code in codes.items()}
+def _n_if_it_has_a_digit(match: re.Match[str]) -> str:
+    word = match.group()
+    return "n" if any(character.isdigit() for character in word) else word
 
 
 def _says_success(code: str) -> bool:
