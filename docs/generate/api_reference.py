@@ -33,10 +33,13 @@ CLUSTERS = """\
 PACKAGES = ("harness", "harness.hypothesis", "harness.checker", "harness.store")
 """The page has each name in their ``__all__``."""
 
+IN_BRIEF = ("harness.checker", "harness.store")
+"""Few users need these packages, so the page has only the first paragraph of each docstring."""
+
 RETURNED = {"harness.manual": "Cluster", "harness.pytest_plugin": "Runs"}
 """Classes that users get from ``harness.cluster()`` and from pytest, without importing them."""
 
-WITH_MEMBERS = {"Node", "Result", "HistoryWriter", *RETURNED.values()}
+WITH_MEMBERS = {"Node", "Result", *RETURNED.values()}
 """The classes whose methods are listed. Users only subclass the others, or read their fields."""
 
 PRIVATE = ":meta private:"
@@ -141,13 +144,18 @@ def sections() -> Iterator[str]:
     first_names: dict[Entry, str] = {}
     for package in PACKAGES:
         yield f"## {package}"
+        if package in IN_BRIEF:
+            yield "Python's `help()` describes the arguments, attributes and errors of these names."
         names = (name for name in import_module(package).__all__ if not name.startswith("_"))
         for name in sorted(names, key=str.lower):
             entry, full_name = find(package, name), f"{package}.{name}"
-            if first_names.setdefault(entry, full_name) == full_name:
-                yield from described(full_name, entry)
-            else:
+            if first_names.setdefault(entry, full_name) != full_name:
                 yield from (f"### `{full_name}`", f"The same as `{first_names[entry]}`.")
+            elif package in IN_BRIEF:
+                summary = entry.docstring.partition("\n\n")[0]
+                yield from described(full_name, entry._replace(docstring=summary))
+            else:
+                yield from described(full_name, entry)
     yield CLUSTERS
     for module, name in RETURNED.items():
         yield from described(name, find(module, name))

@@ -29,6 +29,9 @@ shells use `zsh_source` or `fish_source`."""
 TAUGHT = ("--test-count", "--budget")
 """If an option has several names, the manual prefers these."""
 
+IN_BRIEF = ("museum", "zoo")
+"""These commands test no system of the user, so the page leaves out their options."""
+
 ENDING = """\
 ## Environment variables
 
@@ -83,6 +86,7 @@ def item(option: click.Option, context: click.Context) -> str:
 
 def sections() -> Iterator[str]:
     of_run: set[str] = set()
+    flags_of_run: list[str] = []
     for name, purpose in COMMANDS.items():
         command = getattr(import_module(f"harness.cli.{name}"), f"{name}_command")
         context = click.Context(command, show_default=True)
@@ -93,10 +97,19 @@ def sections() -> Iterator[str]:
         yield f"{purpose} Arguments: `{arguments}`." if arguments else purpose
         if name == "run":
             of_run = {*items.values()}
+            flags_of_run = [it.opts[0] for it in options]
             yield from grouped(items)
             continue
+        if name in IN_BRIEF:
+            yield f"`harness {name}` lists its options with `--help`."
+            continue
         yield "\n".join(it for it in items.values() if it not in of_run)
-        if shared := [f"`{it.opts[0]}`" for it in options if items[it] in of_run]:
+        shared = [f"`{it.opts[0]}`" for it in options if items[it] in of_run]
+        taken = {flag for option in options for flag in option.opts}
+        lacking = [f"`{flag}`" for flag in flags_of_run if flag not in taken]
+        if len(lacking) < len(shared):
+            yield f"It also takes all other options of `harness run`, except {', '.join(lacking)}."
+        elif shared:
             yield f"These options work as in `harness run`: {', '.join(shared)}."
 
 
