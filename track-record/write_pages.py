@@ -1,4 +1,4 @@
-"""Writes the figures in ``results/`` into ``docs/track-record.md`` and the README.
+"""Writes the figures in ``results/`` into the README, ``docs/track-record.md`` and ``cases.md``.
 
     python track-record/write_pages.py
 
@@ -27,7 +27,7 @@ from measurement import (
 )
 from published.catalogue import Bug, counted_bugs
 
-PAGES = (ROOT / "README.md", ROOT / "docs" / "track-record.md")
+PAGES = (ROOT / "README.md", ROOT / "docs" / "track-record.md", ROOT / "track-record" / "cases.md")
 BLOCK = re.compile(r"^<!-- ([\w-]+) -->\n.*?^<!-- end -->$", re.MULTILINE | re.DOTALL)
 RELEASE = re.compile(r"^\| (\d+\.\d+\.\d+) \| (\w+) \|$", re.MULTILINE)
 NOT_MEASURED = "not measured"
@@ -109,7 +109,6 @@ def outcomes(part: str, name: str) -> str:
 
 
 def viewstamped() -> Iterator[str]:
-    yield from both_scores("viewstamped")
     rows = (
         (f"`{case.name}`", case.outcome, outcomes("viewstamped", case.name))
         for case in cases_of("viewstamped-first")
@@ -118,7 +117,6 @@ def viewstamped() -> Iterator[str]:
 
 
 def regressions(part: str) -> Iterator[str]:
-    yield from both_scores(part)
     tries = {"blind": f"{part}-first"} | ({"no longer blind": part} if load(part) else {})
 
     def cell(name: str, of_try: str) -> str:
@@ -132,7 +130,6 @@ def regressions(part: str) -> Iterator[str]:
 
 
 def blind_list() -> Iterator[str]:
-    yield from both_scores("blind-3")
     rows = []
     for bug in counted_bugs()["blind-3"]:
         latest = outcomes("blind-3", bug.title)
@@ -142,22 +139,32 @@ def blind_list() -> Iterator[str]:
     yield table(("bug", "probably needs", "blind", "no longer blind"), rows)
 
 
+def tuned_score() -> Iterator[str]:
+    found = score(cases_of("tuned"))
+    yield f"**Suites that found their bug: {found}.** {source(load('tuned'))}"
+
+
 def tuned() -> Iterator[str]:
     rows = []
     for bug in counted_bugs()["tuned"]:
         cases = cases_of("tuned", bug.title)
         rows.append((link(bug), bug.harm, score(cases), remarks(cases)))
     yield table(("bug", "harm", "suites that found it", "remarks"), rows)
-    yield source(load("tuned"))
 
 
 def names(cases: Iterable[Case]) -> str:
     return ", ".join(f"`{case.name}`" for case in cases if case.name) or "not recorded"
 
 
-def seeded() -> Iterator[str]:
+def seeded_score() -> Iterator[str]:
     cases = cases_of("seeded")
     yield f"**Found: {score(cases)}.** {source(load('seeded'))}"
+    if causes := [f"{total(group)} {key}" for key, group in grouped(cases, "cause") if key]:
+        yield f"Causes in the verdicts: {', '.join(causes)}."
+
+
+def seeded() -> Iterator[str]:
+    cases = cases_of("seeded")
     for field, head in (("outcome", "outcome"), ("cause", "cause in the verdict")):
         rows = [(key, total(group), names(group)) for key, group in grouped(cases, field) if key]
         if rows:
@@ -192,12 +199,11 @@ def speed_summary(cases: Sequence[Case]) -> str:
 
 def speeds() -> Iterator[str]:
     if cases := cases_of("speeds"):
-        yield f"The harness is **{speed_summary(cases)}**."
         deciders = (BOTH, ONLY_WE, ONLY_PORCUPINE, NEITHER)
         yield table(("decided by", "kinds"), ((who, total(cases, who)) for who in deciders))
         yield (
             "The median covers the kinds that both decided. Of these, the following are the worst "
-            "for the harness. [The result file](../track-record/results/speeds.json) has all."
+            "for the harness. [The result file](results/speeds.json) has all."
         )
         worst = sorted((case for case in cases if case.outcome == BOTH), key=factor)
         rows = (
@@ -205,7 +211,28 @@ def speeds() -> Iterator[str]:
             for case in worst[:SHOWN_FAMILIES]
         )
         yield table(("histories", "harness, ms", "Porcupine, ms"), rows)
+
+
+def speed_score() -> Iterator[str]:
+    if cases := cases_of("speeds"):
+        yield (
+            f"The harness is **{speed_summary(cases)}**. "
+            f"The median covers only the {total(cases, BOTH)} kinds that both checkers decided."
+        )
     yield source(load("speeds"))
+
+
+def first_figure() -> Iterator[str]:
+    cases = cases_of("history-first")
+    found, failed = total(cases, FOUND), total(cases, NOT_RUN)
+    not_run = f" ({failed} of these suites {NOT_RUN})" if failed else ""
+    yield (
+        f"In a blind test, suites of five minutes found **{found} of {total(cases)} past bugs of "
+        f"the Raft library openraft**{not_run}. "
+        "Of published bugs of other clusters, they found "
+        f"only {score(cases_of('blind-3-first'))}. "
+        "See [what it finds and misses](#what-it-has-found)."
+    )
 
 
 def headline() -> Iterator[str]:
@@ -220,26 +247,38 @@ def headline() -> Iterator[str]:
         for part, words in tests.items()
     )
     yield table(("what suites found", "first try, blind", "latest try, not blind"), rows)
+
+
+def speed_headline() -> Iterator[str]:
     if cases := cases_of("speeds"):
         yield (
-            f"Beside Porcupine, the compiled checker is {speed_summary(cases)}. "
+            f"Beside Porcupine, this checker is {speed_summary(cases)}. "
             f"The median covers only the {total(cases, BOTH)} kinds that both checkers decided. "
-            "This is not blind, because we tuned it on these histories."
+            "We tuned our checker on these histories."
         )
     else:
         yield "The checker's speed beside Porcupine is not measured for this release."
 
 
 PARTS: dict[str, Callable[[], Iterator[str]]] = {
+    "first-figure": first_figure,
     "headline": headline,
-    "history": partial(regressions, "history"),
-    "regressions": partial(regressions, "regressions"),
-    "viewstamped": viewstamped,
-    "blind-3": blind_list,
-    "tuned": tuned,
-    "seeded": seeded,
+    "speed-headline": speed_headline,
+    "history": partial(both_scores, "history"),
+    "history-cases": partial(regressions, "history"),
+    "regressions": partial(both_scores, "regressions"),
+    "regressions-cases": partial(regressions, "regressions"),
+    "viewstamped": partial(both_scores, "viewstamped"),
+    "viewstamped-cases": viewstamped,
+    "blind-3": partial(both_scores, "blind-3"),
+    "blind-3-cases": blind_list,
+    "tuned": tuned_score,
+    "tuned-cases": tuned,
+    "seeded": seeded_score,
+    "seeded-cases": seeded,
     "false-alarms": false_alarms,
-    "speeds": speeds,
+    "speeds": speed_score,
+    "speeds-cases": speeds,
 }
 """Each function yields the paragraphs of its part."""
 

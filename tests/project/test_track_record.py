@@ -17,7 +17,11 @@ from measurement import FOUND, MISSED, NOT_RUN, RESULTS, ROOT, Case, begin, load
 from published.catalogue import counted_bugs
 from write_pages import BLOCK, PAGES, PARTS, cases_of, filled, score
 
-README, TRACK_RECORD = PAGES
+README, TRACK_RECORD, CASES = PAGES
+
+
+def scores_and_cases():
+    return TRACK_RECORD.read_text() + CASES.read_text()
 
 
 @pytest.fixture
@@ -38,6 +42,11 @@ def test_the_blind_scores_never_change():
     assert score(cases_of("blind-3-first")) == "1 of 10"
 
 
+def test_the_first_figure_of_the_readme_is_the_blind_count_on_real_history():
+    assert re.findall(r"\d+ of \d+", README.read_text())[0] == "6 of 10"
+    assert score(cases_of("history-first")) == "6 of 10 (1 could not run)"
+
+
 def test_each_stored_case_of_a_published_bug_has_a_row():
     for name, listed in counted_bugs().items():
         stored = {case.name for case in cases_of(name) + cases_of(f"{name}-first")}
@@ -50,7 +59,8 @@ def test_results_have_no_paths_of_a_machine():
 
 
 def test_each_confirming_script_is_listed():
-    listed = {*re.findall(r"published/confirm/([\w.]+)", TRACK_RECORD.read_text())}
+    page = (ROOT / "track-record" / "confirmed.md").read_text()
+    listed = {*re.findall(r"published/confirm/([\w.]+)", page)}
     assert listed == {path.name for path in ROOT.glob("track-record/published/confirm/[a-z]*")}
 
 
@@ -58,7 +68,7 @@ def test_a_new_score_stands_beside_the_blind_one(begun):
     cases = [Case("primary-resumes", FOUND, seconds=7), Case("b", MISSED), Case("c", NOT_RUN)]
     store("viewstamped", begun, cases)
     assert "| **11 of 15** | 1 of 3 (1 could not run) |" in filled(README.read_text())
-    page = filled(TRACK_RECORD.read_text())
+    page = filled(scores_and_cases())
     assert "| `primary-resumes` | missed | found after 7 s |" in page
     assert re.search(r"\(commit [0-9a-f]{8}.*`python track-record/count.py --seed 1`", page)
 
@@ -90,17 +100,18 @@ def count(begun, tmp_path, monkeypatch):
         monkeypatch.setattr(count_seeded, "subprocess", SimpleNamespace(Popen=suite))
         monkeypatch.setattr("sys.argv", ["count", f"--out={tmp_path}", *arguments])
         script.main()
-        return filled(TRACK_RECORD.read_text())
+        return filled(scores_and_cases())
 
     return run
 
 
 def test_only_a_full_count_stores_its_outcomes_and_causes(count):
     codes = {"early-ack": 1, "log-not-fsynced": 1, "match-kept": 5}
-    assert count(count_seeded, codes, "early-ack") == TRACK_RECORD.read_text()
+    assert count(count_seeded, codes, "early-ack") == scores_and_cases()
     page = count(count_seeded, codes)
     assert "| could not run | 1 | `match-kept` |\n| found | 2 |" in page
     assert "| right | 1 | `early-ack` |\n| wrong | 1 | `log-not-fsynced` |" in page
+    assert "Causes in the verdicts: 1 right, 1 wrong." in page
 
 
 def test_a_failure_of_the_correct_store_is_a_warning_and_no_find(count):
@@ -123,7 +134,7 @@ def test_the_median_speed_leaves_out_what_a_checker_did_not_decide(begun):
     ]
     store("speeds", begun, cases)
     assert "3.0 times as fast in the median, and slower on 2 of 6" in filled(README.read_text())
-    assert "---|\n| slower | 2.00 | 1.00 |" in filled(TRACK_RECORD.read_text())
+    assert "---|\n| slower | 2.00 | 1.00 |" in filled(CASES.read_text())
 
 
 @pytest.mark.parametrize(("ours", "message"), [(timed("vi"), "disagree"), (DIED, "no result")])
