@@ -4,6 +4,28 @@ Consensus is safe because two majorities share a node, and this node remembers. 
 share only one node, no other node can repair its mistake before a client sees it. Each step is
 recorded as a fault of its own, so all checks apply as usual.
 
+docs/glossary.md explains the words that users see. The code also has these:
+
+- A *step* is one thing that a walk does. A *hop* is the step that connects the next bare majority.
+- A *triple* is three hops. The first is cut short, the second takes over, and the third shows the
+  result. Its *ingredients* are the random extras that it may use, such as late messages.
+- A *row* is one event of the checklist. An *episode* is the steps for one row, and then a heal.
+- A *storm* is an episode in which faults overlap. Each *actor* causes one kind of them.
+- The *circle* is a series of hops that tests the system's *abilities*: whether each bare majority
+  can take over from another. Only then may the walk *demand* a write from any such majority.
+- A demand is *owed* if a stored step has insisted on it, so that its repetitions insist too.
+- A *laggard* is a follower that stays away for several hops.
+- A *star* is a hop in which only one node can win the election.
+- A *flood* is a long series of writes, after which an absent node may need a snapshot.
+- A *gate* holds the messages of one link. A *trap* stalls a server before a file operation.
+- A *way* is how a step acts, such as a kill or a power loss.
+- A *deck* is a list of choices that the *dealer* deals in a random order, so that each gets a turn.
+- A *scene* records what happened in one step, and the *story* is all scenes of a walk.
+- A *miss* is an aim that a step did not reach.
+- A *round* is one pass of a small run through its steps.
+- The *course* is what a failed run went through. A repetition passes only if it went through the
+  same (:mod:`harness.debug.course`).
+
 A walk repeatedly picks the row of the checklist that has had the least time for its weight. It
 takes the steps for this row, heals the cluster, and reads each node. Crashes try rare and untried
 file operations first. A follower may refuse reads or pass them on, so the walk sometimes makes it
