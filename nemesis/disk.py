@@ -7,6 +7,11 @@ is bad could not restart. So kills and disk faults never hit the same server at 
 After an error, the harness restarts the server, because cached data can hide a loss. If a server
 refuses damaged data, the harness repairs the disk. If damage remains that can explain an outage,
 the run is inconclusive.
+
+``misdirect`` overwrites up to 512 bytes with other data of the file. A full disk still allows
+removing, truncating and overwriting. Writes to mapped pages fail only at their sync. ``slow``
+delays each sync by 10 to 500 ms. With ``read-error``, even reads of cached data fail, and a server
+that reads nothing within 1 s is restarted to make it read.
 """
 
 from __future__ import annotations

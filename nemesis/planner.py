@@ -2,6 +2,9 @@
 
 Schedules are random, but depend only on the seed. Each nemesis has its own random stream and always
 uses it in the same order, so a seed always gives the same schedule.
+
+The user's ``for=`` never replaces a parameter that ``draw`` has returned, because the harness keeps
+it in ``FaultSpec.for_ms``.
 """
 
 from __future__ import annotations

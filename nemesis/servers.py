@@ -1,6 +1,9 @@
 """How faults take a server away, and bring it back.
 
 A server is down for as long as any fault holds a reference of the kind :data:`DOWN` to it.
+
+``ServerFault.select`` reserves its servers under the name in its argument ``claim``. Other faults
+with the same ``claim`` cannot select them until ``context.release(claim)``.
 """
 
 from __future__ import annotations

@@ -1,4 +1,8 @@
-"""Lists: clients append elements, and all reads must agree on their order."""
+"""Lists: clients append elements, and all reads must agree on their order.
+
+Of the known systems, ZooKeeper, Redis, NATS and PySyncObj have this workload. With
+``reads=leader``, NATS needs one request for each element, so reads of long lists can time out.
+"""
 
 from __future__ import annotations
 

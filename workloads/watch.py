@@ -1,4 +1,17 @@
-"""Watches: some clients write and delete a key, and the others follow its changes."""
+"""Watches: some clients write and delete a key, and the others follow its changes.
+
+For ``watch-progress``, the client's ``request_progress(key)`` asks the server for a notice on the
+open watch, and returns without waiting for it. When the notice arrives, ``watch`` must first return
+the events that preceded the notice, and then return ``{"progress": N}`` in a separate call. A
+notice does not advance ``after``, and the stream must stay open. The server is allowed to send no
+notice.
+
+On one node of etcd 3.4.23, this workload can find a notice that comes too early
+(https://github.com/etcd-io/etcd/issues/15220), with ``--nemesis awkward-clients:stop-reading
+--dataset large --rate 500 --time-limit 25``.
+
+The server need not send an event when a client deletes a missing key.
+"""
 
 from __future__ import annotations
 

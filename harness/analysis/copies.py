@@ -3,6 +3,18 @@
 A disk can miss a copy that is compressed, split, or stored as a difference. So a write is counted
 only if a disk had shown it by its acknowledgement. Missing copies count as unseen, unless the disks
 have also seen copies that arrived too late.
+
+The copies show these causes:
+
+- Acknowledged before it was replicated: less than a majority had written it.
+- Acknowledged before it was synced: a majority had written it, and a power loss removed an unsynced
+  copy of it, or of an earlier such write.
+- A node without it became the leader: it is lost, although a majority had synced it. A node that
+  never had it was the first to store one of the next writes, or ``leader()`` named such a node.
+- Stored twice: a majority wrote it more often than clients called it, unlike most others.
+
+Other facts fit many defects, so the verdict gives them without a cause. If a majority had synced
+the write, the verdict does not blame an early acknowledgement.
 """
 
 from __future__ import annotations

@@ -1,4 +1,9 @@
-"""Finds the reports of race detectors, sanitizers and Valgrind in a server's output."""
+"""Finds the reports of race detectors, sanitizers and Valgrind in a server's output.
+
+With ``log_path`` or ``--log-file``, reports in a node's home are named too, but only those in the
+output can make an exit a violation. For any other path of a ``--server``, the verdict says that
+reports may be missing.
+"""
 
 from __future__ import annotations
 

@@ -11,6 +11,11 @@ The page leaves out these cases:
 
 To forbid unexplained exits, declare ``stays_up = True`` in your own target. On other machines, and
 if a supervisor restarts the server, the harness sees a fatal signal only if the log mentions it.
+
+A start script can hide a crash in the server's first 20 ms. Before Linux 6.15, it can also hide the
+exit code, so that only the log shows the crash. If the script does not restart the server, the
+harness kills the remaining processes before the next start. The user's own containers count as
+running until their first process ends.
 """
 
 from __future__ import annotations

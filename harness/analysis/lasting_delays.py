@@ -2,6 +2,12 @@
 
 A correct cluster stops serving if its time-outs are too short for its network. From outside, this
 looks like any other outage. So such an outage makes a run inconclusive.
+
+The delays can explain an outage in two cases:
+
+- Two round trips between nodes exceed the shortest ``--election-timeout``, or 100 ms without this
+  option. To get a verdict, raise that time-out, or on real nodes pass ``--max-outage``.
+- Ten round trips, between nodes and to clients together, exceed ``--operation-timeout``.
 """
 
 from __future__ import annotations

@@ -4,6 +4,9 @@ If a follower refuses reads or passes them on, no answer shows that it has falle
 only when another follower leaves, because the leader then takes no write. That proves no violation,
 because an arbiter or an asynchronous replica looks the same. So does a quorum store that asks only
 its nearest peers, until it notices that one is missing.
+
+Outside walks and ``crash:every``, the writes must also stall for 10 s, and the follower must answer
+no final read.
 """
 
 from __future__ import annotations

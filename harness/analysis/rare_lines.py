@@ -2,6 +2,9 @@
 
 No word of a protocol is known here. A line tells much if it is an error, if few periods have its
 message, or if it breaks the order of a number that otherwise grows from line to line.
+
+The table of steps marks these lines, and can hit harmless ones. It lists files only for real nodes
+with at most 2,000 files, whose data folder the harness can read.
 """
 
 from __future__ import annotations

@@ -1,4 +1,16 @@
-"""What a run and a suite say about a walk's majorities, although it is no violation."""
+"""What a run and a suite say about a walk's majorities, although it is no violation.
+
+The walks of a suite share what a system has shown that it can do. A walk without this knowledge
+still takes each node of a healed cluster away at its start and its end. The others must then take a
+write if they did before.
+
+Before the system is blamed for not serving, the firewall replaces the held messages, and clients in
+a new process try a write.
+
+A connected majority must take a write. During a change of the members, the nodes must be a majority
+of the old members and of the new ones. The verdict names the nodes, the time, the node that claimed
+to lead, and whether a heal helped.
+"""
 
 from __future__ import annotations
 

@@ -3,6 +3,9 @@
 TIME is rounded up to a multiple of 20 ms. ``$PID`` is empty while the server is down. During the
 command, the servers keep running, and their new log lines are printed. Debuggers cannot be
 interactive.
+
+To see the stacks of a Go or Java server, use ``kill -QUIT $PID; sleep 1``. For a C server, use
+``gdb -p $PID -batch -ex bt``.
 """
 
 from __future__ import annotations

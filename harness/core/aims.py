@@ -1,4 +1,11 @@
-"""Which nodes the aim of a fault stands for, as in ``kill@worker`` or ``partition@api/db``."""
+"""Which nodes the aim of a fault stands for, as in ``kill@worker`` or ``partition@api/db``.
+
+If a service ``db`` has the nodes ``db`` and ``db2``, then ``@db`` is the service. Beside another of
+its nodes, as in ``@db/db2``, ``db`` is the node.
+
+If the links within a service carry no traffic, ``partition@db`` cuts off one of its nodes.
+``kill@each`` hits each service in turn.
+"""
 
 from __future__ import annotations
 

@@ -9,6 +9,10 @@
 
 In histories, a function is named like ``Hotel.book``. So a method may have the name of a built-in
 function, such as ``transfer``, without getting its meaning.
+
+With ``retry=True``, the harness repeats a call with the same arguments. It stops after eight
+failures (unknown outcomes do not count), or when the load ends. Each attempt that did not fail is
+an entry in ``calls``, but attempts with a ``harness.unique`` argument share one entry.
 """
 
 from __future__ import annotations

@@ -1,6 +1,9 @@
 """What faults do to a cluster. Checks and reports decide by these effects, never by a fault's name.
 
 Plug-ins import these names from :mod:`harness.core.faults`.
+
+No operation has to succeed while a majority is ``DOWN``, ``PAUSED`` or ``INTERRUPTED``, or has
+``ANSWERS_LOST``, or while all links are ``CUT``.
 """
 
 from __future__ import annotations

@@ -6,6 +6,8 @@ violation in one history, and its ``kind`` is the ``id`` of a finding.
 The id of a finding never changes, because suites use it to recognise a failure of an earlier suite.
 The other texts of a finding may change. A checker from a plug-in lists its own findings in an
 attribute ``findings``.
+
+Its ``description`` tells readers of the report what the system must do.
 """
 
 from __future__ import annotations

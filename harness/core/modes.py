@@ -2,6 +2,9 @@
 
 General code reads a fact of a mode, and never compares modes or the names of faults. The mode is
 derived from the options or the record, so it is not stored.
+
+``crash:every`` tries other states between a crash and the next start. Durations in a verdict, such
+as the age of a stale read, include this wait. The report's plots leave it out.
 """
 
 from __future__ import annotations

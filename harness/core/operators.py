@@ -1,4 +1,9 @@
-"""What faults need to know about an operator's actions on a third-party system."""
+"""What faults need to know about an operator's actions on a third-party system.
+
+A walk demands that a request works again. Except for ``add_member``, it must have worked for the
+same node, as the leader or as a follower, so this needs ``leader()``. A single call has 20 s. If an
+action or a compaction exceeds them, the run ends with exit code 5.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,26 @@
-"""The assertions that servers make with the open-source SDKs of Antithesis."""
+"""The assertions that servers make with the open-source SDKs of Antithesis.
+
+Some servers also assert that their disk works. So a failure is only mentioned if the harness has
+made the disk of that node fail within the last 5 s, or has damaged it.
+
+In ``crash:every``, the counts of ``sometimes`` cover only the servers on the first core.
+
+The SDK's file is outside the data folder, so disk faults do not reach it. It is read during the run
+and before each restart, and the part that was read is freed if the file system supports holes. The
+limits are 64 MiB of unread output, 8 MiB for one report, 1 MiB after the run, and 20 different
+failed assertions in a verdict.
+
+Reports may be missing, and the run is inconclusive, in these cases:
+
+- A line is unreadable, or exceeds a limit.
+- The SDK logs that it cannot use the file. That for C++ must run as the harness's user.
+- The SDK for C++ up to 0.4.5 is killed before it flushes its buffer.
+- Several processes of a node write over each other, as with Go up to 0.7.0, Python before 0.3.0,
+  and older SDKs for Rust.
+
+The verdict has only a remark if a new process empties the file, if a kill cuts a report, or if an
+assertion fails during a disk fault.
+"""
 
 from __future__ import annotations
 

@@ -3,6 +3,9 @@
 A plug-in defines only the members that it needs, and does not have to inherit from these classes.
 The harness reads a member like this: ``WorkloadTraits.of(workload).in_step``. An ability that has
 no default is a protocol instead, such as :class:`~harness.core.protocols.HasLeader`.
+
+Without ``probe``, the harness reads the key ``ready`` to see whether a node is ready. For this
+read, it uses the first function in ``defines`` with ``changes=False`` and ``argument=False``.
 """
 
 from __future__ import annotations

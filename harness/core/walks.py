@@ -1,4 +1,14 @@
-"""What the record of a walk stores. Reports, suites and the shrinker read it."""
+"""What the record of a walk stores. Reports, suites and the shrinker read it.
+
+A replay repeats the steps of a walk. Whenever the cluster has healed, its leader takes the place of
+the original leader. In each hop, the original winner gets the first chance to win the election. A
+small run takes its steps up to five times, because a step may go another way.
+
+Two changes of the members at once go to the same leader, unless a storm replaces it between them.
+
+A walk does only what a replicated system must survive. It empties only one disk at a time, whose
+data a majority still has. At most one server at a time keeps running after a disk error.
+"""
 
 from __future__ import annotations
 

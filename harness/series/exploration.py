@@ -1,4 +1,22 @@
-"""The strategy of a suite whose combinations an :class:`Explorer` chooses."""
+"""The strategy of a suite whose combinations an :class:`Explorer` chooses.
+
+Each row of the checklist that is not needed to pass gets a fixed share of the walks' time, so a
+walk goes where the suite has been least.
+
+A suite chooses among these options:
+
+- Workloads: those for which the Python client has methods. It gets ``closed-predicate`` if a method
+  contains the text ``"rp"``. SQL gets the transaction workloads.
+- Faults: fixed sets. Disk faults need a server that uses ``{data}``.
+- Nodes: 3, 1 and 5.
+- Load: up to 1,000 operations per second, various numbers of clients and transaction lengths, and
+  small or large data.
+- Isolation: the default level, snapshot isolation and read committed.
+
+A cluster's suite begins with ``crash:copies`` and walks. A search of crash states follows after
+about four walks, and other faults come later. If ``crash:copies`` would need more than two thirds
+of the budget, one run with ``power:all`` replaces it.
+"""
 
 from __future__ import annotations
 

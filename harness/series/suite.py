@@ -1,4 +1,11 @@
-"""Runs the combinations of a suite within a time budget, here or on a Dask cluster."""
+"""Runs the combinations of a suite within a time budget, here or on a Dask cluster.
+
+A run that could not start is repeated once, and a full disk ends the suite. A run that the budget
+has made too short for a verdict does not count.
+
+Runs could share data with servers that the harness did not start, a folder path in the ``--server``
+command, or an external network in a Compose file, for example.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,14 @@
-"""How far a suite has got with its checklist, and what each run adds to it."""
+"""How far a suite has got with its checklist, and what each run adds to it.
+
+A suite is not inconclusive for unsynced copies if an accepted finding has shown. The needed rows
+have these exceptions:
+
+- A majority without the leader need not take a write if the cluster did not fail over within
+  ``--recovery-timeout``.
+- Without the harness's disks, a kill of all nodes stands for their power loss.
+- A follower that refuses reads has served if it was part of a bare majority that took a write. It
+  need not miss writes if the cluster takes no write without all its nodes.
+"""
 
 from __future__ import annotations
 

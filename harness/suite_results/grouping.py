@@ -2,6 +2,14 @@
 
 Only a search of crash states tests causes. Other runs with the same defect have a guess at best, so
 they join a tested finding if their faults can show it, and if it explains their harm.
+
+One run can have several findings. Each broken rule of Raft or of your application is one, unless an
+earlier broken rule explains it. So is each violation that the other findings do not explain, such
+as a stale read before the first fault. Nodes that differ after a loss, and a crash or an outage
+after lost or diverged data, belong to that finding. Its entry must still name their symptoms.
+
+The id of a dead server follows from its message, without numbers and folders. A sanitizer's message
+includes the function that it reports.
 """
 
 from __future__ import annotations

@@ -1,4 +1,15 @@
-"""Decides whether a failure is new, and between which commits it began."""
+"""Decides whether a failure is new, and between which commits it began.
+
+The field ``status`` of ``--json`` has these values:
+
+- ``changed``: The code has changed, and the earlier runs are unlikely to have missed the failure by
+  chance.
+- ``uncompared``: This is the first suite, or only new combinations fail.
+- ``uncertain``: The code has changed, but the earlier runs may have missed the failure by chance.
+- ``unchanged``: The same code ran before with the same options. Environment variables are not
+  compared.
+- ``known``: An earlier suite found it.
+"""
 
 from __future__ import annotations
 

@@ -48,6 +48,19 @@ These events are optional too:
 - ``operator`` (``request`` = ``transfer``, ``learner``, ``promote``, ``remove`` or ``compact``;
   ``about``, a node's name; ``result``): Written when an operator's request arrives, with ``result``
   null. Written again at the answer, with ``ok`` or the error as the result.
+
+These cases in a trace are not violations:
+
+- A node has an uncommitted entry at the index of a committed one, or the leader of an older term
+  lacks a committed entry.
+- After a restart, the commit index and the applied index begin at the snapshot again, or the node
+  has forgotten a term that it had only heard of.
+- A node restarts without entries that ``disk:torn`` or ``disk:truncate`` removed.
+- A node boots with another ``identity`` and less data. It has lost its disk, so it counts as a new
+  node.
+
+The check ``pre-vote`` finds candidates of whose terms no majority has learned. This suggests that
+nodes skip the pre-vote. The data is safe, but such nodes force an election when they reconnect.
 """
 
 from __future__ import annotations

@@ -1,4 +1,16 @@
-"""The values of the faults of links, and how their proofs measure them."""
+"""The values of the faults of links, and how their proofs measure them.
+
+Compared with NFQUEUE, tc differs in these details:
+
+- It counts packets of the size that a wire carries, and a rate includes their Ethernet headers.
+- The extra delay of a duplicate or a reordered packet is uniformly distributed instead of
+  exponentially, with the same mean.
+- It also hits the packets of another node that a machine only forwards.
+
+If one of the user's filters of tc accepts the packets first, the fault has no effect, and the
+harness reports that. ``slow:clients`` fails on a device that has the qdisc ``ingress`` instead of
+``clsact``.
+"""
 
 from __future__ import annotations
 

@@ -5,6 +5,8 @@ count as packets of the port, so it proves its effect in the usual way.
 
 If no server uses the port, the run is inconclusive, and its output names the ports that the nodes
 do use. Ports need real nodes on which ``slow`` works. They do not work with ``--maelstrom``.
+
+A fault with several ports counts as effective if the servers use at least one of them.
 """
 
 from __future__ import annotations

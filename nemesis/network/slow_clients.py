@@ -1,4 +1,8 @@
-"""A delay between the clients and some nodes. Timed attempts to connect prove it."""
+"""A delay between the clients and some nodes. Timed attempts to connect prove it.
+
+With ``delay=1s``, a call takes 2 s longer, or 4 s if it opens a connection. On a single node,
+``slow`` with a ``delay`` means ``slow:clients``.
+"""
 
 from __future__ import annotations
 

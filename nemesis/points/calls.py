@@ -8,6 +8,9 @@ Untried calls, rare calls and writes come first, and in a suite each run continu
 one stopped. While a call is held, an application's clients call up to five of its operations on the
 key in the call, and then leave that key. Of several held calls with one key, the oldest arrives
 last.
+
+If the caller has just taken a Redis lock (``SET … NX``) that expires within 18.5 s, the delay of
+``hold`` and ``pause`` outlasts the lock.
 """
 
 from __future__ import annotations

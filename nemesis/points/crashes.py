@@ -3,6 +3,9 @@
 Rare sequences, such as replacing a snapshot or recovering from the last crash, last only a moment.
 So the visitor chooses a point and causes its *activity*: the load, a recovery, an operator's action
 or a shutdown. After the crash, it restarts the server and lets it serve.
+
+A server can be crashed while it serves clients, recovers, shuts down, or carries out an operator's
+action. The points that the server passes least often are tried first.
 """
 
 from __future__ import annotations

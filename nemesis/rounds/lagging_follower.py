@@ -2,6 +2,8 @@
 
 A cluster usually hides that its leader is stuck with one follower: the others commit, and the next
 snapshot or election frees the follower. With a bare majority, none of that happens.
+
+For the variant ``snapshot``, the servers need a small snapshot threshold.
 """
 
 from __future__ import annotations

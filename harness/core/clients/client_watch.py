@@ -7,6 +7,9 @@ more, so an interruption never changes the outcome of a call.
 An event loop counts as blocked if it does not respond for 2 s, and its stack is then shown. After
 a run in which a client was stuck, the driver's own threads that never sleep are interrupted too.
 Only Python code can be interrupted, and only on Linux.
+
+Threads that a client starts during a run become daemons, so that Python can always exit. For this,
+``threading.Thread.start`` is wrapped until the run ends. The threads continue after the run.
 """
 
 from __future__ import annotations

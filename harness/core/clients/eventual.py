@@ -1,6 +1,8 @@
 """Evaluates an application's eventual rule in a client.
 
 In a history, an evaluation is a final read. Its result is True or a :class:`Failure`.
+
+With a client program, a rule can get data only from ``@harness.query`` methods.
 """
 
 from __future__ import annotations

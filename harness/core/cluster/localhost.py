@@ -1,4 +1,10 @@
-"""The value of ``--localhost``, which says to which node each port of 127.0.0.1 belongs."""
+"""The value of ``--localhost``, which says to which node each port of 127.0.0.1 belongs.
+
+Ports that you do not list are private to each node. So a server cannot call a port that a client
+has opened at ``localhost``, but it can answer a datagram.
+
+A fault's ``port=`` means exactly that port, not the corresponding ports of the other nodes.
+"""
 
 from __future__ import annotations
 

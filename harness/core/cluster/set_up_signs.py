@@ -1,4 +1,9 @@
-"""What the agent has seen of mistakes in the user's set-up. A sign alone is no cause."""
+"""What the agent has seen of mistakes in the user's set-up. A sign alone is no cause.
+
+The harness watches whether servers talk only with ``--server`` in namespaces or Docker, and without
+``--localhost``. A driver seems to retry if ``lost-responses`` destroyed more answers than calls
+failed, and whatever took effect twice was sent during that fault.
+"""
 
 from __future__ import annotations
 

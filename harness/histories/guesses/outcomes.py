@@ -8,6 +8,9 @@
 
 The answers to a ``delete``, an ``add`` to a set and an ``enqueue`` are ignored too. A ``cas`` that
 answers ``false`` counts as refused.
+
+A write without a value in its call has the value of its answer, unless other answers differ from
+their calls.
 """
 
 from __future__ import annotations

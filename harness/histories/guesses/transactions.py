@@ -10,6 +10,8 @@ Other tools' files may also have these things:
 Files of AWDIT and Plume have sessions but no times. As in these tools, every level then requires
 that the transactions of each session take effect in order, and read committed also requires
 monotonic reads within a transaction.
+
+Such a file may begin with an ``init`` operation, which maps keys to their initial values.
 """
 
 from __future__ import annotations

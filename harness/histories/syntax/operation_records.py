@@ -4,6 +4,10 @@ Each record becomes a call and a completion, which are interpreted like those of
 
 Porcupine's operations can be printed with Go's ``json.Marshal``. ``Input`` and ``Output`` are
 objects. If the function is a number, 0 is a get, 1 a put, and 2 an append or a ``cas``.
+
+The function, key, value and client may be in an object of their own, such as ``input`` or ``call``.
+A result may have a tag, as in ``{"type": "value", "value": 3}``, ``{"ok": {"value": 3}}`` or
+``{"err": "timeout"}``.
 """
 
 from __future__ import annotations

@@ -16,4 +16,9 @@ is tested only if the answer came while the majority was paused, or sooner than 
 - ``values``: translates between the numbers of the history and their marks.
 - ``trial``: tests whether a user's client and server can carry marks.
 - ``counting``: begins and ends the count of a run.
+
+``crash:copies`` makes single writes, while a majority has slow syncs or is paused. If the other
+nodes bring a write back, the reads of the first majority were only stale. A cluster that survives a
+plain restart, but fails even with the repair, probably has files outside ``{data}``. The run is
+then inconclusive.
 """

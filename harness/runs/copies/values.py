@@ -1,4 +1,7 @@
-"""Gives a system marks in the place of small numbers, while the history keeps the numbers."""
+"""Gives a system marks in the place of small numbers, while the history keeps the numbers.
+
+A run has 65,536 marks.
+"""
 
 from __future__ import annotations
 

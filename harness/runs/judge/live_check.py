@@ -5,6 +5,10 @@ engine's event loop.
 
 A simulated run has its live check in the process of the harness. It cannot delay the run there,
 because virtual time does not pass during a search.
+
+A violation stops the run. If it comes before one of the requested faults, the run continues until
+each has happened, so that a stale read cannot hide a loss. Simulated and emulated runs stop at
+once.
 """
 
 from __future__ import annotations

@@ -2,6 +2,9 @@
 
 :mod:`harness.core.results.outcome` is the table of outcomes. This module also has the exit codes of
 commands that make many runs.
+
+A run's headline is about its worst finding that is not accepted. A run with an accepted finding can
+still be inconclusive, for example if an accepted crash prevents the final reads.
 """
 
 from __future__ import annotations

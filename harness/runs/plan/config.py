@@ -2,6 +2,9 @@
 
 The options of a run are in the tables ``target``, ``client`` and ``run``, those of a suite in
 ``suite``. ``docs/harness.schema.json`` describes the file for editors.
+
+A dict of pytest's fixture ``harness_options`` that describes a different system replaces the file's
+options for starting servers. If it also has a client, the whole file is ignored.
 """
 
 from __future__ import annotations

@@ -1,6 +1,10 @@
 """A new process whose copy of the target can replace stuck clients.
 
 :mod:`harness.engine.clients.fresh_clients` decides when it starts, and whether it takes over.
+
+The new process imports the client's file again. Only two kinds of module and class variables keep
+their values. The first kind is texts, such as a table's name. The second is numbers that the import
+or ``set_up_cluster()`` has set, or that have replaced ``None``.
 """
 
 from __future__ import annotations

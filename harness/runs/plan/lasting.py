@@ -1,4 +1,9 @@
-"""Plans the delays with ``for=run``, which last beneath all other faults."""
+"""Plans the delays with ``for=run``, which last beneath all other faults.
+
+``slow:clients`` can last too. Suites, ``replay`` and ``shrink`` keep these delays. In a script,
+they stay in force after ``heal()``. Above them, ``crash:every`` crashes servers under load instead
+of searching.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,8 @@
-"""What a run needs of this machine: a runtime, programs and libraries."""
+"""What a run needs of this machine: a runtime, programs and libraries.
+
+A pull of Docker's image fails after five minutes without progress, or if the registry does not
+answer within 8 s.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,9 @@
-"""Plans the faults of a run."""
+"""Plans the faults of a run.
+
+On real nodes, a fault that hits a minority waits for a failover, up to ``--recovery-timeout``.
+Unless you pass that option, the wait also ends after ``--time-limit``, and with ``all`` after 20 s.
+If it gives up, the verdict says so, and later faults do not wait.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,9 @@
-"""Puts the services of a system into the options of a run."""
+"""Puts the services of a system into the options of a run.
+
+In a Compose file, the containers of one cluster count as one service. It is named after the common
+beginning of their names, or else like ``alpha-group``. With ``db`` and ``db-replica``, ``@db`` is
+the service and not the node.
+"""
 
 from __future__ import annotations
 

@@ -8,6 +8,26 @@ Some databases lack levels:
   ``--isolation``.
 - Turso needs ``journal_mode = mvcc`` for ``snapshot-isolation``, for which the harness sends
   ``BEGIN CONCURRENT``.
+
+Some databases break their promise. In DuckDB 2.0.1, an update and a delete of the same row do not
+conflict (https://github.com/duckdb/duckdb/issues/17223).
+
+A PostgreSQL standby refuses ``serializable``. At this level, clients with one URL read at the
+primary. With ``--sql-replica``, they read at the standby with ``repeatable-read``, so the run may
+report anomalies.
+
+If a database has replicas and one URL, workloads such as ``register`` read only at the primary,
+because their reads must be linearizable.
+
+In PostgreSQL 15.18 and 18.6, serializable does not protect a row that was read by ``INSERT … ON
+CONFLICT``, as the form ``writing-reads`` does.
+
+Galera is serializable only within one node. At this level, it can also stall without a fault,
+because the thread that applies remote writes waits for a locked row.
+
+For TiDB, the harness sends ``REPEATABLE READ`` at ``repeatable-read``. The default promise is then
+``read-committed``, because pessimistic writes see newer rows. At ``snapshot-isolation``, it also
+sends ``BEGIN OPTIMISTIC``.
 """
 
 from __future__ import annotations
