@@ -21,7 +21,10 @@ INTRODUCTION = """\
 
 This page lists the [public names](compatibility.md#public-names) with their docstrings. For \
 examples, see [Test from Python](python.md). The interfaces of plug-ins are in \
-[Extend the harness](extending.md)."""
+[Extend the harness](extending.md).
+
+A function raises `UsageError` if its arguments are wrong. One that starts a system raises \
+`EnvironmentFailure` if the system does not start, or if this machine lacks something."""
 
 CLUSTERS = """\
 ## Clusters in tests
@@ -44,6 +47,9 @@ WITH_MEMBERS = {"Node", "Result", *RETURNED.values()}
 
 PRIVATE = ":meta private:"
 """Leaves out a member that only the harness uses, as in Sphinx."""
+
+USUAL_ERROR = re.compile(r"^(?:UsageError|EnvironmentFailure):.*\n?", re.MULTILINE)
+"""The introduction explains these errors for all functions."""
 
 WIDTH = 88
 
@@ -100,7 +106,8 @@ def markdown(docstring: str) -> str:
             paragraphs.append(f"```python\n{textwrap.dedent(paragraph)}\n```")
         elif re.fullmatch(r"\w+:", title):
             items = re.sub(r"\n +", " ", textwrap.dedent(items))
-            paragraphs += [title, re.sub(r"(?m)^([\w*, ]+):", r"- `\1`:", items)]
+            if items := USUAL_ERROR.sub("", items).strip():
+                paragraphs += [title, re.sub(r"(?m)^([\w*, ]+):", r"- `\1`:", items)]
         else:
             paragraphs.append(re.sub(r"\n(?!- ) *", " ", paragraph).replace("::", ":"))
     return "\n\n".join(paragraphs)
@@ -152,8 +159,7 @@ def sections() -> Iterator[str]:
             if first_names.setdefault(entry, full_name) != full_name:
                 yield from (f"### `{full_name}`", f"The same as `{first_names[entry]}`.")
             elif package in IN_BRIEF:
-                summary = entry.docstring.partition("\n\n")[0]
-                yield from described(full_name, entry._replace(docstring=summary))
+                yield from (f"### `{full_name}`", markdown(entry.docstring.partition("\n\n")[0]))
             else:
                 yield from described(full_name, entry)
     yield CLUSTERS

@@ -96,7 +96,8 @@ def sections() -> Iterator[str]:
         yield f"## harness {name}"
         yield f"{purpose} Arguments: `{arguments}`." if arguments else purpose
         if name == "run":
-            of_run = {*items.values()}
+            # An option without a default of its own needs no second description.
+            of_run = {*items.values(), *(it.partition(" Default: `")[0] for it in items.values())}
             flags_of_run = [it.opts[0] for it in options]
             yield from grouped(items)
             continue
