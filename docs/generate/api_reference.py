@@ -21,7 +21,10 @@ INTRODUCTION = """\
 
 This page lists the [public names](compatibility.md#public-names) with their docstrings. For \
 examples, see [Test from Python](python.md). The interfaces of plug-ins are in \
-[Extend the harness](extending.md)."""
+[Extend the harness](extending.md).
+
+A function raises `UsageError` if its arguments are wrong. One that starts a system raises \
+`EnvironmentFailure` if the system does not start, or if this machine lacks something."""
 
 CLUSTERS = """\
 ## Clusters in tests
@@ -33,14 +36,20 @@ CLUSTERS = """\
 PACKAGES = ("harness", "harness.hypothesis", "harness.checker", "harness.store")
 """The page has each name in their ``__all__``."""
 
+IN_BRIEF = ("harness.checker", "harness.store")
+"""Few users need these packages, so the page has only the first paragraph of each docstring."""
+
 RETURNED = {"harness.manual": "Cluster", "harness.pytest_plugin": "Runs"}
 """Classes that users get from ``harness.cluster()`` and from pytest, without importing them."""
 
-WITH_MEMBERS = {"Node", "Result", "HistoryWriter", *RETURNED.values()}
+WITH_MEMBERS = {"Node", "Result", *RETURNED.values()}
 """The classes whose methods are listed. Users only subclass the others, or read their fields."""
 
 PRIVATE = ":meta private:"
 """Leaves out a member that only the harness uses, as in Sphinx."""
+
+USUAL_ERROR = re.compile(r"^(?:UsageError|EnvironmentFailure):.*\n?", re.MULTILINE)
+"""The introduction explains these errors for all functions."""
 
 WIDTH = 88
 
@@ -97,7 +106,8 @@ def markdown(docstring: str) -> str:
             paragraphs.append(f"```python\n{textwrap.dedent(paragraph)}\n```")
         elif re.fullmatch(r"\w+:", title):
             items = re.sub(r"\n +", " ", textwrap.dedent(items))
-            paragraphs += [title, re.sub(r"(?m)^([\w*, ]+):", r"- `\1`:", items)]
+            if items := USUAL_ERROR.sub("", items).strip():
+                paragraphs += [title, re.sub(r"(?m)^([\w*, ]+):", r"- `\1`:", items)]
         else:
             paragraphs.append(re.sub(r"\n(?!- ) *", " ", paragraph).replace("::", ":"))
     return "\n\n".join(paragraphs)
@@ -141,13 +151,17 @@ def sections() -> Iterator[str]:
     first_names: dict[Entry, str] = {}
     for package in PACKAGES:
         yield f"## {package}"
+        if package in IN_BRIEF:
+            yield "Python's `help()` describes the arguments, attributes and errors of these names."
         names = (name for name in import_module(package).__all__ if not name.startswith("_"))
         for name in sorted(names, key=str.lower):
             entry, full_name = find(package, name), f"{package}.{name}"
-            if first_names.setdefault(entry, full_name) == full_name:
-                yield from described(full_name, entry)
-            else:
+            if first_names.setdefault(entry, full_name) != full_name:
                 yield from (f"### `{full_name}`", f"The same as `{first_names[entry]}`.")
+            elif package in IN_BRIEF:
+                yield from (f"### `{full_name}`", markdown(entry.docstring.partition("\n\n")[0]))
+            else:
+                yield from described(full_name, entry)
     yield CLUSTERS
     for module, name in RETURNED.items():
         yield from described(name, find(module, name))
