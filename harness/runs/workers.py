@@ -1,4 +1,4 @@
-"""Worker processes that end with the harness, and share its list of secrets."""
+"""Worker processes that end with the harness, and share its secrets and its known answers."""
 
 from __future__ import annotations
 
@@ -9,15 +9,18 @@ import tempfile
 from collections.abc import Callable
 from concurrent.futures import BrokenExecutor, Future, ProcessPoolExecutor
 from multiprocessing.util import get_temp_dir
-from typing import TypeVar
+from typing import TypeAlias, TypeVar
 
 from harness.core.errors import EnvironmentFailure
+from harness.core.util.answers import Answers, known_answers, reusing_answers
 from harness.core.util.children import die_with_parent
 from harness.privacy.output import delivered
 from harness.privacy.redaction import REMEMBERED
 
 Order = TypeVar("Order")
 Result = TypeVar("Result")
+Done: TypeAlias = tuple[Result, set[str], Answers]
+"""The result of a job, with the secrets and the answers that its worker knows."""
 
 LONGEST_TMPDIR = 71
 """The path of a socket may have 103 bytes on macOS, and multiprocessing adds 32 to TMPDIR."""
@@ -34,10 +37,8 @@ class Workers(ProcessPoolExecutor):
         self._others = multiprocessing.active_children()
         super().__init__(most, context, _in_a_worker, (dict(os.environ),))
 
-    def start(
-        self, job: Callable[[Order], Result], order: Order
-    ) -> Future[tuple[Result, set[str]]]:
-        return self.submit(_make, job, order, {*REMEMBERED})
+    def start(self, job: Callable[[Order], Result], order: Order) -> Future[Done[Result]]:
+        return self.submit(_make, job, order, {*REMEMBERED}, {**known_answers()})
 
     def kill(self) -> None:
         """Kills the processes, and waits for their end."""
@@ -49,14 +50,15 @@ class Workers(ProcessPoolExecutor):
             worker.join()
 
 
-def result_of(future: Future[tuple[Result, set[str]]]) -> Result:
+def result_of(future: Future[Done[Result]]) -> Result:
     """The result of a run. Raises EnvironmentFailure if a worker has died."""
     try:
-        result, secrets = future.result()
+        result, secrets, answers = future.result()
     except BrokenExecutor:
         words = "The process of a run died. A client may have crashed, or the memory was full"
         raise EnvironmentFailure(words) from None
     REMEMBERED.update(secrets)
+    known_answers().update(answers)
     return result
 
 
@@ -72,12 +74,13 @@ def _make_room_for_socket() -> None:
 
 
 def _make(
-    job: Callable[[Order], Result], order: Order, secrets: set[str]
-) -> tuple[Result, set[str]]:
+    job: Callable[[Order], Result], order: Order, secrets: set[str], answers: Answers
+) -> Done[Result]:
     """Makes a run in a worker, where the user's code can print too."""
     REMEMBERED.update(secrets)
-    with delivered():
-        return job(order), REMEMBERED
+    with delivered(), reusing_answers():
+        known_answers().update(answers)
+        return job(order), REMEMBERED, known_answers()
 
 
 def _in_a_worker(environment: dict[str, str]) -> None:

@@ -17,6 +17,7 @@ from harness.core.errors import DiskFull, EnvironmentFailure, HarnessError, Usag
 from harness.core.plan import Plan, RunSpec
 from harness.core.protocols import HasTrace
 from harness.core.run import RunRecord
+from harness.core.util.answers import reusing_answers
 from harness.core.util.processors import cores
 from harness.core.verdict import ExitCode
 from harness.debug.calm_run import calm_plan, damage_words, inherits_damage
@@ -50,6 +51,7 @@ class Experiment(Protocol):
         """
 
 
+@reusing_answers()
 def run_trials(
     experiment: Experiment,
     like: Plan,

@@ -2,15 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Hashable, Iterator
+from collections.abc import Iterator
 from contextlib import contextmanager
-from typing import Any, TypeVar
 
-T = TypeVar("T")
+from harness.core.util.answers import reusing_answers
 
 _SKIPPED: list[list[str]] = []
 """A list for each dry run. It is no context variable, because planning also uses other threads."""
-_ANSWERS: dict[Hashable, Any] = {}
 
 
 @contextmanager
@@ -18,20 +16,10 @@ def dry_run() -> Iterator[None]:
     """The plans of this block are only shown."""
     _SKIPPED.append([])
     try:
-        yield
+        with reusing_answers():
+            yield
     finally:
         _SKIPPED.pop()
-        _ANSWERS.clear()
-
-
-def asked_once(question: Hashable, ask: Callable[[], T]) -> T:
-    """Calls ``ask``. A dry run reuses the answer, because nothing changes between its plans."""
-    if not _SKIPPED:
-        return ask()
-    if question not in _ANSWERS:
-        _ANSWERS[question] = ask()
-    answer: T = _ANSWERS[question]
-    return answer
 
 
 def skips(unknown: str) -> bool:

@@ -37,6 +37,7 @@ from harness.core.cluster import ServerSpec
 from harness.core.cluster.compose_paths import first_path
 from harness.core.errors import UsageError, unknown
 from harness.core.server_assertions import ASSERTIONS_FILE, VARIABLE
+from harness.core.util.answers import known_answers
 from harness.core.util.children import Child
 from harness.core.util.dry_run import skips
 from harness.runtime.docker import subnets
@@ -206,7 +207,10 @@ async def execute(file: File, path: Path, project: str, original: str, *words: s
 async def provide_images(
     file: File, original: str, names: Collection[str], has_image: Callable[[str], bool]
 ) -> str | None:
-    """Builds the images of these services, and pulls the missing ones. Returns the first error."""
+    """Builds the images of these services, and pulls the missing ones. Returns the first error.
+
+    All runs of a command use the images of its first build.
+    """
     services = {
         name: {**service, "image": image_of(file, name)} if has_container(service) else service
         for name, service in file["services"].items()
@@ -221,7 +225,11 @@ async def provide_images(
     named = {key: it for key, it in file.items() if key != "name"} | {"services": services}
     with TemporaryDirectory() as folder:
         do = partial(execute, named, Path(folder, "compose.json"), file["name"], original)
-        error = await do("build", *built) if built else None
+        recipes = {name: [services[name]["image"], services[name]["build"]] for name in built}
+        question, answers = ("build", original, json.dumps(recipes)), known_answers()
+        if question not in answers or not all(has_image(services[it]["image"]) for it in built):
+            answers[question] = await do("build", *built) if built else None
+        error: str | None = answers[question]
         missing = [it for it in names if it not in built and not has_image(services[it]["image"])]
         return error or (await do("pull", *missing) if missing else None)
 

@@ -14,16 +14,18 @@ import os
 import re
 import shutil
 from collections.abc import Collection, Mapping, Sequence
-from functools import cache
+from copy import deepcopy
+from functools import cache, partial
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any, TypeAlias
 
 from harness.core.cluster.compose_paths import first_path, split_paths, with_override
 from harness.core.errors import EnvironmentFailure, UsageError
+from harness.core.util.answers import asked_once
 from harness.core.util.children import last_lines
 from harness.core.util.depth import TOO_DEEP, not_too_deep
-from harness.core.util.dry_run import asked_once, skips
+from harness.core.util.dry_run import skips
 from harness.runtime.docker.compose_nodes import is_active
 from harness.runtime.docker.compose_services import with_replicas
 from harness.runtime.programs import run
@@ -44,6 +46,10 @@ def command() -> tuple[str, ...]:
     Raises:
         EnvironmentFailure: there is none.
     """
+    return asked_once("the Compose command", _find_command)
+
+
+def _find_command() -> tuple[str, ...]:
     for argv in (("docker", "compose"), ("docker-compose",)):
         is_trusted = len(argv) == 1 and skips("")  # Compose 1 needs half a second to start.
         if shutil.which(argv[0]) and (
@@ -89,7 +95,12 @@ def _listed_files(folder: Path) -> list[str]:
 
 
 def _settings(folder: Path) -> dict[str, str]:
-    """Compose's own settings for a project. It fills them into a file that has nothing else."""
+    """Compose's own settings for a project."""
+    return asked_once(("Compose's settings", folder), partial(_ask_for_settings, folder))
+
+
+def _ask_for_settings(folder: Path) -> dict[str, str]:
+    """Compose fills its settings into a file that has nothing else."""
     variables = {name: f"${{{name}:-}}" for name in _SETTINGS}
     services = {"settings": {"image": "none", "environment": variables}}
     with TemporaryDirectory() as temporary:
@@ -110,7 +121,8 @@ def read(option: str, nodes: Collection[str] = ()) -> File:
         EnvironmentFailure: there is no Compose command.
     """
     paths = files_of(option)
-    resolved = _config([word for path in paths for word in ("-f", path)], ", ".join(paths))
+    ask = partial(_config, [word for path in paths for word in ("-f", path)], ", ".join(paths))
+    resolved = deepcopy(asked_once(("Compose's project", paths), ask))
     services = resolved.get("services") or {}
     folder = first_path(option).resolve().parent
     if any(service.get("profiles") for service in services.values()):
@@ -122,8 +134,7 @@ def read(option: str, nodes: Collection[str] = ()) -> File:
 
 def _config(options: Sequence[str], source: str) -> File:
     """The output of ``docker compose config``. Errors name ``source``."""
-    argv = (*command(), *options, "config")
-    ended = asked_once(argv, lambda: run([*argv], _READ_S))
+    ended = run([*command(), *options, "config"], _READ_S)
     if ended.returncode != 0:
         # Compose 1 is written in Python.
         reason = TOO_DEEP if "RecursionError" in ended.stderr else error_in(ended.stderr)

@@ -9,15 +9,15 @@ from typing import TypeAlias
 
 from harness.core.plan import RunSpec
 from harness.core.util.processors import cores
-from harness.runs.workers import Workers, result_of
+from harness.runs.workers import Done, Workers, result_of
 from harness.series.driver import POLL_S, Executor
 from harness.suite_results.campaign import RunSummary
 
 AnyJob: TypeAlias = Callable[[RunSpec], RunSummary]
 """A function that makes one run. It must be picklable, because another process calls it."""
 
-Started: TypeAlias = Future[tuple[RunSummary, set[str]]]
-"""A run in a worker. It gives its summary, and the secrets that the output must not show."""
+Started: TypeAlias = Future[Done[RunSummary]]
+"""A run in a worker."""
 
 AHEAD = 4
 """The number of runs that are submitted in advance for each process.
