@@ -21,7 +21,7 @@ MAX_BYTES = 1 << 30
 MAX_FILES = 100_000
 """A folder with more bytes or more files is too large for a copy."""
 _MAX_TEXT_BYTES = 1 << 20
-_IPV4 = re.compile(r"(?<![\d.])\d{1,3}(?:\.\d{1,3}){3}(?!\d|\.\d)")
+IPV4 = re.compile(r"(?<![\d.])\d{1,3}(?:\.\d{1,3}){3}(?!\d|\.\d)")
 _IPV6 = re.compile(r"(?<![0-9a-f])[0-9a-f]{1,4}(?::[0-9a-f]{0,4}){2,7}", re.IGNORECASE)
 
 
@@ -36,7 +36,7 @@ def with_moved_addresses(text: str, moves: Mapping[str, str]) -> str:
                     return str(ip_network(new)[int(address) - int(subnet.network_address)])
         return match[0]
 
-    return _IPV6.sub(moved, _IPV4.sub(moved, text)) if moves else text
+    return _IPV6.sub(moved, IPV4.sub(moved, text)) if moves else text
 
 
 def copy(source: Path | None, to: Path, moves: Mapping[str, str], *, written: bool) -> str:
@@ -65,7 +65,7 @@ def copy(source: Path | None, to: Path, moves: Mapping[str, str], *, written: bo
         return "kept"  # A socket or a device that only the engine's host has.
     to.parent.mkdir(parents=True, exist_ok=True)
     entries, size = [], 0
-    for path, status in _walk(source):
+    for path, status in walk(source):
         entries.append((path, status))
         size += status.st_size
         if size > MAX_BYTES or len(entries) > MAX_FILES:
@@ -74,7 +74,7 @@ def copy(source: Path | None, to: Path, moves: Mapping[str, str], *, written: bo
             to.mkdir(exist_ok=True) if source.is_dir() else to.touch()
             _copy_attributes(entries[0][1], to)
             return "too large"
-    if not written and not any(_moved_text(*it, moves) for it in entries):
+    if not written and not any(moved_text(*it, moves) for it in entries):
         return "kept"
     for path, status in entries:
         # The user's own containers may be running, and may remove files.
@@ -117,7 +117,7 @@ def reset(folders: Sequence[tuple[Path, Path]]) -> int:
     return removed
 
 
-def _walk(path: Path) -> Iterator[tuple[Path, os.stat_result]]:
+def walk(path: Path) -> Iterator[tuple[Path, os.stat_result]]:
     """A path and everything in it, each folder before its content. Links are not followed."""
     waiting = [path]
     while waiting:
@@ -128,7 +128,7 @@ def _walk(path: Path) -> Iterator[tuple[Path, os.stat_result]]:
                 waiting += path.iterdir()
 
 
-def _moved_text(path: Path, status: os.stat_result, moves: Mapping[str, str]) -> bytes:
+def moved_text(path: Path, status: os.stat_result, moves: Mapping[str, str]) -> bytes:
     """The content of a small text file with replaced addresses. Empty if nothing changes."""
     if moves and stat.S_ISREG(status.st_mode) and status.st_size <= _MAX_TEXT_BYTES:
         with suppress(UnicodeDecodeError, FileNotFoundError):
@@ -145,7 +145,7 @@ def _copy_entry(path: Path, status: os.stat_result, to: Path, moves: Mapping[str
         to.symlink_to(path.readlink())
     elif not stat.S_ISREG(status.st_mode):
         return  # A socket or a pipe belongs to a running server.
-    elif changed := _moved_text(path, status, moves):
+    elif changed := moved_text(path, status, moves):
         to.write_bytes(changed)
     else:
         shutil.copyfile(path, to)
