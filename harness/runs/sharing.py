@@ -6,15 +6,22 @@ import os
 import re
 import stat
 import time
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from contextlib import suppress
+from functools import partial
 from pathlib import Path
+from typing import Any
 
 from harness.agent.disk.temporary import HOMES
+from harness.core.cluster.compose_paths import first_path
+from harness.core.errors import EnvironmentFailure
 from harness.core.plan import VM, RunSpec
 from harness.core.programs import cache_folder
+from harness.core.util.answers import asked_once
 from harness.core.util.children import family
 from harness.runs.plan.hosting import Hosting
+from harness.runs.setup.code_files import CodeFiles
+from harness.runs.setup.python_imports import module_files
 
 _ABSOLUTE = re.compile(r"(?:(?<=://)|(?<![\w./}]))/(?!/)[^\s'\",;:&|<>)]+")
 _OF_THE_SYSTEM = re.compile(r"/(usr|s?bin|lib(64)?|etc|proc|sys|dev(?!/shm))(/|$)")
@@ -32,7 +39,7 @@ def shared_by_options(spec: RunSpec, runtime: str) -> str:
     if runtime not in ("netns", "docker") or spec.host_network:
         return "the host's network"
     if spec.compose:
-        return next(_in_compose_file(spec), "")
+        return outside_project(spec) or next(_published_ports(spec), "")
     # A server in a network namespace sees the host's files.
     commands = (spec.server, spec.upgrade, spec.rejoin) if runtime == "netns" else ()
     for path in _ABSOLUTE.findall(_SEARCH_PATH.sub("", " ".join(commands))):
@@ -43,28 +50,87 @@ def shared_by_options(spec: RunSpec, runtime: str) -> str:
     return ""
 
 
-def _in_compose_file(spec: RunSpec) -> Iterator[str]:
-    """Each run has copies of volumes and folders, and its nodes publish no fixed ports."""
-    from harness.runtime.docker import bind_mounts, compose, compose_config
+def outside_project(spec: RunSpec) -> str:
+    """What a Compose file uses that outlives a run. Empty if each run begins in the same state."""
+    return next(_outside_project(spec), "")
+
+
+def _published_ports(spec: RunSpec) -> Iterator[str]:
+    """The nodes of a Compose file publish no fixed ports, but its other services do."""
+    from harness.runtime.docker import compose, compose_config
 
     file = compose_config.read(spec.compose, spec.names)
     nodes = compose.nodes(file, spec.names)
-    for name, network in (file.get("networks") or {}).items():
-        if network and (network.get("external") or network.get("driver", "bridge") != "bridge"):
-            yield f"the network {name}"
-    yield from (f"the subnet {subnet}" for subnet in compose.fixed_subnets(file))
     for name, service in file["services"].items():
         if name not in nodes and service.get("ports"):
             yield f"the ports of {name}"
-        for key in ("external_links", "extra_hosts", "devices"):
+
+
+def _outside_project(spec: RunSpec) -> Iterator[str]:
+    """Each run has its own containers, and copies of volumes and folders."""
+    from harness.runtime.docker import bind_mounts, compose, compose_config, subnets
+
+    file = compose_config.read(spec.compose, spec.names)
+    fixed = compose.fixed_subnets(file)
+    for name, network in (file.get("networks") or {}).items():
+        if network and (network.get("external") or network.get("driver", "bridge") != "bridge"):
+            yield f"the network {name}"
+    for name, service in file["services"].items():
+        for key in ("external_links", "devices", "provider"):
             if service.get(key):
                 yield f"the {key} of {name}"
+        if not all(subnets.is_in(address, fixed) for address in _extra_addresses(service)):
+            yield f"the extra_hosts of {name}"
         for key in ("network_mode", "pid", "ipc", "volumes_from"):
             if re.search(r"^host$|^bridge$|\bcontainer:", str(service.get(key))):
                 yield f"the {key} of {name}"
         for source, is_writable in map(bind_mounts.parsed, service.get("volumes") or ()):
             if is_writable and bind_mounts.belongs_to_system(Path(source)):
                 yield source
+
+
+def _extra_addresses(service: Mapping[str, Any]) -> Iterator[str]:
+    hosts = service.get("extra_hosts") or ()
+    if isinstance(hosts, Mapping):
+        return map(str, hosts.values())
+    return (re.split("[=:]", entry, maxsplit=1)[-1].strip("[]") for entry in hosts)
+
+
+def has_own_code(spec: RunSpec) -> bool:
+    """Whether the user's code runs on this host, where it may write files."""
+    return bool(spec.server or spec.client or spec.plugins)
+
+
+def shared_at_work(spec: RunSpec, pid: int, own: Path) -> str:
+    """What only shows once a run has its images and its servers. See :func:`written_outside`."""
+    written = written_outside(pid, own) if has_own_code(spec) else ""
+    if written or not spec.compose:
+        return written
+    code = spec.client, spec.sql, spec.plugins, spec.upgrade
+    return asked_once(("unmovable subnets", spec.compose, code), partial(_unmovable_subnets, spec))
+
+
+def _unmovable_subnets(spec: RunSpec) -> str:
+    """The subnets that a Compose file sets, unless further runs can get others."""
+    from harness.runtime.docker import compose, compose_config, fixed_addresses
+
+    file = compose_config.read(spec.compose, spec.names)
+    if not (fixed := compose.fixed_subnets(file)):
+        return ""
+    code = CodeFiles()
+    for option in (spec.client, spec.workload, *spec.plugins):
+        code.add_command(option)
+        name = option.partition(":")[0]
+        is_module = all(map(str.isidentifier, name.split(".")))
+        for path in module_files(name, [Path.cwd()]) if is_module and ":" in option else ():
+            code.add(path)
+    texts = {"an option": repr(spec), "the environment": "\n".join(os.environ.values())}
+    folder = first_path(spec.compose).resolve().parent
+    try:
+        holder = fixed_addresses.holder(file, folder, code.found, texts, spec.upgrade)
+    except EnvironmentFailure:  # No other subnet is large enough, or the engine does not answer.
+        return f"the subnet {fixed[0]}"
+    return holder and f"the subnet {' or '.join(fixed)}, whose addresses may be fixed in {holder}"
 
 
 def written_outside(pid: int, own: Path) -> str:

@@ -51,7 +51,7 @@ from harness.runs.crashes.tally import Tally
 from harness.runs.crashes.timeline import START, TOUR, Life, Output, Timeline
 from harness.runs.deadline import Deadline
 from harness.runs.plan.prepare import prepare_again
-from harness.runs.sharing import shared_by_options, written_outside
+from harness.runs.sharing import shared_at_work, shared_by_options
 from harness.runs.workers import Workers, result_of
 
 POLL_S, PROGRESS_S = 0.25, 10
@@ -171,8 +171,10 @@ class Runner:
             self.script = start_script(run.target, cluster.place(servers.nodes[0]))
         if self.share[1] > 1 and not self.share[0]:
             shared = shared_by_options(spec, run.plan.runtime)
-            if not shared and (spec.server or spec.plugins):
-                shared = await asyncio.to_thread(written_outside, os.getpid(), self.folder.parent)
+            if not shared and (spec.server or spec.plugins or spec.compose):
+                shared = await asyncio.to_thread(
+                    shared_at_work, spec, os.getpid(), self.folder.parent
+                )
             if shared:
                 self.journal.note(
                     f"The search uses one core, because several searches could share {shared}."

@@ -7,6 +7,7 @@ client.
 from __future__ import annotations
 
 import asyncio
+import re
 from collections.abc import Collection, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
@@ -72,7 +73,8 @@ class ComposeProvisioner(ExternalProvisioner):
         if self.groups and (network := join_networks(file["services"], self.request.nodes)):
             self.say(f"the nodes share no network, so all of them join {network}")
         taken = [*await self.calls(self.engine.subnets), *subnets.host_routes()]
-        moves = subnets.moves(run_id, compose.fixed_subnets(file), taken)
+        fixed = compose.fixed_subnets(file)
+        moves = await self.calls(subnets.moves, run_id, fixed, taken, self._claim)
         if moves:
             changes = ", ".join(f"{new} instead of {old}" for old, new in moves.items())
             self.say(f"subnets of the file are in use, so the run uses {changes}")
@@ -89,12 +91,14 @@ class ComposeProvisioner(ExternalProvisioner):
         self.ports = compose.published_ports(file)
         # Clients in the host's network would reach the program that has the port now.
         used = listening_ports() if self.has_client_network else ()
-        free = subnets.candidates(run_id, [*taken, *compose.fixed_subnets(file)])
+        free = filter(self._claim, subnets.candidates(run_id, [*taken, *fixed, *moves.values()]))
         labels = self.labels("service")
         unpublished = self.request.nodes
         if self.groups and not (self.has_client_network or self.publish):
             unpublished = (*service_names(one for one in self.groups if one.is_default),)
-        self.file = compose.for_run(file, unpublished, labels, free, self.publish, used)
+        self.file = await self.calls(
+            compose.for_run, file, unpublished, labels, free, self.publish, used
+        )
         try:
             done = await self._provide_data(choice, copies, data) if choice else ()
             await self.calls(self._share_assertions)
@@ -110,6 +114,11 @@ class ComposeProvisioner(ExternalProvisioner):
             if node not in services:
                 raise NodeFailure(f"Compose did not start {node}")
         return services
+
+    def _claim(self, subnet: str) -> bool:
+        """Reserves a subnet until the run ends, because Compose creates its network only later."""
+        name = re.sub(r"\W", "-", f"harness-subnet-{subnet}")
+        return self.engine.claim(name, self.labels("subnet"))
 
     def _share_assertions(self) -> None:
         """Gives each node a file for its assertions, if the engine sees the folder of the run."""

@@ -112,6 +112,7 @@ class ContainerStatus:
     - ``health``: empty if the container has no health check.
     - ``ports``: container port → port on the host's loopback.
     - ``ipv6``: like ``networks``, for the networks that have IPv6.
+    - ``ended_at``: the engine's time of the container's latest end.
     - ``names``: network → the names by which other containers in it know the container.
     """
 
@@ -125,6 +126,7 @@ class ContainerStatus:
     ports: Mapping[int, int] = field(default_factory=dict)
     ipv6: Mapping[str, tuple[str, str]] = field(default_factory=dict)
     names: Mapping[str, Collection[str]] = field(default_factory=dict)
+    ended_at: str = ""
 
     def addresses_in(self, network: str) -> list[tuple[str, str]]:
         """The container's and the host's address in a network, for each version of IP."""
@@ -232,13 +234,13 @@ class Engine:
         with _errors_named(f"inspecting image {tag}"):
             return dict(self._api.inspect_image(tag))
 
-    def export(self, image: str, to: IO[bytes], labels: Mapping[str, str]) -> None:
-        """Writes the files of an image as a tar archive. No program of the image runs."""
+    def export(self, image: str, labels: Mapping[str, str]) -> Generator[bytes, None, None]:
+        """Yields the files of an image as a tar archive. No program of the image runs."""
         with _errors_named(f"exporting image {image}"):
             made = self._api.create_container(image, ["-"], labels=dict(labels))["Id"]
         try:
             with _errors_named(f"exporting image {image}"):
-                to.writelines(self._api.export(made))
+                yield from self._api.export(made)
         finally:
             self.remove(made)
 
@@ -459,6 +461,11 @@ class Engine:
             made = self._api.create_volume(name, driver_opts=options, labels=dict(labels))
         return str(made["Mountpoint"])
 
+    def claim(self, name: str, labels: Mapping[str, str]) -> bool:
+        """Creates an empty volume. False if it exists with other labels, which it then keeps."""
+        with _errors_named(f"creating volume {name}"):
+            return bool(self._api.create_volume(name, labels=dict(labels))["Labels"] == labels)
+
     # -- containers ------------------------------------------------------------------------------
 
     def containers(self, label: str) -> list[DockerObject]:
@@ -527,6 +534,7 @@ class Engine:
                 name: {*filter(None, known), *(it.get("Aliases") or ())}
                 for name, it in networks.items()
             },
+            str(state.get("FinishedAt", "")),
         )
 
     def image_of(self, container: str) -> str:

@@ -129,6 +129,8 @@ class ExternalProcesses:
     before_start: BeforeStart | None = field(default=None, kw_only=True)
     """Its variables are ignored, because those of a container cannot change."""
     _inner_exits: dict[str, tuple[int | None, ...]] = field(default_factory=dict, kw_only=True)
+    _saved_ends: dict[str, tuple[str, str]] = field(default_factory=dict, kw_only=True)
+    """Node → the container and the time of the latest end whose log is saved."""
 
     async def launch(self, node: str, spec: ServerSpec) -> None:  # noqa: ARG002
         """Waits until the container is healthy, if it has a health check.
@@ -187,8 +189,10 @@ class ExternalProcesses:
                 self.registered = others | {node: status}
                 if self.started is not None:
                     await self.started()
-        if not status.pid:
+        end = status.id, status.ended_at
+        if not status.pid and self._saved_ends.get(node) != end:
             await self.save_log(node, timed=False)
+            self._saved_ends[node] = end
         return status
 
     async def status(self, node: str) -> ContainerStatus:

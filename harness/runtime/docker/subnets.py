@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import ipaddress
 import zlib
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
 
 from harness.core.errors import EnvironmentFailure
@@ -35,15 +35,27 @@ def candidates(run_id: str, taken: Iterable[str]) -> Iterator[str]:
             yield str(subnet)
 
 
-def moves(run_id: str, wanted: Iterable[str], taken: Iterable[str]) -> dict[str, str]:
+def moves(
+    run_id: str,
+    wanted: Iterable[str],
+    taken: Iterable[str],
+    claim: Callable[[str], bool] = lambda _: True,
+) -> dict[str, str]:
     """Maps each ``wanted`` subnet that overlaps a ``taken`` one to a free subnet of its size.
+
+    ``claim`` reserves a subnet. It returns False if another run has done so, whose network may not
+    exist yet.
 
     Raises:
         EnvironmentFailure: no subnet of this size is free.
     """
     used = [ipaddress.ip_network(it, strict=False) for it in taken]
     subnets = {it: ipaddress.ip_network(it, strict=False) for it in wanted}
-    colliding = {text: it for text, it in subnets.items() if any(map(it.overlaps, used))}
+
+    def can_have(subnet: ipaddress.IPv4Network | ipaddress.IPv6Network) -> bool:
+        return not any(map(subnet.overlaps, used)) and claim(str(subnet))
+
+    colliding = {text: it for text, it in subnets.items() if not can_have(it)}
     used += subnets.values()
     found = {}
     for text, subnet in colliding.items():
@@ -54,7 +66,7 @@ def moves(run_id: str, wanted: Iterable[str], taken: Iterable[str]) -> dict[str,
             pool[(first + it) % count * subnet.num_addresses] for it in range(min(count, 999))
         )
         others = (ipaddress.ip_network((start, subnet.prefixlen)) for start in starts)
-        free = next((it for it in others if not any(map(it.overlaps, used))), None)
+        free = next(filter(can_have, others), None)
         if free is None:
             raise EnvironmentFailure(
                 f"subnet {text} is in use, and no other of its size is free: use a smaller subnet, "
@@ -63,6 +75,15 @@ def moves(run_id: str, wanted: Iterable[str], taken: Iterable[str]) -> dict[str,
         used.append(free)
         found[text] = str(free)
     return found
+
+
+def is_in(address: str, subnets: Iterable[str]) -> bool:
+    """Whether a text is an address in one of these subnets."""
+    try:
+        parsed = ipaddress.ip_address(address)
+    except ValueError:
+        return False
+    return any(parsed in ipaddress.ip_network(subnet, strict=False) for subnet in subnets)
 
 
 def for_ipv6(subnet: str) -> str:

@@ -48,7 +48,7 @@ def as_bind_mounts(file: File, engine: Engine) -> dict[Path, UserVolume]:
                 )
     for key in volumes.keys() - used.keys():
         del volumes[key]
-    owned = {key: found for key in volumes if (found := _user_volume(key, volumes[key] or {}))}
+    owned = {key: found for key in volumes if (found := user_volume(key, volumes[key] or {}))}
     written = [volume for key, volume in owned.items() if used[key]]
     copied = {}
     for key, volume in owned.items():
@@ -64,7 +64,7 @@ def as_bind_mounts(file: File, engine: Engine) -> dict[Path, UserVolume]:
     return copied
 
 
-def _user_volume(key: str, volume: Mapping[str, Any]) -> UserVolume | None:
+def user_volume(key: str, volume: Mapping[str, Any]) -> UserVolume | None:
     """None for a volume that the run gets new and empty, or that is a bind mount already."""
     if external := volume.get("external"):
         return UserVolume((external if isinstance(external, Mapping) else volume).get("name", key))

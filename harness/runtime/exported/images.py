@@ -7,6 +7,7 @@ import os
 import secrets
 import shutil
 import tarfile
+from contextlib import closing
 from pathlib import Path
 from tempfile import TemporaryDirectory, TemporaryFile
 
@@ -25,7 +26,8 @@ def provide(engine: Engine, image: str, cache: Path) -> Path:
     try:
         cache.mkdir(parents=True, exist_ok=True)
         with TemporaryDirectory(dir=cache) as new, TemporaryFile(dir=cache) as file:
-            engine.export(image, file, labels)
+            with closing(engine.export(image, labels)) as chunks:
+                file.writelines(chunks)
             file.seek(0)
             with tarfile.open(fileobj=file) as archive:
                 Path(new, OWNERS).write_text(json.dumps(unpack(archive, Path(new, ROOT))))

@@ -17,7 +17,7 @@ from harness.core.plan import VM, RunSpec
 from harness.core.util.processors import cores
 from harness.core.verdict import ExitCode
 from harness.runs.plan.system import System
-from harness.runs.sharing import shared_by_options, written_outside
+from harness.runs.sharing import has_own_code, shared_at_work, shared_by_options
 from harness.runs.workers import Workers, result_of
 from harness.series.driver import POLL_S, Executor
 from harness.series.executors.headroom import Headroom
@@ -160,11 +160,10 @@ class SideBySide:
 
     def _load_began(self, run: _Run, pid: int) -> None:
         spec, run.has_load = run.spec, True
-        has_own_code = spec.server or spec.client or spec.plugins
-        if has_own_code and _system(spec) not in self._started and not self.is_shared(spec):
-            self._note(spec, written_outside(pid, self.job.folder))
-            if run.future and run.future.done():  # The load was too short to show its files.
-                return
+        if _system(spec) not in self._started and not self.is_shared(spec):
+            self._note(spec, shared_at_work(spec, pid, self.job.folder))
+            if has_own_code(spec) and run.future and run.future.done():
+                return  # The load was too short to show its files.
         if run.before and run.before.exit_code in (ExitCode.ENVIRONMENT, ExitCode.USAGE):
             self._note(spec, "something without which a run did not start")
         self._started.setdefault(_system(spec), set()).add(spec.nodes)

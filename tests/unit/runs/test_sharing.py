@@ -44,18 +44,23 @@ def test_servers_outside_our_own_networks_are_shared(options, runtime):
     assert sharing.shared_by_options(spec_from({"client": "cat", **options}), runtime)
 
 
+FIXED = {"ipam": {"config": [{"subnet": "10.1.0.0/24"}]}}
+
+
 @pytest.mark.parametrize(
-    ("proxy", "network", "is_shared"),
+    ("proxy", "network", "is_shared", "keeps_state"),
     [
-        ({"volumes": ["./data:/data", "/cache"], "network_mode": "service:a"}, None, False),
-        ({"ports": ["80:80"]}, None, True),
-        ({"network_mode": "host"}, None, True),
-        ({"volumes": ["/var/run/docker.sock:/docker.sock"]}, None, True),
-        ({}, {"external": True}, True),
-        ({}, {"ipam": {"config": [{"subnet": "10.1.0.0/24"}]}}, True),
+        ({"volumes": ["./data:/data", "/cache"], "network_mode": "service:a"}, None, False, False),
+        ({"ports": ["80:80"]}, None, True, False),
+        ({"network_mode": "host"}, None, True, True),
+        ({"volumes": ["/var/run/docker.sock:/docker.sock"]}, None, True, True),
+        ({}, {"external": True}, True, True),
+        ({"extra_hosts": ["a:10.1.0.2", "b=10.1.0.3"]}, FIXED, False, False),
+        ({"extra_hosts": {"a": "10.1.0.2", "db": "10.2.0.2"}}, FIXED, True, True),
+        ({"extra_hosts": ["db:host-gateway"]}, FIXED, True, True),
     ],
 )
-def test_what_a_compose_file_shares(monkeypatch, proxy, network, is_shared):
+def test_what_a_compose_file_shares(monkeypatch, proxy, network, is_shared, keeps_state):
     file = {"services": {"a": {"ports": ["81:80"]}, "proxy": proxy}, "networks": {"n": network}}
     monkeypatch.setattr(compose_config, "read", lambda *_: file)
     spec = spec_from({"compose": "compose.yml", "client": "cat", "nodes": "a"})
