@@ -12,12 +12,15 @@ from harness.core.run import RunRecord
 from harness.debug.course import WRITTEN, Course, has_written
 from harness.debug.wanted import Shown, judge_pass
 from harness.runs.plan.system import System
+from harness.runs.sharing import outside_project
 
 LOAD_S = 3.0
 
 
 def inherits_damage(plan: Plan) -> bool:
     """Whether the runs of a plan use servers that the faults of earlier runs may have damaged."""
+    if plan.spec.compose:
+        return bool(outside_project(plan.spec))
     can_harm = bool(plan.schedule) or plan.runtime != "none"
     return can_harm and System(replace(plan.spec, runtime=plan.runtime, given=())).keeps_data
 

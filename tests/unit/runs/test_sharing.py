@@ -2,10 +2,14 @@
 
 import subprocess
 import sys
+from types import SimpleNamespace
+from typing import cast
 
 import pytest
 
+from harness.core.plan import Plan
 from harness.core.programs import kept
+from harness.debug.calm_run import inherits_damage
 from harness.runs import sharing
 from harness.runs.plan.options import spec_from
 from harness.runtime.docker import compose_config
@@ -65,6 +69,7 @@ def test_what_a_compose_file_shares(monkeypatch, proxy, network, is_shared, keep
     monkeypatch.setattr(compose_config, "read", lambda *_: file)
     spec = spec_from({"compose": "compose.yml", "client": "cat", "nodes": "a"})
     assert bool(sharing.shared_by_options(spec, "docker")) is is_shared
+    assert inherits_damage(cast(Plan, SimpleNamespace(spec=spec))) is keeps_state
 
 
 @pytest.mark.parametrize(("how", "is_shared"), [(">>db", True), ("<db", False), (">own/db", False)])
