@@ -10,7 +10,17 @@ import asyncio
 import itertools
 import math
 from collections import Counter, defaultdict
-from collections.abc import Awaitable, Callable, Collection, Coroutine, Iterable, Mapping, Sequence
+from collections.abc import (
+    Awaitable,
+    Callable,
+    Collection,
+    Coroutine,
+    Iterable,
+    Iterator,
+    Mapping,
+    Sequence,
+)
+from contextlib import contextmanager
 from dataclasses import asdict, dataclass, field, replace
 from pathlib import Path
 from typing import Any, TypeAlias
@@ -195,6 +205,22 @@ class Network(Paths):
         self._cutting = asyncio.Lock()
         self._shaping = asyncio.Lock()
         self._counting = asyncio.Lock()  # dropped and passing packets share their counters
+        self._postponers: set[asyncio.Event] = set()
+
+    @property
+    def is_whole(self) -> bool:
+        """Whether no link is cut, or about to be cut."""
+        return not (self._is_cut or self._cutting.locked())
+
+    @contextmanager
+    def postponing_cuts(self) -> Iterator[None]:
+        """Lets :meth:`cut` wait for the end of the block, which must begin if :attr:`is_whole`."""
+        self._postponers.add(ended := asyncio.Event())
+        try:
+            yield
+        finally:
+            self._postponers.remove(ended)
+            ended.set()
 
     async def cut(
         self, owner: str, drops: Mapping[str, frozenset[str]], *, reject: bool = False
@@ -205,6 +231,8 @@ class Network(Paths):
             ValueError: one of the names is not a node of this cluster.
         """
         async with self._cutting:
+            for ended in [*self._postponers]:
+                await ended.wait()
             silent, rejected = self._faults.cut(owner, drops, reject=reject)
             self._is_cut = bool(silent or rejected)
             self.may_leak(self._leak)
