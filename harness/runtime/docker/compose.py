@@ -99,6 +99,14 @@ def fixed_subnets(file: File) -> list[str]:
     ]
 
 
+def has_fixed_addresses(service: File) -> bool:
+    """Whether a service has a fixed address in each of its networks."""
+    joined = service.get("networks")
+    if not (joined and isinstance(joined, Mapping)):
+        return False
+    return all((settings or {}).get("ipv4_address") for settings in joined.values())
+
+
 def with_moved_subnets(file: File, moves: Mapping[str, str]) -> File:
     """A copy of the file in which all addresses of the old subnets are those of the new ones."""
     moved: File = json.loads(with_moved_addresses(json.dumps(file, ensure_ascii=False), moves))

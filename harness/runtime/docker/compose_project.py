@@ -273,6 +273,10 @@ class ComposeProvisioner(ExternalProvisioner):
         found = await self.calls(self.engine.containers, f"{RUN}={self.request.run_id}")
         return {it.labels[SERVICE]: it.id for it in found if SERVICE in it.labels}
 
+    def keeps_addresses(self) -> bool:
+        services = self.file["services"]
+        return all(compose.has_fixed_addresses(services[node]) for node in self.request.nodes)
+
     async def observers(self) -> Sequence[ContainerStatus]:
         """The Sentinels. If they could always reach the master, no partition would replace it."""
         found = await self._services()

@@ -34,6 +34,7 @@ from harness.runtime.docker.calls import Calls
 from harness.runtime.docker.engine import ContainerStatus, Engine, EngineFailure, NotFound
 from harness.runtime.docker.owner import RESUME
 from harness.runtime.docker.provisioner import Provisioner
+from harness.runtime.docker.start_order import StartOrder
 from harness.runtime.memory_guard import guard_nodes
 from harness.runtime.netns import groups
 from harness.runtime.port_forwarder import LOOPBACK
@@ -118,8 +119,7 @@ class ExternalProcesses:
     """Node → the status of its container when it was last registered, the latest last."""
     starts: dict[str, int] = field(default_factory=dict)
     locks: dict[str, asyncio.Lock] = field(default_factory=dict)
-    starting: asyncio.Lock = field(default_factory=asyncio.Lock)
-    """Containers start one by one, because two that have no rules yet could cross a partition."""
+    starting: StartOrder = field(default_factory=StartOrder)
     logs: dict[str, dict[str, bytes]] = field(default_factory=dict)
     """Node → the output of each container that it has had."""
     log_times: dict[str, dict[int, int]] = field(default_factory=dict)
@@ -221,7 +221,7 @@ class ExternalProcesses:
             if (await self.inspect(node)).state == "restarting":  # The engine may wait a minute.
                 await self.calls(self.engine.stop, self.containers[node], 1)
             if not (await self.inspect(node)).pid:
-                async with self.starting:
+                async with self.starting.turn():
                     if self.before_start:
                         self.before_start(node)
                     await self.agent.request("starting")
@@ -276,7 +276,7 @@ class ExternalProcesses:
         return codes
 
     async def change_version(self, node: str, *, new: bool) -> str:
-        async with self.locks[node], self.starting:
+        async with self.locks[node], self.starting.turn():
             await self.save_log(node)
             self.containers[node], version = await self.recreate(node, new)
             self.starts[node] += 1
@@ -405,6 +405,8 @@ class ExternalProvisioner(Provisioner):
         network = await prepare_network(
             self.agent, request, senders, self.say, observers, lease=not self.external.compose
         )
+        if self.keeps_addresses():
+            processes.starting.network = network
         return self.make_cluster(
             request=request,
             network=network,
@@ -431,6 +433,10 @@ class ExternalProvisioner(Provisioner):
     async def recreate(self, node: str, new: bool) -> tuple[str, str]:  # noqa: ARG002
         """See :data:`Recreate`."""
         raise UsageError(f"{node} cannot get another image. --upgrade needs --compose.")
+
+    def keeps_addresses(self) -> bool:
+        """Whether each node gets its addresses back, whatever the order of the starts."""
+        return False
 
     async def observers(self) -> Sequence[ContainerStatus]:
         """Containers that are no nodes, but decide about a failover."""
