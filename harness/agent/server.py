@@ -32,7 +32,7 @@ from harness.agent.network.links import OBSERVERS, Links
 from harness.agent.network.meetings import Meetings
 from harness.agent.network.probes import Probes
 from harness.agent.network.sockets import ServerSockets
-from harness.agent.servers import forks, limits, processes
+from harness.agent.servers import forks, limits, processes, stop_signals
 from harness.agent.servers.cgroups import PREFIX
 from harness.agent.servers.old_files import old_files
 from harness.agent.servers.report_paths import lost_paths, lost_paths_of
@@ -546,6 +546,10 @@ class Agent:
             self._note_report_paths(node)
         is_stuck = partial(self._ask_disk, node, "stalls_shutdown") if has_disk else bool
         return {"ended": await processes.stop(self._server(node), timeout_s, is_stuck)}
+
+    def _do_discards(self, pid: int, name: str) -> Answer:
+        """Returns whether a container's first process ``discards`` the signal with this name."""
+        return {"discards": stop_signals.is_discarded(pid, name)}
 
     def _note_report_paths(self, node: str) -> None:
         if self._meetings:
