@@ -24,6 +24,7 @@ from harness.core.operations import Call
 from harness.runs.plan.options import spec_from
 from harness.runs.plan.system import System
 from harness.runtime.docker import compose_config
+from harness.runtime.docker.engine import Engine
 from tests.cli.commands import harness as run_command
 from tests.compose.compose_files import docker, inside, left_over, node, state_of, write
 from tests.programs.redirected_store import Store, get
@@ -230,6 +231,50 @@ def test_a_run_beside_the_users_stack_gets_other_subnets(stack):
 
     asyncio.run(story())
     assert get("10.231.9.3:8000", "mine") is None, "the user's stack got no write"
+
+
+def test_runs_that_begin_together_do_not_both_take_a_fixed_subnet(image, tmp_path):
+    member = node(image, "b", "b=10.231.8.3", networks={"default": {"ipv4_address": "10.231.8.3"}})
+    networks = {"default": {"ipam": {"config": [{"subnet": "10.231.8.0/24"}]}}}
+    file = write(tmp_path, {"b": member}, networks=networks)
+
+    async def address(both_run):
+        async with harness.cluster(compose=file, client=Store) as cluster:
+            await both_run.wait()
+            return cluster.address("b")
+
+    async def story():
+        both_run = asyncio.Barrier(2)
+        async with asyncio.TaskGroup() as group:
+            runs = [group.create_task(address(both_run)) for _ in range(2)]
+        return {run.result() for run in runs}
+
+    addresses = asyncio.run(story())
+    assert len(addresses) == 2 and "10.231.8.3" in addresses
+    assert not left_over()
+
+
+def test_a_stop_waits_only_for_a_container_that_gets_its_signal(image, tmp_path, monkeypatch):
+    """Python handles SIGINT, but not SIGTERM."""
+    services = {
+        "a": node(image, "a", init=True),
+        "b": node(image, "b"),
+        "c": node(image, "c", stop_signal="SIGINT"),
+    }
+    limits_s, stop = [], Engine.stop
+
+    def noting_stop(engine, container, timeout_s):
+        limits_s.append(timeout_s)
+        stop(engine, container, timeout_s)
+
+    async def story():
+        async with harness.cluster(compose=write(tmp_path, services), client=Store) as cluster:
+            monkeypatch.setattr(Engine, "stop", noting_stop)
+            processes = cast(Any, cluster._cluster).processes
+            assert [await processes.stop(name, 20) for name in "abc"] == [True, False, True]
+            assert limits_s == [20, 0, 20]
+
+    asyncio.run(story())
 
 
 def send(sender, receiver, address, count=1, pause_s=0):

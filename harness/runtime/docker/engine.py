@@ -127,6 +127,7 @@ class ContainerStatus:
     ipv6: Mapping[str, tuple[str, str]] = field(default_factory=dict)
     names: Mapping[str, Collection[str]] = field(default_factory=dict)
     ended_at: str = ""
+    stop_signal: str = "SIGTERM"
 
     def addresses_in(self, network: str) -> list[tuple[str, str]]:
         """The container's and the host's address in a network, for each version of IP."""
@@ -535,6 +536,7 @@ class Engine:
                 for name, it in networks.items()
             },
             str(state.get("FinishedAt", "")),
+            config.get("StopSignal") or "SIGTERM",
         )
 
     def image_of(self, container: str) -> str:

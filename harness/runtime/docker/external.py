@@ -239,10 +239,18 @@ class ExternalProcesses:
 
     async def stop(self, node: str, timeout_s: float = 5.0) -> bool:
         async with self.locks[node]:
-            limit_s = max(1, round(timeout_s))
+            limit_s = 0 if await self._discards_stop_signal(node) else max(1, round(timeout_s))
             await self.calls(self.engine.stop, self.containers[node], limit_s)
             killed = 128 + 9
             return (await self.inspect(node)).exit_code != killed
+
+    async def _discards_stop_signal(self, node: str) -> bool:
+        """Then the engine kills the container in any case, and the wait would only cost time."""
+        status = await self.inspect(node)
+        if status.state != "running":
+            return False
+        answer = await self.agent.request("discards", pid=status.pid, name=status.stop_signal)
+        return bool(answer["discards"])
 
     async def pause(self, node: str) -> None:
         async with self.locks[node]:
