@@ -34,6 +34,7 @@ from harness.runtime.docker.calls import Calls
 from harness.runtime.docker.engine import ContainerStatus, Engine, EngineFailure, NotFound
 from harness.runtime.docker.owner import RESUME
 from harness.runtime.docker.provisioner import Provisioner
+from harness.runtime.docker.start_order import StartOrder
 from harness.runtime.memory_guard import guard_nodes
 from harness.runtime.netns import groups
 from harness.runtime.port_forwarder import LOOPBACK
@@ -118,8 +119,7 @@ class ExternalProcesses:
     """Node → the status of its container when it was last registered, the latest last."""
     starts: dict[str, int] = field(default_factory=dict)
     locks: dict[str, asyncio.Lock] = field(default_factory=dict)
-    starting: asyncio.Lock = field(default_factory=asyncio.Lock)
-    """Containers start one by one, because two that have no rules yet could cross a partition."""
+    starting: StartOrder = field(default_factory=StartOrder)
     logs: dict[str, dict[str, bytes]] = field(default_factory=dict)
     """Node → the output of each container that it has had."""
     log_times: dict[str, dict[int, int]] = field(default_factory=dict)
@@ -129,6 +129,8 @@ class ExternalProcesses:
     before_start: BeforeStart | None = field(default=None, kw_only=True)
     """Its variables are ignored, because those of a container cannot change."""
     _inner_exits: dict[str, tuple[int | None, ...]] = field(default_factory=dict, kw_only=True)
+    _saved_ends: dict[str, tuple[str, str]] = field(default_factory=dict, kw_only=True)
+    """Node → the container and the time of the latest end whose log is saved."""
 
     async def launch(self, node: str, spec: ServerSpec) -> None:  # noqa: ARG002
         """Waits until the container is healthy, if it has a health check.
@@ -187,8 +189,10 @@ class ExternalProcesses:
                 self.registered = others | {node: status}
                 if self.started is not None:
                     await self.started()
-        if not status.pid:
+        end = status.id, status.ended_at
+        if not status.pid and self._saved_ends.get(node) != end:
             await self.save_log(node, timed=False)
+            self._saved_ends[node] = end
         return status
 
     async def status(self, node: str) -> ContainerStatus:
@@ -217,7 +221,7 @@ class ExternalProcesses:
             if (await self.inspect(node)).state == "restarting":  # The engine may wait a minute.
                 await self.calls(self.engine.stop, self.containers[node], 1)
             if not (await self.inspect(node)).pid:
-                async with self.starting:
+                async with self.starting.turn():
                     if self.before_start:
                         self.before_start(node)
                     await self.agent.request("starting")
@@ -235,10 +239,18 @@ class ExternalProcesses:
 
     async def stop(self, node: str, timeout_s: float = 5.0) -> bool:
         async with self.locks[node]:
-            limit_s = max(1, round(timeout_s))
+            limit_s = 0 if await self._discards_stop_signal(node) else max(1, round(timeout_s))
             await self.calls(self.engine.stop, self.containers[node], limit_s)
             killed = 128 + 9
             return (await self.inspect(node)).exit_code != killed
+
+    async def _discards_stop_signal(self, node: str) -> bool:
+        """Then the engine kills the container in any case, and the wait would only cost time."""
+        status = await self.inspect(node)
+        if status.state != "running":
+            return False
+        answer = await self.agent.request("discards", pid=status.pid, name=status.stop_signal)
+        return bool(answer["discards"])
 
     async def pause(self, node: str) -> None:
         async with self.locks[node]:
@@ -272,7 +284,7 @@ class ExternalProcesses:
         return codes
 
     async def change_version(self, node: str, *, new: bool) -> str:
-        async with self.locks[node], self.starting:
+        async with self.locks[node], self.starting.turn():
             await self.save_log(node)
             self.containers[node], version = await self.recreate(node, new)
             self.starts[node] += 1
@@ -401,6 +413,8 @@ class ExternalProvisioner(Provisioner):
         network = await prepare_network(
             self.agent, request, senders, self.say, observers, lease=not self.external.compose
         )
+        if self.keeps_addresses():
+            processes.starting.network = network
         return self.make_cluster(
             request=request,
             network=network,
@@ -427,6 +441,10 @@ class ExternalProvisioner(Provisioner):
     async def recreate(self, node: str, new: bool) -> tuple[str, str]:  # noqa: ARG002
         """See :data:`Recreate`."""
         raise UsageError(f"{node} cannot get another image. --upgrade needs --compose.")
+
+    def keeps_addresses(self) -> bool:
+        """Whether each node gets its addresses back, whatever the order of the starts."""
+        return False
 
     async def observers(self) -> Sequence[ContainerStatus]:
         """Containers that are no nodes, but decide about a failover."""

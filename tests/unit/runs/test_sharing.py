@@ -2,10 +2,14 @@
 
 import subprocess
 import sys
+from types import SimpleNamespace
+from typing import cast
 
 import pytest
 
+from harness.core.plan import Plan
 from harness.core.programs import kept
+from harness.debug.calm_run import inherits_damage
 from harness.runs import sharing
 from harness.runs.plan.options import spec_from
 from harness.runtime.docker import compose_config
@@ -44,22 +48,28 @@ def test_servers_outside_our_own_networks_are_shared(options, runtime):
     assert sharing.shared_by_options(spec_from({"client": "cat", **options}), runtime)
 
 
+FIXED = {"ipam": {"config": [{"subnet": "10.1.0.0/24"}]}}
+
+
 @pytest.mark.parametrize(
-    ("proxy", "network", "is_shared"),
+    ("proxy", "network", "is_shared", "keeps_state"),
     [
-        ({"volumes": ["./data:/data", "/cache"], "network_mode": "service:a"}, None, False),
-        ({"ports": ["80:80"]}, None, True),
-        ({"network_mode": "host"}, None, True),
-        ({"volumes": ["/var/run/docker.sock:/docker.sock"]}, None, True),
-        ({}, {"external": True}, True),
-        ({}, {"ipam": {"config": [{"subnet": "10.1.0.0/24"}]}}, True),
+        ({"volumes": ["./data:/data", "/cache"], "network_mode": "service:a"}, None, False, False),
+        ({"ports": ["80:80"]}, None, True, False),
+        ({"network_mode": "host"}, None, True, True),
+        ({"volumes": ["/var/run/docker.sock:/docker.sock"]}, None, True, True),
+        ({}, {"external": True}, True, True),
+        ({"extra_hosts": ["a:10.1.0.2", "b=10.1.0.3"]}, FIXED, False, False),
+        ({"extra_hosts": {"a": "10.1.0.2", "db": "10.2.0.2"}}, FIXED, True, True),
+        ({"extra_hosts": ["db:host-gateway"]}, FIXED, True, True),
     ],
 )
-def test_what_a_compose_file_shares(monkeypatch, proxy, network, is_shared):
+def test_what_a_compose_file_shares(monkeypatch, proxy, network, is_shared, keeps_state):
     file = {"services": {"a": {"ports": ["81:80"]}, "proxy": proxy}, "networks": {"n": network}}
     monkeypatch.setattr(compose_config, "read", lambda *_: file)
     spec = spec_from({"compose": "compose.yml", "client": "cat", "nodes": "a"})
     assert bool(sharing.shared_by_options(spec, "docker")) is is_shared
+    assert inherits_damage(cast(Plan, SimpleNamespace(spec=spec))) is keeps_state
 
 
 @pytest.mark.parametrize(("how", "is_shared"), [(">>db", True), ("<db", False), (">own/db", False)])
