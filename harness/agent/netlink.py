@@ -30,7 +30,7 @@ _KIND_MASK = 0x3FFF
 _RECEIVE = 1 << 16
 
 
-@dataclass(frozen=True)
+@dataclass(slots=True)
 class Message:
     """One message. ``kind`` is its type. ``body`` is everything after the header."""
 
@@ -60,26 +60,18 @@ def nested(kind: int, *attributes: bytes) -> bytes:
     return attribute(kind | NESTED, b"".join(attributes))
 
 
-def _parts(data: bytes, header: struct.Struct) -> Iterator[tuple[list[int], bytes]]:
-    """Splits data into messages or attributes, each of which begins with ``header``.
-
-    Yields a pair for each of them: the fields of its header except the length, and its content.
-    """
-    start = 0
-    while start + header.size <= len(data):
-        length, *fields = header.unpack_from(data, start)
-        if length < header.size or start + length > len(data):
-            return
-        yield fields, data[start + header.size : start + length]
-        start += length + len(_padding(length))
-
-
 def attributes(data: bytes) -> Iterator[tuple[int, bytes]]:
     """Decodes attributes to (kind, payload). Stops at the first one that is malformed.
 
     The kind is returned without the flags for nesting and byte order.
     """
-    return ((kind & _KIND_MASK, payload) for (kind,), payload in _parts(data, _ATTRIBUTE))
+    start, end, size = 0, len(data), _ATTRIBUTE.size
+    while start + size <= end:
+        length, kind = _ATTRIBUTE.unpack_from(data, start)
+        if not size <= length <= end - start:
+            return
+        yield kind & _KIND_MASK, data[start + size : start + length]
+        start += length + -length % 4
 
 
 def encode(message: Message) -> bytes:
@@ -91,8 +83,13 @@ def encode(message: Message) -> bytes:
 
 def decode(data: bytes) -> Iterator[Message]:
     """Decodes the messages of one datagram. Stops at the first one that is malformed."""
-    for (kind, flags, sequence, _), body in _parts(data, _HEADER):
-        yield Message(kind, flags, sequence, body)
+    start, end, size = 0, len(data), _HEADER.size
+    while start + size <= end:
+        length, kind, flags, sequence, _ = _HEADER.unpack_from(data, start)
+        if not size <= length <= end - start:
+            return
+        yield Message(kind, flags, sequence, data[start + size : start + length])
+        start += length + -length % 4
 
 
 class Netlink:

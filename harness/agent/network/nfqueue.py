@@ -11,6 +11,7 @@ import struct
 from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import dataclass
+from functools import lru_cache
 
 from harness.agent.netlink import REQUEST, Message, Netlink, attribute, attributes, decode, encode
 from harness.agent.network.rules import QUEUE
@@ -40,9 +41,10 @@ _SO_RCVBUFFORCE = 33
 _SOL_NETLINK, _NETLINK_NO_ENOBUFS = 270, 5
 
 _NFNETLINK_HEADER = struct.Struct(">BBH")
+_DECISION = struct.Struct(">II")
 
 
-@dataclass(frozen=True)
+@dataclass(slots=True)
 class Packet:
     """A packet that waits for a verdict.
 
@@ -86,9 +88,9 @@ def packets(datagram: bytes) -> Iterator[Packet]:
         header, payload = found.get(_PACKET_HEADER, b""), found.get(_PAYLOAD, b"")
         if len(header) < 4:
             continue
-        (number,) = struct.unpack_from(">I", header)
+        number = int.from_bytes(header[:4], "big")
         source, _ = addresses(body[0], payload)
-        (info,) = struct.unpack(">I", found.get(_INFO, bytes(4))[:4].rjust(4, b"\0"))
+        info = int.from_bytes(found.get(_INFO, b""), "big")
         yield Packet(number, body[0], source, payload, bool(info & _CHECKSUM_NOT_READY))
 
 
@@ -97,11 +99,20 @@ def verdict(packet: Packet, accept: bool, payload: bytes | None = None) -> bytes
 
     The kernel verifies the checksum of replaced content, and drops the packet if it is wrong.
     """
-    decision = struct.pack(">II", _ACCEPT if accept else _DROP, packet.number)
-    body = nfnetlink_header(packet.family, QUEUE) + attribute(_VERDICT_HEADER, decision)
-    if payload is not None:
-        body += attribute(_PAYLOAD, payload)
-    return encode(Message(_SUBSYSTEM_QUEUE | _VERDICT, REQUEST, 0, body))
+    decision = _DECISION.pack(_ACCEPT if accept else _DROP, packet.number)
+    if payload is None:
+        return _verdict_head(packet.family, 0) + decision
+    content = attribute(_PAYLOAD, payload)
+    return _verdict_head(packet.family, len(content)) + decision + content
+
+
+@lru_cache
+def _verdict_head(family: int, further_bytes: int) -> bytes:
+    """The bytes of a verdict before its decision. Nearly all packets need the same ones."""
+    head = nfnetlink_header(family, QUEUE)
+    body = head + attribute(_VERDICT_HEADER, bytes(_DECISION.size)) + bytes(further_bytes)
+    message = encode(Message(_SUBSYSTEM_QUEUE | _VERDICT, REQUEST, 0, body))
+    return message[: -_DECISION.size - further_bytes]
 
 
 class Queue(Netlink):
