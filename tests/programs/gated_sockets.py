@@ -58,6 +58,44 @@ def overflow(nodes, senders):
     assert receiver.recv(9) == b"last"
 
 
+def idle(nodes, senders):
+    """The kernel passes the packets at an open gate, but only until the link gets another order."""
+    gated = Behaviour(gated=True)
+    shaper = Shaper(nodes, senders, rules.UNGUARDED)
+    shaper.shape({THERE: gated, BACK: gated})
+    a, b = (socket_in(node, socket.SOCK_DGRAM) for node in nodes)
+
+    def send(sender, receiver, data):
+        sender.sendto(data, receiver.getsockname())
+
+    def await_count(link, name, count):
+        while shaper.counts().get(link, {}).get(name) != count:
+            time.sleep(0.005)
+
+    for number in range(1, 4):
+        send(a, b, b"free")
+        assert b.recv(9) == b"free"
+        shaper.set_gates({THERE: [False]})
+        send(a, b, b"held")
+        send(b, a, b"back")
+        assert a.recv(9) == b"back"
+        await_count(THERE, "seen", number)
+        assert shaper.set_gates({})[THERE] == 1
+        assert not select.select([b], [], [], 0)[0]
+        shaper.set_gates({THERE: [True]})
+        assert b.recv(9) == b"held"
+    assert not shaper.counts().get(BACK)
+
+    port = (f"a:{b.getsockname()[1]}", "b")
+    for link in (THERE, port):
+        shaper.shape({THERE: gated, BACK: gated} | {link: Behaviour(gated=link == THERE, loss=1)})
+        send(a, b, b"lost")
+        await_count(link, "lost", 1)
+        shaper.shape({THERE: gated, BACK: gated})
+        send(a, b, b"free")
+        assert b.recv(9) == b"free"
+
+
 if __name__ == "__main__":
     namespaces.enter()
     hub = bridge.Bridge()

@@ -11,13 +11,15 @@ The agent sends requests as JSON. There are these kinds:
 - A list that begins with the name of a method of :class:`Calls` calls it, and gets its result.
 - The list ``["gates", orders]`` has an object for each receiving node. It maps a sender's name to
   the arguments of :meth:`Gate.obey`. In the answer, it maps to the number of waiting messages.
+- The list ``["queues", names…]`` has all senders, in the order of their queues.
 - Null changes nothing. It only asks for the counts.
 
 Each other answer is a list with one object for each receiving node. The object maps a sender's
 name to counts: how many packets were ``delayed``, ``lost``, ``duplicated``, ``reordered``,
 ``corrupted``, ``limited`` by the rate, ``held`` and ``released``. ``waited_ns`` is the total time
 for which the released packets were held. The clients have the counts of their own faults.
-``seen`` counts all packets, and ``carried`` the bytes that have passed a rate limit.
+``seen`` counts all packets, and ``carried`` the bytes that have passed a rate limit. But if a link
+has only an idle gate, the kernel accepts its packets, and they are not counted.
 
 A sender ``NODE:PORTS`` has the node's packets from and to these ports. They get its behaviour
 first, and then that of the node. It also counts the packets that were ``dropped``, and ``probes``.
@@ -31,7 +33,7 @@ import socket
 import struct
 import time
 from collections import Counter, defaultdict, deque
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
@@ -43,9 +45,10 @@ from harness.agent.network.answers import Answers
 from harness.agent.network.awkward import Awkward
 from harness.agent.network.calls import Calls
 from harness.agent.network.gates import Gate
-from harness.agent.network.nfqueue import Packet, addresses, packets, verdict
+from harness.agent.network.nfqueue import Packet, addresses, packets, passing, verdict
 from harness.agent.network.packet_corruption import ip_header, with_checksum, with_flipped_bit
 from harness.agent.network.probes import UNUSED_PORT, probed_port
+from harness.agent.network.rules import QUEUE
 from harness.agent.network.segments import segment_of
 
 _RECEIVE = 1 << 17
@@ -170,8 +173,6 @@ class IncomingLinks:
         if behaviour.cuts:
             counts["dropped"] += 1
             return LOST
-        if behaviour == _ONLY_GATED:  # All packets of a walk come here, so this must be fast.
-            return PASSES
         if behaviour.loss and uniform() < behaviour.loss:
             counts["lost"] += 1
             return LOST
@@ -249,20 +250,47 @@ class _NodeQueue(IncomingLinks):
         self.gates: defaultdict[str, Gate] = defaultdict(
             partial(Gate, self._send_verdict, self._send_copy)
         )
+        self.queues: Mapping[str, int] = {}
+        """Sender → the number of its queue."""
+        self._passing: set[str] = set()
+        """The senders whose packets the kernel accepts itself."""
+
+    def queue_again(self, sources: Iterable[str]) -> None:
+        """Makes the kernel ask for a verdict on each further packet of these senders."""
+        for source in self._passing.intersection(sources):
+            self._queue.send(passing(self.queues[source], on=False))
+            self._passing.remove(source)
+
+    def _pass_idle_links(self) -> None:
+        """Most packets of a walk only meet an open gate, so they need not wake this process."""
+        for source in self.queues.keys() - self._passing - self._parts.keys():
+            is_idle = source not in self.gates or self.gates[source].is_idle
+            if is_idle and self._behaviours.get(source) == _ONLY_GATED:
+                self.receive()  # Otherwise new packets would overtake those in the socket.
+                self._queue.send(passing(self.queues[source], on=True))
+                self._passing.add(source)
 
     def set_gates(self, orders: Mapping[str, Sequence[Any]]) -> dict[str, int]:
-        """Gives the gates of some senders an order. Returns how many messages wait at each gate."""
+        """Gives the gates of some senders an order. Returns how many messages wait at each gate.
+
+        The caller must first pass the gates that close to :meth:`queue_again`.
+        """
         for source, order in orders.items():
             self.gates[source].obey(*order)
+        if orders:
+            self._pass_idle_links()
         return {source: gate.waiting for source, gate in self.gates.items()}
 
     def set_behaviours(self, behaviours: Mapping[str, Behaviour], now_ns: int) -> None:
         super().set_behaviours(behaviours, now_ns)
+        self.queue_again(self._parts)
+        self.queue_again(source for source in self.queues if behaviours.get(source) != _ONLY_GATED)
         for source in [*self.gates]:
             if not behaviours.get(source, Behaviour()).gated:
                 self.gates.pop(source).obey(is_open=True)
         self._answers.obey(behaviours.get(CLIENTS, Behaviour()))
         self._awkward.obey(behaviours.get(CLIENTS, Behaviour()))
+        self._pass_idle_links()
 
     def close(self) -> int:
         """Closes the sockets. Returns the descriptor that the queue had."""
@@ -351,6 +379,15 @@ class _NodeQueue(IncomingLinks):
             raw.sendto(copy, (addresses(family, copy)[1], 0))
 
 
+def _set_gates(
+    nodes: Sequence[_NodeQueue], orders: Sequence[Mapping[str, Sequence[Any]]]
+) -> list[dict[str, int]]:
+    # The answer to a released message must not pass a gate that the same request closes.
+    for node, own in zip(nodes, orders):
+        node.queue_again(source for source, (is_open, *_) in own.items() if not is_open)
+    return [node.set_gates(own) for node, own in zip(nodes, orders)]
+
+
 def main(descriptors: Sequence[int]) -> None:
     """Runs the helper process until the agent closes the connection.
 
@@ -365,7 +402,11 @@ def main(descriptors: Sequence[int]) -> None:
 
     def handle(request: Any) -> object:
         if isinstance(request, list) and request[:1] == ["gates"]:
-            return [node.set_gates(orders) for node, orders in zip(nodes, request[1])]
+            return _set_gates(nodes, request[1])
+        if isinstance(request, list) and request[:1] == ["queues"]:
+            for node in nodes:
+                node.queues = {name: number for number, name in enumerate(request[1:], QUEUE)}
+            request = None
         if isinstance(request, list) and request and isinstance(request[0], str):
             return getattr(calls, request[0])(*request[1:])
         if isinstance(request, int):

@@ -77,9 +77,14 @@ class Gate:
         """The number of held messages, without those that were overtaken."""
         return sum(held.is_message for held in self._held)
 
+    @property
+    def is_idle(self) -> bool:
+        """Whether it forwards all packets until its next order."""
+        return self.is_open and not self._connections
+
     def arrive(self, packet: Packet, forward: Action) -> None:
         """Forwards or holds a packet."""
-        if self.is_open and not self._connections:
+        if self.is_idle:
             forward()
         elif segment := segment_of(packet):
             self._arrive_segment(segment, forward)

@@ -12,6 +12,7 @@ from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import lru_cache
+from itertools import product
 
 from harness.agent.netlink import REQUEST, Message, Netlink, attribute, attributes, decode, encode
 from harness.agent.network.rules import QUEUE
@@ -21,7 +22,7 @@ _SUBSYSTEM_QUEUE = 3 << 8
 _PACKET, _VERDICT, _CONFIG = 0, 1, 2
 _CFG_COMMAND, _CFG_PARAMS, _CFG_MAX_LENGTH, _CFG_MASK, _CFG_FLAGS = 1, 2, 3, 4, 5
 _BIND, _COPY_PACKET = 1, 2
-_GSO = 4
+_FAIL_OPEN, _GSO = 1, 4
 _PACKET_HEADER, _VERDICT_HEADER, _PAYLOAD, _INFO = 1, 2, 10, 14
 _CHECKSUM_NOT_READY = 1
 _SOURCE: dict[int, tuple[int, int]] = {socket.AF_INET: (12, 4), socket.AF_INET6: (8, 16)}
@@ -55,6 +56,7 @@ class Packet:
         payload: the whole packet, IP header included.
         partial_checksum: the TCP or UDP checksum is not complete yet. A network card would complete
             it, but a veth device does not.
+        queue: the number of its queue.
     """
 
     number: int
@@ -62,6 +64,7 @@ class Packet:
     source: str
     payload: bytes = b""
     partial_checksum: bool = False
+    queue: int = QUEUE
 
 
 def nfnetlink_header(family: int, queue: int) -> bytes:
@@ -89,9 +92,10 @@ def packets(datagram: bytes) -> Iterator[Packet]:
         if len(header) < 4:
             continue
         number = int.from_bytes(header[:4], "big")
-        source, _ = addresses(body[0], payload)
+        family, _, queue = _NFNETLINK_HEADER.unpack_from(body)
+        source, _ = addresses(family, payload)
         info = int.from_bytes(found.get(_INFO, b""), "big")
-        yield Packet(number, body[0], source, payload, bool(info & _CHECKSUM_NOT_READY))
+        yield Packet(number, family, source, payload, bool(info & _CHECKSUM_NOT_READY), queue)
 
 
 def verdict(packet: Packet, accept: bool, payload: bytes | None = None) -> bytes:
@@ -101,42 +105,66 @@ def verdict(packet: Packet, accept: bool, payload: bytes | None = None) -> bytes
     """
     decision = _DECISION.pack(_ACCEPT if accept else _DROP, packet.number)
     if payload is None:
-        return _verdict_head(packet.family, 0) + decision
+        return _verdict_head(packet.family, packet.queue, 0) + decision
     content = attribute(_PAYLOAD, payload)
-    return _verdict_head(packet.family, len(content)) + decision + content
+    return _verdict_head(packet.family, packet.queue, len(content)) + decision + content
 
 
 @lru_cache
-def _verdict_head(family: int, further_bytes: int) -> bytes:
+def _verdict_head(family: int, queue: int, further_bytes: int) -> bytes:
     """The bytes of a verdict before its decision. Nearly all packets need the same ones."""
-    head = nfnetlink_header(family, QUEUE)
+    head = nfnetlink_header(family, queue)
     body = head + attribute(_VERDICT_HEADER, bytes(_DECISION.size)) + bytes(further_bytes)
     message = encode(Message(_SUBSYSTEM_QUEUE | _VERDICT, REQUEST, 0, body))
     return message[: -_DECISION.size - further_bytes]
 
 
-class Queue(Netlink):
-    """A packet queue. It belongs to the network namespace in which it is created.
+def passing(queue: int, *, on: bool) -> bytes:
+    """The messages after which the kernel accepts the new packets of a queue itself, or stops that.
 
-    If the queue or its socket is full, the kernel drops further packets, so that none escapes a
-    fault. The queue exists until the last file descriptor of its socket is closed. After that,
+    The queue then has no room, and accepts what does not fit. In this order, no packet is dropped.
+    """
+    settings = [_flag(_FAIL_OPEN, on=on), _length(0 if on else _MAX_PACKETS)]
+    head = nfnetlink_header(socket.AF_UNSPEC, queue)
+    return b"".join(
+        encode(Message(_SUBSYSTEM_QUEUE | _CONFIG, REQUEST, 0, head + setting))
+        for setting in (settings if on else reversed(settings))
+    )
+
+
+def _flag(flag: int, *, on: bool) -> bytes:
+    mask, value = struct.pack(">I", flag), struct.pack(">I", flag if on else 0)
+    return attribute(_CFG_MASK, mask) + attribute(_CFG_FLAGS, value)
+
+
+def _length(packets: int) -> bytes:
+    return attribute(_CFG_MAX_LENGTH, struct.pack(">I", packets))
+
+
+class Queue(Netlink):
+    """The packet queues of some senders. They belong to the namespace in which they are created.
+
+    If a queue or the socket is full, the kernel drops further packets, so that none escapes a
+    fault. A queue exists until the last file descriptor of the socket is closed. After that,
     packets pass if the firewall rule that sends them to the queue has the option ``bypass``.
     """
 
-    def __init__(self) -> None:
-        """Creates the queue.
+    def __init__(self, senders: int = 1) -> None:
+        """Creates a queue for each sender. All their packets arrive at one socket.
 
         Raises:
-            OSError: the kernel does not support NFQUEUE, or another program uses this queue.
+            OSError: the kernel does not support NFQUEUE, or another program uses such a queue.
         """
         super().__init__(_NETLINK_NETFILTER)
-        flags = struct.pack(">I", _GSO)
+        settings = (
+            attribute(_CFG_COMMAND, struct.pack(">BBH", _BIND, 0, 0)),
+            attribute(_CFG_PARAMS, struct.pack(">IB", _COPIED_BYTES, _COPY_PACKET)),
+            _length(_MAX_PACKETS),
+            _flag(_GSO, on=True),
+        )
         try:
-            self._configure(attribute(_CFG_COMMAND, struct.pack(">BBH", _BIND, 0, 0)))
-            copy = struct.pack(">IB", _COPIED_BYTES, _COPY_PACKET)
-            self._configure(attribute(_CFG_PARAMS, copy))
-            self._configure(attribute(_CFG_MAX_LENGTH, struct.pack(">I", _MAX_PACKETS)))
-            self._configure(attribute(_CFG_MASK, flags) + attribute(_CFG_FLAGS, flags))
+            for queue, setting in product(range(QUEUE, QUEUE + senders), settings):
+                self._configure(queue, setting)
         except OSError:
             self.close()
             raise
@@ -147,6 +175,6 @@ class Queue(Netlink):
             self.socket.setsockopt(socket.SOL_SOCKET, _SO_RCVBUFFORCE, _BUFFER)
         self.socket.setsockopt(_SOL_NETLINK, _NETLINK_NO_ENOBUFS, 1)
 
-    def _configure(self, encoded_attributes: bytes) -> None:
-        body = nfnetlink_header(socket.AF_UNSPEC, QUEUE) + encoded_attributes
+    def _configure(self, queue: int, encoded_attributes: bytes) -> None:
+        body = nfnetlink_header(socket.AF_UNSPEC, queue) + encoded_attributes
         self.request("binding a packet queue", _SUBSYSTEM_QUEUE | _CONFIG, 0, body)

@@ -116,6 +116,7 @@ class Shaper:
         except ToolFailed:
             # The helper had died. This starts another one.
             self._ask(names)
+        self._ask(["queues", *self._senders])
         self._ask(list(wanted.values()))
         # The helper tells the ports apart, so the rules queue all packets of their links.
         verdicts = {(node_of(source), to): "queue" for source, to in links}
@@ -210,7 +211,7 @@ class Shaper:
         if self._helper is not None:
             self.counts()
             try:
-                with _sockets([machine]) as sockets:
+                with _sockets([machine], len(self._senders)) as sockets:
                     self._ask([*self._machines].index(machine.node), sockets)
             except (OSError, ValueError):  # The namespace is the same, or the node is new.
                 self._end()
@@ -228,6 +229,8 @@ class Shaper:
 
     def move(self, senders: Senders) -> None:
         """Updates the helper and the firewall rules after addresses have changed."""
+        if len(senders) != len(self._senders):  # The next helper has a queue for each of them.
+            self._end()
         self._senders, self._written = senders, None
         if self._rules is not None:
             self._rules.senders = senders
@@ -246,19 +249,19 @@ class Shaper:
 
     def _start(self) -> Helper:
         """Starts a helper that has a packet queue and raw sockets in every node."""
-        with _sockets(self._machines.values()) as sockets:
+        with _sockets(self._machines.values(), len(self._senders)) as sockets:
             return Helper("network.delayer", "delays packets", sockets)
 
 
 @contextmanager
-def _sockets(machines: Iterable[Machine]) -> Iterator[list[int]]:
+def _sockets(machines: Iterable[Machine], senders: int) -> Iterator[list[int]]:
     # A kernel without IPv6 has no sockets for it, and no packets that need one.
     families = socket.AF_INET, socket.AF_INET6 if _IPV6.exists() else socket.AF_INET
     with ExitStack() as stack:
         sockets: list[int] = []
         for machine in machines:
             with linux.in_netns(machine.netns):
-                queue = nfqueue.Queue()
+                queue = nfqueue.Queue(senders)
                 raws = [stack.enter_context(_raw_socket(family)) for family in families]
             stack.callback(queue.close)
             sockets += [queue.socket.fileno(), *(raw.fileno() for raw in raws)]

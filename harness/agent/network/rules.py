@@ -34,7 +34,7 @@ packet is dropped afterwards.
 ANSWERS = "answers"
 """The verdict that puts the TCP packets *to* a sender into the queue."""
 QUEUE = 7411
-"""The number of the packet queue. It is the same in every node's network namespace."""
+"""The number of the first sender's packet queue in each node. The other senders follow it."""
 
 LEASE_S = 5
 """How long rules with a lease apply at most after they were written."""
@@ -81,7 +81,7 @@ class Nft:
             "counter name c{} drop",
         ),
         "count": ("counter name c{}",),
-        "queue": (f'iifname != "lo" queue num {QUEUE} bypass',),
+        "queue": ('iifname != "lo" queue num {queue} bypass',),
     }
 
     def __init__(self, version: int = 4, guard: Guard = UNGUARDED) -> None:
@@ -117,8 +117,8 @@ class Nft:
         rules += [f"tcp {end}port {it} accept" for it in self.guard.spared for end in "sd"]
         lease = f"{family} daddr @leased " if self.guard.lease else ""
         rules += [
-            f"{lease}{family} daddr {{ {address} }} {tcp} queue num {QUEUE} bypass"
-            for _, address, verdict in verdicts
+            f"{lease}{family} daddr {{ {address} }} {tcp} queue num {QUEUE + index} bypass"
+            for index, address, verdict in verdicts
             if verdict == ANSWERS
         ]
         outgoing = [*rules]  # The duplicates that a node sends to itself must not be queued again.
@@ -129,7 +129,7 @@ class Nft:
             lines = [f"flush set {table} leased"]
             lines += [f"add element {table} leased {{ {it} timeout {LEASE_S}s }}" for it in leased]
         rules += [
-            f"{family} saddr {{ {address} }} {action.format(index, tcp=tcp)}"
+            f"{family} saddr {{ {address} }} {action.format(index, tcp=tcp, queue=QUEUE + index)}"
             for index, address, verdict in verdicts
             if verdict != ANSWERS
             for action in self._actions[verdict]
@@ -178,8 +178,8 @@ class Iptables:
             "-j DROP",
         ),
         "count": ("-j QUORUM-{}",),
-        "queue": (f"! -i lo ! -o lo -j NFQUEUE --queue-num {QUEUE} --queue-bypass",),
-        ANSWERS: (f"-p tcp -j NFQUEUE --queue-num {QUEUE} --queue-bypass",),
+        "queue": ("! -i lo ! -o lo -j NFQUEUE --queue-num {queue} --queue-bypass",),
+        ANSWERS: ("-p tcp -j NFQUEUE --queue-num {queue} --queue-bypass",),
     }
     _tables: Mapping[str, str] = {CUT: "filter", SHAPE: "mangle"}
 
@@ -232,7 +232,7 @@ class Iptables:
             lease = f"-m time --datestart {start} --datestop {stop} "
         rules += [
             f"-A QUORUM -{'d' if verdict == ANSWERS else 's'} {address} "
-            f"{lease}{action.format(index)}\n"
+            f"{lease}{action.format(index, queue=QUEUE + index)}\n"
             for index, address, verdict in verdicts
             for action in self._actions[verdict]
         ]

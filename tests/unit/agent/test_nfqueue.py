@@ -38,7 +38,8 @@ def packet_message(number: int, source: str, flags: int = 0) -> bytes:
 def test_decodes_every_packet_of_a_datagram(items: list[tuple[int, str]]) -> None:
     datagram = b"".join(packet_message(number, source) for number, source in items)
     assert list(packets(datagram)) == [
-        Packet(number, socket.AF_INET, source, payload_from(source)) for number, source in items
+        Packet(number, socket.AF_INET, source, payload_from(source), queue=9)
+        for number, source in items
     ]
 
 
@@ -54,7 +55,7 @@ def test_other_messages_are_ignored_and_short_packets_have_no_source() -> None:
     body = nfnetlink_header(2, 9)
     without_number = encode(Message(PACKET_MESSAGE, 0, 0, body + attribute(10, bytes(20))))
     short = encode(Message(PACKET_MESSAGE, 0, 0, body + header + attribute(10, bytes(19))))
-    assert list(packets(error + without_number + short)) == [Packet(4, 2, "", bytes(19))]
+    assert list(packets(error + without_number + short)) == [Packet(4, 2, "", bytes(19), queue=9)]
 
 
 @given(st.binary(max_size=100))
@@ -66,11 +67,11 @@ def test_random_bytes_raise_no_error(data: bytes) -> None:
 
 def test_a_verdict_in_the_kernels_format() -> None:
     for accept in (True, False):
-        [message] = decode(verdict(Packet(258, socket.AF_INET, ""), accept))
+        [message] = decode(verdict(Packet(258, socket.AF_INET, "", queue=7412), accept))
         assert message.kind == 0x301
         assert message.body == (
             bytes([socket.AF_INET, 0])
-            + struct.pack(">H", 7411)
+            + struct.pack(">H", 7412)
             + struct.pack("=HH", 12, 2)
             + struct.pack(">II", accept, 258)
         )
