@@ -13,7 +13,7 @@ import subprocess
 import sys
 import time
 from collections.abc import Sequence
-from contextlib import AbstractContextManager, nullcontext, suppress
+from contextlib import AbstractContextManager, ExitStack, nullcontext, suppress
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
@@ -469,15 +469,16 @@ class Agent:
             "nodes": {node: sorted(own.listening | own.receiving) for node, own in found.items()}
         }
 
-    def _do_socket(self, number: int) -> None:
-        """Sends ``number`` and an unconnected TCP socket of the clients' network.
+    def _do_sockets(self, count: int) -> None:
+        """Sends unconnected TCP sockets of the clients' network.
 
         They go over the agent's unix socket, before the answer.
         """
         if self._channel is None:
             raise Refused("the agent was started without a channel to pass sockets over")
-        with socket.socket(socket.AF_INET, socket.SOCK_STREAM) as created:
-            socket.send_fds(self._channel, [b"%d" % number], [created.fileno()])
+        with ExitStack() as stack:
+            created = [stack.enter_context(socket.socket()).fileno() for _ in range(count)]
+            socket.send_fds(self._channel, [b" "], created)
 
     # -- clients ---------------------------------------------------------------------------------
 

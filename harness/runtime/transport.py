@@ -9,7 +9,7 @@ import asyncio
 import itertools
 import json
 import socket
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
 from subprocess import PIPE
@@ -32,6 +32,8 @@ HARNESS = str(Path(harness.__file__).resolve().parents[1])
 
 END_S = 5.0
 LAST_LINES = 5
+SOCKETS = 16
+"""How many sockets one request fetches, because a walk opens many connections a second."""
 
 _BOOT = (
     # Modules are never garbage, so the collector need not visit them, now or at the exit.
@@ -104,7 +106,8 @@ class Agent:
             channel.setblocking(False)
         self._numbers = itertools.count(1)
         self._pending: dict[int, asyncio.Future[Any]] = {}
-        self._passed: dict[int, socket.socket] = {}
+        self._spare: list[socket.socket] = []
+        self._fetching: asyncio.Task[EnvironmentFailure | None] | None = None
         self._reading: asyncio.Task[None] | None = None
         self._ended = False
 
@@ -129,39 +132,7 @@ class Agent:
         Raises:
             EnvironmentFailure: the agent refused, did not answer in time, or has ended.
         """
-        return await self._ask(next(self._numbers), op, limit_s, fields)
-
-    async def pass_socket(self, limit_s: float = ANSWER_S) -> socket.socket:
-        """Returns a new TCP socket inside the cluster's network. It is not connected yet.
-
-        Raises:
-            EnvironmentFailure: as for :meth:`request`.
-        """
-        if self._channel is None:
-            raise EnvironmentFailure("this agent passes no sockets")
         number = next(self._numbers)
-        try:
-            await self._ask(number, "socket", limit_s, {"number": number})
-        except BaseException:
-            # The agent may have passed the socket although the request failed.
-            passed = self._passed.pop(number, None)
-            if passed is not None:
-                passed.close()
-            raise
-        return self._passed.pop(number)
-
-    async def close(self) -> None:
-        """Lets the agent undo its changes and end, even if this task is cancelled. Idempotent."""
-        await shielded(self._close())
-
-    async def _close(self) -> None:
-        await self._transport.close()
-        if self._reading is not None:
-            await self._reading
-        if self._channel is not None:
-            self._channel.close()
-
-    async def _ask(self, number: int, op: str, limit_s: float, fields: Mapping[str, object]) -> Any:
         answer: asyncio.Future[Any] = asyncio.get_running_loop().create_future()
         self._pending[number] = answer
         line = json.dumps({"id": number, "op": op, **fields}).encode() + b"\n"
@@ -182,13 +153,58 @@ class Agent:
             raise RequestFailed(op, reply["error"], reply.get("code"))
         return reply["ok"]
 
+    async def pass_socket(self, limit_s: float = ANSWER_S) -> socket.socket:
+        """Returns a new TCP socket inside the cluster's network. It is not connected yet.
+
+        Raises:
+            EnvironmentFailure: as for :meth:`request`.
+        """
+        if self._channel is None:
+            raise EnvironmentFailure("this agent passes no sockets")
+        if self._ended:
+            raise self._ended_error()
+        while not self._spare:
+            if self._fetching is None or self._fetching.done():
+                self._fetching = asyncio.create_task(self._fetch_sockets(self._channel, limit_s))
+            # Other callers may wait for the same request.
+            if error := await asyncio.shield(self._fetching):
+                raise error
+        return self._spare.pop()
+
+    async def _fetch_sockets(
+        self, channel: socket.socket, limit_s: float
+    ) -> EnvironmentFailure | None:
+        """Returns its error, because all callers may have been cancelled."""
+        try:
+            await self.request("sockets", limit_s, count=SOCKETS)
+        except EnvironmentFailure as error:
+            return error
+        # The agent passes the descriptors before it sends the answer, so they have arrived.
+        with suppress(BlockingIOError):
+            while descriptors := socket.recv_fds(channel, 1, SOCKETS)[1]:
+                self._spare += [socket.socket(fileno=descriptor) for descriptor in descriptors]
+        return None if self._spare else EnvironmentFailure("the agent's sockets did not arrive")
+
+    async def close(self) -> None:
+        """Lets the agent undo its changes and end, even if this task is cancelled. Idempotent."""
+        await shielded(self._close())
+
+    async def _close(self) -> None:
+        await self._transport.close()
+        if self._reading is not None:
+            await self._reading
+        if self._fetching is not None:
+            await self._fetching
+        while self._spare:
+            self._spare.pop().close()
+        if self._channel is not None:
+            self._channel.close()
+
     async def _read(self) -> None:
         try:
             with suppress(OSError):
                 while line := await self._transport.receive():
                     reply = json.loads(line)
-                    if self._channel is not None:
-                        self._receive_sockets(self._channel)
                     answer = self._pending.get(reply["id"])
                     if answer is not None and not answer.done():
                         answer.set_result(reply)
@@ -197,19 +213,6 @@ class Agent:
             for answer in self._pending.values():
                 if not answer.done():
                     answer.set_exception(self._ended_error())
-
-    def _receive_sockets(self, channel: socket.socket) -> None:
-        # The agent passes a descriptor before it sends the answer, so the descriptor has arrived.
-        with suppress(BlockingIOError):
-            while True:
-                data, descriptors, _, _ = socket.recv_fds(channel, 32, 1)
-                if not data:
-                    return
-                passed = socket.socket(fileno=descriptors[0])
-                if int(data) in self._pending:
-                    self._passed[int(data)] = passed
-                else:
-                    passed.close()
 
     def _ended_error(self) -> EnvironmentFailure:
         reason = self._transport.last_lines() or "it printed no error"

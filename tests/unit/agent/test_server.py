@@ -66,7 +66,7 @@ def test_hello(agent: RunningAgent) -> None:
         ('{"id": 7, "op": "cut", "links": []}', "there is no firewall yet: "),
         ('{"id": 7, "op": "shape", "links": []}', "there is no firewall yet: "),
         ('{"id": 7, "op": "build", "nodes": []}', "nodes can only be built by an agent"),
-        ('{"id": 7, "op": "socket", "number": 7}', "the agent was started without a channel"),
+        ('{"id": 7, "op": "sockets", "count": 7}', "the agent was started without a channel"),
         (
             '{"id": 7, "op": "register", "node": "n", "init": 0, "address": "a", "home": "/"}',
             "No such file or directory (/proc/0/ns/net)",

@@ -10,13 +10,14 @@ import asyncio
 import json
 import socket
 import sys
+from contextlib import ExitStack
 from pathlib import Path
 from typing import Any
 
 import pytest
 
 from harness.core.errors import EnvironmentFailure
-from harness.runtime.transport import Agent, SubprocessTransport
+from harness.runtime.transport import SOCKETS, Agent, SubprocessTransport
 from tests.unit.agent.fake_transport import Answerer, FakeTransport, speaking
 
 
@@ -90,49 +91,63 @@ def test_another_protocol_is_refused() -> None:
 
 
 def passes_sockets(theirs: socket.socket) -> Answerer:
-    """Returns a function for :class:`FakeTransport` that sends a socket with every answer."""
+    """Returns a function for :class:`FakeTransport` that sends sockets with every answer."""
 
     def answer(request: dict[str, Any]) -> object:
-        with socket.socket() as made:
-            made.bind(("127.0.0.1", 0))
-            socket.send_fds(theirs, [b"%d" % request["id"]], [made.fileno()])
+        with ExitStack() as stack:
+            made = [stack.enter_context(socket.socket()) for _ in range(request["count"])]
+            for one in made:
+                one.bind(("127.0.0.1", 0))
+            socket.send_fds(theirs, [b" "], [one.fileno() for one in made])
         return {}
 
     return answer
 
 
-def test_sockets_arrive_with_their_answers() -> None:
+def test_callers_share_the_requests_for_sockets() -> None:
     async def body() -> None:
         ours, theirs = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
+        transport = FakeTransport(passes_sockets(theirs))
         with theirs:
-            async with speaking(FakeTransport(passes_sockets(theirs)), ours) as agent:
-                made = await asyncio.gather(*(agent.pass_socket() for _ in range(3)))
-                assert len({it.getsockname() for it in made}) == 3
+            async with speaking(transport, ours) as agent:
+                made = await asyncio.gather(*(agent.pass_socket() for _ in range(SOCKETS + 3)))
+                assert len({it.getsockname() for it in made}) == SOCKETS + 3
+                assert [request["op"] for request in transport.asked[1:]] == ["sockets"] * 2
                 for it in made:
                     it.close()
 
     asyncio.run(body())
 
 
-def test_a_socket_that_arrives_too_late_is_closed() -> None:
+def test_a_cancelled_caller_does_not_cancel_the_request_of_another() -> None:
     async def body() -> None:
         ours, theirs = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
-        transport = FakeTransport(lambda _: None)
         with theirs:
-            async with speaking(transport, ours) as agent:
-                with pytest.raises(EnvironmentFailure, match="no answer"):
-                    await agent.pass_socket(0.01)
-                # The other end of the pair receives an end when the last copy is closed.
-                made, other = socket.socketpair()
-                with other:
-                    socket.send_fds(theirs, [b"2"], [made.fileno()])
-                    made.close()
-                    transport.say({"id": 2, "ok": {}})
-                    other.setblocking(False)
-                    received = await asyncio.wait_for(
-                        asyncio.get_running_loop().sock_recv(other, 1), 5
-                    )
-                    assert received == b""
+            async with speaking(FakeTransport(passes_sockets(theirs)), ours) as agent:
+                first, second = (asyncio.create_task(agent.pass_socket()) for _ in range(2))
+                await asyncio.sleep(0)
+                assert first.cancel()
+                (await second).close()
+
+    asyncio.run(body())
+
+
+@pytest.mark.parametrize("is_late", [False, True])
+def test_sockets_that_were_not_used_are_closed_at_the_end(is_late: bool) -> None:
+    async def body() -> None:
+        ours, theirs = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
+        # The other end of the pair receives an end when the last copy is closed.
+        made, other = socket.socketpair()
+        with theirs, other:
+            async with speaking(FakeTransport(lambda _: None if is_late else {}), ours) as agent:
+                with made:
+                    socket.send_fds(theirs, [b" "], [made.fileno()] * 2)
+                if is_late:
+                    with pytest.raises(EnvironmentFailure, match="no answer"):
+                        await agent.pass_socket(0.01)
+                else:
+                    (await agent.pass_socket()).close()
+            assert other.recv(1, socket.MSG_DONTWAIT) == b""
 
     asyncio.run(body())
 
