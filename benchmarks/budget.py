@@ -70,7 +70,7 @@ def run_suite(command: list[str], folder: Path, source: Path) -> str:
             with suppress(subprocess.TimeoutExpired):
                 suite.wait(SAMPLE_S)
     idle = (idle_s() - idle_before_s) / (time.monotonic() - began_s)
-    seconds = account.seconds()
+    seconds = account.seconds
     total_s = sum(seconds.values())
     harness = sum(seconds[part] for part in HARNESS) / total_s
     parts = ", ".join(f"{part} {seconds[part] / total_s:.0%}" for part in HARNESS)

@@ -1,14 +1,15 @@
 """Divides the processor time of a command among the servers and the parts of the harness.
 
-It samples /proc. The time that a process takes after its last sample, and that of a tool which
-ends between two samples, is charged to its parent. So the share of the harness is rather too high.
+It samples /proc. What a process takes after its last sample shows when its parent waits for it. A
+process that lives only between two samples counts as its parent, even if it is a server.
 """
 
 from __future__ import annotations
 
 import os
 import re
-from collections.abc import Iterable, Iterator
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -16,6 +17,7 @@ from typing import NamedTuple
 
 RUNS, DISKS, AGENTS, SERVERS = "runs", "disks", "agents", "servers"
 HARNESS = RUNS, DISKS, AGENTS
+PARTS = *HARNESS, SERVERS
 TICKS_PER_S = os.sysconf("SC_CLK_TCK")
 _TOOL = re.compile(rb"([^\0]*/)?(nft|tc|ip6?tables[-a-z]*)\0")
 
@@ -67,46 +69,51 @@ def _part_of(command: bytes, part_of_parent: str) -> str:
 
 @dataclass(slots=True, eq=False)
 class _Process:
-    """``counted_s`` is the part of its children's time that their own samples have shown."""
-
     sample: Sample
-    part: str = RUNS
-    counted_s: float = 0.0
+    part: str
+
+    @property
+    def total_s(self) -> float:
+        return self.sample.own_s + self.sample.reaped_s
 
 
 @dataclass(slots=True)
 class Account:
-    """The processor time of the process ``root`` and its descendants."""
+    """The processor time of the process ``root`` and its descendants, for each part."""
 
     root: int
+    seconds: dict[str, float] = field(default_factory=lambda: dict.fromkeys(PARTS, 0.0))
     _living: dict[int, _Process] = field(default_factory=dict)
-    _all: list[_Process] = field(default_factory=list)
 
     def add(self, machine: Iterable[Sample]) -> None:
         """Takes the samples of one moment."""
-        before, living = self._living, dict[int, _Process]()
+        before, self._living = self._living, {}
+        reaped_s: dict[int, float] = {}
         for sample in sorted(machine, key=lambda sample: (sample.started, sample.pid)):
-            process, parent = before.get(sample.pid), living.get(sample.parent)
+            process, parent = before.get(sample.pid), self._living.get(sample.parent)
             if process is None or process.sample.started != sample.started:
                 if not (parent or sample.pid == self.root):
                     continue
-                process = _Process(sample, parent.part if parent else RUNS)
-                self._all.append(process)
+                unused = sample._replace(own_s=0, reaped_s=0)
+                process = _Process(unused, parent.part if parent else RUNS)
             if parent and sample.command:  # A process that exits has no command.
                 process.part = _part_of(sample.command, parent.part)
-            process.sample, living[sample.pid] = sample, process
-        for process in {*before.values()} - {*living.values()}:
-            ancestor = before.get(process.sample.parent)
-            while ancestor and living.get(ancestor.sample.pid) is not ancestor:
-                ancestor = before.get(ancestor.sample.parent)
-            if ancestor:
-                ancestor.counted_s += process.sample.own_s + process.sample.reaped_s
-        self._living = living
+            self.seconds[process.part] += sample.own_s - process.sample.own_s
+            reaped_s[sample.pid] = sample.reaped_s - process.sample.reaped_s
+            process.sample, self._living[sample.pid] = sample, process
+        ended = self._ended_below(before)
+        for pid, total_s in reaped_s.items():
+            unseen_s = total_s - sum(process.total_s for process in ended[pid])
+            children = (process for process in ended[pid] if process.sample.parent == pid)
+            self.seconds[next(children, self._living[pid]).part] += max(0.0, unseen_s)
 
-    def seconds(self) -> dict[str, float]:
-        """The time of each part so far."""
-        seconds = dict.fromkeys((*HARNESS, SERVERS), 0.0)
-        for process in self._all:
-            unseen_s = max(0.0, process.sample.reaped_s - process.counted_s)
-            seconds[process.part] += process.sample.own_s + unseen_s
-        return seconds
+    def _ended_below(self, before: Mapping[int, _Process]) -> Mapping[int, list[_Process]]:
+        """The processes that have ended since ``before``, by their nearest living ancestor."""
+        living, ended = {*self._living.values()}, defaultdict(list)
+        for process in before.values():
+            ancestor: _Process | None = process
+            while ancestor and ancestor not in living:
+                ancestor = before.get(ancestor.sample.parent)
+            if ancestor and ancestor is not process:
+                ended[ancestor.sample.pid].append(process)
+        return ended

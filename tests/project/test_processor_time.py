@@ -18,7 +18,7 @@ def seconds_of(*moments: list[Sample]) -> dict[str, float]:
     account = Account(SUITE.pid)
     for moment in moments:
         account.add(moment)
-    return account.seconds()
+    return account.seconds
 
 
 def test_only_the_suite_and_its_descendants_count() -> None:
@@ -28,10 +28,15 @@ def test_only_the_suite_and_its_descendants_count() -> None:
     assert seconds == {"runs": 3, "disks": 5, "agents": 3, "servers": 7}
 
 
-def test_a_reaped_server_counts_once_and_an_unseen_tool_counts_for_the_agent() -> None:
+def test_a_reaped_server_counts_once_with_its_last_moments() -> None:
     dying = SERVER._replace(command=b"")
     after = AGENT._replace(reaped_s=7 + 1)
     seconds = seconds_of([SUITE, AGENT, SERVER], [SUITE, AGENT, dying], [SUITE, after])
+    assert seconds == {"runs": 3, "disks": 0, "agents": 2, "servers": 8}
+
+
+def test_a_tool_between_two_samples_counts_for_the_agent() -> None:
+    seconds = seconds_of([SUITE, AGENT, SERVER], [SUITE, AGENT._replace(reaped_s=1), SERVER])
     assert seconds == {"runs": 3, "disks": 0, "agents": 3, "servers": 7}
 
 
