@@ -2,7 +2,7 @@
 
 The whole load of the machine is charged to the runs whose clients are at work. So set-ups, checks
 and other programs all make the estimate more careful. Walks wait for their conditions, so they
-need less care: one more fits if the machine has as much room as one of ours takes.
+need less care: one more starts while the machine is not full, unless it would slow the others much.
 """
 
 from __future__ import annotations
@@ -30,6 +30,11 @@ SMOOTHING_S = 1.5
 """The time constant of the averages."""
 PAUSES_S = 12.0
 """That of the averages for runs whose load has long pauses, such as the elections in a walk."""
+OVERBOOKING = 1.2
+"""With a further walk, the runs may need this multiple of the target for the processors.
+
+Walks work in bursts and wait in between. If all of them had to fit, much of the time would be idle.
+"""
 BACK_OFF = 0.75
 """Each run that has lost its verdict in an overload multiplies the targets by this factor.
 
@@ -129,11 +134,11 @@ class _Averages:
     def fitting(self, target: float) -> float:
         return self.runs * target / self.load if self.load > 0 else inf
 
-    def has_room_for(self, runs: int, target: float) -> bool:
-        """Whether this number of our runs would fit beside the other programs."""
+    def load_with(self, runs: int) -> float:
+        """The load of the other programs and of this number of our runs. Infinite if unknown."""
         if self.own <= 0 or self.runs <= 0:
-            return False
-        return (self.load - self.own) / self.filled + runs * self.own / self.runs <= target
+            return inf
+        return (self.load - self.own) / self.filled + runs * self.own / self.runs
 
 
 @dataclass(slots=True)
@@ -145,6 +150,8 @@ class Headroom:
     _last: Usage | None = field(init=False)
     _recent: _Averages = field(default_factory=lambda: _Averages(SMOOTHING_S))
     _longer: _Averages = field(default_factory=lambda: _Averages(PAUSES_S))
+    _memory: float = 0.0
+    """The used memory, as a share of its target."""
     _target: float = 1.0
 
     def __post_init__(self) -> None:
@@ -161,17 +168,25 @@ class Headroom:
             return 1
         if (passed_s := now.at_s - last.at_s) >= SHORTEST_S:
             used_s = max(new - old for new, old in zip(now.used_s, last.used_s, strict=False))
-            memory = (1 - now.free_bytes / max(1, first.free_bytes)) / MEMORY
+            self._memory = (1 - now.free_bytes / max(1, first.free_bytes)) / MEMORY
             self._last, own = now, max(0.0, now.own_s - last.own_s) / passed_s
             for averages in (self._recent, self._longer):
-                averages.add(max(used_s / passed_s, memory), own, loading, passed_s)
+                averages.add(max(used_s / passed_s, self._memory), own, loading, passed_s)
         fitting = min(self._recent.fitting(self._target), 2 * self._recent.runs + 1)
         if has_pauses:
             fitting = min(fitting, self._longer.fitting(self._target))
-            both = self._recent, self._longer
-            if all(averages.has_room_for(loading + 1, self._target) for averages in both):
+            if self._has_room_for_walk(loading):
                 fitting = max(fitting, loading + 1)
         return max(1, int(fitting))
+
+    def _has_room_for_walk(self, loading: int) -> bool:
+        """The counters cannot show more than a full machine, so a full one gets no further walk."""
+        now = max(self._recent.load_with(loading), self._longer.load_with(loading))
+        return (
+            now <= self._target
+            and self._longer.load_with(loading + 1) <= OVERBOOKING * self._target
+            and self._memory * (loading + 1) <= self._target * loading
+        )
 
     def learn(self, *, overloaded: bool) -> None:
         """Lowers the targets after an overload. Runs without one slowly restore them."""

@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from harness.series.executors.headroom import PROCESSORS, Headroom, Usage, usage
+from harness.series.executors.headroom import OVERBOOKING, PROCESSORS, Headroom, Usage, usage
 
 
 class Machine:
@@ -43,11 +43,42 @@ def test_a_pause_of_a_walk_adds_no_run(has_pauses):
     assert (max(numbers) == 1) == has_pauses
 
 
-@pytest.mark.parametrize(("own", "runs"), [(0.2, 2), (0.5, 1)])
+@pytest.mark.parametrize(("own", "runs"), [(0.2, 2), (0.45, 2), (0.55, 1)])
 def test_a_walk_is_added_if_it_fits_beside_other_programs(own, runs):
     readings = (Usage(now, [0.7 * now], 1e9, own * now) for now in range(30))
     headroom = Headroom(readings.__next__)
     assert max(headroom.runs_that_fit(1, has_pauses=True) for _ in range(29)) == runs
+
+
+def walks_over_time(cost, memory=0.0, overloads=0):
+    """The numbers of walks, each of which takes these shares of the processors and the memory."""
+    now, used, numbers = 0.0, 0.0, [0]
+    headroom = Headroom(lambda: Usage(now, [used], 1e9 * (1 - memory * numbers[-1]), used))
+    for _ in range(overloads):
+        headroom.learn(overloaded=True)
+    numbers.append(1)
+    for _ in range(600):
+        now += 0.25
+        used += 0.25 * min(1, cost * numbers[-1]) / PROCESSORS  # A processor is at most full.
+        numbers.append(max(numbers[-1], headroom.runs_that_fit(numbers[-1], has_pauses=True)))
+    return numbers
+
+
+@given(st.floats(0.02, 2))
+def test_walks_leave_no_room_unused_and_overbook_by_at_most_one(cost):
+    walks = walks_over_time(cost)[-1]
+    assert walks == 1 or (walks - 1) * cost <= PROCESSORS + 1e-6
+    assert walks == 1 or walks * cost <= OVERBOOKING * PROCESSORS + 1e-6
+    assert (
+        walks * cost >= PROCESSORS - 1e-6 or (walks + 1) * cost >= OVERBOOKING * PROCESSORS - 1e-6
+    )
+
+
+def test_walks_never_overbook_the_memory_and_an_overload_ends_the_overbooking():
+    assert walks_over_time(0.27)[-1] == 4
+    assert walks_over_time(0.27, overloads=1)[-1] == 3
+    assert walks_over_time(0.05, memory=0.25)[-1] == 2
+    assert walks_over_time(0.05, memory=0.45)[-1] == 1
 
 
 def test_other_programs_memory_and_overloads_take_room():
