@@ -71,6 +71,8 @@ def _part_of(command: bytes, part_of_parent: str) -> str:
 class _Process:
     sample: Sample
     part: str
+    late_s: float = 0.0
+    """The time of children that have ended just after its sample. Its next sample shows it."""
 
     @property
     def total_s(self) -> float:
@@ -103,9 +105,11 @@ class Account:
             process.sample, self._living[sample.pid] = sample, process
         ended = self._ended_below(before)
         for pid, total_s in reaped_s.items():
-            unseen_s = total_s - sum(process.total_s for process in ended[pid])
-            children = (process for process in ended[pid] if process.sample.parent == pid)
-            self.seconds[next(children, self._living[pid]).part] += max(0.0, unseen_s)
+            process = self._living[pid]
+            late_s, ended_s = process.late_s, sum(child.total_s for child in ended[pid])
+            process.late_s = max(0.0, ended_s - max(0.0, total_s - late_s))
+            children = (child for child in ended[pid] if child.sample.parent == pid)
+            self.seconds[next(children, process).part] += max(0.0, total_s - late_s - ended_s)
 
     def _ended_below(self, before: Mapping[int, _Process]) -> Mapping[int, list[_Process]]:
         """The processes that have ended since ``before``, by their nearest living ancestor."""

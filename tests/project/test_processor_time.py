@@ -35,6 +35,11 @@ def test_a_reaped_server_counts_once_with_its_last_moments() -> None:
     assert seconds == {"runs": 3, "disks": 0, "agents": 2, "servers": 8}
 
 
+def test_a_server_that_ends_during_a_sample_counts_once() -> None:
+    moments = [SUITE, AGENT, SERVER], [SUITE, AGENT], [SUITE, AGENT._replace(reaped_s=7)]
+    assert seconds_of(*moments) == {"runs": 3, "disks": 0, "agents": 2, "servers": 7}
+
+
 def test_a_tool_between_two_samples_counts_for_the_agent() -> None:
     seconds = seconds_of([SUITE, AGENT, SERVER], [SUITE, AGENT._replace(reaped_s=1), SERVER])
     assert seconds == {"runs": 3, "disks": 0, "agents": 3, "servers": 7}
