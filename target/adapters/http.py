@@ -126,7 +126,7 @@ class HttpClient(Closing):
             return response
         except TimeoutError:
             raise
-        except (OSError, EOFError, ValueError) as error:
+        except (OSError, EOFError, ValueError, msgspec.DecodeError) as error:
             raise Broken(str(error) or type(error).__name__) from error
         finally:
             if not answered:  # otherwise a late answer would be taken for that of the next request
@@ -167,7 +167,7 @@ class HttpClient(Closing):
             self._streams[1].write(f"{len(line):x}\r\n{line}\r\n".encode())
 
     def _encoded(self, method: str, path: str, body: object | None) -> bytes:
-        data = b"" if body is None else json.dumps(body).encode()
+        data = b"" if body is None else msgspec.json.encode(body)
         head = f"{method} {path} HTTP/1.1\r\nHost: {self._node}\r\nContent-Length: {len(data)}\r\n"
         return head.encode() + b"\r\n" + data
 
@@ -218,7 +218,7 @@ async def _response(reader: asyncio.StreamReader) -> Response:
             body += chunk
     else:
         body += await reader.readexactly(int(fields["content-length"]))
-    data = json.loads(body)
+    data = msgspec.json.decode(body)
     if not isinstance(data, dict):
         raise ValueError("an answer that is no JSON object")
     return Response(status, data)
