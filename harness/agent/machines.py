@@ -8,6 +8,7 @@ import struct
 from collections.abc import Callable, Collection, Iterable, Iterator
 from contextlib import closing, suppress
 from dataclasses import dataclass
+from io import FileIO
 from ipaddress import IPv6Interface, ip_address
 from pathlib import Path
 from typing import NamedTuple
@@ -300,5 +301,6 @@ def is_unchanged(process: Process) -> bool:
 
 def _read(pid: int) -> Process:
     # The command name is in parentheses and may itself contain spaces and parentheses.
-    fields = Path(f"/proc/{pid}/stat").read_text(errors="replace").rpartition(")")[2].split()
-    return Process(pid, fields[0], int(fields[19]), int(fields[1]))
+    with FileIO(f"/proc/{pid}/stat") as file:  # A run asks very often, and pathlib is slow.
+        fields = file.readall().rpartition(b")")[2].split()
+    return Process(pid, fields[0].decode(), int(fields[19]), int(fields[1]))

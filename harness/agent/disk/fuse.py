@@ -214,9 +214,11 @@ class Mount:
     def _begin_sync(self, request: Request) -> None:
         inode = self._operations.inodes[request.number]
         data_only = bool(request.fields("8xI")[0] & 1)
-        pages = pages_of(request.only or range(inode.content.size))
-        unsynced = sum(step.size for step in inode.unsynced if step.page in pages)
-        fault_ns = self._disk.delay_ns(unsynced, inode.path)
+        fault_ns = 0
+        if self._disk.delays_syncs:
+            pages = pages_of(request.only or range(inode.content.size))
+            unsynced = sum(step.size for step in inode.unsynced if step.page in pages)
+            fault_ns = self._disk.delay_ns(unsynced, inode.path)
         self._syncs[request.unique] = Sync(
             inode,
             self._disk.tree.moment,

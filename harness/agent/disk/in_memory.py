@@ -226,6 +226,11 @@ class Device:
         errors = (broken, errno.EIO), (read_only, errno.EROFS), (full, errno.ENOSPC)
         self._error = next((number for fault, number in errors if fault), 0)
 
+    @property
+    def delays_syncs(self) -> bool:
+        """Whether a fault can make :meth:`delay_ns` more than 0."""
+        return bool(self._slow_ns or self._bytes_per_s)
+
     def hits(self, path: str) -> bool:
         """Whether faults apply to a file. The pattern may match its name, its path or a folder."""
         return not self._pattern or fnmatchcase(f"/{path}/", f"*/{self._pattern.strip('/')}/*")

@@ -219,7 +219,8 @@ class NodeDisk(Device):
             if self._error and not mapped:
                 self.change(file.path, frees=has_space)
         # Even if the server writes the same bytes, they may be its own data now.
-        self._damaged = [old for old in self._damaged if not old.overlaps(file, at, len(data))]
+        if self._damaged:
+            self._damaged = [old for old in self._damaged if not old.overlaps(file, at, len(data))]
         return self.tree.write(file, at, data, mapped=mapped, synchronous=synchronous)
 
     def write_part(self, file: Inode, at: int, data: bytes, *, synchronous: bool = False) -> bool:
@@ -239,8 +240,9 @@ class NodeDisk(Device):
         Raises:
             OSError: the disk refuses the sync.
         """
-        self.change(inode.path, frees=time.monotonic() < self._fills_until)
-        tree, loss = self.tree, Loss([inode], data=0)
+        if self._error:
+            self.change(inode.path, frees=time.monotonic() < self._fills_until)
+        tree, loss = self.tree, None
         error = tree.guard(Change("sync", inode)) if tree.guard else 0
         if has_data := any(step.size for step in inode.unsynced):
             self._synced = inode
@@ -249,7 +251,7 @@ class NodeDisk(Device):
                 self.refused += 1
                 error, loss = errno.EIO, states.draw(tree, self._rng, inode)
         if error:
-            loss.inflict(tree)
+            (loss or Loss([inode], data=0)).inflict(tree)
             tree.do(Change("sync", inode, began=tree.moment if has_data else 0, has_failed=True))
         return error
 

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import re
 from fnmatch import fnmatchcase
+from functools import lru_cache
 
 _NUMBERS = re.compile(
     r"[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}|[0-9a-f]{8,}|\b[a-f]*[0-9][0-9a-f]*\b|[0-9]+",
@@ -19,6 +20,7 @@ _RANDOM = re.compile(
 """The temporary names of Rust, Python and mktemp(1), and most of those of mkstemp(3)."""
 
 
+@lru_cache(maxsize=1024)
 def pattern_of(path: str) -> str:
     """A path without its numbers, such as ``wal/*.log``. The data folder itself is ``.``."""
     return re.sub(r"\*(?:[-_.]?\*)+", "*", _NUMBERS.sub("*", _RANDOM.sub("*", path))) or "."

@@ -276,13 +276,13 @@ class Tree:
         self, inode: Inode, until: int, *, data_only: bool = False, only: range | None = None
     ) -> None:
         """Makes durable what a sync saves that began at a moment."""
-        named = until
-        if data_only and stat.S_ISREG(inode.mode):
+        named, at_risk = until, self.names_at_risk(inode)
+        if at_risk and data_only and stat.S_ISREG(inode.mode):
             named = min(until, inode.last_allocation())
         self._save_pages(inode, until, only)
         if saved := {
             change
-            for change in self.names_at_risk(inode)
+            for change in at_risk
             if change.moment <= named or (change.initial and change.moment <= until)
         }:
             self.save_names(saved, inode)
