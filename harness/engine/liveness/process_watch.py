@@ -85,9 +85,8 @@ class ProcessWatch:
             await asyncio.sleep(POLL_S)
 
     async def look(self) -> None:
-        """Looks at every server that should be running."""
-        for node in list(self._lives):
-            await self._look_at(node)
+        """Looks at every server that should be running. Asking at once wakes the agent less."""
+        await asyncio.gather(*map(self._look_at, self._lives))
 
     async def settle(self) -> None:
         """Looks until restarted programs stay up, or until no fault explains their exits."""
