@@ -61,7 +61,7 @@ A packet that would have to wait longer is dropped, because the link's buffer is
 """
 
 
-@dataclass(frozen=True)
+@dataclass(frozen=True, slots=True)
 class Fate:
     """What happens to one packet.
 
@@ -181,10 +181,13 @@ class IncomingLinks:
         sending_ns = self._sending_ns(source, behaviour.bytes_per_s, size, now_ns)
         if sending_ns is None:
             return LOST
-        chances = behaviour.corrupt, behaviour.duplicate, behaviour.reorder
-        corrupt, duplicate, reorder = (chance > 0 and uniform() < chance for chance in chances)
+        corrupt = behaviour.corrupt > 0 and uniform() < behaviour.corrupt
+        duplicate = behaviour.duplicate > 0 and uniform() < behaviour.duplicate
+        reorder = behaviour.reorder > 0 and uniform() < behaviour.reorder
         counts["delayed"] += behaviour.delay_ns > 0 or behaviour.jitter_ns > 0
-        counts.update(corrupted=corrupt, duplicated=duplicate, reordered=reorder)
+        counts["corrupted"] += corrupt
+        counts["duplicated"] += duplicate
+        counts["reordered"] += reorder
         delay_ns = max(0, behaviour.delay_ns + int(jitter_ns)) + sending_ns
         copy_delay_ns = delay_ns + self._late_ns(behaviour) if duplicate else None
         delay_ns += self._late_ns(behaviour) if reorder else 0
