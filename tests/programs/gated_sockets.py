@@ -96,6 +96,22 @@ def idle(nodes, senders):
         assert b.recv(9) == b"free"
 
 
+def reattached(nodes, senders):
+    """A closed gate stays closed if its node gets a new network, as a restarted container does."""
+    shaper = Shaper(nodes, senders, rules.UNGUARDED)
+    shaper.shape(dict.fromkeys((THERE, BACK), Behaviour(gated=True)))
+    shaper.set_gates({THERE: [False]})
+    new = Machine("b", bridge.address(3), hub.add_node(3), Path())
+    shaper.reattach(new)
+    shaper.move({**senders, "b": [new.address]})
+    sender, receiver = (socket_in(node, socket.SOCK_DGRAM) for node in (nodes[0], new))
+    sender.sendto(b"held", receiver.getsockname())
+    while not shaper.set_gates({})[THERE]:
+        assert not select.select([receiver], [], [], 0.005)[0]
+    shaper.set_gates({THERE: [True]})
+    assert receiver.recv(9) == b"held"
+
+
 if __name__ == "__main__":
     namespaces.enter()
     hub = bridge.Bridge()
