@@ -11,6 +11,7 @@ from dataclasses import replace
 from typing import Any, NamedTuple
 
 from harness.agent.disk import states
+from harness.agent.disk.contact import Contact
 from harness.agent.disk.content import Content
 from harness.agent.disk.failure import BadPage, Failure
 from harness.agent.disk.in_memory import BLOCK, Damage, Device, draw_damage
@@ -19,6 +20,7 @@ from harness.agent.disk.losses import Loss, Remains
 from harness.agent.disk.marks import MarkWatch
 from harness.agent.disk.points import has_template, sync_of_file, sync_of_folder
 from harness.agent.disk.recording import Recording
+from harness.agent.disk.repairs import Repairs
 from harness.agent.disk.set_up import SetUp
 from harness.agent.disk.stalls import PointStalls
 from harness.agent.disk.tree import Change, Snapshot, Tree
@@ -58,6 +60,7 @@ class NodeDisk(Device):
 
     Attributes:
         set_up: the writers of files, until the cluster is ready.
+        repairs: None unless the run repairs failed starts.
     """
 
     def __init__(self, rng: random.Random) -> None:
@@ -70,6 +73,7 @@ class NodeDisk(Device):
         self._has_met_bad_page = False
         self._synced: Inode | None = None
         self.recording: Recording | None = None
+        self.repairs: Repairs | None = None
         self._marks: MarkWatch | None = None
         self._lost: dict[str, tuple[int, int]] = {}
         """Path → the bytes that the last power loss has undone, and the moment of the oldest."""
@@ -128,6 +132,22 @@ class NodeDisk(Device):
     def add_syncs(self, names: Collection[str]) -> None:
         """See :class:`harness.core.capabilities.power.AddsSyncs`."""
         self._added_syncs = names
+
+    def keep_crashes(self, *, has_sockets: bool, may_lose_writes: bool) -> None:
+        """See :class:`harness.core.capabilities.power.RepairsCrashes`."""
+        hears = Contact().is_possible if has_sockets else lambda _thread: True
+        self.repairs = Repairs(self.tree, hears, may_lose_writes=may_lose_writes)
+
+    def repair_crash(self, message: str, *, is_new: bool) -> str:
+        """See :class:`harness.core.capabilities.power.RepairsCrashes`."""
+        words = self.repairs.next_try(message, is_new=is_new) if self.repairs else ""
+        self._recount("a repair")
+        return _printable(words)
+
+    def _forget_crashes(self) -> None:
+        """A repair must not undo another fault."""
+        if self.repairs:
+            self.repairs.forget()
 
     def needing_sync(self) -> Inode | None:
         """The file or folder that gets an added sync after the newest change, if any."""
@@ -240,6 +260,8 @@ class NodeDisk(Device):
             OSError: the disk refuses the sync.
         """
         self.change(inode.path, frees=time.monotonic() < self._fills_until)
+        if self.repairs:
+            self.repairs.note_sync(inode)
         tree, loss = self.tree, Loss([inode], data=0)
         error = tree.guard(Change("sync", inode)) if tree.guard else 0
         if has_data := any(step.size for step in inode.unsynced):
@@ -256,6 +278,8 @@ class NodeDisk(Device):
     def lose_power(self, syncing: Collection[Inode] = ()) -> int:
         """Simulates a power loss during the syncs of some files. Returns the lost bytes."""
         tree, loss = self.tree, states.draw_during_sync(self.tree, self._rng, syncing)
+        if self.repairs:
+            self.repairs.note_loss(loss)
         undone, self._lost = loss.undone(tree), {}
         self._undone = [
             f"the {_NOUNS[change.verb]} of {change.path} {change.detail}".rstrip()
@@ -317,6 +341,7 @@ class NodeDisk(Device):
             for name in tuple(folder.entries):
                 if not any(f"{it}/".startswith(f"{folder.below(name)}/") for it in keep):
                     folder.put(name, None)
+        self._forget_crashes()
         self._recount("the loss of the disk")
         self.tree.sync_all()
         self._damaged, self._backup = [], None
@@ -366,6 +391,7 @@ class NodeDisk(Device):
         """See :meth:`harness.core.capabilities.power.KeepsBackups.restore`."""
         if self._backup:
             backup, self._damaged = self._backup
+            self._forget_crashes()
             self.tree.settle()
             self.tree.restore(backup._replace(moment=self.tree.moment))
             self.tree.settle()
@@ -373,6 +399,7 @@ class NodeDisk(Device):
             self._recount("the return to a backup")
 
     def _overwrite(self, file: Inode, damage: Damage, size: int) -> None:
+        self._forget_crashes()
         changed = {"changed_ns": file.changed_ns, "touched_ns": file.touched_ns}
         self.tree.do(
             Change("write", file, at=damage.at, data=damage.wrong, size=size, attributes=changed)

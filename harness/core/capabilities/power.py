@@ -75,6 +75,28 @@ class AddsSyncs(Protocol):
 
 
 @runtime_checkable
+class RepairsCrashes(Protocol):
+    """A :class:`~harness.core.cluster.DiskControl` that can change the outcome of a crash.
+
+    :mod:`harness.agent.disk.repairs` has the rules.
+    """
+
+    async def keep_crashes(self, *, has_sockets: bool, may_lose_writes: bool) -> None:
+        """From now on, all disks remember their power losses.
+
+        ``has_sockets`` says that servers get requests only through sockets. ``may_lose_writes``
+        allows a repair to undo an unsynced write.
+        """
+
+    async def repair_crash(self, node: str, message: str, *, is_new: bool) -> str:
+        """Makes the next try for a server that has exited with a message, and says what it did.
+
+        The result is empty if no try is left. Unless the failure ``is_new``, the last try has not
+        helped.
+        """
+
+
+@runtime_checkable
 class KeepsBackups(Protocol):
     """A :class:`~harness.core.cluster.DiskControl` that copies a disk before it damages it."""
 
