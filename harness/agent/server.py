@@ -772,6 +772,18 @@ class Agent:
             for node in self._disks.mount_points:
                 self._disks.ask(node, "add_syncs", names=names)
 
+    def _do_keep_crashes(self, has_sockets: bool, may_lose_writes: bool) -> None:
+        """Lets all disks remember what they need for ``repair_crash``."""
+        if self._disks is not None:
+            for node in self._disks.mount_points:
+                self._disks.ask(
+                    node, "keep_crashes", has_sockets=has_sockets, may_lose_writes=may_lose_writes
+                )
+
+    def _do_repair_crash(self, node: str, message: str, is_new: bool) -> Answer:
+        """Gives a server that does not start other files, and returns ``words`` about them."""
+        return {"words": self._ask_disk(node, "repair_crash", message=message, is_new=is_new)}
+
     def _do_recording(self, node: str, at: int = 0, part: str = "", method: str = "") -> Answer:
         """Takes a part of a request about a disk's log, and returns a ``part`` of the answer."""
         if self._disks is None:

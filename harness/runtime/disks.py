@@ -94,6 +94,17 @@ class Disks:
     async def add_syncs(self, names: Collection[str]) -> None:
         await self._agent.request("add_syncs", names=[*names])
 
+    async def keep_crashes(self, *, has_sockets: bool, may_lose_writes: bool) -> None:
+        await self._agent.request(
+            "keep_crashes", has_sockets=has_sockets, may_lose_writes=may_lose_writes
+        )
+
+    async def repair_crash(self, node: str, message: str, *, is_new: bool) -> str:
+        answer = await self._agent.request(
+            "repair_crash", RECORDING_S, node=node, message=message, is_new=is_new
+        )
+        return str(answer["words"])
+
     async def record(self, node: str, archive: bytes | None = None) -> None:
         text = None if archive is None else base64.b64encode(archive).decode()
         await self._ask(node, "record", archive=text)

@@ -42,7 +42,16 @@ _BURST_S = 10.0
 _NOTIFY_S = 5.0
 _INVALID_INODE, _INVALID_ENTRY = -2, -3
 """Notifications are replies to no request, with these codes in place of the error."""
-_REPLACE_FILES = {"lose_power", "wipe", "damage", "repair", "restore", "record", "return_to"}
+_REPLACE_FILES = {
+    "lose_power",
+    "wipe",
+    "damage",
+    "repair",
+    "repair_crash",
+    "restore",
+    "record",
+    "return_to",
+}
 """The requests of the agent after which the kernel's caches can be wrong."""
 _HANDLES = {Op.OPEN, Op.RELEASE, Op.OPENDIR, Op.RELEASEDIR}
 """The most frequent requests. They change no file, and no fault hits them."""
@@ -141,6 +150,8 @@ class Mount:
         if disk.tree.moment != moment:
             if request.opcode == Op.WRITE and answer[:4] != request.body[16:20]:  # It was short.
                 self._distrust_cache(request)
+            if disk.repairs:
+                disk.repairs.note_change(request.thread)
             if disk.set_up and disk.recording:
                 inode = self._operations.inodes[request.number]
                 disk.set_up.changed(inode, request.thread, len(disk.recording.log))
