@@ -82,6 +82,7 @@ class Observations:
         leader_turns: numbers the faults that have asked for one of these leaders, by their ids.
         entries: for each node that clients do not call, the nodes through which they use it.
         has_added: whether a removed node is known to have become a member again.
+        repairs: a sentence for each try to repair a server that did not start. It grows.
     """
 
     operations: Sequence[Operation] = ()
@@ -102,6 +103,7 @@ class Observations:
     entries: Mapping[str, Sequence[str]] = field(default_factory=dict)
     own_calls: OwnCalls | None = None
     has_added: bool = field(default=False, kw_only=True)
+    repairs: Sequence[str] = field(default=(), kw_only=True)
 
     def called_for(self, nodes: Collection[str]) -> list[str]:
         """The nodes that clients call in order to use these nodes."""

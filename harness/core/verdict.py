@@ -233,6 +233,8 @@ def plain_result(result: CheckResult) -> CheckResult:
     return CheckResult(**{it.name: getattr(result, it.name) for it in fields(CheckResult)})
 
 
+REPAIRS = "repairs"
+"""The check that has the failed starts after which the run continued, and its figure for them."""
 CRASHES = "crashes"
 """The name of the check for servers that end although the harness did not end them."""
 UNEXPLAINED_EXITS = "unexplained_exits"

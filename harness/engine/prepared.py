@@ -24,6 +24,7 @@ from harness.core.traits import WorkloadTraits
 from harness.engine.clients.fresh_clients import StartClients
 from harness.engine.clients.worker import Pacing
 from harness.engine.faults.injection import Injector
+from harness.engine.liveness.repairs import KnownFailures
 from harness.engine.style import REAL, SIMULATED, Style
 
 
@@ -66,6 +67,8 @@ class PreparedRun:
     """Gets the seconds that the servers took to start, as soon as they serve."""
     visits: Mapping[str, int] = field(default_factory=dict, kw_only=True)
     """How often the earlier runs of a suite have visited each fault point, by its name."""
+    known_failures: KnownFailures | None = field(default=None, kw_only=True)
+    """The failed starts that the run repairs."""
     jobs: int = field(default=1, kw_only=True)
     """How many nodes search crash states side by side."""
     replays: RunRecord | None = field(default=None, kw_only=True)

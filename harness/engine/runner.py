@@ -65,6 +65,7 @@ from harness.engine.liveness.recovery import (
     restart_or_give_up,
 )
 from harness.engine.liveness.refusals import unless_refused
+from harness.engine.liveness.repairs import recovered_after_repairs, repairs_of
 from harness.engine.liveness.stall_watch import StallWatch
 from harness.engine.liveness.unmet_demands import with_unmet_demand
 from harness.engine.prepared import Load, PreparedRun
@@ -107,7 +108,7 @@ class Recording:
         interrupted: whether the user ended the run.
         crashes: the result of the check for servers that exit. None if none has exited.
         outages: the result of the check for outages. None in a simulation.
-        assertions, data_folders, delays: the results of these checks, if they have any.
+        assertions, data_folders, delays, repairs: the results of these checks, if they have any.
         rehearsal: the calls of the :class:`SingleClient`.
         unused_disks: whether no tested service has written to its data folder.
     """
@@ -124,6 +125,7 @@ class Recording:
     data_folders: CheckResult | None = field(default=None, kw_only=True)
     delays: CheckResult | None = field(default=None, kw_only=True)
     assertions: CheckResult | None = field(default=None, kw_only=True)
+    repairs: CheckResult | None = field(default=None, kw_only=True)
     unused_disks: bool = field(default=False, kw_only=True)
 
     @property
@@ -135,6 +137,8 @@ class Recording:
         # If another node has crashed before, the dead one may only have suffered from that.
         if dead and dead[0].nodes == anomalies[0].nodes:
             found.reverse()
+        if self.repairs:  # It explains a crash with its message, but tells less than a dead server.
+            found.insert(len(found) if dead else 0, self.repairs)
         ordered = self.assertions, *found, self.outages, self.data_folders, self.delays
         return [*filter(None, ordered)]
 
@@ -197,20 +201,21 @@ async def run_phases(
             visits=run.visits,
         )
         injector.is_delayed = bool(delay_doubt(plan) or plan.lasting.client_trip_ms)
+        exits = Exits(injector, exact=style.exact)
+        repairs = await repairs_of(exits, run.known_failures, plan.spec)
         journal.begin_load(
             run.workload.model, run.checkers, ready.settings, ready.new_plan, cluster.addresses
         )
         recording.origin_ns = journal.origin_ns
         journal.phase("warm-up" if plan.schedule else "load")
         observers = [asyncio.create_task(_sample(cluster, delays.target, injector), name="sampler")]
-        exits = Exits(injector, exact=style.exact)
         processes, starvation, unfinished_ns = None, Starvation(), None
         if style.real_time:
             observers.append(asyncio.create_task(starvation.watch(journal), name="starvation"))
         if isinstance(cluster.processes, ReportsExits):
             cluster.processes.on_exit(exits.add_next)
         else:
-            processes = ProcessWatch(delays.cluster, exits)
+            processes = ProcessWatch(delays.cluster, exits, repairs)
             injector.cluster = processes.cluster
             observers.append(asyncio.create_task(processes.run(), name="processes"))
         try:
@@ -229,7 +234,12 @@ async def run_phases(
                 expected = await style.compute(services, journal.operations)
                 exit_ns = min((it.at_ns for it in exits.found), default=FOREVER)
                 outages = Outages(
-                    plan, [*injector.records.values()], starvation, exit_ns, fresh.evidence
+                    plan,
+                    [*injector.records.values()],
+                    starvation,
+                    exit_ns,
+                    fresh.evidence,
+                    repairs.spans if repairs else (),
                 )
                 recording.outages = await style.compute(outages.result, expected)
             since_ns = journal.now()
@@ -237,7 +247,9 @@ async def run_phases(
             if waited_s and (injector.is_delayed or await exited_nodes(cluster)):
                 waited_s = 0
             limit_s = time_left_s(plan.spec.recovery_timeout_s, waited_s)
-            recovered = await recover(injector, limit_s, exits, fresh)
+            recovered = await recovered_after_repairs(
+                partial(recover, injector, limit_s, exits, fresh), injector.repairs
+            )
             recovery_ns = since_ns, journal.now()
             recording.liveness = starvation.unless_starved(recovered, *recovery_ns)
             if await _can_be_read(injector, recovered, style):
@@ -268,6 +280,7 @@ async def run_phases(
                 await exits.await_reasons()
         finally:
             recording.crashes = exits.result()
+            recording.repairs = repairs.result() if repairs else None
             if liveness := recording.liveness:
                 liveness = with_unmet_demand(liveness, injector.records.values(), starvation, doubt)
                 liveness = unless_refused(liveness, injector) or liveness

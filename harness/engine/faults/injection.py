@@ -93,6 +93,7 @@ class Injector:
         write_afresh: see :meth:`Parts.write_afresh`.
         has_load: False in a script. Idle links then do not show which nodes talk to each other.
         is_delayed: whether lasting delays may exceed the time-outs of the system or its client.
+        repairs: see :attr:`Observations.repairs`.
     """
 
     cluster: Cluster
@@ -110,6 +111,7 @@ class Injector:
     write_afresh: WriteAfresh = field(default=no_fresh_clients, kw_only=True)
     has_load: bool = field(default=True, kw_only=True)
     is_delayed: bool = field(default=False, kw_only=True)
+    repairs: list[str] = field(default_factory=list, init=False)
     _begun: bool = False
     claims: ReferenceCounts = field(default_factory=ReferenceCounts)
     _turns: dict[str, asyncio.Lock] = field(default_factory=lambda: defaultdict(asyncio.Lock))
@@ -168,6 +170,7 @@ class Injector:
             own_calls=extra.own_calls(self._entry),
             leave_keys=extra.leave_keys,
             overtake=extra.overtake,
+            repairs=self.repairs,
         )
         self._seen.points.visits.update(self.visits)
         if spec is not None:

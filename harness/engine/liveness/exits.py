@@ -146,7 +146,7 @@ class Exits:
         last = next((it for it in reversed(self.found) if it.node == node), None)
         if self.exact or last is None or last.kind != UNEXPLAINED:
             return False
-        return not self._has_served(node, last.at_ns)
+        return not self.has_served(node, last.at_ns)
 
     def _hit_by(self, node: str) -> tuple[str, ...]:
         """The faults that have given this server a reason to exit."""
@@ -206,9 +206,10 @@ class Exits:
         if self.exact or not self._is_recent(fault, AFTERMATH_NS):
             return False
         record = self._record_of(fault)
-        return not self._has_served(node, (record and record.ended_ns) or 0)
+        return not self.has_served(node, (record and record.ended_ns) or 0)
 
-    def _has_served(self, node: str, since_ns: int) -> bool:
+    def has_served(self, node: str, since_ns: int) -> bool:
+        """Whether a node has answered a call that began after a time."""
         calls = reversed(self.injector.journal.operations)
         return any(_serves(call, node) and call.start > since_ns for call in calls)
 

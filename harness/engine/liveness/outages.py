@@ -38,6 +38,7 @@ class Outages:
     Attributes:
         exit_ns: when a server first exited on its own. The check ``crashes`` judges what follows.
         clients: when the clients were stuck.
+        repairs: when servers were being repaired. These times count like those of faults.
     """
 
     plan: Plan
@@ -45,6 +46,7 @@ class Outages:
     starvation: Starvation
     exit_ns: int = FOREVER
     clients: ClientEvidence | None = None
+    repairs: Sequence[tuple[int, int]] = ()
 
     def result(self, services: Sequence[Service]) -> CheckResult:
         """The result of the check. It names the longest outage even if this is no violation."""
@@ -112,7 +114,8 @@ class Outages:
     def _calm_parts(self, outage: Outage) -> Iterator[tuple[int, int, bool]]:
         """The parts of an outage without a fault, and whether each one follows a fault."""
         until, healed = min(outage.until, self.exit_ns), -AFTERMATH_NS
-        for began, ended, _ in (*_spans(self.faults), (FOREVER, FOREVER, None)):
+        spans = [(began, ended) for began, ended, _ in _spans(self.faults)]
+        for began, ended in (*sorted([*spans, *self.repairs]), (FOREVER, FOREVER)):
             since = max(outage.since, healed)
             if since < min(began, until):
                 yield since, min(began, until), since < healed + AFTERMATH_NS

@@ -4,8 +4,8 @@ Faults get a view of the cluster that passes every call on. The view tells the w
 should run. It also looks at a server just before each start or kill, because that would hide an
 earlier exit.
 
-Like a supervisor, the watch restarts a program that has exited because of another service. Faults
-and checks see such a program as running.
+Like a supervisor, the watch restarts a program that has exited because of another service, and a
+server whose failed start was repaired. Faults and checks see such a program as running.
 """
 
 from __future__ import annotations
@@ -27,6 +27,7 @@ from harness.core.errors import HarnessError
 from harness.core.events import RunEvent, StepTaken, Subscriber
 from harness.core.util.tasks import shielded
 from harness.engine.liveness.exits import Exit, Exits
+from harness.engine.liveness.repairs import Repairs
 
 POLL_S = 0.25
 LOG_POLL_S = 0.02
@@ -64,8 +65,8 @@ class _Life:
 class ProcessWatch:
     """Reports exits to ``exits``. Faults must use the attribute ``cluster``."""
 
-    def __init__(self, cluster: Cluster, exits: Exits) -> None:
-        self._real, self._exits = cluster, exits
+    def __init__(self, cluster: Cluster, exits: Exits, repairs: Repairs | None = None) -> None:
+        self._real, self._exits, self._repairs = cluster, exits, repairs
         self._lives = {node: _Life(0) for node in cluster.nodes}
         self._orders = dict.fromkeys(cluster.nodes, 0)
         """Node → how many starts and kills the harness has begun."""
@@ -103,7 +104,7 @@ class ProcessWatch:
             await self._state(node)
 
     async def _state(self, node: str) -> ProcessState:
-        if not self._exits.injector.aiming.spec.services:
+        if not (self._repairs or self._exits.injector.aiming.spec.services):
             return await self._read_state(node)
         async with self._restarts[node]:
             return await self._read_state(node)
@@ -112,8 +113,24 @@ class ProcessWatch:
         self._settled_s = asyncio.get_running_loop().time() + SETTLED_S
         await asyncio.sleep(RESTART_S)
         life = _Life(self._log_size(node))
+        if self._repairs:
+            self._repairs.note_start(node)
         await self._real.processes.start(node)
         self._lives[node] = life
+
+    async def _after_exit(self, node: str, life: _Life, state: ProcessState) -> bool:
+        """Repairs a failed start, or else records the exit. Returns whether the server runs."""
+        if self._repairs:
+            exited = Exited.at(self._real, node, life.log_offset, state.exit_code)
+            if await self._repairs.repair(node, exited):
+                await self._restart(node)
+                return True
+        ended = life.recorded if len(state.inner_exits) <= life.inner_exits else None
+        ended = ended or self._exits.add(node, life.log_offset, exit_code=state.exit_code)
+        if ended.follows and not isinstance(self._real.processes, Supervised):
+            await shielded(self._restart(node))
+            return True
+        return False
 
     async def _read_state(self, node: str) -> ProcessState:
         life = self._lives.get(node)
@@ -123,10 +140,9 @@ class ProcessWatch:
         now_s = life.seen_s = asyncio.get_running_loop().time()
         if state.state == "gone":
             del self._lives[node]
-            ended = life.recorded if len(state.inner_exits) <= life.inner_exits else None
-            ended = ended or self._exits.add(node, life.log_offset, exit_code=state.exit_code)
-            if ended.follows and not isinstance(self._real.processes, Supervised):
-                await shielded(self._restart(node))
+            work = self._after_exit(node, life, state)
+            # Without repairs, the exit is recorded before another task can cancel or see it.
+            if await (shielded(work) if self._repairs else work):
                 return replace(state, state="running", starts=state.starts + 1)
         elif len(state.inner_exits) > life.inner_exits:
             for code in state.inner_exits[life.inner_exits :]:
@@ -159,6 +175,10 @@ class ProcessWatch:
             self._orders[node] += 1
         number, offset = self._orders[node], self._log_size(node)
         life = self._lives.pop(node, None)
+        if self._repairs and name in ENDS:
+            self._repairs.note_end(node)
+        elif self._repairs and not life:
+            self._repairs.note_start(node)
         act: Callable[..., Coroutine[Any, Any, object]] = getattr(self._real.processes, name)
         if name in ENDS:
             # A signal takes effect even after a cancellation. If the restart came first, it would

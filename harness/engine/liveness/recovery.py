@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable
 from contextlib import suppress
+from dataclasses import replace
 
 from harness.analysis.crash_log import quoted
 from harness.analysis.exits import Exited
@@ -157,7 +158,7 @@ async def restart_or_give_up(injector: Injector, end_load: Callable[[], None]) -
                 return
 
 
-async def _next_exit(cluster: Cluster, node: str, watch_s: float, starts: int = 1) -> Exited | None:
+async def _next_exit(cluster: Cluster, node: str, limit_s: float, starts: int = 1) -> Exited | None:
     """Restarts a server that has exited, and watches it for the whole time.
 
     The result has only the output of the last start. None if the server stays up.
@@ -166,7 +167,7 @@ async def _next_exit(cluster: Cluster, node: str, watch_s: float, starts: int = 
     async def never() -> bool:
         return False
 
-    result = await bring_back(cluster, node, never, watch_s, starts=starts)
+    result = await bring_back(cluster, node, never, limit_s, starts=starts)
     return result if isinstance(result, Exited) else None
 
 
@@ -194,25 +195,22 @@ async def _no_recovery(exits: Exits, limit_s: float, words: str, unserved: str) 
     damaged = injector.claims.of(MAY_EXIT_LATER).of_others("") if injector.paced else ()
     # A service may only fail because of one for which it waits.
     waiting = {node for one in injector.aiming.spec.services if one.after for node in one.nodes}
-    # A server that starts slowly also takes long to reach its damaged data.
-    watch_s = max(RESTART_S, limit_s / 3) if injector.paced else RESTART_S
-    detail, dead = "", None
+    start_s, dead = watch_s(limit_s) if injector.paced else RESTART_S, None
+    figures = {"not_undone": tuple(it.id for it in left)}
     suspects = sorted(cluster.nodes, key=exits.failing_since_ns)
     for node in sorted(suspects, key=lambda node: (node in waiting, node in damaged)):
         if not await _is_gone(cluster, node):
             continue
         dead = dead or exits.last_of(node)
         steps = steps or (f"{node} had exited.", _last_words(Exited.at(cluster, node)))
-        if exited := await _next_exit(cluster, node, watch_s):
-            kind, nodes = findings.DOES_NOT_START_AGAIN, (node,)
-            blamed = faults_before_exit(records, node, exits.failing_since_ns(node), exited.line)
-            after = f" after {' and '.join(map(long_name, blamed))}" if blamed else ""
-            sentence = f"{node} {kind}{after}"
-            said = _last_words(exited) if exited.lines else "its last start logged nothing"
-            steps, detail, dead = (f"{sentence}.", said), exited.line, exited
-            reason = f"no recovery within {limit_s:.0f} s: {sentence}; {said}"
-            break
-    if dead and kind != findings.DOES_NOT_START_AGAIN and not dead.has_crashed:
+        if exited := await _next_exit(cluster, node, start_s):
+            dead_ns, now_ns = exits.failing_since_ns(node), injector.journal.now()
+            failed = replace(
+                failed_start(records, node, exited, dead_ns, now_ns), unserved=unserved
+            )
+            reason = f"no recovery within {limit_s:.0f} s: {failed.sentence}; {failed.steps[-1]}"
+            return CheckResult(LIVENESS, Verdict.INVALID, reason, (failed,), figures)
+    if dead and not dead.has_crashed:
         sentence = f"{sentence.removesuffix('.')}. {IN_A_LOOP}"
     anomaly = Anomaly(
         kind,
@@ -221,11 +219,31 @@ async def _no_recovery(exits: Exits, limit_s: float, words: str, unserved: str) 
         steps=steps,
         nodes=nodes,
         unserved=unserved,
-        detail=detail,
     )
     anomaly = dead.known_by(anomaly) if dead else anomaly
-    figures = {"not_undone": tuple(it.id for it in left)}
     return CheckResult(LIVENESS, Verdict.INVALID, reason, (anomaly,), figures)
+
+
+def watch_s(recovery_s: float) -> float:
+    """How long a start may take to fail. A slow server also takes long to reach its data."""
+    return max(RESTART_S, recovery_s / 3)
+
+
+def failed_start(
+    faults: Iterable[FaultRecord], node: str, exited: Exited, dead_ns: int, now_ns: int
+) -> Anomaly:
+    """The violation of a server that has exited at each start since ``dead_ns``."""
+    kind, blamed = (
+        findings.DOES_NOT_START_AGAIN,
+        faults_before_exit(faults, node, dead_ns, exited.line),
+    )
+    after = f" after {' and '.join(map(long_name, blamed))}" if blamed else ""
+    sentence = f"{node} {kind}{after}"
+    said = _last_words(exited) if exited.lines else "its last start logged nothing"
+    steps = f"{sentence}.", said
+    return exited.known_by(
+        Anomaly(kind, sentence, at_ns=now_ns, steps=steps, nodes=(node,), detail=exited.line)
+    )
 
 
 def _unfinished(faults: list[FaultRecord]) -> str:

@@ -8,7 +8,7 @@ from dataclasses import replace
 from harness.checker.checks.registry import CHECKERS
 from harness.core.server_assertions import ASSERTIONS
 from harness.core.traits import CheckerTraits
-from harness.core.verdict import CRASHES, CheckResult
+from harness.core.verdict import CRASHES, REPAIRS, CheckResult
 from harness.engine.lasting_delays import DELAYS
 from harness.engine.liveness.outages import OUTAGES
 from harness.engine.liveness.recovery import LIVENESS
@@ -19,6 +19,7 @@ _OF_ENGINE = {
     DELAYS: "Each delay with for=run was measured, and has hit packets of the system.",
     LIVENESS: "Reads and writes that worked before the faults work again after them.",
     OUTAGES: "Without a fault, reads and writes never stop for longer than the limit.",
+    REPAIRS: "A server starts without a repair of its files.",
 }
 """The engine makes these checks on the running cluster, so they have no class."""
 

@@ -1,0 +1,173 @@
+"""The check ``repairs``: a server that does not start, for an accepted reason, gets other files.
+
+:mod:`harness.agent.disk.repairs` chooses them, and the watch of the processes starts the server
+again. Faults see it as running meanwhile. Each failed start is still a violation, so that the
+accepted finding shows. An exit with any other message ends the tries, and is judged as usual.
+"""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+from collections.abc import Awaitable, Callable, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, field, replace
+from typing import NamedTuple
+
+from harness.analysis.exits import Exited
+from harness.core.capabilities.power import RepairsCrashes
+from harness.core.errors import HarnessError
+from harness.core.faults import FaultRecord
+from harness.core.plan import RunSpec
+from harness.core.units import SECOND
+from harness.core.util.reference_counts import MAY_EXIT_LATER
+from harness.core.verdict import REMARK, REPAIRS, Anomaly, CheckResult, Verdict
+from harness.engine.liveness.exits import Exits
+from harness.engine.liveness.recovery import failed_start, watch_s
+
+MOST_TRIES = 10
+"""After one crash, a server gets at most this many further starts."""
+
+
+class KnownFailures(NamedTuple):
+    """What a run may repair.
+
+    Attributes:
+        symptom_of: the symptom of a failed start after some faults. Empty unless it is accepted.
+        may_lose_writes: whether the run has faults that lose unsynced data.
+    """
+
+    symptom_of: Callable[[Anomaly, Sequence[FaultRecord]], str]
+    may_lose_writes: bool
+
+
+@dataclass(slots=True)
+class Repair:
+    """A failed start at ``began_ns``, and the last try against it, which ``words`` describe."""
+
+    anomaly: Anomaly
+    symptom: str
+    began_ns: int
+    tried_ns: int
+    words: str
+
+
+@dataclass(slots=True)
+class _Server:
+    """What has happened to a server since its last crash."""
+
+    started_ns: int | None = None
+    tries: int = 0
+    repairs: list[Repair] = field(default_factory=list)
+    symptom: str = ""
+    """That of its last exit."""
+
+
+class Repairs:
+    """Decides which exits are repaired, and counts them."""
+
+    def __init__(
+        self, exits: Exits, disks: RepairsCrashes, known: KnownFailures, recovery_s: float
+    ) -> None:
+        self._exits, self._injector, self._disks = exits, exits.injector, disks
+        self._known, self._start_s = known, watch_s(recovery_s)
+        self._servers = defaultdict[str, _Server](_Server)
+        self.made: list[Repair] = []
+
+    def note_start(self, node: str) -> None:
+        """Notes that a server starts again."""
+        self._servers[node].started_ns = self._injector.journal.now()
+
+    def note_end(self, node: str) -> None:
+        """Notes that the harness ends a server, so that its next failure is a new one."""
+        self._servers.pop(node, None)
+
+    async def repair(self, node: str, exited: Exited) -> bool:
+        """Changes the files of a server that has exited, if it should then start again."""
+        injector, server = self._injector, self._servers[node]
+        now_ns, faults = injector.journal.now(), [*injector.records.values()]
+        if server.started_ns is None or now_ns > server.started_ns + self._start_s * SECOND:
+            self.note_end(node)
+            return False
+        if node in injector.claims.of(MAY_EXIT_LATER).of_others(""):
+            return False  # It may refuse damaged files, and their fault repairs them.
+        anomaly = failed_start(faults, node, exited, now_ns, now_ns)
+        symptom = self._known.symptom_of(anomaly, faults)
+        is_repeated, server.symptom = symptom == server.symptom, symptom
+        # A client may have been served by other nodes, so a second such exit counts in any case.
+        if not symptom or (self._exits.has_served(node, server.started_ns) and not is_repeated):
+            return False
+        is_new = not server.repairs or server.repairs[-1].symptom != symptom
+        words = await self._try(node, anomaly, is_new=is_new)
+        if not words:
+            self._give_up(server)
+            return False
+        if is_new:
+            server.repairs.append(Repair(anomaly, symptom, server.started_ns, now_ns, words))
+            self.made.append(server.repairs[-1])
+        server.repairs[-1].tried_ns, server.repairs[-1].words = now_ns, words
+        failed = "did not start, for an accepted reason" if is_new else "still did not start"
+        injector.repairs.append(f"{node} {failed}, so the harness {words}.")
+        return True
+
+    async def _try(self, node: str, anomaly: Anomaly, *, is_new: bool) -> str:
+        self._servers[node].tries += 1
+        if self._servers[node].tries <= MOST_TRIES:
+            with suppress(HarnessError):  # A container may have no data folder.
+                return await self._disks.repair_crash(node, anomaly.message, is_new=is_new)
+        return ""
+
+    def _give_up(self, server: _Server) -> None:
+        """The other checks report a server that stays dead. Its tries were no repairs."""
+        self.made = [repair for repair in self.made if repair not in server.repairs]
+        server.tries, server.repairs = MOST_TRIES, []
+
+    @property
+    def spans(self) -> list[tuple[int, int]]:
+        """When servers were away because of their repairs."""
+        return [(repair.began_ns, repair.tried_ns) for repair in self.made]
+
+    def result(self) -> CheckResult | None:
+        """The result of the check, with the first repair of each symptom. None without a repair."""
+        if not self.made:
+            return None
+        firsts: dict[str, Repair] = {}
+        for repair in self.made:
+            firsts.setdefault(repair.symptom, repair)
+        anomalies = tuple(map(_anomaly, firsts.values()))
+        counts = Counter(repair.anomaly.nodes[0] for repair in self.made)
+        nodes = ", ".join(f"{node}: {count}" for node, count in sorted(counts.items()))
+        starts = "1 failed start" if len(self.made) == 1 else f"{len(self.made)} failed starts"
+        reason = f"repaired {starts} with an accepted reason ({nodes})"
+        remark = f"The harness {reason}, and continued."
+        return CheckResult(
+            REPAIRS, Verdict.INVALID, reason, anomalies, {REPAIRS: len(self.made), REMARK: remark}
+        )
+
+
+def _anomaly(repair: Repair) -> Anomaly:
+    """The last step must stay the server's message, because the likely cause quotes it."""
+    first, *others = repair.anomaly.steps
+    words = f"To repair {repair.anomaly.nodes[0]}, the harness {repair.words}."
+    return replace(repair.anomaly, steps=(first, words, *others))
+
+
+async def repairs_of(exits: Exits, known: KnownFailures | None, spec: RunSpec) -> Repairs | None:
+    """Prepares the disks. None if no failure is known, or if the runtime cannot repair one."""
+    disks = getattr(exits.injector.cluster, "disks", None)
+    if not (known and isinstance(disks, RepairsCrashes)):
+        return None
+    await disks.keep_crashes(
+        has_sockets=not spec.is_embedded, may_lose_writes=known.may_lose_writes
+    )
+    return Repairs(exits, disks, known, spec.recovery_timeout_s)
+
+
+async def recovered_after_repairs(
+    recover: Callable[[], Awaitable[CheckResult]], repairs: Sequence[str]
+) -> CheckResult:
+    """The time for a recovery begins again if one of the ``repairs`` has taken a part of it."""
+    while True:
+        before = len(repairs)
+        result = await recover()
+        if result.verdict is Verdict.VALID or len(repairs) == before:
+            return result
