@@ -86,6 +86,14 @@ def copies_words(suite: Suite) -> str:
     )
 
 
+def repair_words(suite: Suite) -> str:
+    """A sentence about the servers that started only after a repair. Empty if there were none."""
+    if not (repairs := suite.checklist.counts.get(rows.REPAIRED_STARTS)):
+        return ""
+    starts = counted(repairs, "failed start")
+    return f"The harness repaired {starts} with an accepted reason, and continued."
+
+
 def alarm_words(suite: Suite) -> list[str]:
     """Sentences about the most frequent reports of race detectors and sanitizers."""
     alarms = Counter(suite.checklist.alarms).most_common(MOST_ALARMS)

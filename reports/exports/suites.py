@@ -171,7 +171,11 @@ def has_violation(suite: Suite) -> bool:
 
 def checklist_remarks(suite: Suite) -> list[str]:
     """The sentences that follow the rows of the checklist."""
-    remarks = checklist.copies_words(suite), checklist.left_out(suite)
+    remarks = (
+        checklist.copies_words(suite),
+        checklist.repair_words(suite),
+        checklist.left_out(suite),
+    )
     return [*filter(None, remarks), *checklist.alarm_words(suite)]
 
 
