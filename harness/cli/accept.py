@@ -113,6 +113,8 @@ def _show(entries: list[Entry]) -> None:
             " In runs with power losses, the disks now simulate the fix under added-syncs, so that "
             "these runs can find other defects. Searches of crash states still show this one."
         )
+    if any(entry.failed_starts for entry in entries):
+        words += " If a server does not start with this message, runs now repair its files."
     if any(entry.avoid for entry in entries):
         words += (
             " The faults under avoid could show it again. So a suite that chooses its runs now "

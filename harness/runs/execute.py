@@ -60,6 +60,7 @@ from harness.runs.plan import plugins
 from harness.runs.plan.all_faults import loses_unsynced
 from harness.runs.plan.prepare import SystemRun, without_marks
 from harness.runs.setup.recorder import SetupRecorder
+from harness.runs.triage.known_failures import known_failures
 from harness.runs.triage.steps import SCRIPTS, SERIES, SINGLE, triage
 from harness.store.digest import digest
 from harness.store.full_disk import reporting_full_disk
@@ -204,11 +205,12 @@ def run_blocking(run: PreparedRun, out: Path, *, plays_scripts: bool = True) -> 
 
 
 def going_on(run: Prepared, accepted: Accepted) -> Prepared:
-    """A run that gets past accepted findings. It simulates their fixes, or continues after them."""
+    """A run that gets past accepted findings. It simulates fixes, repairs, or just continues."""
     if not accepted.concerns(run.plan.spec):
         return run
     run = with_known_syncs(run, accepted.added_syncs(run.plan.spec))
-    return replace(run, plan=replace(run.plan, spec=replace(run.plan.spec, keep_going=True)))
+    plan = replace(run.plan, spec=replace(run.plan.spec, keep_going=True))
+    return replace(run, plan=plan, known_failures=known_failures(plan, accepted))
 
 
 def with_known_syncs(run: Prepared, names: Collection[str]) -> Prepared:

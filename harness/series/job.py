@@ -35,7 +35,7 @@ from harness.core.results.extras import FULL_DISK
 from harness.core.run import RunRecord
 from harness.core.server_assertions import satisfied
 from harness.core.traits import WorkloadTraits
-from harness.core.verdict import ExitCode, Verdict, gravest
+from harness.core.verdict import REPAIRS, ExitCode, Verdict, gravest
 from harness.core.walks import LIKE, STORY, tallies_of
 from harness.debug.shrink.shrink import Trials, first_failure, search
 from harness.debug.wanted import first_violation, violations, worst_violation
@@ -145,14 +145,16 @@ def scope_of(spec: RunSpec) -> object:
     return spec.target, len(spec.node_names) if mode_of(spec).restores_disks else None
 
 
-def _visits(record: RunRecord, run: RunSummary) -> dict[str, Counter[str]]:
+def _visits(record: RunRecord) -> dict[str, Counter[str]]:
     """The visits to fault points and to the rows of the checklist, by their kind."""
     assert record.plan
     visits = visits_of(record.faults, record.results)
     for tally in tallies_of(record.faults):
         visits.setdefault(CRASH_POINT, Counter()).update(tally.crash_points)
     overwrites = bool(WorkloadTraits.of(workload_kind(record.plan.spec)).overwrite)
-    visits[CHECKLIST] = counts_of(record, run.found_ns, overwrites=overwrites)
+    unrepaired = tuple(result for result in record.results if result.checker != REPAIRS)
+    failed_ns = found_ns(replace(record, results=unrepaired))
+    visits[CHECKLIST] = counts_of(record, failed_ns, overwrites=overwrites)
     visits[ASSERTION], visits[ALARM] = Counter(satisfied(record.results)), Counter()
     for node in record.logs:
         visits[ALARM].update(reports(record.folder / NODES / node / LOG))
@@ -336,7 +338,7 @@ class SuiteJob(Job):
         tally = next(iter(tallies_of(record.faults)), None)
         tried = replace(tried, diskless=diskless, checks=checks, tally=tally)
         if tried.exit_code in (ExitCode.VALID, ExitCode.VIOLATION):
-            tried = replace(tried, points=_visits(record, tried))
+            tried = replace(tried, points=_visits(record))
         elif learnt := learnt_in(record):
             tried = replace(tried, points={CHECKLIST: learnt})
         if tried.exit_code is ExitCode.VALID:

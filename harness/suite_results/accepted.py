@@ -14,7 +14,8 @@ limit an entry:
 - ``added-syncs``: In runs with power losses, the disks simulate this fix, so that the defect does
   not show again as a guess. Searches of crash states still show it.
 - ``avoid``: If no fix can be simulated, a suite that chooses its runs leaves these faults out
-  instead. Its searches of crash states still try them.
+  instead. Its searches of crash states still try them. Failed starts are repaired instead, if the
+  entry has their messages.
 - ``suspects``: Only version 0.7.0 wrote it, because a test changed the id of a dead server. The
   entry also covers a tested finding with one of these syncs, and with the same message.
 - ``rate``: In how many of the runs that could show the finding it has shown, such as ``2/5``.
@@ -28,7 +29,7 @@ import json
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, fields, replace
 
-from harness.core.findings import Family, family_of
+from harness.core.findings import DOES_NOT_START_AGAIN, Family, family_of
 from harness.core.modes import mode_of
 from harness.core.nemeses.names import fault_name
 from harness.core.plan import RunSpec
@@ -113,13 +114,25 @@ class Entry:
         if not (defect.is_tested and defect.sightings) or self._is_exceeded_by(defect):
             return False
         ids = {id_of(self.system, name) for name in self.suspects}
-        symptoms = {seen.former_symptom or seen.symptom for seen in defect.sightings}
-        return defect.tested_id in ids and symptoms <= {*self.symptoms}
+        return defect.tested_id in ids and all(
+            seen.symptom in self.symptoms or seen.former_symptom in self.symptoms
+            for seen in defect.sightings
+        )
 
     @property
     def ids(self) -> set[str]:
         """The ids by which runs know its finding."""
         return {self.id, self.guess, self.tested_cause} - {""}
+
+    @property
+    def failed_starts(self) -> tuple[str, ...]:
+        """Its symptoms that have the message of a server that does not start. Runs repair these."""
+        return tuple(filter(_is_failed_start, self.symptoms))
+
+    @property
+    def avoided(self) -> tuple[str, ...]:
+        """The faults that a suite leaves out for it."""
+        return () if self.symptoms and self.failed_starts == self.symptoms else self.avoid
 
     def is_about(self, spec: RunSpec) -> bool:
         """Whether it may be about the system of a run. A user's own entry may not name one."""
@@ -243,6 +256,11 @@ def nemesis_of(spec: RunSpec) -> str:
     return _in_order(",".join(spec.asked_nemeses)) or "none"
 
 
+def _is_failed_start(symptom: str) -> bool:
+    seen = Sighting(symptom)
+    return seen.kind == DOES_NOT_START_AGAIN and bool(seen.exit_message)
+
+
 def _in_order(nemeses: str) -> str:
     return ",".join(sorted(fault_name(name.strip()) for name in nemeses.split(",") if name))
 
@@ -278,6 +296,7 @@ def entries_for(
                 entry = _with_scope(entry, seen, faults)
             elif seen.exit_message and entry.tested_cause:
                 entry = _with_scope(entry, seen, sorted({*defect.faults, *seen.faults}))
+            entry = replace(entry, avoid=entry.avoided)
             key = replace(entry, **dict.fromkeys(_MERGED, ()))  # type: ignore[arg-type]
             merged[key] = _union(merged.get(key, entry), entry)
     return [*merged.values()]

@@ -10,6 +10,7 @@ from harness.core import checklist as rows
 from harness.core.modes import COPY_PROOF, mode_of_run
 from harness.core.results.crash_findings import CRASH_STATES
 from harness.core.run import RunRecord
+from harness.core.verdict import REPAIRS
 from harness.core.walks import Tally, tallies_of, unmet_of
 
 WITH_OVERWRITES = " with overwrites"
@@ -51,7 +52,10 @@ class Checklist:
 
 
 def counts_of(record: RunRecord, failed_ns: int | None, *, overwrites: bool) -> Counter[str]:
-    """What a run with a verdict has reached. ``failed_ns`` is the time of its first violation."""
+    """What a run with a verdict has reached. ``failed_ns`` is the time of its first violation.
+
+    A failed start that was repaired does not count for this time.
+    """
     assert record.plan
     counts = learnt_in(record)
     for tally in tallies_of(record.faults):
@@ -59,6 +63,9 @@ def counts_of(record: RunRecord, failed_ns: int | None, *, overwrites: bool) -> 
     for result in record.results if mode_of_run(record) is COPY_PROOF else ():
         if result.checker == CRASH_STATES and isinstance(tried := result.figures["tried"], int):
             counts[rows.ALL_LOSE_POWER] += tried
+    for result in record.results:
+        if isinstance(repairs := result.figures.get(REPAIRS), int):
+            counts[rows.REPAIRED_STARTS] += repairs
     if record.unused_disks:
         counts[rows.NO_FILES] = counts.pop(rows.ALL_LOSE_POWER, 0)
         counts[rows.ALL_KILLED] += counts[rows.NO_FILES]

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field, replace
 from harness.core.checklist import CHECKLIST
 from harness.core.plan import RunSpec
 from harness.core.points import OF_STATES
-from harness.core.verdict import ExitCode
+from harness.core.verdict import REPAIRS, ExitCode
 from harness.core.walks import Tally
 from harness.suite_results.campaign import RunSummary
 
@@ -42,7 +42,9 @@ class Turn:
 
     @classmethod
     def of(cls, group: str, theme: str, run: RunSummary) -> Turn:
-        """The turn in which this run took place."""
+        """The turn in which this run took place. A repaired failure has hidden nothing."""
+        if run.is_accepted and run.found_by == (REPAIRS,):
+            run = replace(run.without_accepted(), judged=None)
         return cls(
             group,
             theme,

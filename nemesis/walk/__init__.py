@@ -22,8 +22,10 @@ because many servers keep old entries only in memory.
 If a healed cluster does not serve, the check ``liveness`` waits only a third of
 ``--recovery-timeout`` more, or 10 s if that is longer.
 
-If a walk of a suite fails after a power loss or a disk error, the next one is milder, so that this
-failure hides no other. Later walks cut the power again, except in the row that has failed.
+A server that does not start for an accepted reason is repaired, and the walk continues
+(:mod:`harness.engine.liveness.repairs`). If a walk of a suite fails in another way after a power
+loss or a disk error, the next one is milder, so that this failure hides no other. Later walks cut
+the power again, except in the row that has failed.
 
 - ``episodes``: draws the steps.
 - ``old_steps``: translates the steps that version 0.5.0 has stored.

@@ -216,8 +216,12 @@ class Conditions:
         return [first] if first in nodes and is_early and not has_refused else nodes
 
     async def _wait(self, find: Callable[[], str], nodes: Sequence[str], until_ns: int) -> str:
-        """Calls ``find`` whenever a call ends. Restarts servers that exit, as a supervisor does."""
-        looked_ns = self._seen.now()
+        """Calls ``find`` whenever a call ends. Restarts servers that exit, as a supervisor does.
+
+        After a repair, the time begins again.
+        """
+        looked_ns, repairs = self._seen.now(), len(self._seen.repairs)
+        limit_ns = until_ns - looked_ns
         while not (found := find()) and self._seen.now() < until_ns and not self._is_stopped():
             if calls := [call for _, call in self._latest.values() if not call.done()]:
                 await asyncio.wait(calls, timeout=POLL_S, return_when=asyncio.FIRST_COMPLETED)
@@ -229,6 +233,8 @@ class Conditions:
                         self._context, sorted({*nodes} - {*changed_nodes(self._context)})
                     )
                 looked_ns = self._seen.now()
+            if len(self._seen.repairs) > repairs:
+                until_ns, repairs = self._seen.now() + limit_ns, len(self._seen.repairs)
         return found
 
     def keep_calling(self, nodes: Iterable[str], since_ns: int, *, writes: bool = False) -> None:
@@ -251,8 +257,16 @@ class Conditions:
     async def await_recovery(self, nodes: Sequence[str], limit_s: float, leader: str) -> bool:
         """Waits until the nodes accept a write, and each of them answers.
 
-        Servers that exit are started again, as an operator would do.
+        Servers that exit are started again, as an operator would do. After a repair, the time
+        begins again.
         """
+        while True:
+            repairs = len(self._seen.repairs)
+            has_recovered = await self._await_recovery(nodes, limit_s, leader)
+            if has_recovered or len(self._seen.repairs) == repairs:
+                return has_recovered
+
+    async def _await_recovery(self, nodes: Sequence[str], limit_s: float, leader: str) -> bool:
         since_ns = self._seen.now()
 
         async def serving(waiting: Sequence[str]) -> Collection[str]:

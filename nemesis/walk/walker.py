@@ -43,6 +43,7 @@ STORM = "storm"
 REFUSABLE = "transfers to absent nodes"
 """The means of a request that a correct system may refuse."""
 NO_WRITE = "no write was acknowledged"
+REPAIRED = "a server started only after a repair"
 
 
 class Part(NamedTuple):
@@ -128,6 +129,7 @@ class Walker:
         self._said: list[str] = []
         self._number, self._fault = 0, ""
         self._planned: dict[int, int] = {}
+        self._told_repairs = 0
 
     def nodes_at(self, places: Iterable[int]) -> list[str]:
         return [self.order[place] for place in places]
@@ -206,10 +208,18 @@ class Walker:
         began_ns, number, self._said = self.now(), len(self.story) + 1, []
         self._number, self._fault, self._planned[number] = number, "", planned
         yield
+        self._tell_repairs()
         await self.files.look(number)
         words, roles = " ".join(self._said), {node: self._role(node) for node in self.order}
         self.story.append(walks.Scene(number, began_ns, self.now(), words, roles, self._fault))
         self.parts.show_step(self.story[-1])
+
+    def _tell_repairs(self) -> None:
+        """A repair changes what a crash has left, and so the step is not the one in the plan."""
+        repairs = self.context.seen.repairs[self._told_repairs :]
+        self._told_repairs += len(repairs)
+        self._said += repairs
+        self.expect(not repairs, REPAIRED)
 
     def _role(self, node: str) -> str:
         is_removed = self.removal is not None and node in self.removal[0].nodes

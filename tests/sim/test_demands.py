@@ -1,5 +1,6 @@
 """Tests what a walk demands of the simulated Raft: writes, and requests that have worked."""
 
+import asyncio
 from dataclasses import replace
 from functools import partial
 from itertools import count
@@ -15,6 +16,7 @@ from harness.engine.faults.parts import InjectedParts
 from harness.engine.liveness.overload import Starvation
 from harness.engine.liveness.unmet_demands import with_unmet_demand
 from harness.nemesis.walk.steps import Add, Compact, Ending, Heal, Remove, Stop, Transfer
+from harness.nemesis.walk.walker import REPAIRED
 from harness.runs.execute import run_quietly
 from harness.runs.plan.prepare import plan_of, prepare_again
 from harness.suite_results.checklist import counts_of
@@ -73,6 +75,21 @@ class TestStuckMajority:
         assert visits[rows.CIRCLE]
         run = prepare_again(walks.with_steps(walks.planned(**OPTIONS), STALEMATE))
         assert unmet_of(run_quietly(replace(run, visits=visits), tmp_path).faults)
+
+    def test_its_time_begins_again_after_a_repair(self, tmp_path):
+        plain = walked(tmp_path, [*CIRCLE, *STALEMATE])
+        repaired_ns = unmet_of(plain.faults).until_ns - 10**9
+
+        def repair_later(load):
+            repairs = load.injector.repairs
+            asyncio.get_running_loop().call_later(repaired_ns / 1e9, repairs.append, "Repaired.")
+
+        run = prepare_again(walks.with_steps(walks.planned(**OPTIONS), [*CIRCLE, *STALEMATE]))
+        faults = run_quietly(replace(run, on_load=repair_later), tmp_path).faults
+        assert unmet_of(faults).until_ns - repaired_ns >= 3e9
+        last = story_of(faults)[-1]
+        assert last.words.endswith("Repaired.")
+        assert [last.step, REPAIRED] in map(list, tallies_of(faults)[0].misses)
 
     def test_stuck_clients_leave_it_undecided(self, tmp_path, monkeypatch):
         async def stuck(_nodes):

@@ -30,7 +30,7 @@ from harness.core.results.likeness import (
     likeness,
 )
 from harness.core.run import RunRecord
-from harness.core.verdict import Anomaly, Verdict, gravity
+from harness.core.verdict import REPAIRS, Anomaly, Verdict, gravity
 from harness.runs.triage.cause import cause_of
 from harness.runs.triage.context import Context
 from harness.runs.triage.sightings import as_compared, sighting_of, symptom_of
@@ -160,8 +160,11 @@ def _implies(record: RunRecord, known: Part, part: Part) -> bool:
 def _has_led_to(record: RunRecord, known: Part, part: Part) -> bool:
     """A cause that only the new violation has is a sign of another defect.
 
-    A crash or an outage follows from wrong data only if it comes later.
+    A crash or an outage follows from wrong data only if it comes later. Nothing follows from a
+    failed start that was repaired.
     """
+    if any(one.checker == REPAIRS and known.anomaly in one.anomalies for one in record.results):
+        return False
     origin, seen = (
         replace(one.sighting(record), symptom=symptom_of(as_compared(record, one.anomaly)))
         for one in (known, part)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Iterable
 from dataclasses import replace
 from itertools import islice
 from math import inf
@@ -10,6 +11,7 @@ from math import inf
 from harness.checker.causes.requests import refused_repetition
 from harness.core.findings import READ_FAILED_WRITE
 from harness.core.nemeses.names import fault_name
+from harness.core.plan import Plan
 from harness.core.results.defects import Harm, Sighting
 from harness.core.run import RunRecord
 from harness.core.verdict import Anomaly
@@ -23,6 +25,8 @@ _PATH = re.compile(r"[\w.+@=~-]*(/[\w.+@=~-]*)+")
 _CHANGING = re.compile(rf"\S*…\S*|\w*\d\w*|{_DATES}")
 """The parts of a message that differ between runs: cut words, numbers and dates."""
 _FORMER_CHANGING = re.compile(f"{_PATH.pattern}|{_CHANGING.pattern}")
+_HEX_DIGITS = re.compile(r"(?<![\w'’.-])[b-f](?![\w'’-])|(?:(?<=[,=] )|(?<==))[a-f]{1,2}\b")
+"""A small hexadecimal number may have only letters. Except after a sign, two may be a word."""
 _FIXED_NAME = re.compile(r"[a-z_.-]+|\w+\.[a-z]+")
 """The name of a file that is neither numbered nor random."""
 _WORD = re.compile(r"\w+|(?<= )([<>]=?|[!=]=)(?= )")
@@ -31,7 +35,6 @@ _WORD = re.compile(r"\w+|(?<= )([<>]=?|[!=]=)(?= )")
 def sighting_of(record: RunRecord, anomaly: Anomaly, cause: str) -> Sighting:
     """How a violation with this likely cause has shown."""
     assert record.plan
-    spec = record.plan.spec
     # Without a cause, only the order in time connects a violation with a fault.
     until_ns = inf if cause or anomaly.at_ns is None else anomaly.at_ns
     faults = {
@@ -39,13 +42,19 @@ def sighting_of(record: RunRecord, anomaly: Anomaly, cause: str) -> Sighting:
         for fault in record.ordinary_faults
         if fault.had_any_effect and fault.asked_ns <= until_ns
     }
+    return sighting_in(record.plan, faults, anomaly, cause)
+
+
+def sighting_in(plan: Plan, faults: Iterable[str], anomaly: Anomaly, cause: str) -> Sighting:
+    """The same for a run that has no record yet, after the faults with these names."""
+    spec = plan.spec
     symptom, former = symptom_of(anomaly), former_symptom_of(anomaly)
     return Sighting(
         symptom,
         cause,
         nemesis_of(spec),
         spec.workload_name,
-        len(record.plan.nodes),
+        len(plan.nodes),
         spec.isolation,
         tuple(sorted(faults)),
         former_symptom="" if former == symptom else former,
@@ -74,7 +83,8 @@ def _lasting_words(message: str) -> str:
         last = path[0].rpartition("/")[2]
         return last if _FIXED_NAME.fullmatch(last) else "."
 
-    words = _WORD.finditer(_CHANGING.sub(".", _PATH.sub(name, message)))
+    without_paths = _PATH.sub(name, message)
+    words = _WORD.finditer(_HEX_DIGITS.sub(".", _CHANGING.sub(".", without_paths)))
     return " ".join(word[0] for word in islice(words, MOST_WORDS))
 
 

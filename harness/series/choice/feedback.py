@@ -60,7 +60,9 @@ class Feedback:
         self.broken_methods: dict[str, str] = {}
         self._space = space
         self._hints = [*space.hints()]
-        self.avoided = {name for entry in accepted for name in entry.avoid if space.chooses_faults}
+        self.avoided = {
+            name for entry in accepted for name in entry.avoided if space.chooses_faults
+        }
         self.spares_first_start = any(entry.harm == Harm.NEW_NODE.value for entry in accepted)
         if self.avoided:
             faults = "power losses" if self._avoids_only_power else ", ".join(sorted(self.avoided))

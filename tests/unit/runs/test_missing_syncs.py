@@ -166,8 +166,10 @@ def test_an_entry_avoids_faults_only_if_it_has_no_fix(tmp_path, monkeypatch) -> 
     (entry,) = accepted_for().entries
     assert (entry.added_syncs, entry.avoid) == ((FIX,), ())
     incomplete = replace(WITHOUT_SYNCS, added_syncs=(FIX,))
-    (entry,) = accepting(finding(walk(), diagnosis=incomplete)).entries
+    (entry,) = accepting(finding(walk(), LOSS, incomplete)).entries
     assert not entry.added_syncs and "power" in entry.avoid
+    (entry,) = accepting(finding(walk(), EXIT, incomplete)).entries
+    assert entry.failed_starts and not entry.avoid
 
 
 def test_the_fix_of_a_new_node_is_not_simulated() -> None:

@@ -1,0 +1,43 @@
+"""Tells a run which failed starts the user has accepted, so that it can repair them.
+
+The triage judges each repaired start again. So a mistake here cannot accept a finding.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+from functools import partial
+
+from harness.core.faults import FaultRecord
+from harness.core.nemeses.names import fault_name
+from harness.core.plan import Plan
+from harness.core.results.causes import EXITS
+from harness.core.results.defects import Defect, Harm
+from harness.core.verdict import Anomaly
+from harness.core.walks import ordinary_faults
+from harness.engine.liveness.repairs import KnownFailures
+from harness.runs.plan.all_faults import loses_unsynced
+from harness.runs.triage.sightings import sighting_in
+from harness.suite_results.accepted import Accepted, Entry
+
+
+def known_failures(plan: Plan, accepted: Accepted) -> KnownFailures | None:
+    """None if no entry names the message of a failed start."""
+    entries = [entry for entry in accepted.of_system(plan.spec) if entry.failed_starts]
+    if not entries:
+        return None
+    may_lose_writes = any(map(loses_unsynced, plan.spec.nemeses))
+    return KnownFailures(partial(_accepted_symptom, plan, entries), may_lose_writes)
+
+
+def _accepted_symptom(
+    plan: Plan, entries: Sequence[Entry], anomaly: Anomaly, faults: Sequence[FaultRecord]
+) -> str:
+    """A fault that is still in force has not proven its effect yet, so each one counts."""
+    names = {fault_name(one.kind) for one in ordinary_faults(faults) if one.began_ns is not None}
+    seen = sighting_in(plan, names, anomaly, EXITS)
+    defect = Defect("", "", Harm.NO_SERVICE)
+    limited = (replace(entry, symptoms=entry.failed_starts) for entry in entries)
+    is_accepted = seen.exit_message and not all(entry.misses(defect, seen) for entry in limited)
+    return seen.symptom if is_accepted else ""
