@@ -3,7 +3,15 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Callable, Collection, Iterable, Mapping, Sequence
+from collections.abc import (
+    AsyncIterator,
+    Awaitable,
+    Callable,
+    Collection,
+    Iterable,
+    Mapping,
+    Sequence,
+)
 from contextlib import asynccontextmanager, suppress
 from functools import partial
 from itertools import count
@@ -61,6 +69,8 @@ class Conditions:
         self.exited: list[str] = []
         self.overwrites = self.has_made_file = False
         self.elected: set[str] = set()
+        self._usual_ports: set[int] = set()
+        """Those that all servers open without the others, as far as is known."""
         self._statuses: dict[str, NodeStatus] = {}
         self._latest: dict[tuple[str, bool], tuple[int, asyncio.Future[None]]] = {}
         """For each node and for reads and writes, when it was last asked, and this call."""
@@ -76,6 +86,7 @@ class Conditions:
         await self.read_copies(nodes, 0)
         self.followers_serve = all(self.has_answered(node, since_ns) for node in nodes)
         await self.await_load(nodes, 0)
+        self._usual_ports = set.intersection(*[await self._ports_of(node) for node in nodes])
 
     @property
     def can_be_quiet(self) -> bool:
@@ -158,6 +169,26 @@ class Conditions:
         network = self._context.cluster.network
         can_tell = self._seen.sets_pace and isinstance(network, SeesConnections)
         return not can_tell or await listens(self._context, node)
+
+    async def await_ports(self, node: str, is_stalled: Callable[[], Awaitable[object]]) -> None:
+        """Waits until a server has opened all usual ports. It may recover after the first one.
+
+        A port that it does not open alone is not waited for again.
+        """
+        repairs = len(self._seen.repairs)
+
+        async def is_over() -> bool:
+            return bool(await is_stalled()) or self._usual_ports <= await self._ports_of(node)
+
+        if not await until(is_over, READ_S, POLL_S) and len(self._seen.repairs) == repairs:
+            self._usual_ports &= await self._ports_of(node)
+
+    async def _ports_of(self, node: str) -> set[int]:
+        network = self._context.cluster.network
+        if self._seen.sets_pace and isinstance(network, SeesConnections):
+            with suppress(*REFUSED):
+                return {port for _, port in await network.listening(node)}
+        return set()
 
     async def leader(self, present: Collection[str], limits_s: Sequence[float] = ASK_S) -> str:
         """The present node that leads. Empty if there is none, or if the client cannot tell."""

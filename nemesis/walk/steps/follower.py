@@ -137,7 +137,7 @@ class CrashInStart(CrashStep, frozen=True, kw_only=True, tag="crash in start"):
 
     async def cause(self, walker: Walker, trap: Trap) -> str:
         await trap.arm(RECOVERY, self.point)
-        await _start(walker, trap)
+        await _start(walker, trap, awaits_ports=True)
         return rows.IN_RECOVERY
 
     def subject(self, order: Sequence[str]) -> str:
@@ -203,7 +203,7 @@ class Return(CrashStep, frozen=True, kw_only=True, tag="return"):
         return unknown_ns
 
 
-async def _start(walker: Walker, trap: Trap) -> None:
+async def _start(walker: Walker, trap: Trap, *, awaits_ports: bool = False) -> None:
     """Starts a server behind closed gates, and waits until it stalls or has recovered.
 
     Some servers open their ports first. So a recovery lasts until its file operations pause.
@@ -215,6 +215,8 @@ async def _start(walker: Walker, trap: Trap) -> None:
     await walker.gates.order(dict.fromkeys(across([trap.node], walker.others(trap.node)), LOSING))
     await walker.end_absence(walker.stopped[trap.node])
     await until(is_over, READ_S, 4 * MOMENT_S)
+    if awaits_ports:
+        await walker.conditions.await_ports(trap.node, trap.look)
     for _ in range(MOST_SETTLES):
         passed = trap.passed
         if await until(trap.look, SETTLE_NS / SECOND, 4 * MOMENT_S) or trap.passed == passed:
