@@ -3,7 +3,15 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Callable, Collection, Iterable, Mapping, Sequence
+from collections.abc import (
+    AsyncIterator,
+    Awaitable,
+    Callable,
+    Collection,
+    Iterable,
+    Mapping,
+    Sequence,
+)
 from contextlib import asynccontextmanager, suppress
 from functools import partial
 from itertools import count
@@ -61,6 +69,8 @@ class Conditions:
         self.exited: list[str] = []
         self.overwrites = self.has_made_file = False
         self.elected: set[str] = set()
+        self._usual_ports: set[int] = set()
+        """Those that all servers open without the others, as far as is known."""
         self._statuses: dict[str, NodeStatus] = {}
         self._latest: dict[tuple[str, bool], tuple[int, asyncio.Future[None]]] = {}
         """For each node and for reads and writes, when it was last asked, and this call."""
@@ -76,6 +86,7 @@ class Conditions:
         await self.read_copies(nodes, 0)
         self.followers_serve = all(self.has_answered(node, since_ns) for node in nodes)
         await self.await_load(nodes, 0)
+        self._usual_ports = set.intersection(*[await self._ports_of(node) for node in nodes])
 
     @property
     def can_be_quiet(self) -> bool:
@@ -159,6 +170,26 @@ class Conditions:
         can_tell = self._seen.sets_pace and isinstance(network, SeesConnections)
         return not can_tell or await listens(self._context, node)
 
+    async def await_ports(self, node: str, is_stalled: Callable[[], Awaitable[object]]) -> None:
+        """Waits until a server has opened all usual ports. It may recover after the first one.
+
+        A port that it does not open alone is not waited for again.
+        """
+        repairs = len(self._seen.repairs)
+
+        async def is_over() -> bool:
+            return bool(await is_stalled()) or self._usual_ports <= await self._ports_of(node)
+
+        if not await until(is_over, READ_S, POLL_S) and len(self._seen.repairs) == repairs:
+            self._usual_ports &= await self._ports_of(node)
+
+    async def _ports_of(self, node: str) -> set[int]:
+        network = self._context.cluster.network
+        if self._seen.sets_pace and isinstance(network, SeesConnections):
+            with suppress(*REFUSED):
+                return {port for _, port in await network.listening(node)}
+        return set()
+
     async def leader(self, present: Collection[str], limits_s: Sequence[float] = ASK_S) -> str:
         """The present node that leads. Empty if there is none, or if the client cannot tell."""
         for limit_s in limits_s if self._context.led and present else ():
@@ -216,8 +247,12 @@ class Conditions:
         return [first] if first in nodes and is_early and not has_refused else nodes
 
     async def _wait(self, find: Callable[[], str], nodes: Sequence[str], until_ns: int) -> str:
-        """Calls ``find`` whenever a call ends. Restarts servers that exit, as a supervisor does."""
-        looked_ns = self._seen.now()
+        """Calls ``find`` whenever a call ends. Restarts servers that exit, as a supervisor does.
+
+        After a repair, the time begins again.
+        """
+        looked_ns, repairs = self._seen.now(), len(self._seen.repairs)
+        limit_ns = until_ns - looked_ns
         while not (found := find()) and self._seen.now() < until_ns and not self._is_stopped():
             if calls := [call for _, call in self._latest.values() if not call.done()]:
                 await asyncio.wait(calls, timeout=POLL_S, return_when=asyncio.FIRST_COMPLETED)
@@ -229,6 +264,8 @@ class Conditions:
                         self._context, sorted({*nodes} - {*changed_nodes(self._context)})
                     )
                 looked_ns = self._seen.now()
+            if len(self._seen.repairs) > repairs:
+                until_ns, repairs = self._seen.now() + limit_ns, len(self._seen.repairs)
         return found
 
     def keep_calling(self, nodes: Iterable[str], since_ns: int, *, writes: bool = False) -> None:
@@ -251,8 +288,16 @@ class Conditions:
     async def await_recovery(self, nodes: Sequence[str], limit_s: float, leader: str) -> bool:
         """Waits until the nodes accept a write, and each of them answers.
 
-        Servers that exit are started again, as an operator would do.
+        Servers that exit are started again, as an operator would do. After a repair, the time
+        begins again.
         """
+        while True:
+            repairs = len(self._seen.repairs)
+            has_recovered = await self._await_recovery(nodes, limit_s, leader)
+            if has_recovered or len(self._seen.repairs) == repairs:
+                return has_recovered
+
+    async def _await_recovery(self, nodes: Sequence[str], limit_s: float, leader: str) -> bool:
         since_ns = self._seen.now()
 
         async def serving(waiting: Sequence[str]) -> Collection[str]:
