@@ -56,7 +56,8 @@ class Parser:
         try:
             return _DECODER.raw_decode(text, at)
         except (ValueError, RecursionError) as error:
-            if text.find("\n", getattr(error, "pos", at)) < 0:
+            wrong_at = error.pos if isinstance(error, json.JSONDecodeError) else at
+            if text.find("\n", wrong_at) < 0:
                 return None
         end = text.index("\n", at)
         line = text[at:end]
