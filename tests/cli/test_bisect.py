@@ -15,6 +15,7 @@ import pytest
 from harness.core.plan import RunSpec
 from harness.debug.bisect.search import chance_to_miss, passes_needed
 from harness.debug.bisect.trial import Trial, trial
+from harness.debug.wanted import Wanted
 from harness.runs.plan.moved_files import Move, start_folder
 from harness.store import load_run
 from harness.suite_results.campaign import Share
@@ -202,7 +203,7 @@ def test_another_violation_is_no_result(tmp_path: Path, failed, kind: str) -> No
     (tmp_path / "shop.py").write_text(BUGGY)
     plan = load_run(Path(failed)).plan
     assert plan is not None
-    result = trial(plan, kind, tmp_path, tmp_path / "runs")
+    result = trial(plan, Wanted("", kind), tmp_path, tmp_path / "runs")
     assert result.found is None and "lost data" in result.sentence
 
 
