@@ -261,7 +261,7 @@ def test_the_queues_of_ended_faults_do_not_pile_up(pair):
 
 
 def test_tc_is_chosen_only_without_nfqueue(pair, monkeypatch):
-    def no_queue(_number):
+    def no_queue(*_senders):
         raise OSError("no NFQUEUE")
 
     monkeypatch.setattr(nfqueue, "Queue", no_queue)
