@@ -131,10 +131,16 @@ class Group:
         if self.cause != causes.EXITS:  # A run would have noticed a server that exits.
             defects = (own.defect for own in self.signs if own.defect)
             symptoms |= {seen.kind for defect in defects for seen in defect.sightings}
-        if self.cause == causes.RACE or self._is_of_files:
+        if self.cause == causes.RACE or self._may_damage_data(signs):
             symptoms.add(findings.LOST_WRITE)
         new = replace(signs.seen, cause="")
         return max(likeness(Sighting(symptom, self.cause), new) for symptom in symptoms)
+
+    def _may_damage_data(self, signs: Signs) -> bool:
+        """If the test has only stopped a server, the run's own guess must point at files too."""
+        if not self._is_of_files:
+            return False
+        return self.defect.harm is not Harm.NO_SERVICE or signs.cause in _OF_ANY_FILE
 
     def is_repeated_in(self, other: Group) -> bool:
         """Whether a run of another group has a violation of the same family."""

@@ -52,6 +52,10 @@ FAILURES = {
         [run("lost write", causes.UNREPLICATED, faults="power")],
     ],
     "or be served": [[searched(causes.EXITS, "a missing sync", Harm.NO_SERVICE), UNSYNCED]],
+    "but a failed start explains no loss without a sign of files": [
+        [searched(findings.DOES_NOT_START_AGAIN, "a crash after a write", Harm.NO_SERVICE)],
+        [run("missing at some nodes", faults="partition power")],
+    ],
     "each exit message is a failure": [
         [
             refusal("a missing sync of snap", "no snapshot", "sync snap"),
