@@ -123,6 +123,21 @@ class SQLite:
     def close(self):
         self.db.close()
 """
+ASSERTING = """
+import json, os
+from database import SQLite as _SQLite
+
+class Asserting(_SQLite):
+    def write(self, key, value):
+        super().write(key, value)
+        words = "a value is below 3"
+        place = {"file": "asserting.py", "function": "write", "begin_line": 7}
+        report = {"id": words, "message": words, "location": place, "details": {"value": value}}
+        kind = {"assert_type": "always", "display_type": "Always", "hit": True, "must_hit": True}
+        with open(os.environ["ANTITHESIS_SDK_LOCAL_OUTPUT"], "a") as file:
+            line = {"antithesis_assert": report | kind | {"condition": value < 3}}
+            print(json.dumps(line), file=file)
+"""
 SERVICE = """
 import json, sys
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
@@ -179,6 +194,7 @@ embedded = "files.py"
 [run]
 concurrency = 1
 time-limit = "25s"
+recovery-timeout = "1s"
 [suite]
 nemeses = ["crash:every"]
 seeds = 1
@@ -297,7 +313,7 @@ def describe_real() -> dict[str, Any]:
 
 
 def describe_walks() -> dict[str, Any]:
-    """Like :func:`describe`, for the samples of :func:`make_walks`."""
+    """Like :func:`describe`, for the samples of :func:`make_walks` or :func:`make_additions`."""
     from harness.store.accepted import accepted_for
 
     runs = sorted(str(path.parent) for path in Path().glob("*/*/2*/plan.json"))
@@ -378,6 +394,10 @@ def make_real() -> None:
     harness(*run, "--workload", "set", "--nemesis", "calls", "--seed", "5", "--time-limit", "12")
     Path("harness.toml").unlink()
     harness("suite", "search.toml", "--out", "search")
+    remove_local_paths()
+
+
+def remove_local_paths() -> None:
     for name in ("start-server.sh", "client-log.txt"):  # They are for people, and name local paths.
         for path in Path().rglob(name):
             path.unlink()
@@ -393,6 +413,21 @@ def make_walks() -> None:
     for finding in load_run(Path("failed/latest")).ending.defects:
         harness("accept", finding.id, "--reason", "A seeded bug", "--out", "failed")
     harness(*failing, "--out", "accepted")
+
+
+def make_additions() -> None:
+    """Makes samples of assertions, and of an accepted finding whose fix the disks simulate."""
+    without_compaction = LIBRARY.partition("    def compact(")[0]
+    files = {"asserting.py": ASSERTING, "database.py": DATABASE, "files.py": without_compaction}
+    for name, text in files.items():
+        Path(name).write_text(text.lstrip())
+    run = ("run", "--seed", "5", "--rate", "10", "--concurrency", "1", "--time-limit")
+    harness(*run, "3", "--embedded", "asserting.py", "--nemesis", "none", "--out", "asserted")
+    harness(*run, "25", "--embedded", "files.py", "--nemesis", "crash:every", "--out", "searched")
+    for finding in load_run(Path("searched/latest")).ending.defects:
+        harness("accept", finding.id, "--reason", "A missing sync", "--out", "searched")
+    harness(*run, "8", "--embedded", "files.py", "--nemesis", "power", "--out", "synced")
+    remove_local_paths()
 
 
 def make(archive: Path, with_nodes: bool) -> None:
@@ -414,6 +449,12 @@ def make(archive: Path, with_nodes: bool) -> None:
             make_walks()
             Path("expected.json").write_text(json.dumps(plain(describe_walks())))
         names.append("walks")
+    if with_nodes and find_spec("harness.core.server_assertions"):
+        Path("additions").mkdir()
+        with chdir("additions"):
+            make_additions()
+            Path("expected.json").write_text(json.dumps(plain(describe_walks())))
+        names.append("additions")
     short, long = ("--time-limit", "4"), ("--time-limit", "300")
     harness("run", *SMALL, "20", *short, "--nemesis", "partition")
     harness("run", *SMALL, "20", *short, "--nemesis", "kill", "--bug", "early-ack")

@@ -60,11 +60,13 @@ WITH_WALKS = [
 WITH_LATER_FORMATS = [
     path for path in ARCHIVES if not path.name.startswith(("1b79867", "2b3c89e8"))
 ]
+WITH_ADDITIONS = [path for path in WITH_WALKS if not path.name.startswith(("22fd4e7a", "e8d8b1f5"))]
 LACKED_FORMATS = {
     "2a847398.tar.xz": {"crash.json", "harness-accepted.toml", "marks.json"},
     "ebad24c6.tar.xz": {"harness-accepted.toml", "marks.json", "vm.json"},
     "22fd4e7a.tar.xz": {"crash.json", "marks.json", "vm.json"},
     "e8d8b1f5.tar.xz": {"vm.json"},
+    "3884d890.tar.xz": {"vm.json"},
 }
 """The formats that came after a release, or for which only an earlier release has a sample."""
 WITH_STEPS = ("register-crash", "register-crash-function", "register-pause-threads", "set-calls")
@@ -202,6 +204,21 @@ def test_a_stored_entry_still_accepts_its_finding(samples: Path) -> None:
     accepted = accepted_for(samples / "walks" / "harness.toml")
     findings = triage(load_run(run), accepted, STORED_RUN).ending.defects
     assert {finding.accepted for finding in findings} == {"A seeded bug"}
+
+
+@pytest.mark.parametrize("samples", WITH_ADDITIONS, indirect=True, ids=lambda path: path.name)
+def test_assertions_and_added_syncs_are_read(samples, monkeypatch):
+    monkeypatch.chdir(samples / "additions")
+    then = json.loads(Path("expected.json").read_text())
+    now = describe_walks()
+    drop_new_checks(then, now)
+    assert list(differences(then, now)) == []
+    (asserted,) = Path("asserted").glob("*/2*")
+    assert (asserted / "nodes/n1/assertions.jsonl").is_file()
+    assert now["checked"][str(asserted)]["exit_code"] == ExitCode.VIOLATION
+    (synced,) = Path("synced").glob("*/2*")
+    added = {name for entry in now["entries"] for name in entry.added_syncs}
+    assert added and {*plan_of(load_run(synced)).added_syncs} == added
 
 
 with_real_nodes = pytest.mark.parametrize(
