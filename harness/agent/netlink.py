@@ -30,7 +30,7 @@ _KIND_MASK = 0x3FFF
 _RECEIVE = 1 << 16
 
 
-@dataclass(slots=True)
+@dataclass
 class Message:
     """One message. ``kind`` is its type. ``body`` is everything after the header."""
 

@@ -61,7 +61,7 @@ A packet that would have to wait longer is dropped, because the link's buffer is
 """
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True)
 class Fate:
     """What happens to one packet.
 

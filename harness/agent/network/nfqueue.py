@@ -45,7 +45,7 @@ _NFNETLINK_HEADER = struct.Struct(">BBH")
 _DECISION = struct.Struct(">II")
 
 
-@dataclass(slots=True)
+@dataclass
 class Packet:
     """A packet that waits for a verdict.
 

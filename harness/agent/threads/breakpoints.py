@@ -81,7 +81,7 @@ class Text:
                 present = memory.read(base + place, len(own))
             except OSError:
                 return False
-            if any(byte not in (mine, TRAP) for byte, mine in zip(present, own, strict=False)):
+            if any(byte not in (mine, TRAP) for byte, mine in zip(present, own)):
                 return False
         return True
 
