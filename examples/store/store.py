@@ -13,6 +13,7 @@ import argparse
 import json
 import threading
 import time
+from contextlib import suppress
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any
 from urllib.request import Request, urlopen
@@ -67,6 +68,11 @@ class Handler(BaseHTTPRequestHandler):
 
     protocol_version = "HTTP/1.1"
     store: Store
+
+    def handle(self) -> None:
+        """Serves one connection. The caller may give up or die at any time."""
+        with suppress(ConnectionError):
+            super().handle()
 
     def do_GET(self) -> None:
         """Returns all data, the leader, or the value of a key."""
