@@ -18,6 +18,7 @@ from harness.core.run import RunRecord
 from harness.core.units import SECOND
 from harness.core.verdict import FRESH_READS
 from harness.core.walks import story_of, tallies_of, walks_of
+from harness.debug.confirmation import runs_needed
 from harness.debug.rate import Rate
 from harness.debug.repeats import note_shrunk, note_unreduced
 from harness.debug.shrink.shrink import first_failure
@@ -40,6 +41,7 @@ from harness.store.setup import save
 from harness.suite_results.accepted import Accepted
 
 INTERRUPTED = "The reduction was interrupted."
+MEASURE_FIRST = "So call `harness confirm` once before the fix."
 PATIENCE, LEAST_PATIENCE_S = 3, 5.0
 """Trials wait for a recovery this many times as long as a slow step or a failover has taken."""
 SLOW_STEP = 0.75
@@ -105,10 +107,10 @@ def reduce_walk(
     rate, notes = needs.rate, [*_round_words(failure)]
     if patience_s < recovery_s and family_of(wanted.kind) == Family.OUTAGE:
         rate = Rate()  # With more time the cluster may recover, which would look like a fix.
-        notes.append(
-            f"These runs waited {patience_s:g} s for a recovery, not {recovery_s:g} s. "
-            "So call `harness confirm` once before the fix."
-        )
+        waited = f"These runs waited {patience_s:g} s for a recovery, not {recovery_s:g} s."
+        notes += waited, MEASURE_FIRST
+    elif not runs_needed(rate):
+        notes += "Too few runs have failed to confirm a fix.", MEASURE_FIRST
     if is_interrupted:
         notes.append(INTERRUPTED)
     elif not (needs.cause and needs.rate.tried) and (advice := reducer.time_advice()):

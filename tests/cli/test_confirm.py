@@ -17,6 +17,7 @@ from harness.reports.words import TESTED
 from harness.runs.plan.prepare import prepare_again
 from harness.series import trials
 from harness.series.confirmation import confirm
+from harness.series.reduction import MEASURE_FIRST
 from harness.store import load_run
 from tests.cli.commands import harness, last_json, need
 from tests.programs.example_store import SERVER, STORE
@@ -152,6 +153,7 @@ def test_a_small_run_begins_its_reports_with_its_steps(tmp_path):
     assert first == story_of(small.faults)[0].words
     label, _ = reduction.cause(small.repeats.reduction)
     assert label != TESTED
+    assert MEASURE_FIRST in small.repeats.reduction.evidence
     for run in (small, walk):
         issue, page = ((run.folder / name).read_text() for name in ("issue.md", "report.html"))
         assert issue.index(first) < issue.index(f"**{label}:** ") < issue.index("## System")
@@ -167,6 +169,7 @@ def test_a_walk_is_reduced_to_its_cause_and_then_confirmed(tmp_path):
     small = tmp_path / last_json(done)["run"]
     assert last_json(done)["steps"] == 2
     assert "Cause (tested): It needs a clean restart of " in done.stdout
+    assert MEASURE_FIRST not in done.stdout
     needed = confirmed(small)
     assert needed["answer"] == "still there"
     assert f"seeds={needed['needed']}," in (tmp_path / "test_it.py").read_text()

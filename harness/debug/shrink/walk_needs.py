@@ -234,9 +234,9 @@ class Needs:
                     change = f"When {name} was only {self._varied.subject(test.milder)}"
                 yield f"{change}, {self._passes(test)}."
             if not proofs and self._number(step):
-                untested.append(str(self._number(step)))
+                untested.append(self._number(step))
         if untested:
-            numbers = joined(tuple(untested), "or", len(untested))
+            numbers = joined(tuple(map(str, sorted(untested))), "or", len(untested))
             yield f"There were too few runs to tell whether it needs step {numbers}."
 
     def _passes(self, test: _Test) -> str:
