@@ -6,8 +6,8 @@ The agent also runs in a container that has Python but none of the project's dep
 Therefore this package uses only the standard library and imports nothing else of the project. It
 handles nodes, links, packets, signals and files. It does not know fault plans, workloads or Raft.
 
-On the user's machines the agent must run with Python 3.9. Only the disks, the TCP proxy and the fork
-servers, which it does not use there, need Python 3.11.
+On the user's machines the agent must run with Python 3.9. Only the disks, the TCP proxy and the
+fork servers, which it does not use there, need Python 3.11.
 """
 
 PROTOCOL = 1
