@@ -12,6 +12,7 @@ from collections.abc import Awaitable, Callable, Iterator, Sequence
 from harness.analysis.crash_log import quoted
 from harness.analysis.service import called_node
 from harness.core.operators import operator_of
+from harness.core.protocols.nemeses import WritesAfresh
 from harness.core.units import SECOND
 from harness.core.walks import Unmet
 from harness.nemesis.admin.rejoin import changed_nodes
@@ -90,7 +91,9 @@ async def require_write(
     if writer or walker.is_over:
         return writer
     claims = await _claims(walker, nodes)
-    doubt = await walker.parts.write_afresh(seen.called_for(nodes))
+    doubt = "no new client could try a write"
+    if isinstance(walker.parts, WritesAfresh):
+        doubt = await walker.parts.write_afresh(seen.called_for(nodes))
     if any(seen.acknowledged(nodes, since_ns)):
         return nodes[0]
     errors = [*_errors(walker, nodes, since_ns)]

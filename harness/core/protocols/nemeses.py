@@ -181,17 +181,22 @@ class Parts(Protocol):
     def show_step(self, scene: Scene, /) -> None:
         """Shows a step that has ended."""
 
-    async def write_afresh(self, nodes: Sequence[str], /) -> str:
-        """Lets clients in a new process try a write at these nodes, in case the others are stuck.
-
-        Returns a sign of stuck clients if there is one, and if no others could ask.
-        """
-
     async def begin(self, fault: Fault, data: Mapping[str, Value], limit_s: float) -> FaultRecord:
         """Injects a fault, which may wait ``limit_s`` for the system. Its record gets ``data``."""
 
     async def end(self, part: str) -> FaultRecord:
         """Checks the effect of the fault with this id, and undoes it."""
+
+
+@runtime_checkable
+class WritesAfresh(Protocol):
+    """:class:`Parts` that can rule out stuck clients."""
+
+    async def write_afresh(self, nodes: Sequence[str], /) -> str:
+        """Lets clients in a new process try a write at these nodes, in case the others are stuck.
+
+        Returns a sign of stuck clients if there is one, and if no others could ask.
+        """
 
 
 @runtime_checkable

@@ -90,7 +90,7 @@ class Injector:
         started: when the injection of each fault started. It may hit a node much later.
         closed: if this is set, no further fault starts. Active faults end as planned.
         end_load: stops the clients and the faults early.
-        write_afresh: see :meth:`Parts.write_afresh`.
+        write_afresh: see :meth:`~harness.core.protocols.nemeses.WritesAfresh.write_afresh`.
         has_load: False in a script. Idle links then do not show which nodes talk to each other.
         is_delayed: whether lasting delays may exceed the time-outs of the system or its client.
         repairs: see :attr:`Observations.repairs`.

@@ -57,7 +57,7 @@ class StallWatch:
             stalls.update()
 
     async def write_afresh(self, nodes: Sequence[str]) -> str:
-        """Implements :meth:`~harness.core.protocols.Parts.write_afresh`."""
+        """Implements :class:`~harness.core.protocols.nemeses.WritesAfresh`."""
         scope = Scope(WRITE, None)
         await self.fresh.take_over(partial(self._takes_write, scope, nodes), scope)
         blockage = None if self.fresh.can_ask() else self.fresh.evidence.look_stuck()
