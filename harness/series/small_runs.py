@@ -11,15 +11,17 @@ from harness.core.errors import HarnessError
 from harness.core.results.defects import Defect, leading_violation
 from harness.core.results.reduction import Reduction
 from harness.core.run import RunRecord
+from harness.core.walks import walks_of
 from harness.debug.wanted import Wanted
 from harness.privacy.public import public, redactor_for
 from harness.reports.exports.suites import title
 from harness.reports.words import counted
 from harness.series.reducer import Effort, Order
 from harness.series.reduction import INTERRUPTED, is_reducible, reduce_walk
-from harness.store import load_run
+from harness.store.load import load_faults, load_run
 from harness.store.reductions import SmallRun
 from harness.store.results import Results
+from harness.store.run import point_to_latest
 from harness.suite_results.accepted import Accepted
 from harness.suite_results.campaign import Failure
 
@@ -44,6 +46,7 @@ class SmallRuns:
     is_interrupted: bool = False
 
     def make(self) -> None:
+        """Afterwards, the link ``latest`` names the small run that the summary shows first."""
         suite = self.results.suite(self.suite)
         began = datetime.fromisoformat(suite.began)
         for failure in suite.failures:
@@ -52,14 +55,18 @@ class SmallRuns:
                 small = self._reduce(failure, *walk, began)
                 small = public(small, redactor_for(failure.first.spec, walk[0].secrets))
                 self.results.add_small_run(self.suite, failure, small)
+        reductions = (failure.reduction for failure in self.results.suite(self.suite).failures)
+        if folder := next((one.folder for one in reductions if one and one.folder), ""):
+            point_to_latest(self.out, self.out / folder)
 
     def _walk_of(self, failure: Failure) -> tuple[RunRecord, Defect] | None:
         """A kept walk with the finding. A search has already reduced what it has tested."""
         if not failure.defect or failure.defect.is_tested:
             return None
         ids = {defect.id for defect in failure.shown}
-        for folder in filter(None, (failure.first.folder, failure.quickest.folder)):
-            record = load_run(self.out / folder)
+        folders = (self.out / folder for folder in failure.folders)
+        for folder in (folder for folder in folders if walks_of(load_faults(folder))):
+            record = load_run(folder)
             shown = [defect for defect in record.ending.defects if defect.id in ids]
             if shown and is_reducible(record):
                 return record.about(shown[0]), shown[0]

@@ -120,7 +120,8 @@ def failures(
         specs = specs & ran or specs
         tallies = [it.tally(it.runs_of(found), specs) for it in earlier]
         began = origin([*tallies, now.tally(runs, specs)])
-        first = min(runs, key=lambda run: (run.rank(found), run.at))
+        ranked = sorted(runs, key=lambda run: (run.rank(found), run.at))
+        first = ranked[0]
         shapes = Counter(it.shape for it in runs if it.shape and it.harm is first.harm)
         yield Failure(
             system=found.system,
@@ -137,6 +138,7 @@ def failures(
             quickest=min(runs, key=lambda it: (not it.shape, it.found_s)).example,
             defect=found.defect if found.title else None,
             shown=tuple(dict.fromkeys(signs.defect for signs in found.signs if signs.defect)),
+            folders=tuple(run.example.folder for run in ranked if run.example.folder),
         )
 
 

@@ -340,6 +340,7 @@ class Failure:
         defect: its id, cause and harm, and whether it is accepted. None without a violation.
         shown: the findings of its runs. Those without a tested cause may have other ids.
         reduction: what the suite has made of a walk. With a small run, ``first`` is that run.
+        folders: those of its kept runs, in the order in which they suit as ``first``.
     """
 
     system: str
@@ -357,6 +358,7 @@ class Failure:
     defect: Defect | None = None
     shown: tuple[Defect, ...] = ()
     reduction: Reduction | None = None
+    folders: tuple[str, ...] = ()
 
     @property
     def new(self) -> bool:
