@@ -221,10 +221,11 @@ def missing(
         why = acknowledged if witness is added else f"{witness.who} had read it"
         before = f"{show_ms(read.start - since)} before" if timed else "before"
         more = f"; it lacks {counted(count - 1, 'more element')}" if count > 1 else ""
+        later = _later(growth, read, again=value in again, has_vanished=value in vanished)
         yield anomaly(
             findings.VANISHED_ELEMENT if value in vanished else findings.STALE_READ,
             f"{_reader(read)} lacks {show(value)}{in_key(growth.key)}, although {why} {before} "
-            f"the read began{_later(growth, read, again=value in again)}{more}.",
+            f"the read began{later}{more}.",
             [added, witness, read.operation],
         )
 
@@ -243,8 +244,10 @@ def _acknowledged(growth: GrowOnly) -> Iterator[Element]:
     return (it for it in growth.elements.values() if it.acknowledged is not None)
 
 
-def _later(growth: GrowOnly, read: Read, *, again: bool) -> str:
+def _later(growth: GrowOnly, read: Read, *, again: bool, has_vanished: bool) -> str:
     """A clause that says whether an element that a read lacks was read ``again``."""
+    if again and has_vanished:
+        return "; it appeared again, but the last reads lack it"
     if again:
         return "; a later read returned it"
     is_last = all(it.start <= read.end for it in reversed(growth.reads))

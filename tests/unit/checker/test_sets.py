@@ -229,7 +229,9 @@ def test_an_element_that_returns_once_before_it_is_gone_makes_no_read_stale():
     adds = operation("add", 0, 0, 1), operation("add", 1, 2, None, INFO)
     answers = [(0, 1), (0,), (0, 1), (0,), (0,)]
     reads = (operation("read", it, 10 * at, 10 * at + 1) for at, it in enumerate(answers, 1))
-    assert kinds(judged("set", *adds, *reads)) == {"vanished element"}
+    result = judged("set", *adds, *reads)
+    assert kinds(result) == {"vanished element"}
+    assert result.anomalies[0].sentence.endswith("it appeared again, but the last reads lack it.")
 
 
 def test_a_duplicate_may_come_from_a_refused_addition():
