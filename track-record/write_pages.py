@@ -173,9 +173,10 @@ def seeded() -> Iterator[str]:
 
 def false_alarms() -> Iterator[str]:
     rows = (
-        (name, total(group), outcome, remarks(group).replace("It showed", "Matched bugs:"))
+        (name, total(group), outcome, remark.replace("It showed", "Matched bugs:"))
         for name, cases in grouped(cases_of("false-alarms"), "name")
-        for outcome, group in grouped(cases, "outcome")
+        for outcome, alike in grouped(cases, "outcome")
+        for remark, group in grouped(alike, "remark")
     )
     yield table(("system", "suites", "outcome", "remarks"), rows)
     yield source(load("false-alarms"))
