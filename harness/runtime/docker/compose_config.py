@@ -44,22 +44,23 @@ def command() -> tuple[str, ...]:
     """The Compose command of this host.
 
     Raises:
-        EnvironmentFailure: there is none.
+        EnvironmentFailure: there is none that works.
     """
     return asked_once("the Compose command", _find_command)
 
 
 def _find_command() -> tuple[str, ...]:
-    for argv in (("docker", "compose"), ("docker-compose",)):
-        is_trusted = len(argv) == 1 and skips("")  # Compose 1 needs half a second to start.
-        if shutil.which(argv[0]) and (
-            is_trusted or not run([*argv, "version"], _READ_S).returncode
-        ):
-            return argv
-    raise EnvironmentFailure(
-        "there is no Compose command here: install Docker's plug-in (docker-compose-plugin), or "
-        "docker-compose (Debian: apt-get install docker-compose)"
-    )
+    if shutil.which("docker") and not run(["docker", "compose", "version"], _READ_S).returncode:
+        return ("docker", "compose")
+    if not shutil.which("docker-compose"):
+        raise EnvironmentFailure(
+            "there is no Compose command here: install Docker's plug-in (docker-compose-plugin), "
+            "or docker-compose (Debian: apt-get install docker-compose)"
+        )
+    # Compose 1 needs half a second to start, so a dry run trusts it.
+    if not skips("") and (done := run(["docker-compose", "version"], _READ_S)).returncode:
+        raise EnvironmentFailure(f"docker-compose does not work: {last_lines(done.stderr, 1)}")
+    return ("docker-compose",)
 
 
 def files_of(option: str) -> tuple[str, ...]:
