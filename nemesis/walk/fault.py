@@ -108,11 +108,11 @@ class WalkFault:
             await self._end_storm(walker)
         finally:
             await cancel_all([*walker.storm.tasks.values()] if walker.storm else [])
-        if walker.is_over:
+        if not (walker.is_over or walker.is_healed):
+            await self._take(walker, Heal())
+        if walker.is_over:  # The closing heal can end the walk too, as it does in a replay.
             await walker.heal()
             await _doubt_voters(walker)
-        elif not walker.is_healed:
-            await self._take(walker, Heal())
         walker.tally.has_passed_circle = walker.abilities.has_passed_circle
         walker.tally.duration_ns = walker.now() - began_ns
         walker.note_once("snapshots", walker.snapshots.advice())

@@ -71,6 +71,14 @@ def record(failed_walk: Path, tmp_path: Path) -> RunRecord:
     return load_run(shutil.copytree(failed_walk, tmp_path / "first"))
 
 
+def repeated(plan: Plan, folder: Path) -> Plan:
+    """Makes a run, and checks that its stored plan repeats it exactly. Returns that plan."""
+    first = run_quietly(prepare_again(plan), folder)
+    stored = plan_of(load_run(first.folder))
+    assert run_quietly(prepare_again(stored), folder).digest == first.digest
+    return stored
+
+
 @pytest.mark.slow
 @settings(max_examples=settings().max_examples // 8)
 @given(st.integers(0, 10**6), st.sampled_from([(), (BUG,), ("local-read-leader",)]), st.data())
@@ -78,16 +86,17 @@ def test_a_simulated_walk_and_any_part_of_it_repeat_exactly(
     seed: int, bugs: tuple[str, ...], data: st.DataObject
 ) -> None:
     with TemporaryDirectory() as folder:
-
-        def repeated(plan: Plan) -> Plan:
-            first = run_quietly(prepare_again(plan), Path(folder))
-            stored = plan_of(load_run(first.folder))
-            assert run_quietly(prepare_again(stored), Path(folder)).digest == first.digest
-            return stored
-
-        whole = repeated(planned(*bugs, seed=seed, nodes=3))
+        whole = repeated(planned(*bugs, seed=seed, nodes=3), Path(folder))
         kept = [step for step in steps_in(whole, "WK1") if data.draw(st.booleans())]
-        repeated(with_steps(whole, "WK1", kept))
+        repeated(with_steps(whole, "WK1", kept), Path(folder))
+
+
+@pytest.mark.slow
+def test_a_walk_whose_closing_heal_fails_repeats_exactly(tmp_path: Path) -> None:
+    whole = repeated(planned(BUG, seed=31782, nodes=3), tmp_path)
+    kept = [step for step in steps_in(whole, "WK1") if step.number not in (9, 11, 12, 13, 17)]
+    stored = repeated(with_steps(whole, "WK1", kept), tmp_path)
+    assert steps_in(stored, "WK1")[len(kept) :] == [Heal(number=17)]
 
 
 def test_a_walk_that_proves_too_little_repeats_exactly(monkeypatch: pytest.MonkeyPatch) -> None:
