@@ -36,8 +36,10 @@ def imported_by(file: Path, text: str, roots: Iterable[Path]) -> Iterator[Path]:
 def module_files(name: str, roots: Iterable[Path]) -> Iterator[Path]:
     """The files of a module and of the packages around it. An installed package is one folder."""
     top = name.partition(".")[0]
+    if top == "harness":  # In its checkout it looks like the user's code, and would take minutes.
+        return
     yield from (own := [file for root in roots for file in _below(root, name)])
-    if own or top in ("harness", "__main__", *sys.stdlib_module_names):
+    if own or top in ("__main__", *sys.stdlib_module_names):
         return
     for place in _places(top):
         is_installed = not {"site-packages", "dist-packages"}.isdisjoint(place.parts)
