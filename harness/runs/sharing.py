@@ -21,7 +21,7 @@ from harness.core.util.answers import asked_once
 from harness.core.util.children import family
 from harness.runs.plan.hosting import Hosting
 from harness.runs.setup.code_files import CodeFiles
-from harness.runs.setup.python_imports import module_files
+from harness.runs.setup.python_imports import PythonImports
 
 _ABSOLUTE = re.compile(r"(?:(?<=://)|(?<![\w./}]))/(?!/)[^\s'\",;:&|<>)]+")
 _OF_THE_SYSTEM = re.compile(r"/(usr|s?bin|lib(64)?|etc|proc|sys|dev(?!/shm))(/|$)")
@@ -122,8 +122,9 @@ def _unmovable_subnets(spec: RunSpec) -> str:
         code.add_command(option)
         name = option.partition(":")[0]
         is_module = all(map(str.isidentifier, name.split(".")))
-        for path in module_files(name, [Path.cwd()]) if is_module and ":" in option else ():
-            code.add(path)
+        if is_module and ":" in option:
+            for path in PythonImports().module_files(name, Path.cwd()):
+                code.add(path)
     texts = {"an option": repr(spec), "the environment": "\n".join(os.environ.values())}
     folder = first_path(spec.compose).resolve().parent
     try:

@@ -19,7 +19,7 @@ from pathlib import Path
 
 from harness.histories.source import LATEST
 from harness.runs.plan.user_files import CODE, CONFIGURATION
-from harness.runs.setup.python_imports import imported_by, module_files
+from harness.runs.setup.python_imports import PythonImports
 from harness.store.results import FILE as RESULTS
 
 MOST_IN_FOLDER = 20_000
@@ -49,8 +49,7 @@ class CodeFiles:
         self.found: set[Path] = set()
         self._ignored = {*map(_absolute, ignored)}
         self._walked: set[Path] = set()
-        self._roots: dict[Path, None] = {}
-        """The folders that were mentioned. Python may import from them."""
+        self._imports = PythonImports()
 
     def add_command(self, command: str) -> None:
         """Adds what a command runs or names."""
@@ -100,21 +99,22 @@ class CodeFiles:
         for word in _QUOTED_WORD.findall(text) if CODE.fullmatch(file.suffix) else ():
             names = f"{word}{file.suffix}", f"{word}/index{file.suffix}"
             used += filter(_is_code, (file.parent / name for name in names))
-        return [*used, *imported_by(file, text, self._roots)] if is_python else used
+        return [*used, *self._imports.imported_by(file, text)] if is_python else used
 
     def _mentioned(self, text: str, folder: Path, *, is_shell: bool) -> list[Path]:
         found = []
-        for word in dict.fromkeys(_WORD.findall(text)):
-            # A script names its own folder in many ways, such as $here/ and $(dirname $0)/.
-            for path in (folder / word, folder / word.partition("/")[2]):
-                if _is_code(path):
-                    found.append(path)
-                elif os.path.isdir(path):  # noqa: PTH112 (it may be too long)
-                    self._roots[_absolute(path)] = None
-            if is_shell and "/" not in word and (program := shutil.which(word)):
+        words = dict.fromkeys(_WORD.findall(text))
+        # A script names its own folder in many ways, such as $here/ and $(dirname $0)/.
+        for name in words | dict.fromkeys(word.partition("/")[2] for word in words):
+            if _is_code(path := folder / name):
+                found.append(path)
+            elif os.path.isdir(path):  # noqa: PTH112 (it may be too long)
+                self._imports.add_root(_absolute(path))
+        for word in words if is_shell else ():
+            if "/" not in word and (program := shutil.which(word)):
                 found.append(Path(program))
         for module in _MODULE.findall(text):
-            found += module_files(f"{module}.__main__", (folder, *self._roots))
+            found += self._imports.module_files(f"{module}.__main__", folder)
         for paths in _SEARCH_PATH.findall(text):
             found += (folder / path.removesuffix("*") for path in paths.split(":") if path)
         return found
