@@ -50,12 +50,19 @@ def command() -> tuple[str, ...]:
 
 
 def _find_command() -> tuple[str, ...]:
-    if shutil.which("docker") and not run(["docker", "compose", "version"], _READ_S).returncode:
+    plug_in = run(["docker", "compose", "version"], _READ_S) if shutil.which("docker") else None
+    if plug_in and not plug_in.returncode:
         return ("docker", "compose")
     if not shutil.which("docker-compose"):
+        # Only Docker's own words tell a missing plug-in from one that is broken or slow.
+        state = (
+            f"docker compose does not work ({error_in(plug_in.stderr)})"
+            if plug_in
+            else "there is no Compose command here"
+        )
         raise EnvironmentFailure(
-            "there is no Compose command here: install Docker's plug-in (docker-compose-plugin), "
-            "or docker-compose (Debian: apt-get install docker-compose)"
+            f"{state}: install Docker's plug-in (docker-compose-plugin), or docker-compose "
+            "(Debian: apt-get install docker-compose)"
         )
     # Compose 1 needs half a second to start, so a dry run trusts it.
     if not skips("") and (done := run(["docker-compose", "version"], _READ_S)).returncode:

@@ -15,8 +15,10 @@ def install(folder, name, script):
 
 def test_a_broken_command_is_not_called_missing(tmp_path, monkeypatch):
     monkeypatch.setenv("PATH", str(tmp_path))
-    install(tmp_path, "docker", "exit 1")
     with pytest.raises(EnvironmentFailure, match="no Compose command"):
+        _find_command()
+    install(tmp_path, "docker", "echo exec format error >&2; exit 1")
+    with pytest.raises(EnvironmentFailure, match=r"does not work \(exec format error\): install"):
         _find_command()
     install(tmp_path, "docker-compose", "echo No module named distutils >&2; exit 1")
     with pytest.raises(EnvironmentFailure, match="does not work: No module named distutils"):
