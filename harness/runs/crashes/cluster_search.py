@@ -25,7 +25,7 @@ from harness.runs.crashes.causes import guess, is_violation, phase_of, symptom
 from harness.runs.crashes.filling import SMALLER_THRESHOLD
 from harness.runs.crashes.lives import carry_out
 from harness.runs.crashes.risks import Risks
-from harness.runs.crashes.search import DATA_OUTSIDE, Search
+from harness.runs.crashes.search import NO_CHANGES, Search
 from harness.runs.crashes.servers import Servers
 from harness.runs.crashes.timeline import ALONE, ASK_ALL, JOIN, READ, WRITE, Failure, Life, Timeline
 
@@ -66,7 +66,7 @@ class ClusterSearch(Search):
         if self.servers.stale_read and not is_violation(tour):
             await self._keep_stale_read(tour, self.servers.stale_read)
         if not changes:
-            self.tally.obstacle = DATA_OUTSIDE
+            self.tally.obstacle = NO_CHANGES
         elif until_ns and not self._is_too_slow():
             await self._list_tour(views, until_ns)
 

@@ -39,7 +39,7 @@ from harness.runs.crashes.cluster_search import NO_RETURN
 from harness.runs.crashes.description import change_words
 from harness.runs.crashes.diagnoses import KILLS, POWER
 from harness.runs.crashes.lives import save_logs
-from harness.runs.crashes.search import DATA_OUTSIDE, Search
+from harness.runs.crashes.search import NO_CHANGES, Search
 from harness.runs.crashes.servers import Servers
 from harness.runs.crashes.slow_majority import SLOW_SYNC_NS, Round, SlowMajority
 from harness.runs.crashes.timeline import END, JOIN, READ, START, WRITE, Life, Moment, Timeline
@@ -100,7 +100,7 @@ class CopySearch(Search):
         elif first.failure:
             self.tally.obstacle = first.failure.result.reason
         elif not any(view.files[view.ready_position() :] for view in map(first.of, servers.nodes)):
-            self.tally.obstacle = DATA_OUTSIDE
+            self.tally.obstacle = NO_CHANGES
         else:
             self._copies = copies_on_disks(self._seen, first.history().operations, first.origin_ns)
             self._suspects = suspects(steps.rounds, self._copies, servers.nodes)

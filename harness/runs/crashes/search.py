@@ -56,6 +56,10 @@ DATA_OUTSIDE = (
     "the system keeps data outside its data folder, so it cannot return to an earlier state. "
     "Put all its files into {data} or --data, or pass --nemesis kill"
 )
+NO_CHANGES = (
+    "the writes changed no file in the data folder. The system may hold them in memory or in a "
+    "buffer. If it stores them elsewhere, put its files into {data} or --data"
+)
 
 
 class Search:
@@ -120,8 +124,10 @@ class Search:
 
         Otherwise the system remembers later writes, and each state would look like a violation.
         """
-        if not await self._passes_again() or len(self.recording[0].files) == ready:
+        if not await self._passes_again():
             self.tally.obstacle = DATA_OUTSIDE
+        elif len(self.recording[0].files) == ready:
+            self.tally.obstacle = NO_CHANGES
         return not self.tally.obstacle
 
     async def _passes_again(self) -> bool:
