@@ -88,7 +88,9 @@ def _of_failure(result: Confirmed) -> Iterator[str]:
         yield "But it showed again with the seed of the original run."
     if result.failed:
         yield result.failed.ending.sentence
-    if runs.measured.tried:
+    if runs.measured.tried and runs.is_interrupted:
+        yield "These runs do not add to the rate, because they were interrupted."
+    elif runs.measured.tried:
         if needed := runs_needed(Rate.stored_in(load_run(runs.original.folder))):
             yield f"A fix will need {counted(needed, 'run')} without it."
         else:

@@ -46,6 +46,12 @@ def runs_needed(rate: Rate) -> int | None:
     return passes_needed(rate.failed, rate.tried, chance, MOST_RUNS)
 
 
+def is_vague(rate: Rate) -> bool:
+    """Whether a fix cannot be confirmed without a measurement, or may need fewer runs with one."""
+    needed = runs_needed(rate)
+    return needed is None or (rate.tried < MEASURING and needed > 2 * MEASURING)
+
+
 @dataclass(slots=True)
 class Tally:
     """The runs of a confirmation.

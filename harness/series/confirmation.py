@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
@@ -15,13 +15,15 @@ from harness.core.run import RunRecord
 from harness.core.util.rng import derive
 from harness.core.verdict import ExitCode
 from harness.debug.calm_run import calm_plan, why_no_write
-from harness.debug.confirmation import MEASURING, Answer, Tally, runs_needed
+from harness.debug.confirmation import MEASURING, MOST_RUNS, Answer, Tally, is_vague, runs_needed
 from harness.debug.course import has_written
 from harness.debug.rate import Rate
 from harness.debug.repeats import add_replays, is_same_system
 from harness.debug.shrink.smallest import copy_run
 from harness.debug.todays_plan import todays_plan
 from harness.debug.wanted import Shown, Wanted, wanted_of
+from harness.engine.liveness.overload import was_overloaded
+from harness.reports.words import counted
 from harness.runs.permission import confirm_run
 from harness.runs.plan.prepare import plan_of, prepare_again
 from harness.runs.triage.steps import SERIES, triage
@@ -59,7 +61,9 @@ class Repetitions:
     is_interrupted: bool = False
     _has_written: bool = False
     _begun: int = 0
-    _pending: int = 0
+    _pending: dict[int, int] = field(default_factory=dict)
+    """For the seed of each run that has not ended, the most runs at a time while it lasted."""
+    _at_once: int = MOST_RUNS
 
     @property
     def answer(self) -> Answer:
@@ -93,20 +97,25 @@ class Repetitions:
             self.obstacle = why_no_write(record) if record else run.sentence
 
     def next(self) -> Plan | None:
-        if self._pending >= self.tally.missing:
+        if len(self._pending) >= min(self.tally.missing, self._at_once):
             return None
         earlier = Rate.stored_in(self.original).tried
         seed = derive(self.plan.spec.seed, f"trial/{earlier}/{self._begun}").randrange(_SEEDS)
-        self._begun, self._pending = self._begun + 1, self._pending + 1
+        self._begun += 1
+        pending = self._pending | {seed: 0}
+        self._pending = {one: max(most, len(pending)) for one, most in pending.items()}
         return replace(self.plan, spec=replace(self.plan.spec, seed=seed))
 
-    def learn(self, _plan: Plan, run: RunSummary, record: RunRecord | None) -> bool:
+    def learn(self, plan: Plan, run: RunSummary, record: RunRecord | None) -> bool:
         tally, judged = self.tally, self.wanted.judge(record)
-        self._pending -= 1
+        at_once = self._pending.pop(plan.spec.seed, 1)
         if run.exit_code is ExitCode.USAGE:
             raise UsageError(run.sentence)
         if run.exit_code is ExitCode.ENVIRONMENT and tally.rate.unclear and not tally.rate.tried:
             raise EnvironmentFailure(run.sentence)
+        if judged.shown is Shown.UNCLEAR and at_once > 1 and record and was_overloaded(record):
+            self._make_room(at_once // 2)
+            return False
         tally.add(judged)
         if record and judged.shown in _WORDS:
             self.is_unchanged &= is_same_system(self.original, record)
@@ -125,6 +134,12 @@ class Repetitions:
         if not self.is_unchanged:
             return bool(tally.failed) or not tally.missing
         return not (tally.missing or self._pending)  # A rate needs the slower runs too.
+
+    def _make_room(self, at_once: int) -> None:
+        """The runs may have starved each other, so the system has not had its chance."""
+        if at_once < self._at_once:
+            self._at_once = at_once
+            self.say(f"The machine was overloaded. Trying {counted(at_once, 'run')} at a time.")
 
 
 @dataclass(frozen=True, slots=True)
@@ -156,7 +171,12 @@ def confirm(
     for note in notes:
         say(note)
     accepted = _of_other_findings(original, accepted_for(plan.spec.config))
-    tally = Tally(runs_needed(Rate.stored_in(original)), original.repeats.rounds or 1)
+    rate = Rate.stored_in(original)
+    tally = Tally(runs_needed(rate), original.repeats.rounds or 1)
+    if tally.needed:
+        before = f"It failed in {rate.failed} of {counted(rate.tried, 'run')}"
+        advice = " To need fewer, run this command once without the fix." if is_vague(rate) else ""
+        say(f"{before}, so a fix needs {counted(tally.needed, 'run')} without it.{advice}")
     runs, failed = Repetitions(original, wanted, plan, tally, say, not has_changed), None
     with TemporaryDirectory(prefix="harness-") as scratch:
         runs.run(Path(scratch), accepted, jobs)

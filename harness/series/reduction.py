@@ -18,7 +18,7 @@ from harness.core.run import RunRecord
 from harness.core.units import SECOND
 from harness.core.verdict import FRESH_READS
 from harness.core.walks import story_of, tallies_of, walks_of
-from harness.debug.confirmation import runs_needed
+from harness.debug.confirmation import is_vague
 from harness.debug.rate import Rate
 from harness.debug.repeats import note_shrunk, note_unreduced
 from harness.debug.shrink.shrink import first_failure
@@ -109,8 +109,8 @@ def reduce_walk(
         rate = Rate()  # With more time the cluster may recover, which would look like a fix.
         waited = f"These runs waited {patience_s:g} s for a recovery, not {recovery_s:g} s."
         notes += waited, MEASURE_FIRST
-    elif not runs_needed(rate):
-        notes += "Too few runs have failed to confirm a fix.", MEASURE_FIRST
+    elif is_vague(rate):
+        notes += "Too few runs have failed to confirm a fix quickly.", MEASURE_FIRST
     if is_interrupted:
         notes.append(INTERRUPTED)
     elif not (needs.cause and needs.rate.tried) and (advice := reducer.time_advice()):

@@ -8,7 +8,7 @@ from math import comb
 import pytest
 
 from harness.core.results.setup import REPLAYS, Repeats
-from harness.debug.confirmation import LUCK, MEASURING, Answer, Tally, runs_needed
+from harness.debug.confirmation import LUCK, MEASURING, Answer, Tally, is_vague, runs_needed
 from harness.debug.rate import Rate
 from harness.debug.wanted import Judged, Shown
 from tests.unit.reports import records
@@ -112,3 +112,11 @@ def test_the_whole_procedure_is_wrong_less_often_than_it_says(first_runs, patien
     chances = 0.01, 0.02, 0.03, 0.05, 0.08, 0.1, 0.15, 0.2, 0.3, 0.5, 0.7, 0.9
     wrong = [chance_of_wrong_fixed(chance, first_runs, patience) for chance in chances]
     assert LUCK / 10 < max(wrong) <= LUCK
+
+
+@pytest.mark.parametrize(
+    ("failed", "tried", "vague"),
+    [(0, 0, True), (1, 1, True), (1, 10, True), (3, 5, False), (5, 5, False), (4, 12, False)],
+)
+def test_a_rate_is_vague_if_a_measurement_is_needed_or_saves_runs(failed, tried, vague):
+    assert is_vague(Rate.from_counts(failed, tried)) is vague
