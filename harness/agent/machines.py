@@ -299,8 +299,22 @@ def is_unchanged(process: Process) -> bool:
         return False
 
 
+def has_exited(process: Process) -> bool:
+    """Whether all threads of a process have ended, and so have closed its files and ports."""
+    try:
+        fields = _fields(process.pid)
+    except OSError:
+        return True
+    return int(fields[19]) != process.started or (fields[0] in b"ZX" and int(fields[17]) <= 1)
+
+
 def _read(pid: int) -> Process:
+    fields = _fields(pid)
+    return Process(pid, fields[0].decode(), int(fields[19]), int(fields[1]))
+
+
+def _fields(pid: int) -> list[bytes]:
+    """The fields of proc_pid_stat(5), from the state on."""
     # The command name is in parentheses and may itself contain spaces and parentheses.
     with FileIO(f"/proc/{pid}/stat") as file:  # A run asks very often, and pathlib is slow.
-        fields = file.readall().rpartition(b")")[2].split()
-    return Process(pid, fields[0].decode(), int(fields[19]), int(fields[1]))
+        return file.readall().rpartition(b")")[2].split()

@@ -536,7 +536,7 @@ class Agent:
 
     async def _do_kill(self, node: str) -> None:
         """Sends SIGKILL until no process of the server is left."""
-        await processes.send_until_effect(self._server(node), signal.SIGKILL)
+        await processes.kill(self._server(node))
 
     async def _do_stop(self, node: str, timeout_s: float) -> Answer:
         """Sends SIGTERM, then SIGKILL. Returns ``ended``: whether SIGTERM was enough."""

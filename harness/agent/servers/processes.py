@@ -7,17 +7,18 @@ import os
 import signal
 import subprocess
 import time
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import suppress
 
 from harness.agent import linux
-from harness.agent.machines import Machine, Process, is_unchanged
+from harness.agent.machines import Machine, Process, has_exited, is_unchanged
 
 Find = Callable[[], list[Process]]
 """Returns the current processes of a server."""
 
 LOG = "log.txt"
 _TIMEOUT_S = 10.0
+_EXIT_S = 4.0
 _children: list[subprocess.Popen[bytes]] = []
 
 
@@ -89,14 +90,36 @@ async def stop(find: Find, timeout_s: float, is_stuck: Callable[[], bool] = bool
     Returns:
         Whether SIGTERM was enough.
     """
-    send(find(), signal.SIGTERM)
+    send(signalled := find(), signal.SIGTERM)
     deadline = time.monotonic() + timeout_s
-    while find():
+    while left := find():
         if time.monotonic() > deadline or is_stuck():
-            await send_until_effect(find, signal.SIGKILL)
-            return False
+            await kill(find)
+            break
         await asyncio.sleep(0.005)
-    return True
+    await _await_exits(signalled)
+    return not left
+
+
+async def kill(find: Find) -> None:
+    """Sends SIGKILL until no process of the server is left.
+
+    Raises:
+        SignalFailed: the signal did not take effect in time.
+    """
+    await _await_exits(await send_until_effect(find, signal.SIGKILL))
+
+
+async def _await_exits(ended: Collection[Process]) -> None:
+    """A process is no longer found before its last thread has released its ports and locks.
+
+    It runs no more code, so it is no error if this takes too long.
+    """
+    deadline = time.monotonic() + _EXIT_S
+    while not all(map(has_exited, ended)):
+        if time.monotonic() > deadline:
+            return
+        await asyncio.sleep(0.001)
 
 
 def state(processes: Sequence[Process]) -> tuple[str, int | None]:
@@ -138,17 +161,18 @@ _EFFECTS: Mapping[signal.Signals, Callable[[list[Process]], bool]] = {
 }
 
 
-async def send_until_effect(find: Find, number: signal.Signals) -> None:
+async def send_until_effect(find: Find, number: signal.Signals) -> list[Process]:
     """Sends a signal to all processes of the server, again and again until it has taken effect.
 
     SIGKILL has taken effect when no process is left, SIGSTOP when all are stopped, and SIGCONT when
-    none is stopped.
+    none is stopped. Returns the processes that got it.
 
     Raises:
         SignalFailed: the signal did not take effect in time.
     """
     # One round may not be enough: a process can fork after we listed the processes.
     deadline, reached = time.monotonic() + _TIMEOUT_S, _EFFECTS[number]
+    signalled: dict[int, Process] = {}
     while not reached(processes := find()):
         if time.monotonic() > deadline:
             raise SignalFailed(
@@ -156,7 +180,9 @@ async def send_until_effect(find: Find, number: signal.Signals) -> None:
                 f"process {processes[0].pid} is in state {processes[0].state}"
             )
         send(processes, number)
+        signalled |= {process.pid: process for process in processes}
         reap()
         if reached(find()):
-            return
+            break
         await asyncio.sleep(0.001)
+    return [*signalled.values()]

@@ -66,7 +66,7 @@ class Service:
 
     async def kill(self) -> None:
         """Kills the server. It stays down until :meth:`start`."""
-        await processes.send_until_effect(self.processes, signal.SIGKILL)
+        await processes.kill(self.processes)
 
     async def stop(self, timeout_s: float) -> bool:
         """Asks the server to end, and kills it after the time. Returns whether it ended itself."""
