@@ -5,6 +5,7 @@
 - ``late-commit``: a line counts only if an unsynced file has the length of the log.
 - ``late-index``: the server does not start unless that file is up to date.
 - ``starts-once``: the server does not start on a log with data.
+- ``in-memory``: the elements reach no file.
 - ``encoded``: the log hides the values.
 - ``16-bit``: a larger element ends the server.
 - ``short-row``: a set silently takes no elements beyond 1,000 characters.
@@ -41,6 +42,8 @@ def serve(folder, trait, index):
             new = [*{*elements} - {*sets.setdefault(key, [])}]
             if trait == "16-bit":
                 struct.pack(f"{len(new)}h", *new)
+            if trait == "in-memory":
+                sets[key], new = sets[key] + new, []
             if new and not (trait == "short-row" and len(str(sets[key])) > 1000):
                 sets[key] += new
                 line = json.dumps([key, new]).encode()

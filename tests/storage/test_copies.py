@@ -12,6 +12,7 @@ import harness
 from harness.core import findings
 from harness.core.results.outcome import RunOutcome
 from harness.core.run import RunRecord
+from harness.core.verdict import ExitCode
 from harness.runs.copies.trial import CHANGED, REFUSED, UNTRIED
 from harness.runs.crashes.copy_search import UNREPLICATED_ANSWER, UNSYNCED_ANSWER
 from harness.store.load import load_run
@@ -93,11 +94,19 @@ def test_a_follower_that_answers_before_its_sync_is_proven(seed, tmp_path) -> No
 
 @pytest.mark.soak
 def test_an_early_answer_is_proven_and_replayed_with_its_marks(tmp_path) -> None:
-    record = run(tmp_path, bug="early-ack", nemesis="crash:copies")
+    """No pause may cause an election. Otherwise the leader can miss its turn, or lose a write."""
+    record = run(tmp_path, bug="early-ack", nemesis="crash:copies", election_timeout="600,900")
     assert record.crash.diagnosis == UNREPLICATED_ANSWER
     replay = [sys.executable, "-m", "harness", "replay", record.folder, "--out", tmp_path / "again"]
     assert subprocess.run(replay, check=False).returncode == 1
     assert load_run(tmp_path / "again" / "latest").ending.sentence == record.ending.sentence
+
+
+@pytest.mark.soak
+def test_writes_that_change_no_file_give_no_verdict(tmp_path) -> None:
+    ending = run_sets(tmp_path, "in-memory", nemesis="crash:copies").ending
+    assert ending.exit_code is ExitCode.INADEQUATE
+    assert "the writes changed no file in the data folder" in ending.sentence
 
 
 @pytest.mark.soak

@@ -46,7 +46,11 @@ class Round(NamedTuple):
 
 
 class SlowMajority(ClusterSteps):
-    """Each node is among the fast ones in turn, so the leader need not be known."""
+    """Each node is among the fast ones in turn, so the leader need not be known.
+
+    After an election, the leader may miss its turn. A write that no majority had is then not seen,
+    and the search can prove at most that a majority had not synced one.
+    """
 
     def __init__(self, servers: Servers, timeline: Timeline) -> None:
         super().__init__(servers, timeline, patient=True)
