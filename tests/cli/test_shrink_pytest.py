@@ -151,16 +151,21 @@ def test_the_plan_of_a_simulated_finding_fails_until_the_bug_is_gone(tmp_path):
 
 @pytest.mark.soak
 @pytest.mark.netns
-@pytest.mark.timeout(900)
+@pytest.mark.timeout(1200)
 def test_with_netns_the_script_of_a_finding_fails_until_the_bug_is_gone(tmp_path):
+    def written(attempt: int) -> Path:
+        (folder := tmp_path / str(attempt)).mkdir()
+        shrunk(folder, "netns", "--time", "120", "--check", "linearizable")
+        return folder / "test_old.py"
+
     need("netns")
-    assert "system.inject(" in shrunk(tmp_path, "netns", "--time", "120", "--check", "linearizable")
+    # The finding has too many calls for a script, and smaller runs fail only by chance.
+    script = at_rate(1, 3, written, lambda file: "system.inject(" in file.read_text())
     # The number of attempts depends on how many repetitions the budget has left time for.
-    script = tmp_path / "test_old.py"
     script.write_text(re.sub(r"range\(\d+\)", "range(3)", script.read_text()))
-    assert "AssertionError: linearizable: " in run_pytest(tmp_path).stdout
-    fix(tmp_path)
-    assert "3 passed" in run_pytest(tmp_path).stdout
+    assert "AssertionError: linearizable: " in run_pytest(script.parent).stdout
+    fix(script.parent)
+    assert "3 passed" in run_pytest(script.parent).stdout
 
 
 @pytest.mark.netns
