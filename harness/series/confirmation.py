@@ -175,8 +175,9 @@ def confirm(
     tally = Tally(runs_needed(rate), original.repeats.rounds or 1)
     if tally.needed:
         before = f"It failed in {rate.failed} of {counted(rate.tried, 'run')}"
-        advice = " To need fewer, run this command once without the fix." if is_vague(rate) else ""
-        say(f"{before}, so a fix needs {counted(tally.needed, 'run')} without it.{advice}")
+        say(f"{before}, so a fix needs {counted(tally.needed, 'run')} without it.")
+        if is_vague(rate):
+            say("Fewer may be enough if you first run this command without the fix.")
     runs, failed = Repetitions(original, wanted, plan, tally, say, not has_changed), None
     with TemporaryDirectory(prefix="harness-") as scratch:
         runs.run(Path(scratch), accepted, jobs)

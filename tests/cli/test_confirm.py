@@ -62,12 +62,12 @@ def test_a_fix_is_confirmed_with_the_rate_from_before_it(run):
     after = confirmed(run)
     assert (after["answer"], after["exit_code"], after["passed"]) == ("fixed", 0, 3)
     assert "It failed in 11 of 11 runs, so a fix needs 3 runs without it." in after["text"]
-    assert "To need fewer" not in after["text"]
+    assert "Fewer may be enough" not in after["text"]
 
 
 def test_a_single_failure_leads_to_the_advice_to_measure(run):
     (run / "repeats.json").write_text('{"counts": {"replays": [1, 1]}, "rounds": 1}')
-    assert "so a fix needs 99 runs without it. To need fewer, run" in confirmed(run)["text"]
+    assert "so a fix needs 99 runs without it. Fewer may be enough" in confirmed(run)["text"]
 
 
 def test_passes_prove_nothing_without_a_rate(run):
