@@ -35,7 +35,7 @@ from harness.checker.search.engines import ENGINES, present
 from harness.checker.search.limits import Budget
 from harness.checker.search.native import MISSING
 from harness.checker.search.problem import to_problem
-from harness.core.operations import MISMATCH, Call, History, Operation, Outcome
+from harness.core.operations import MISMATCH, PLAIN_READS, Call, History, Operation, Outcome
 from harness.core.protocols import Limits
 from harness.core.values import Value
 from harness.core.verdict import Anomaly, Verdict
@@ -557,9 +557,21 @@ def disagreement(history: History, model: Model) -> str | None:
         return "the engines report different operations"
     # The anomaly may be about a later stale read.
     first = objects.judge(None, history.operations, model, Budget(Limits())).culprit
-    if first is not None and first.index not in (*culprits, *delays(history.operations)):
+    if first and first.index not in culprits and not _may_give_way(first, culprits, history, model):
         return "the anomaly is not about the first violation"
     return wrong_method(history, model, None if first is None else first.index)
+
+
+def _may_give_way(
+    first: Operation, culprits: Sequence[int | None], history: History, model: Model
+) -> bool:
+    """Whether a violation is no worse than a stale read, so that one may be explained instead."""
+    stale, needs = delays(history.operations), _traffic(first, model).needs
+    return first.index in stale or (
+        culprits[0] in stale
+        and first.call.f in PLAIN_READS
+        and all(_is_written(need, first, history.operations, model) for need in needs)
+    )
 
 
 def wrong_method(history: History, model: Model, culprit: int | None) -> str | None:
@@ -677,7 +689,11 @@ def wrong_longest_order(
     )
     missing = {item.index for item in part if _before(item, last) and model.action(item)} - {*order}
     if anomaly.kind == "stale read":  # The worst one is explained, without the others.
-        missing -= delays(history.operations).keys()
+        stale = delays(history.operations).keys()
+        missing -= stale
+        fresh = [item for item in history.operations if item.index not in {*stale, culprit.index}]
+        if missing and not linearizable(fresh, model, until=culprit):  # No order has all reads.
+            missing -= {item.index for item in fresh if item.call.f in PLAIN_READS}
     if missing:
         return f"the longest legal order leaves out {sorted(missing)}"
     chosen = [next(item for item in part if item.index == index) for index in order]

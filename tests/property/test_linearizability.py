@@ -12,7 +12,7 @@ from harness.checker import check, parse_model
 from harness.checker.explain.possible_states import UNCLEAR
 from harness.checker.model import Action, Choice, Kind, Model, Refused, Shape, State
 from harness.checker.search.problem import to_problem
-from harness.core.operations import History, Operation
+from harness.core.operations import Call, History, Operation, Outcome
 from harness.core.verdict import Verdict
 from tests.oracles.fuzz_checker import (
     EXTRA,
@@ -39,6 +39,21 @@ def test_every_engine_agrees_with_the_exhaustive_search(
 ) -> None:
     history = arbitrary(rng, subject, 8)
     assert disagreement(history, parse_model(subject.model)) is None
+
+
+def test_a_stale_read_is_explained_without_an_impossible_read_before_it() -> None:
+    history = History(
+        (
+            Operation(0, 0, Call("write", None, 11), Outcome.OK, 0, 0),
+            Operation(1, 1, Call("read", None, None), Outcome.OK, 0, 0, 1),
+            Operation(2, 2, Call("cas", None, (0, 1)), Outcome.INFO, 0, None),
+            Operation(3, 0, Call("read", None, None), Outcome.OK, 1, 1, None),
+        )
+    )
+    model = parse_model("cas-register")
+    result = check(history, model)
+    assert (result.anomalies[0].culprit, result.partial) == (3, {None: (0,)})
+    assert disagreement(history, model) is None
 
 
 @pytest.mark.parametrize("subject", ALL, ids=NAMES)

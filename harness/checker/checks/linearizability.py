@@ -89,7 +89,8 @@ class Linearizability(CheckResult):
             effect. ``verify_witness`` confirms these orders independently.
         partial: for each key whose violation is explained, the longest legal order of the
             operations before the violation. If the violation is a stale read, this order omits
-            other stale reads.
+            other stale reads. If the earlier reads still contradict each other, it keeps only
+            those that prove the delay.
         assumed: the initial state that the check assumed for each key, if it differs from the
             model's. This happens only if the model allows any initial state.
         history: the history that was checked.
