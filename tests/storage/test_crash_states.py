@@ -222,11 +222,14 @@ def load(self, load=Store.load):
 Store.load = load
 """
 ENDING = """
+import signal
+
 def add(self, key, element, add=Store.add):
     try:
         add(self, key, element)
     except OSError:
-        os.kill(os.getpid(), 11) if DEFECT == "crashes" else os._exit(1)
+        # With kill(2), another thread would get the signal, and this one could still answer.
+        signal.raise_signal(signal.SIGSEGV) if DEFECT == "crashes" else os._exit(1)
 
 Store.add = add
 """
