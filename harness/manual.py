@@ -322,6 +322,7 @@ async def started(spec: RunSpec, *, disks: bool = False) -> AsyncIterator[Cluste
     """Starts a cluster, and removes it when the context ends."""
     if spec.client and not _runs_workload(spec):
         spec = replace(spec, workload="")
+    spec = replace(spec, plain_keys=bool(spec.workload))  # Its own clients may read these keys.
     with Alarm() as alarm, tempfile.TemporaryDirectory(prefix="harness-") as folder:
         alarm.cancels_this_task()
         system = await asyncio.to_thread(System, spec)

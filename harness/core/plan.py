@@ -439,6 +439,8 @@ class RunSpec:
     """The nemeses that ``all`` has added on real nodes. Read them through :attr:`optional`."""
     lasting: tuple[str, ...] = field(default=(), kw_only=True, repr=False)
     """The delays with ``for=run``. They move here, so that they stay if other faults are chosen."""
+    plain_keys: bool = field(default=False, kw_only=True, compare=False, repr=False)
+    """Whether a test, or stored files, rely on the keys as they are in the history."""
 
     def __post_init__(self) -> None:
         if lasting := tuple(filter(is_lasting, self.nemeses)):

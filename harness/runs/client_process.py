@@ -153,11 +153,12 @@ class _Clients:
             watch_libraries(set_up.host_network)
             with socket.socket() as inside:
                 self._held.enter_context(resolving(inside, _Names(cluster)))
-        system = System(replace(plan.spec, runtime=plan.runtime, given=()))
+        progress = cast(Progress, set_up.progress)
+        system = System(replace(plan.spec, runtime=plan.runtime, given=()), progress.names)
         self._target, self._cluster = cast(CustomTarget, system.target), cast(Cluster, cluster)
         self._target.learned = set_up.learned
         self._held.push_async_callback(self._target.release_resources, self._cluster)
-        await self._target.resume(self._cluster, cast(Progress, set_up.progress))
+        await self._target.resume(self._cluster, progress)
 
     async def await_ready(self, limit_s: float) -> None:
         await self._target.await_ready(self._cluster, limit_s)

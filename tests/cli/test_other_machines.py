@@ -41,7 +41,7 @@ class Right:
     def write(self, key, value): STORE[key] = value
 
 class Wrong(Right):
-    def read(self, key): return None if key == "no-value" else -1
+    def read(self, key): return None if "no-value" in key else -1
 """
 OWN_TARGET = f"""{CLIENT}
 import harness

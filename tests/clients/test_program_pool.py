@@ -8,10 +8,11 @@ from types import SimpleNamespace
 
 import pytest
 
+from harness.core.clients.fresh_keys import FreshKeys
 from harness.core.clients.user_code import Mistake
+from harness.core.fresh_names import UNCHANGED
 from harness.core.operations import Call, Outcome
 from harness.core.protocols import TargetOptions
-from harness.engine.clients.fresh_keys import FreshKeys
 from harness.engine.clients.worker import perform
 from harness.engine.journal import Journal
 from harness.target.adapters.custom import program_pool
@@ -91,7 +92,7 @@ def test_a_process_that_hangs_behind_a_shell_is_killed_and_replaced(run, tmp_pat
 def test_a_call_begins_after_the_start(run, tmp_path):
     async def test(client, pool, _):
         pool.greeting, journal = SETTINGS, Journal()
-        call = asyncio.create_task(perform(journal, FreshKeys(client, "", 0), 0, "n1", PID, 60))
+        call = asyncio.create_task(perform(journal, FreshKeys(client, UNCHANGED), 0, "n1", PID, 60))
         await asyncio.sleep(0)
         started_ns = journal.now()
         (tmp_path / "go").touch()

@@ -206,7 +206,7 @@ class Client:
 
     def write(self, key, value):
         urlopen(self.url + key, json.dumps({"value": value}).encode()).close()
-        Client.has_written = key != "ready"
+        Client.has_written = "ready" not in key
 """
 
 

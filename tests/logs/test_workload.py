@@ -15,12 +15,13 @@ from hypothesis import strategies as st
 
 from harness.checker.logs.check import LogCheck
 from harness.core import findings
+from harness.core.clients.fresh_keys import with_fresh_keys
 from harness.core.errors import UsageError
+from harness.core.fresh_names import FreshNames
 from harness.core.operations import Call, History, Outcome
 from harness.core.protocols import Evidence, Limits, WorkloadOptions
 from harness.core.units import SECOND
 from harness.core.verdict import CheckResult, Verdict
-from harness.engine.clients.fresh_keys import with_fresh_keys
 from harness.engine.clients.worker import Pace, Worker
 from harness.engine.final_reads.reader import FinalReads
 from harness.engine.journal import Journal
@@ -103,7 +104,8 @@ def history(
     async def run() -> History:
         rng, journal, until = Random(seed), Journal(), asyncio.get_running_loop().time() + lag_s
         make = with_fresh_keys(
-            lambda _, node, __: client(broker, node, rng=rng, loss=loss, lags_until=until)
+            lambda _, node, __: client(broker, node, rng=rng, loss=loss, lags_until=until),
+            FreshNames.draw(seed),
         )
         workload, pace = Log(rng, WorkloadOptions(NODES, 6)), Pace(400 / load_s, 6)
         journal.begin_load()

@@ -14,7 +14,7 @@ class Witness:
 
     def generate(self, key):
         began_ns = time.monotonic_ns()
-        if key != "ready":
+        if "ready" not in key:
             self.act()
         return f"{os.getpid()} {self.made_ns} {began_ns} {time.monotonic_ns()}"
 

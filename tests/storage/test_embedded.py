@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import sys
 from contextlib import asynccontextmanager
+from dataclasses import replace
 from functools import wraps
 
 import pytest
@@ -64,8 +65,11 @@ class Running:
         self.run, self.cluster, self.processes = run, cluster, cluster.processes
 
     async def call(self, *call):
-        async with self.run.client(self.cluster, "n1", 0) as client:
+        client = self.run.client(self.cluster, "n1", 0)
+        try:
             return await client.invoke(Call(*call), 60)
+        finally:
+            await client.close()
 
     async def read(self, key):
         return (await self.call("read", key)).value
@@ -94,7 +98,7 @@ def running(tmp_path, monkeypatch):
         (tmp_path / "library.py").write_text(source)
         if not options.keys() & {"sql", "client"}:
             options.setdefault("embedded", "library.py")
-        run = prepare(spec_from({"nemesis": "none", **options}))
+        run = prepare(replace(spec_from({"nemesis": "none", **options}), plain_keys=True))
         request = Provision("test", ("n1",), tmp_path / "nodes", "auto", run.target)
         async with run.runtime.provision(request) as cluster, releasing(cluster, run.target):
             await start(cluster, run.target, 60)

@@ -9,6 +9,7 @@ from typing import Any, Protocol, runtime_checkable
 
 from harness.core.application import Application
 from harness.core.cluster import Cluster, Place, ServerSpec
+from harness.core.fresh_names import UNCHANGED, FreshNames
 from harness.core.history.payloads import SMALL
 from harness.core.operations import Call, Completion
 
@@ -52,6 +53,8 @@ class TargetOptions:
         shared_program: gives a client of a node the process that it shares with others, if any.
         restores_disks: whether the data of another run with the same plan may be put on the disks.
         server_flags: further arguments of the servers, for a target that sets ``takes_flags``.
+        names: those of the run. All clients from :meth:`Target.client` get them automatically, so
+            a target needs them only for other things that it creates in the system.
     """
 
     bugs: tuple[str, ...] = ()
@@ -85,6 +88,7 @@ class TargetOptions:
     entry: tuple[str, ...] = ()
     dataset: str = SMALL
     server_flags: str = ""
+    names: FreshNames = UNCHANGED
 
 
 @dataclass(frozen=True, slots=True)

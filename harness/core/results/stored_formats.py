@@ -64,10 +64,22 @@ class StoredFormat:
 
 
 def _version_of_plan(plan: Any) -> int:
-    """A harness that ignored lasting delays, or services, could report a false outage."""
+    """A harness that ignored lasting delays, or services, could report a false outage.
+
+    One that read other keys than the stored files of a crash have would report a false loss.
+    """
+    if plan.get("searches_crashes"):
+        return 4
     if plan["spec"]["lasting"]:
         return 3
     return 2 if len(plan["spec"]["services"]) > 1 else 1
+
+
+def _keep_plain_keys(plan: Any) -> Any:
+    """Converts a plan to version 4. The stored files of older searches have plain keys."""
+    if plan.get("searches_crashes"):
+        plan["spec"]["plain_keys"] = True
+    return plan
 
 
 def _add_durations(plan: Any) -> Any:
@@ -101,7 +113,9 @@ def _add_coverage(db: Any) -> Any:
 
 
 STORED = {
-    "plan.json": StoredFormat(3, oldest_version=_version_of_plan, complete=_add_durations),
+    "plan.json": StoredFormat(
+        4, {3: _keep_plain_keys}, oldest_version=_version_of_plan, complete=_add_durations
+    ),
     "meta.json": StoredFormat(),
     "history.jsonl": StoredFormat(),
     "faults.jsonl": StoredFormat(),

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import secrets
 from collections.abc import AsyncIterator, Iterator, Mapping
 from contextlib import AsyncExitStack, aclosing, asynccontextmanager
 from dataclasses import dataclass, field, replace
@@ -65,7 +64,6 @@ class SystemRun(PreparedRun):
     """Makes clients in other processes, while these run. The last function is the current one."""
     _progress: list[Progress] = field(default_factory=list, init=False)
     """What the target had done when the load began."""
-    _keys: int = field(default_factory=partial(secrets.randbits, 64), init=False)
 
     def client(self, cluster: Cluster, node: str, process: int) -> Client:
         return self._clients(cluster, node, process)
@@ -130,7 +128,7 @@ class SystemRun(PreparedRun):
         return self._wrapped(partial(ReplaceableClient, current) if self.fresh_clients() else make)
 
     def _wrapped(self, make: MakeClient) -> MakeClient:
-        unmarked, spec = self.system.wrapped(make, self._keys), self.plan.spec
+        unmarked, spec = self.system.wrapped(make), self.plan.spec
 
         def wrapped(cluster: Cluster, node: str, process: int) -> Client:
             return self.counting.wrapped(unmarked(cluster, node, process))

@@ -23,9 +23,11 @@ from harness.core.application import is_application
 from harness.core.capabilities.process_clocks import PROCESS_CLOCKS
 from harness.core.capabilities.remote import OnOtherMachines
 from harness.core.capabilities.threads import THREADS
+from harness.core.clients.fresh_keys import with_fresh_keys
 from harness.core.cluster import Runtime
 from harness.core.cluster.services import Service, tested_disks
 from harness.core.errors import EnvironmentFailure, HarnessError, UsageError
+from harness.core.fresh_names import UNCHANGED, FreshNames
 from harness.core.modes import mode_asked_by
 from harness.core.nemeses.names import fault_name, parse_fault
 from harness.core.nemesis_values import needed_by_values
@@ -50,7 +52,6 @@ from harness.core.protocols import (
 from harness.core.simulation import OwnsEventLoop, Simulable
 from harness.core.traits import NemesisTraits, RuntimeTraits, TargetTraits, WorkloadTraits
 from harness.core.verdict import LINEARIZABLE
-from harness.engine.clients.fresh_keys import with_fresh_keys
 from harness.engine.clients.moving_nodes import FollowingClient
 from harness.engine.clients.worker import MakeClient
 from harness.runs.plan import plugins
@@ -94,10 +95,13 @@ class System(Hosting):
         caller: the class or the command of ``--client``, or an empty text.
         callable: the same, or the proxy of an embedded class.
         application: the user's own operations, if they are the workload.
+        names: what the keys of all calls become.
     """
 
-    def __init__(self, spec: RunSpec) -> None:
+    def __init__(self, spec: RunSpec, names: FreshNames | None = None) -> None:
         """Connects to nothing, so that a wrong option is reported before what a machine lacks.
+
+        ``names`` are those of the original, if this is a copy in another process.
 
         Raises:
             UsageError: an unknown name, or options that do not fit each other.
@@ -112,6 +116,7 @@ class System(Hosting):
             self.caller = client_class(app, cast(type, self.caller))
         model = getattr(workload, "model", None)
         spec = replace(self.spec, **self._implied(model))
+        self.names = names or self._names(workload)
         self._new_target = partial(self._target, spec, model, probe_of(workload))
         self.target = self._new_target()
         self.spec = replace(spec, target=self.target.name, stable_name=stable_name(spec))
@@ -159,13 +164,27 @@ class System(Hosting):
             found["target"] = found["runtime"] = "maelstrom"
         return found
 
+    def _names(self, workload: object) -> FreshNames:
+        """Keys stay as they are only if no data of the user can be in their place."""
+        if self.client is ClientKind.SQL and not self.application:
+            return UNCHANGED  # The tables are those of the harness.
+        if self.keeps_data:
+            return FreshNames.draw()
+        if self.servers is Servers.BUILT_IN or self.client is ClientKind.MAELSTROM:
+            return UNCHANGED
+        # The user's own workload may also put its keys into values, which would not change.
+        is_chosen = self.spec.plain_keys or (workload is not None and not _is_ours(workload))
+        if is_chosen and not self.servers.are_external:
+            return UNCHANGED
+        # A replay needs the same keys for stored files, and to reach the same shards.
+        return FreshNames.draw(self.spec.seed)
+
     def _target(self, spec: RunSpec, model: str | None, probe: Call | None) -> Target:
         name = "custom" if self.caller else spec.target
         sql = ApplicationTarget if self.application else SqlTarget
         kind: Any = sql if self.client is ClientKind.SQL else plugins.load("targets", name)
         # A plug-in may have seeded bugs of its own.
-        is_ours = getattr(kind, "__module__", "").startswith("harness.")
-        if "bugs" in spec.given and spec.bugs and name != REFERENCE and is_ours:
+        if "bugs" in spec.given and spec.bugs and name != REFERENCE and _is_ours(kind):
             raise Conflict.of(
                 "target", "bugs", f"conflict, because target {name} has no seeded bugs"
             )
@@ -199,11 +218,13 @@ class System(Hosting):
             dataset=spec.dataset,
             restores_disks=self._restores_disks,
             server_flags=spec.server_flags,
+            names=self.names,
         )
         if spec.is_embedded:
             options = embedded(options, self._own_caller, is_sql=self.client is ClientKind.SQL)
         self.callable = options.client
         target: Target = kind(options)
+        self._route_calls(target)
         if spec.services:
             cast(CustomTarget, target).node_services = spec.services
         check_isolation(spec, target, model)
@@ -222,6 +243,13 @@ class System(Hosting):
             cast(ExternalContainers, target).containers = found
         return target
 
+    def _route_calls(self, target: Any) -> None:
+        """Replaces the method ``client``, so that the target's own probes get fresh names too."""
+        if self.application and self.application.rules and self.client is ClientKind.PROGRAM:
+            target.client = with_rules(target.client, self.application)
+        if self.names != UNCHANGED:
+            target.client = with_fresh_keys(target.client, self.names)
+
     @property
     def _restores_disks(self) -> bool:
         is_searched = self.spec.is_embedded or any(
@@ -239,17 +267,9 @@ class System(Hosting):
         """Whether the system may hold the data of an earlier run with the same seed."""
         return (self.servers.are_external or self.servers.outlive_run) and not self._restores_disks
 
-    def wrapped(self, make: MakeClient, keys: int | None = None) -> MakeClient:
-        """Adds to a target's clients what these servers need. ``keys`` is a seed for their keys."""
-        if self.application and self.application.rules and self.client is ClientKind.PROGRAM:
-            make = with_rules(make, self.application)
-        if self.servers.are_external:
-            make = partial(FollowingClient, make)
-        # The system may still hold the data of an earlier run. The SQL client has its own table.
-        is_used = self.servers.are_external or self.servers.outlive_run
-        has_own_table = self.client is ClientKind.SQL and not self.application
-        seed = self.spec.seed if self._restores_disks else keys
-        return with_fresh_keys(make, seed) if is_used and not has_own_table else make
+    def wrapped(self, make: MakeClient) -> MakeClient:
+        """Lets a target's clients follow their nodes, if these can change their addresses."""
+        return partial(FollowingClient, make) if self.servers.are_external else make
 
     # -- runtime and nodes ----------------------------------------------------------------------
 
@@ -458,6 +478,10 @@ class System(Hosting):
         with suppress(HarnessError):
             return not System(replace(self.spec, runtime="sim")).refusal(fault)
         return False
+
+
+def _is_ours(kind: object) -> bool:
+    return getattr(kind, "__module__", "").startswith("harness.")
 
 
 def made_choices(spec: RunSpec, offered: Mapping[str, tuple[str, ...]]) -> Mapping[str, str]:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import secrets
 import time
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
@@ -45,7 +44,7 @@ class CheckedCalls:
             )
         self._cluster, self._system, self._spec, self._journal = cluster, system, spec, journal
         self._workload = make_workload(spec, system.target)
-        self._make_client = system.wrapped(system.target.client, secrets.randbits(64))
+        self._make_client = system.wrapped(system.target.client)
         self._processes = count()
         self._idle: defaultdict[str, list[tuple[int, Client]]] = defaultdict(list)
         self._tasks: list[asyncio.Task[Operation]] = []

@@ -34,7 +34,7 @@ class Address(NamedTuple):
 class Node:
     """The node that a client talks to."""
 
-    def __init__(self, name: str, cluster: Cluster, isolation: str = "") -> None:
+    def __init__(self, name: str, cluster: Cluster, isolation: str = "", ending: str = "") -> None:
         self.name = name
         """The name of the node, such as ``n1``."""
         self.isolation = isolation
@@ -46,6 +46,11 @@ class Node:
         """
         self.answering = name
         """The node that answers the client's calls, as it is recorded in the history.
+
+        :meta private:
+        """
+        self.ending = ending
+        """The ending of the run's keys, for other things that a built-in client creates.
 
         :meta private:
         """
@@ -82,7 +87,7 @@ class Node:
             raise unknown("node", name, known)
         if known[name] != self.name and known[name] in entry_nodes(services_of(self._cluster)):
             self.answering = self.name + OR_PEER
-        return Node(known[name], self._cluster, self.isolation)
+        return Node(known[name], self._cluster, self.isolation, self.ending)
 
     def named_by(self, host: str) -> str:
         """The node that answers at a host name or address, as it is recorded in the history.

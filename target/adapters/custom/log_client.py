@@ -27,7 +27,7 @@ class LogClient(Closing):
     """
 
     def __init__(self, client: UserClient | ProgramClient, functions: Set[str] | None) -> None:
-        self._client = client
+        self.client = client
         self._hooks = {it for it in (ASSIGN, SUBSCRIBE) if functions is None or it in functions}
         self._ready: dict[str, Call] = {}
         """Function → the call with which its consumer continues."""
@@ -35,8 +35,8 @@ class LogClient(Closing):
 
     async def await_started(self) -> None:
         """Waits until a client program has started."""
-        if isinstance(self._client, ProgramClient):
-            await self._client.await_started()
+        if isinstance(self.client, ProgramClient):
+            await self.client.await_started()
 
     async def invoke(self, call: Call, timeout_s: float) -> Completion:
         """Carries out a call. Raises UsageError if the answer has the wrong form."""
@@ -84,8 +84,8 @@ class LogClient(Closing):
         return done
 
     async def _ask(self, call: Call, timeout_s: float) -> Completion:
-        done = await self._client.invoke(call, timeout_s)
-        if not self._client.answered:  # The object or the program may be a new one next time.
+        done = await self.client.invoke(call, timeout_s)
+        if not self.client.answered:  # The object or the program may be a new one next time.
             self._ready.clear()
         if done.outcome is Outcome.OK and (wanted := logs.wanted_instead(call.f, done.value)):
             raise _wrong(call.f, done.value, wanted)
@@ -94,7 +94,7 @@ class LogClient(Closing):
     async def close(self) -> None:
         """Closes the client. Idempotent."""
         self._ready.clear()
-        await self._client.close()
+        await self.client.close()
 
 
 def _wrong(f: str, answer: Value, wanted: str) -> UsageError:

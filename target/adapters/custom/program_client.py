@@ -36,6 +36,7 @@ LEADER = Call("leader", "leader")
 """Asks for the leader. It has a key, because a program that does not know it may expect one."""
 SETTINGS = Call("settings", "settings")
 """Asks what the program asks of the system. The result is JSON text, which keeps its order."""
+OPTIONAL = LEADER.f, SETTINGS.f
 
 
 class ProgramClient(Closing):
@@ -55,6 +56,7 @@ class ProgramClient(Closing):
     ) -> None:
         self._options = options or TargetOptions()
         self._pool, self._owns_pool = pool or ProgramPool(command, self._options), pool is None
+        self._probe = self._options.probe and self._options.names.sent(self._options.probe)
         self._cluster = cluster
         self._node = node
         self._answering = node + OR_PEER if "{nodes:" in command else node
@@ -113,8 +115,8 @@ class ProgramClient(Closing):
     async def _ask(
         self, process: ProgramProcess, call: Call, timeout_s: float | None
     ) -> dict[str, Any]:
-        optional = call in (LEADER, SETTINGS)
-        is_stateful = call.function.session or call.function.local or call is self._options.probe
+        optional = call.f in OPTIONAL
+        is_stateful = call.function.session or call.function.local or call == self._probe
         self._has_session |= is_stateful and not optional
         process.send(call, optional=optional)
         if process.start_s is None:
@@ -140,9 +142,9 @@ class ProgramClient(Closing):
     def _answered(self, call: Call, answer: dict[str, Any]) -> Completion:
         self.answered = "unknown" not in answer
         match answer:
-            case {"ok": value} if call in (LEADER, self._action):
+            case {"ok": value} if call.f == LEADER.f or call == self._action:
                 return Completion(Outcome.OK, freeze(value), node=self._answering)
-            case {"ok": value} if call == SETTINGS:
+            case {"ok": value} if call.f == SETTINGS.f:
                 return Completion(Outcome.OK, json.dumps(value), node=self._answering)
             case {"ok": value} if call.f == TXN:
                 steps = answered_steps(call, value, self._options.model, "the client's txn")

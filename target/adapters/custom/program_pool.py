@@ -62,7 +62,7 @@ class ProgramPool:
             process.reaped.add_done_callback(lambda _: self._keys.pop(process))
             self.give_back(process)
             if self.greeting:
-                process.send(self.greeting, optional=True)
+                process.send(self._options.names.sent(self.greeting), optional=True)
             return process
 
         return await shielded(add())

@@ -16,7 +16,7 @@ from harness.core.protocols import TargetOptions
 from harness.target.adapters.custom.client_errors import CLIENT_LOG
 from harness.target.adapters.custom.client_node import Node
 from harness.target.adapters.custom.command_line import expand_client
-from harness.target.adapters.custom.program_client import LEADER, SETTINGS, ProgramClient
+from harness.target.adapters.custom.program_client import OPTIONAL, ProgramClient
 from harness.target.adapters.custom.program_process import request_of, variables_of
 from harness.target.adapters.custom.shared_program import SharedProgram
 from harness.target.adapters.custom.user_client import Instance
@@ -58,7 +58,7 @@ class SharedClient(ProgramClient):
         """Does nothing, because the process outlives its clients."""
 
     async def _invoke(self, call: Call, timeout_s: float | None) -> Completion:
-        optional = call in (LEADER, SETTINGS)
+        optional = call.f in OPTIONAL
         if not optional and (call.function.session or call.function.local):
             raise UsageError(f"{call.f} needs a session, so clients cannot share a program.")
         assert self._options.shared_program is not None

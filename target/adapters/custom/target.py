@@ -15,6 +15,7 @@ from harness.core.clients.user_code import Mistake, add_user_class, mistake, pla
 from harness.core.cluster import Cluster, Place, ServerSpec
 from harness.core.cluster.services import Service, called_nodes, open_ports
 from harness.core.errors import NodeFailure, UsageError
+from harness.core.fresh_names import FreshNames
 from harness.core.history import logs
 from harness.core.history.steps import only_reads
 from harness.core.operations import BUILT_IN, FIRST_FINAL, MISMATCH, Call, Completion, Outcome
@@ -120,10 +121,16 @@ _NOT_FOUND = re.compile(r"\b404\b|KeyError|not ?found", re.IGNORECASE)
 
 
 class Progress(NamedTuple):
-    """The variables of the client's file, and the number of leaders."""
+    """The variables of the client's file, the number of leaders, and the names of the run."""
 
     variables: Variables
     shards: int
+    names: FreshNames
+
+
+def _users(client: Any) -> UserClient | ProgramClient:
+    """The client of the user's class or program, inside those that change its calls."""
+    return client if isinstance(client, UserClient | ProgramClient) else _users(client.client)
 
 
 class CustomTarget:
@@ -247,6 +254,14 @@ class CustomTarget:
             return LogClient(client, getattr(self, "functions", None))
         return client
 
+    def _caller(self, cluster: Cluster, node: str) -> Client:
+        """A client for the target's own calls. The harness adds the run's names in ``client``."""
+        return self.client(cluster, node, FIRST_FINAL)
+
+    async def _invoke(self, cluster: Cluster, node: str, call: Call, limit_s: float) -> Completion:
+        async with _users(client := self._caller(cluster, node)):
+            return await client.invoke(call, limit_s)
+
     def _waiting_client(self, node: str, process: int) -> UserClient | ProgramClient | None:
         if process >= FIRST_FINAL or not self._waiting.get(node):
             return None
@@ -260,12 +275,12 @@ class CustomTarget:
         probe, timeout_s = self._stateless_call(), self._options.operation_timeout_s
 
         async def connect(node: str) -> None:
-            client = self._new_client(cluster, node)
-            self._waiting.setdefault(node, []).append(client)
+            client = self._caller(cluster, node)
+            self._waiting.setdefault(node, []).append(_users(client))
             if probe:
                 await client.invoke(probe, timeout_s)
             else:
-                await client.start(timeout_s)
+                await _users(client).start(timeout_s)
 
         await together(*map(connect, nodes))
 
@@ -280,9 +295,7 @@ class CustomTarget:
             self._shared.kill()
             await self._pool.close()
 
-    def _new_client(
-        self, cluster: Cluster, node: str, process: int = 0
-    ) -> UserClient | ProgramClient:
+    def _new_client(self, cluster: Cluster, node: str, process: int) -> UserClient | ProgramClient:
         options = self._options
         if isinstance(self._client, str):
             return program_client_class(options)(self._client, cluster, node, options, self._pool)
@@ -292,7 +305,7 @@ class CustomTarget:
     def progress(self) -> Progress:
         """What a copy of this target needs to take over. Call it before the first fault."""
         variables = after_set_up(self._variables, variables_in(*self._classes))
-        return Progress(variables, self._shards.count)
+        return Progress(variables, self._shards.count, self._options.names)
 
     async def resume(self, cluster: Cluster, progress: Progress) -> None:
         """Lets this copy continue with a cluster that the original has set up."""
@@ -319,7 +332,7 @@ class CustomTarget:
         self._needs_set_up = forget and hasattr(self._client, "set_up_cluster")
 
     def _node(self, cluster: Cluster, name: str) -> Node:
-        return Node(name, cluster, self._options.isolation)
+        return Node(name, cluster, self._options.isolation, self._options.names.ending)
 
     async def find_entry(
         self, cluster: Cluster, limit_s: float, asked: Callable[[str], Collection[int]]
@@ -354,8 +367,7 @@ class CustomTarget:
             return await self._probe(cluster, node, timeout_s)
 
         async def invoke(node: str, call: Call) -> Completion:
-            async with self._new_client(cluster, node) as client:
-                return await client.invoke(call, timeout_s)
+            return await self._invoke(cluster, node, call, timeout_s)
 
         return Trials(self._options, probe, invoke)
 
@@ -407,7 +419,7 @@ class CustomTarget:
         """Starts a program for each node, so that its start does not count as a slow recovery."""
 
         async def start(node: str) -> None:
-            async with self._new_client(cluster, node) as client:
+            async with _users(self._caller(cluster, node)) as client:
                 await client.start(0)
 
         await asyncio.gather(*map(start, await running_nodes(cluster)))
@@ -451,8 +463,7 @@ class CustomTarget:
         if isinstance(self._client, str):
             await self._ask_settings(cluster)
         for node in await running_nodes(cluster) if self._no_value else ():
-            async with self._new_client(cluster, node) as client:
-                done = await client.invoke(Call("read", ABSENT), STATUS_S)
+            done = await self._invoke(cluster, node, Call("read", ABSENT), STATUS_S)
             if done.outcome is Outcome.OK and done.value not in self._no_value:
                 raise UsageError(
                     f"the client's read returned {show(done.value)} for a key that has no value: "
@@ -468,8 +479,8 @@ class CustomTarget:
 
     async def _ask_settings(self, cluster: Cluster) -> Completion:
         """If the program answers, new processes get this request, which rarely needs a server."""
-        async with self._new_client(cluster, called_nodes(cluster)[0]) as program:
-            self._settings_answer = await program.invoke(SETTINGS, PROGRAM_S)
+        async with _users(caller := self._caller(cluster, called_nodes(cluster)[0])) as program:
+            self._settings_answer = await caller.invoke(SETTINGS, PROGRAM_S)
         if takes_text(self._settings_answer):
             self.value_type = str
         self._pool.greeting = SETTINGS if program.answered else self._stateless_call()
@@ -501,8 +512,8 @@ class CustomTarget:
             call = Call(call.f, f"ready-{secrets.token_hex(4)}", call.value)
         # After a restart, the first write must be one that the history records.
         f, writes = call.f, call in PROBES and "write" in functions and not self._errors.has_started
-        async with self._new_client(cluster, node) as client:
-            done = await client.invoke(call, limit_s)
+        async with _users(caller := self._caller(cluster, node)) as client:
+            done = await caller.invoke(call, limit_s)
             answered = client.answered
             if f == TXN and done.outcome is Outcome.OK and done.value != call.value:
                 raise UsageError(
@@ -511,10 +522,10 @@ class CustomTarget:
                 )
             if isinstance(client, UserClient) and done.error is None and writes:
                 # This only shows mistakes in the method. The result does not matter.
-                await client.invoke(Call("write", "ready", 0), STATUS_S)
+                await caller.invoke(Call("write", "ready", 0), STATUS_S)
             if f == "acquire" and done.outcome is Outcome.OK:
                 # Otherwise the next caller would have to wait for the lock.
-                await client.invoke(Call("release", "ready", done.value), STATUS_S)
+                await caller.invoke(Call("release", "ready", done.value), STATUS_S)
         words = "" if done.error in (None, MISMATCH) else f"{node}: {done.error}"
         if f == "read" and _NOT_FOUND.search(words):
             words += " (if a key has no value, read must return None)"
@@ -601,7 +612,7 @@ class CustomTarget:
         if isinstance(self._client, str):
             key = node, cluster.addresses[node]
             if key not in self._leader_programs:
-                self._leader_programs[key] = self._new_client(cluster, node)
+                self._leader_programs[key] = self._caller(cluster, node)
             done = await self._leader_programs[key].invoke(LEADER, LEADER_S)
             self._leader_error = done.error or self._leader_error
             return done.value

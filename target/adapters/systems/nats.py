@@ -28,9 +28,7 @@ from harness.target.adapters.readiness import POLL_S, await_ready, log_tail
 from harness.target.adapters.systems.builds import installed_or
 
 BUCKET = "registers"
-STREAM, SUBJECT = f"KV_{BUCKET}", f"$KV.{BUCKET}."
-"""The bucket's stream, and the start of the subjects of its messages."""
-DIRECT_GET = f"$JS.API.DIRECT.GET.{STREAM}"
+"""The name of the bucket, without the run's ending."""
 HISTORY = 64
 """How many writes to each key the bucket keeps. This is the maximum."""
 PARTS = 8
@@ -65,6 +63,11 @@ class Bucket:
     def __init__(self, node: Node) -> None:
         self.address = f"nats://{node.address(4222)}"
         self.connection: Any = None
+        self.name = BUCKET + node.ending
+        self.stream = f"KV_{self.name}"
+        self.subject = f"$KV.{self.name}."
+        """The start of the subjects of the stream's messages."""
+        self.direct_get = f"$JS.API.DIRECT.GET.{self.stream}"
 
     async def opened(self) -> Any:
         """Returns the bucket. Connects if there is no connection.
@@ -86,14 +89,16 @@ class Bucket:
             except Exception as error:
                 raise Failed(f"no connection: {_words(error)}") from error
             self.jetstream = self.connection.jetstream(timeout=LIMIT_S)
-            self.bucket = KeyValue(BUCKET, STREAM, SUBJECT, self.jetstream, self.direct)
+            self.bucket = KeyValue(
+                self.name, self.stream, self.subject, self.jetstream, self.direct
+            )
         return self.bucket
 
     async def read(self, key: str) -> bytes | list[bytes] | None:
         """The value or the list of a key. None if there is none."""
         if (found := await self._found(key)) is not None:
             return bytes(found.value or b"")
-        messages = await self._messages(f"{SUBJECT}list.{key}")
+        messages = await self._messages(f"{self.subject}list.{key}")
         elements = [message for message in messages if not message.subject.endswith(f".{MARK}")]
         if not elements:
             return None
@@ -117,7 +122,7 @@ class Bucket:
         unique = {"Nats-Msg-Id": uuid4().hex}
         try:
             stored = await self.jetstream.publish(
-                f"{SUBJECT}{key}", str(value).encode(), headers=unique
+                f"{self.subject}{key}", str(value).encode(), headers=unique
             )
         except NoStreamResponseError:
             raise Failed(NO_LEADER) from None
@@ -177,7 +182,7 @@ class Bucket:
         from nats.js.errors import NotFoundError
 
         try:
-            found = await self.jetstream.get_msg(STREAM, last + 1, f"{prefix}.>", next=True)
+            found = await self.jetstream.get_msg(self.stream, last + 1, f"{prefix}.>", next=True)
         except NotFoundError as error:
             if error.err_code != NO_MESSAGE:
                 raise
@@ -199,7 +204,7 @@ class Bucket:
             while True:
                 with suppress(NotFoundError):
                     return await self.jetstream.get_msg(
-                        STREAM, last + 1, f"{SUBJECT}{key}", next=True
+                        self.stream, last + 1, f"{self.subject}{key}", next=True
                     )
                 await asyncio.sleep(POLL_S)
 
@@ -207,7 +212,7 @@ class Bucket:
         """Creates the bucket, unless it exists."""
         await self.opened()
         await self.jetstream.create_key_value(
-            bucket=BUCKET, replicas=3, direct=self.direct, history=HISTORY
+            bucket=self.name, replicas=3, direct=self.direct, history=HISTORY
         )
 
     async def leader(self) -> str:
@@ -277,7 +282,9 @@ class Direct(Bucket):
             if messages := await self._in_parts(prefix):
                 return messages
         try:
-            found = await self.jetstream.get_msg(STREAM, last + 1, subjects, direct=True, next=True)
+            found = await self.jetstream.get_msg(
+                self.stream, last + 1, subjects, direct=True, next=True
+            )
         except NotFoundError:
             return []
         return [Message(found.subject, found.seq, found.data or b"")]
@@ -300,7 +307,7 @@ class Direct(Bucket):
         answers: asyncio.Queue[Any] = asyncio.Queue()  # Faster than the library's next_msg.
         inbox = await self.connection.subscribe(self.connection.new_inbox(), cb=answers.put)
         try:
-            await self.connection.publish(DIRECT_GET, wanted, reply=inbox.subject)
+            await self.connection.publish(self.direct_get, wanted, reply=inbox.subject)
             async with asyncio.timeout(LIMIT_S):
                 while "Status" not in (headers := (answer := await answers.get()).headers):
                     if int(headers["Nats-Last-Sequence"]) != _last_sequence(messages):
@@ -325,12 +332,12 @@ class Quorum(Direct):
     async def _found(self, key: str) -> Any:
         await self.opened()
         while True:
-            mark = f"{SUBJECT}read.{uuid4().hex}"
+            mark = f"{self.subject}read.{uuid4().hex}"
             await self.jetstream.publish(mark)
-            wanted = json.dumps({"multi_last": [f"{SUBJECT}{key}", mark]}).encode()
+            wanted = json.dumps({"multi_last": [f"{self.subject}{key}", mark]}).encode()
             # The server sends the key and the mark, the older one first. The library returns only
             # the first message, which says how many others follow.
-            first = await self.connection.request(DIRECT_GET, wanted, timeout=LIMIT_S)
+            first = await self.connection.request(self.direct_get, wanted, timeout=LIMIT_S)
             match first.headers:
                 case {"Nats-Subject": subject, "Nats-Num-Pending": "0"} if subject == mark:
                     return None
@@ -385,7 +392,7 @@ class Nats(CustomTarget):
         async def problem() -> str:
             try:
                 # An instance keeps the driver off the engine's event loop, which it could block.
-                async with Instance(self.caller, Node(cluster.nodes[0], cluster)) as client:
+                async with Instance(self.caller, self._node(cluster, cluster.nodes[0])) as client:
                     await client.make()
                     await client.ask("create")
             except Exception as error:

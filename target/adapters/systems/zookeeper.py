@@ -20,7 +20,7 @@ LIMIT_S = 4
 WAIT_S = 0.05
 """How long a call waits for a notification."""
 READER = "/reader"
-"""The node that clients write before a read."""
+"""The node that clients write before a read, without the run's ending."""
 LIST = b"list"
 """The data of a node whose sequential children are the elements of a list."""
 SHORT = re.compile(r"[a-z0-9-]{1,256}")
@@ -48,6 +48,7 @@ class Plain:
         from kazoo.client import KazooClient
 
         self.address = node.address(2181)
+        self._reader = READER + node.ending
         often = {"max_tries": -1, "delay": 0.05, "max_delay": 0.3}
         self.zookeeper = KazooClient(str(self.address), connection_retry=often)
         self._has_session = False
@@ -242,10 +243,10 @@ class Quorum(Plain):
 
     def _open_session(self) -> None:
         super()._open_session()
-        self.zookeeper.ensure_path(READER)
+        self.zookeeper.ensure_path(self._reader)
 
     def prepare_read(self) -> Any:
-        return self._connected().set_async(READER, b"")
+        return self._connected().set_async(self._reader, b"")
 
 
 class ZooKeeper(CustomTarget):

@@ -11,7 +11,6 @@ from unittest.mock import patch
 import pytest
 
 from docs.generate import feature_table
-from harness import run
 from harness.cli import main
 from harness.core.cluster import Place as NodePlace
 from harness.core.errors import EnvironmentFailure, UsageError
@@ -65,7 +64,7 @@ def test_place_servers_and_client(command, expected):
     system = System(spec_of(command))
     assert [system.place.name, system.servers.name, system.client.name] == expected.split()
     assert System(system.spec).spec == system.spec
-    assert not {"client", "server"} & vars(system.target).keys()
+    assert "server" not in vars(system.target)
 
 
 @pytest.mark.parametrize(
@@ -197,23 +196,6 @@ def test_exactly_the_faults_without_a_refusal_can_be_prepared():
                 prepare(spec)
         else:
             assert prepare(spec).plan.schedule
-
-
-@pytest.mark.slow
-def test_the_load_and_the_final_reads_use_the_same_fresh_keys():
-    keys = []
-
-    class Store:
-        def __init__(self, node): ...
-        def add(self, key, value):
-            keys.append(key)
-
-        def read(self, key):
-            keys.append(key)
-
-    run(runtime="none", client=Store, workload="set", time_limit=0.1, concurrency=1)
-    (ending,) = {it.partition("-")[2] for it in keys if it not in ("ready", "no-value")}
-    assert ending
 
 
 def test_the_table_of_features_is_current():

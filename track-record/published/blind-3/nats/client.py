@@ -3,7 +3,7 @@
 import json
 
 import harness
-from harness.target.adapters.systems.nats import STREAM, Quorum
+from harness.target.adapters.systems.nats import Quorum
 
 
 class Keys(Quorum):
@@ -14,6 +14,7 @@ class Keys(Quorum):
         if await self.leader() == node.name:
             return
         wish = json.dumps({"placement": {"preferred": node.name}}).encode()
-        answer = await self.connection.request(f"$JS.API.STREAM.LEADER.STEPDOWN.{STREAM}", wish, 4)
+        subject = f"$JS.API.STREAM.LEADER.STEPDOWN.{self.stream}"
+        answer = await self.connection.request(subject, wish, 4)
         if error := json.loads(answer.data).get("error"):
             raise harness.Failed(error["description"])

@@ -1,0 +1,64 @@
+"""The names under which a run writes, so that it never meets data that is not its own."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, replace
+from random import Random
+
+from harness.core.history.steps import as_steps
+from harness.core.operations import Call, Completion
+from harness.core.transactions import APPEND, SELECT, TXN
+from harness.core.values import EXACT, Value
+
+STRIDE = 10**8
+"""The distance between the offsets of two runs. No run uses that many keys or values."""
+
+
+@dataclass(frozen=True, slots=True)
+class FreshNames:
+    """Adds ``ending`` to each key: ``k1`` becomes ``k1-5f0a91c2``. The history keeps ``k1``.
+
+    The keys of transactions are numbers, so they get ``offset``. So do the values of their
+    registers, because otherwise a predicate would match other rows.
+    """
+
+    ending: str = ""
+    offset: int = 0
+
+    @classmethod
+    def draw(cls, seed: int | None = None) -> FreshNames:
+        """Random names. ``seed`` decides them, if given."""
+        rng = Random(seed)
+        return cls(f"-{rng.randbytes(4).hex()}", STRIDE * (1 + rng.randrange(EXACT // STRIDE - 1)))
+
+    def sent(self, call: Call) -> Call:
+        """A call as the system gets it."""
+        if call.f == TXN:
+            return Call(TXN, call.key, _moved_steps(call.value, self.offset))
+        if call.key is None or not self.ending:
+            return call
+        return Call(call.f, f"{call.key}{self.ending}", call.value)
+
+    def received(self, call: Call, done: Completion) -> Completion:
+        """The system's answer to a call, as the history gets it."""
+        if call.f != TXN:
+            return done
+        return replace(done, value=_moved_steps(done.value, -self.offset))
+
+
+UNCHANGED = FreshNames()
+
+
+def _moved_steps(steps: Value, offset: int) -> Value:
+    """Adds ``offset`` to all numbers of a transaction, except the elements of lists."""
+    moved = []
+    for f, key, value in as_steps(steps):
+        has_elements = f == APPEND or (f != SELECT and isinstance(value, tuple))
+        moved.append((f, _moved(key, offset), value if has_elements else _moved(value, offset)))
+    return tuple(moved) or steps
+
+
+def _moved(value: Value, offset: int) -> Value:
+    if isinstance(value, tuple):
+        return tuple(_moved(item, offset) for item in value)
+    return value + offset if type(value) is int else value
