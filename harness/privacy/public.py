@@ -14,6 +14,8 @@ from functools import cache
 from typing import Any, TypeVar
 
 from harness.core.cluster.node_logs import ESCAPE, NodeLog
+from harness.core.history.columns import samples
+from harness.core.operations import History
 from harness.core.plan import RunSpec
 from harness.core.results.outcome import RunOutcome
 from harness.core.results.outline import Launch
@@ -27,8 +29,9 @@ _IDENTIFIERS = frozenset({"word", "kind", "checker", "id", "node", "nodes", "f",
 """Fields that the harness compares with its own names."""
 
 
-def redactor_for(spec: RunSpec, known: Iterable[str] = ()) -> Redactor:
-    """A redactor that also knows the secrets in the options and in the environment."""
+def redactor_for(spec: RunSpec | None, known: Iterable[str] = ()) -> Redactor:
+    """A redactor that also knows the secrets in the environment, and in the options if any."""
+    spec = spec or RunSpec()
     names = (spec.target, spec.workload, spec.runtime, *spec.nemeses, *spec.names, "harness")
     # A plain word that is the password of one system may be the name of another.
     others = (secret for secret in [*REMEMBERED] if not PLAIN.fullmatch(secret))
@@ -70,34 +73,45 @@ def has_secret(spec: RunSpec) -> bool:
 
 
 def public_record(record: RunRecord) -> RunRecord:
-    """The record of a run without secrets. That of a recorded history stays as it is."""
-    if record.plan is None:
-        return record
-    redactor = redactor_for(record.plan.spec, record.secrets)
-    # The logs come first, because they may name a password that the server has generated.
+    """The record of a run, or of a recorded history, without secrets."""
+    plan = record.plan
+    redactor = redactor_for(plan.spec if plan else None, record.secrets)
+    # Logs and errors come first, because they may name a password that a sentence only repeats.
     logs = {node: _public_log(text, redactor) for node, text in record.logs.items()}
+    history = _public_history(record.history, redactor)
     names = ("ending", "results", "faults", "settings", "explanation", "repeats", "crash")
     parts = {name: public(getattr(record, name), redactor) for name in (*names, "repeats_beside")}
-    public_error = cache(redactor.output)
-    operations = [
-        replace(call, error=public_error(call.error)) if call.error else call
-        for call in record.history.operations
-    ]
     if record.secrets:
         # Values are the proof, so a name such as "token" is no reason to hide them.
-        operations = _with_texts(operations, cache(redactor.without_known))
+        operations = _with_texts((*history.operations,), cache(redactor.without_known))
+        history = replace(history, operations=operations)
     if transcripts := record.transcripts:
         parts["transcripts"] = lambda indexes: public(transcripts(indexes), redactor)
     if read_logs := record.read_logs:
         parts["read_logs"] = lambda around_ns: _public_logs(read_logs(around_ns), redactor)
-    plan = replace(
-        record.plan,
-        spec=public_spec(record.plan.spec, record.secrets),
-        notes=public(record.plan.notes, redactor),
-        versions=public(record.plan.versions, redactor),
-    )
-    history = replace(record.history, operations=tuple(operations))
+    if plan:
+        plan = replace(
+            plan,
+            spec=public_spec(plan.spec, record.secrets),
+            notes=public(plan.notes, redactor),
+            versions=public(plan.versions, redactor),
+        )
     return replace(record, plan=plan, history=history, logs=logs, **parts)
+
+
+def _public_history(history: History, redactor: Redactor) -> History:
+    """Keeps the operations if no error has a secret, because a long history has few objects."""
+    errors = {call.error for call in samples(history.operations) if call.error}
+    known = len(redactor.known)
+    shown = {error: redactor.output(error) for error in errors}
+    if len(redactor.known) > known:  # One error may name a password that another one only repeats.
+        shown = {error: redactor.without_known(text) for error, text in shown.items()}
+    operations = history.operations
+    if any(text != error for error, text in shown.items()):
+        operations = tuple(
+            replace(call, error=shown[call.error]) if call.error else call for call in operations
+        )
+    return replace(history, operations=operations, warnings=public(history.warnings, redactor))
 
 
 def _public_logs(logs: Mapping[str, NodeLog], redactor: Redactor) -> Mapping[str, NodeLog]:

@@ -36,11 +36,14 @@ _NEXT = r"""(?:[ \t]+\\\n\s*|["']?\n\s*- |["'],\s*|[ \t]+)"""
 """What separates two arguments in a shell, in YAML and in JSON."""
 
 _PRIVATE_KEY = r"-----BEGIN [A-Z ]*PRIVATE KEY[A-Z ]*-----\s*([\s\S]*?)\s*(?:-----END|\Z)"
+_CUT_URL = r"://[\w.%-]{0,100}:(?!\d+(?!\w))(\w[^\s@'\"”…]{0,300}+)(?!@)"
+"""A message may have cut a URL before its @. A port is a number or a placeholder."""
 _FORMS = (
     _PRIVATE_KEY,
     # People often do not encode special characters in a password, so it ends at the last @.
     r"://[^\s/:{]{0,100}:(?!\d+[,/])((?:(?!://)\S){1,300})@",
     r"://([^\s/:@]{16,300})@",
+    _CUT_URL,
     r":([^\s:]{1,100})@(?:tcp|unix)\(",
     r"\b(?:bearer|authorization\W{1,6}\w+) +([\w.~+/=-]{6,})",
     r"(?-i:\b(AKIA[A-Z0-9]{16}|gh[pousr]_\w{30,}|eyJ[\w-]{8,}\.[\w-]{8,}\.[\w-]+))",
@@ -68,12 +71,13 @@ _IN_FILES = (
 _HINTS = (
     *("pass", "pw", "secret", "token", "credential", "cookie", "auth", "signature", "encrypt"),
     *("key", "@", "bearer", "akia", "ghp_", "gho_", "ghu_", "ghs_", "ghr_", "eyj", "identified"),
-    *("curl", "--user", "user ", "mysql", "mariadb", "-cli", "mongosh"),
+    *("curl", "--user", "user ", "mysql", "mariadb", "-cli", "mongosh", "://"),
 )
 """Each match of ``_FORMS`` and ``_IN_TEXT`` has one of these texts, which are faster to find."""
 _COMMON_HINTS = {
     "key": r"key(?<=[\w.-]key)|keyfile|(?:api|access|account|private|shared)\Wkey",
     "@": r"://\S{1,400}@|@(?:tcp|unix)\(",
+    "://": _CUT_URL,
     "user ": r"user \S+ on\b",
 }
 """Most logs have these hints, so they count only with their pattern."""

@@ -27,7 +27,6 @@ from harness.core.results.setup import (
     SHRUNK,
     SUITE,
     Setup,
-    Source,
 )
 from harness.core.units import SECOND
 from harness.core.verdict import REMARK, Anomaly
@@ -47,8 +46,6 @@ MOST_LINES = 40
 MOST_FACTS = 5
 """The maximum number of facts below a step of a walk."""
 MOST_REMARKS = 4
-MOST_UNFOLDED = 15
-"""A file with more lines is folded."""
 LOGS = 15_000
 """The number of characters for the log lines of all nodes."""
 
@@ -331,8 +328,6 @@ class _Issue:
             yield self._block(self.setup.commands, "sh")
         elif not any(it.part == SERVER for it in self.setup.files):
             yield "Only the options and the settings above are known."
-        if self.record.setup is None and (spec.server or spec.compose):
-            yield "This run did not record its scripts and configuration files. A new run does."
         yield from self._files(SERVER)
 
     def _client(self) -> Iterator[str]:
@@ -341,27 +336,18 @@ class _Issue:
         if not spec.client:
             yield self._prose(f"The harness's own client for {spec.target} made the calls.")
         elif not any(it.part == CLIENT for it in self.setup.files):
-            yield f"The source of {markdown.code(spec.client)} was not recorded."
+            yield f"{markdown.code(spec.client)} made the calls."
         yield from self._files(CLIENT)
 
     def _files(self, part: str) -> Iterator[str]:
-        return (words for it in self.setup.files if it.part == part for words in _file(it))
+        if files := [file for file in self.setup.files if file.part == part]:
+            yield "These files were used. Their hashes leave out recognised secrets."
+            yield self._block(f"{file.digest or '-':<12}  {file.name}" for file in files)
 
 
 def _without_advice(words: str) -> str:
     """Removes the last sentence if it names an option of the harness."""
     return re.sub(rf"(?<=\.) [^.”]*(?:{'|'.join(FLAGS.values())})\b[^.”]*\.$", "", words)
-
-
-def _file(file: Source) -> Iterator[str]:
-    name = markdown.code(file.name)
-    if file.left_out:
-        yield f"{name} is left out, because {markdown.prose(file.left_out)}."
-        return
-    cut = f", without its last {counted(file.more_lines, 'line')}" if file.more_lines else ""
-    yield f"{name} at the time of the run{cut}:"
-    block, lines = markdown.block(file.text, Path(file.name).suffix[1:]), file.text.count("\n")
-    yield markdown.folded(counted(lines, "line"), block) if lines > MOST_UNFOLDED else block
 
 
 def _walk(report: Report, story: Story) -> Iterator[str]:

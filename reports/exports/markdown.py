@@ -30,10 +30,5 @@ def block(text: str, language: str = "text") -> str:
     return text and f"{fence}{language if language.isalnum() else 'text'}\n{text}\n{fence}"
 
 
-def folded(summary: str, content: str) -> str:
-    """Markdown that the reader opens with a click. ``summary`` must not be external text."""
-    return f"<details><summary>{summary}</summary>\n\n{content}\n\n</details>"
-
-
 def _ticks(text: str, least: int) -> str:
     return "`" * max([least, *(len(it) + 1 for it in re.findall("`+", text))])

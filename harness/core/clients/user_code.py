@@ -5,9 +5,10 @@ from __future__ import annotations
 import ast
 import importlib.util
 import inspect
+import re
 import sys
 import traceback
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from contextlib import suppress
 from functools import lru_cache
 from pathlib import Path
@@ -233,7 +234,12 @@ def _details(error: BaseException) -> str:
     trace = traceback.TracebackException.from_exception(error)
     del trace.stack[: len(trace.stack) - len(_frames(error))]
     is_of_group = isinstance(error.__cause__, BaseExceptionGroup)  # It would repeat the error.
-    return "".join(trace.format(chain=not is_of_group)).rstrip()
+    return _without_source(trace.format(chain=not is_of_group)).rstrip()
+
+
+def _without_source(parts: Iterable[str]) -> str:
+    """A traceback without its lines of code. People share it, and any line may have a secret."""
+    return re.sub(r'(?m)^(([ |]*)  File ".*\n)(?:\2    .*\n)*', r"\1", "".join(parts))
 
 
 def blamed(error: Exception) -> Exception:
@@ -246,9 +252,8 @@ def save_details(error: Exception, folder: Path) -> None:
     if isinstance(error, Mistake):
         details = str(error).partition("\n")[2]
     else:
-        details = (
-            "" if isinstance(error, HarnessError) else "".join(traceback.format_exception(error))
-        )
+        is_expected = isinstance(error, HarnessError)
+        details = "" if is_expected else _without_source(traceback.format_exception(error))
     if details:
         with suppress(OSError):  # The verdict names the error too.
             (folder / TRACEBACK).write_text(details.rstrip() + "\n", "utf-8", "replace")

@@ -17,17 +17,19 @@ leaves them to chance."""
 
 @dataclass(frozen=True, slots=True)
 class Source:
-    """A file of the user as it was at the start of a run, without secrets.
+    """A file of the user. Its text is not stored, because no search finds all secrets in it.
 
-    ``left_out`` says why there is no text. ``digest`` identifies the text before it was cut.
+    ``digest`` identifies the text at the start of the run. It is empty if the file was not read, or
+    may be nothing but a secret, which anyone could then guess.
     """
 
     name: str
     part: str
+    digest: str = ""
+    # Only runs of 0.8.0 and earlier have these three fields. No report shows them.
     text: str = ""
     more_lines: int = 0
     left_out: str = ""
-    digest: str = ""
 
 
 @dataclass(frozen=True, slots=True)

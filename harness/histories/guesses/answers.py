@@ -30,6 +30,9 @@ from harness.histories.statuses import (
     is_word,
     status_of,
 )
+from harness.privacy.redaction import Redactor
+
+LONGEST_QUOTE = 80
 
 _HTTP = frozenset({200, 201, 204, 400, 404, 408, 409, 412, 429, 500, 502, 503, 504})
 """The usual codes of HTTP. If writes return only these numbers, they are no versions."""
@@ -137,14 +140,20 @@ def _complete(answers: Sequence[_Answer]) -> Iterator[Assumption]:
         end.type, end.value = types.get(status, "info"), freeze(it.result)
         end.error = None if status in (Status.SUCCESS, Status.UNKNOWN) else freeze(word)
         if end.type == "info" and status is not Status.UNKNOWN:
-            unclear[str(word).lower()[:40]] += 1
+            unclear[str(word)] += 1
     if nil:
         yield Assumption("missing-as-nil", _NIL)
     if phrased:
         yield Assumption("phrases", other_reading=partial(_other_errors, phrased))
     for word, count in unclear.most_common(5):
-        words = f"operations with the status {word} may have taken effect: {count}"
+        words = f"operations with the status {_quoted(word)} may have taken effect: {count}"
         yield Assumption("unclear-status", words)
+
+
+def _quoted(error: object) -> str:
+    """Hides secrets before it cuts the text, because a part of one may not be recognised."""
+    words = Redactor().output(str(error))
+    return words if len(words) <= LONGEST_QUOTE else f"{words[:LONGEST_QUOTE]}…"
 
 
 def _other_errors(answers: Sequence[_Answer], file: Doubted) -> Iterator[Doubt]:
@@ -154,7 +163,7 @@ def _other_errors(answers: Sequence[_Answer], file: Doubted) -> Iterator[Doubt]:
     meaning = "there was no such key" if status is Status.MISSING else "the call had no effect"
     advice = "If it does, record it as not-found or rejected. Otherwise, record it as unknown."
     other = [unanswered(it) if it.index in indexes else it for it in file.history.operations]
-    yield Doubt(f"the error {word!r:.80} means that {meaning}", advice, file.having(other))
+    yield Doubt(f"the error “{_quoted(word)}” means that {meaning}", advice, file.having(other))
 
 
 def _answer(answer: Answer, documents: Set[frozenset[str]], written: Set[Value]) -> _Answer:

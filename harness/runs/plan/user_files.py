@@ -1,7 +1,7 @@
 """Finds and reads the scripts, configuration files and clients that a run uses.
 
-These are the files that its options name, and the files near them that they name or import. Only
-known kinds of text are read, because a file that is nothing but a key looks like any other.
+These are the files that its options name, and the files near them that they name or import. A run
+stores only their names and hashes. Their texts tell it which secrets to hide in logs and errors.
 """
 
 from __future__ import annotations
@@ -11,9 +11,10 @@ import inspect
 import os
 import re
 import shlex
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import suppress
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
+from enum import Enum, auto
 from pathlib import Path
 from string import Template
 
@@ -28,12 +29,8 @@ from harness.runs.plan.plugins import CLIENT_CLASSES
 
 MOST_FILES = 12
 """The limit for the servers, and again for the client."""
-LONGEST = 16_000
-"""How many characters of a file are kept."""
 LARGEST_BYTES = 200_000
 
-_OWN_SOURCE = "it is source code of the server"
-_OWNER_ONLY = "only its owner may read it"
 _KEY = re.compile(
     r"""(?m)(?:^|[\s=:"'])(?=[^\s="']*[A-Za-z]-?\d)([^\s=:"'()]{8,}=*)(?=["']|\s*$)"""
 )
@@ -44,18 +41,29 @@ CONFIGURATION = re.compile(
     r"|Dockerfile.*"
 )
 _PRIVATE = re.compile(rf"(?i){NAME}|\b(env|keys?|pem|acl|creds)\b")
+_STRING = re.compile(r"""(["'`]).*\w.*\1""")
 _ASSIGNMENT = re.compile(r"""(?<!\S)(\w+)=["']?([^\s"';]+)""")
 _IMPORT = re.compile(r"^[ \t]*(?:from ([\w.]+) import|import ([\w., ]+))", re.MULTILINE)
 
 
+class Kind(Enum):
+    """What is known about the secrets in a file."""
+
+    ORDINARY = auto()
+    OWNER_ONLY = auto()
+    """Only its owner may read it, so any value can be a secret."""
+    OPAQUE = auto()
+    """It was not read, or its whole text may be a secret."""
+
+
 @dataclass(frozen=True, slots=True)
 class File:
-    """A file with its secrets. ``left_out`` says why its text must not be shown."""
+    """A file with its secrets."""
 
     path: Path
     part: str
-    text: str
-    left_out: str = ""
+    text: str = ""
+    kind: Kind = Kind.OPAQUE
 
     @property
     def imports(self) -> list[str]:
@@ -64,20 +72,16 @@ class File:
         return [it for one, many in found for it in re.findall(r"(?:^|, *)([\w.]+)", one or many)]
 
     def source(self, redactor: Redactor) -> Source:
-        """The file as it is stored."""
+        """What a run stores of the file. The redactor learns its secrets."""
         hide = redactor.code if CODE.fullmatch(self.path.suffix) else redactor.configuration
         name, text = clean(path_words(self.path)), hide(self.text)
-        digest = hashlib.sha256(text.encode()).hexdigest()[:12]
-        if self.left_out == _OWNER_ONLY:
+        if self.kind is Kind.OPAQUE:
+            redactor.learn({"secret": self.text.strip()})
+            return Source(name, self.part)
+        if self.kind is Kind.OWNER_ONLY:
             for value in (self.text.strip(), *_KEY.findall(self.text)):
                 redactor.learn({"secret": value})
-        if self.left_out in (_OWN_SOURCE, _OWNER_ONLY):
-            return Source(name, self.part, left_out=self.left_out, digest=digest)
-        if self.left_out:
-            redactor.learn({"secret": self.text.strip()})
-            return Source(name, self.part, left_out=self.left_out)
-        kept = text if len(text) <= LONGEST else text[: text.rfind("\n", 0, LONGEST) + 1]
-        return Source(name, self.part, kept, len(text[len(kept) :].splitlines()), digest=digest)
+        return Source(name, self.part, hashlib.sha256(text.encode()).hexdigest()[:12])
 
 
 def learn_secrets(spec: RunSpec) -> tuple[list[File], Redactor]:
@@ -94,6 +98,20 @@ def learn_secrets(spec: RunSpec) -> tuple[list[File], Redactor]:
     # A plain word may still turn out to be the name of the system.
     REMEMBERED.update(secret for secret in redactor.known if not PLAIN.fullmatch(secret))
     return files, redactor
+
+
+def quoted_code(files: Iterable[File], logs: Iterable[Path]) -> set[str]:
+    """The lines of code that logs repeat, as tracebacks do, if they have a string.
+
+    They count as secrets, because any string can be one.
+    """
+    texts = (file.text for file in files if CODE.fullmatch(file.path.suffix))
+    lines = {line.strip() for text in texts for line in text.splitlines() if _STRING.search(line)}
+    found: set[str] = set()
+    for log in logs if lines else ():
+        with suppress(OSError), log.open(encoding="utf-8", errors="replace") as output:
+            found |= lines.intersection(map(str.strip, output))
+    return found
 
 
 def files_of(spec: RunSpec) -> list[File]:
@@ -132,12 +150,13 @@ def _with_neighbours(paths: list[Path], part: str) -> Iterator[File]:
         if file := _read(Path(os.path.normpath(path)), part):
             seen.add(path.resolve())
             if len(seen) > MOST_FILES:
-                yield File(path, part, "", f"it and any others exceed the {MOST_FILES} files")
+                yield File(path, part)
                 return
-            if part == SERVER and path not in named and CODE.fullmatch(path.suffix):
-                file = replace(file, left_out=file.left_out or _OWN_SOURCE)
             yield file
-            paths += _neighbours(file) if file.left_out in ("", _OWNER_ONLY) else ()
+            # The source of a server would lead to its whole project.
+            is_deep = part == SERVER and path not in named and CODE.fullmatch(path.suffix)
+            if file.kind is Kind.OWNER_ONLY or (file.kind is Kind.ORDINARY and not is_deep):
+                paths += _neighbours(file)
 
 
 def _neighbours(file: File) -> Iterator[Path]:
@@ -164,18 +183,18 @@ def _read(path: Path, part: str) -> File | None:
         with path.open("rb") as file:
             raw = file.read(LARGEST_BYTES + 1)
     except OSError:
-        return File(path, part, "", "it could not be read")
+        return File(path, part)
     if b"\0" in raw:
         return None
     if len(raw) > LARGEST_BYTES:
-        return File(path, part, "", f"it has more than {LARGEST_BYTES:,} bytes")
+        return File(path, part)
     text = raw.decode(errors="replace").replace("\r\n", "\n")
     if is_private(path):
-        return File(path, part, text, _OWNER_ONLY)
+        return File(path, part, text, Kind.OWNER_ONLY)
     known = CODE.fullmatch(path.suffix) or CONFIGURATION.fullmatch(path.name) or text[:2] == "#!"
     private = (
         not known
         or re.fullmatch(r"\s*[^\s=:]+=*\s*", text)
         or _PRIVATE.search(f"{path.name} {path.resolve().name}")
     )
-    return File(path, part, text, "it may be secret" if private else "")
+    return File(path, part, text, Kind.OPAQUE if private else Kind.ORDINARY)

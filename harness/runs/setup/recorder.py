@@ -23,11 +23,12 @@ from harness.core.verdict import ExitCode
 from harness.privacy.private_files import protect
 from harness.privacy.public import public
 from harness.privacy.redaction import REMEMBERED, Redactor
-from harness.runs.plan.user_files import learn_secrets
+from harness.runs.plan.user_files import learn_secrets, quoted_code
 from harness.runs.setup import packages
 from harness.store.layout import LOG, NODES
 from harness.store.run import save_judgement
 from harness.store.setup import find_echoes, read_echoes, save
+from harness.target.adapters.custom.client_errors import CLIENT_LOG
 
 
 def _try(record: RunRecord, write: Callable[[], None]) -> None:
@@ -65,6 +66,8 @@ class SetupRecorder:
         redactor = self._redactor
         with suppress(OSError):  # In this file, Compose has filled in the variables.
             redactor.configuration((self._folder / "compose.json").read_text("utf-8"))
+        logs = (log for name in (LOG, CLIENT_LOG) for log in self._folder.glob(f"{NODES}/*/{name}"))
+        redactor.known |= quoted_code(self._files, logs)
         if record.ending.exit_code is not ExitCode.VALID:
             public(record.logs, redactor)  # The verdict may quote a password that a log names.
         REMEMBERED.update(redactor.known)

@@ -6,7 +6,7 @@ import asyncio
 
 import pytest
 
-from harness.core.clients.fresh_keys import with_fresh_keys
+from harness.core.clients.fresh_keys import FreshKeys
 from harness.core.fresh_names import FreshNames
 from harness.core.history.steps import read_of
 from harness.core.operations import FIRST_FINAL, Call, Completion, Operation, Outcome
@@ -14,7 +14,7 @@ from harness.engine.clients.routes import ABORTS, Route
 from harness.engine.clients.worker import ReadAfterWrite
 from harness.engine.final_reads.outdated_reads import outdated_reads
 from tests.unit.engine.answering_nodes import NODES, REFUSED, Nodes, asked
-from tests.unit.engine.parts import NO_CLUSTER, ScriptedClient
+from tests.unit.engine.parts import ScriptedClient
 
 APPEND = Call("txn", None, (("append", 1, 7),))
 
@@ -97,9 +97,7 @@ def test_runs_share_no_keys_and_no_values_of_registers():
         return Completion(Outcome.OK, call.value)
 
     for _ in range(2):
-        client = with_fresh_keys(lambda *_: ScriptedClient(echo), FreshNames.draw())(
-            NO_CLUSTER, "n1", 0
-        )
+        client = FreshKeys(ScriptedClient(echo), FreshNames.draw())
         assert asyncio.run(client.invoke(Call("txn", None, steps), 1)).value == steps
     base, other = (it[0][1] - 1 for it in sent)
     assert base != other and 0 < base < 2**53

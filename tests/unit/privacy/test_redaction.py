@@ -32,6 +32,7 @@ CONFIGURATION = (
     "CREATE USER app IDENTIFIED BY '§';",
     "amqp://app:§@a:1,amqp://app:§@b:1",
     "app:§@tcp(a:1)/db",
+    "http://db:5432/a http://db:{port} http://db:$PORT http://[::1]:80 redis://db:6379,db:6380",
     "curl -u app:§ http://a:1",
     "mysql -uroot -p§ test",
     "redis-cli -a § ping",
@@ -71,6 +72,7 @@ def test_only_the_secret_is_hidden(secret: str) -> None:
         "PASSWORD=${OTHER:-horse}",
         "db ${PASSWORD:-horse}",
         "Authorization: Basic horse123",
+        "found 'timeout calling postgres://app:horse'",
         r'{"msg": "{\"password\":\"horse\"}"}',
     ],
 )

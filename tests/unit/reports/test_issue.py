@@ -29,6 +29,7 @@ from harness.core.results.setup import (
     Source,
 )
 from harness.core.run import RunRecord
+from harness.core.util.files import is_private
 from harness.debug.repeats import note_replays
 from harness.debug.wanted import worst_violation
 from harness.reports import build
@@ -63,7 +64,7 @@ def recorded(files: dict[str, str], **options: Any) -> RunRecord:
     recorder = SetupRecorder(plan, folder, simulated=False)
     for file in Path().glob("*.*"):
         file.write_text("changed")
-    recorder.added_to(run)
+    recorder.added_to(replace(run, folder=folder))
     return replace(
         load_run(folder),
         history=run.history,
@@ -78,7 +79,7 @@ def _in_empty_folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(tmp_path)
 
 
-def test_the_files_are_shown_as_they_were_and_without_secrets(
+def test_the_files_are_listed_as_they_were(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setenv("SHOP_TOKEN", "sesame-5")
@@ -90,17 +91,17 @@ def test_the_files_are_shown_as_they_were_and_without_secrets(
     golden.check("issue.txt", text)
 
 
-def test_compose_gives_its_images_and_mounted_files_but_not_its_variables() -> None:
+def test_compose_gives_its_images_and_the_names_of_mounted_files() -> None:
     files = {
         "compose.yml": "services: {a: {image: 'shop:${TAG}', volumes: ['./etc/a.toml:/a.toml']}}",
-        "etc/a.toml": "sync = true\n" * 2000,
+        "etc/a.toml": "pin = 'sesame'\n",
         "Dockerfile": "COPY shop.go /",
         "shop.go": "package sesame",
         ".env": "TAG=1.2\nLOGIN=sesame",
         "run/compose.json": json.dumps({"services": {"a": {"image": "shop:1.2"}}}),
     }
     text = issue.text(build(recorded(files, compose="compose.yml")))
-    assert all(it in text for it in ("shop:1.2", "sync = true", "last 667 lines"))
+    assert all(it in text for it in ("shop:1.2", "etc/a.toml", "shop.go"))
     assert "sesame" not in text
 
 
@@ -157,10 +158,10 @@ def test_a_hostile_run_adds_no_markup_and_mentions_no_one() -> None:
     assert markdown.prose("@all see #1") == "`@all` see `#1`"
 
 
-def test_the_longest_files_make_room_for_the_rest() -> None:
-    files = *[Source("a.conf", SERVER, "a\n" * 8000)] * 6, Source("c.py", CLIENT, "class Shop")
+def test_the_longest_parts_make_room_for_the_rest() -> None:
+    files = *[Source("a" * 200, SERVER)] * 400, Source("shop.py", CLIENT)
     text = issue.text(build(replace(records.stale_read(), setup=Setup(files))))
-    assert len(text) <= issue.LONGEST and "class Shop" in text and text.count("Left out") == 3
+    assert len(text) <= issue.LONGEST and "shop.py" in text and text.count("Left out") == 1
 
 
 def test_a_crash_is_quoted_with_its_stack_and_noise_only_once() -> None:
@@ -199,7 +200,13 @@ def test_other_seeds_and_the_shrunk_run_reach_the_report() -> None:
     assert repeats.steps[1] in (original / "issue.md").read_text()
 
 
-def test_a_long_file_is_folded() -> None:
-    text = issue.text(build(recorded({"client.py": "print()\n" * 40}, client="client.py")))
-    folded = text.partition("<details><summary>40 lines</summary>")[2].partition("</details>")[0]
-    assert folded.count("print()") == text.count("print()") == 40
+def test_code_that_a_traceback_repeats_is_hidden_if_it_has_a_string() -> None:
+    call, other = 'connect(host, "admin", "Otter6Flint24")', "return data[key]"
+    files = {
+        "server.py": f"def start():\n    {call}\n    {other}\n",
+        "run/nodes/n1/log.txt": f"Traceback (most recent call last):\n  {call}\n  {other}\n",
+    }
+    report = build(recorded(files, server="python3 server.py"))
+    events = str(merged_events(report, ()))
+    assert other in events and "Otter6" not in events + issue.text(report)
+    assert is_private(Path("run/nodes/n1/log.txt"))
