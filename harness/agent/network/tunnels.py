@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 import base64
 import errno
+import hashlib
 import os
 import socket
 from collections.abc import Callable
@@ -22,6 +23,17 @@ from harness.agent.network.tcp_proxy import reset_at_close
 BUFFER_BYTES = 1 << 17
 """With more data than this in a buffer, its source must wait."""
 _TRY_S = 1.0
+
+
+def masked(data: bytes, key: str) -> bytes:
+    """Encrypts or decrypts data with a key that is used only once.
+
+    Kubernetes logs what an agent writes, but not what it reads. So each request brings the key for
+    its answer, and the log shows nothing that a server has sent.
+    """
+    pad = hashlib.shake_256(key.encode()).digest(len(data))
+    mixed = int.from_bytes(data, "big") ^ int.from_bytes(pad, "big")
+    return mixed.to_bytes(len(data), "big")
 
 
 class _Connection(asyncio.Protocol):
@@ -120,14 +132,14 @@ class Tunnels:
     async def drain(self, node: str, tunnel: int) -> None:
         await self._connections[node, tunnel].writable.wait()
 
-    async def receive(self, node: str, tunnel: int, size: int) -> dict[str, Any]:
+    async def receive(self, node: str, tunnel: int, size: int, key: str) -> dict[str, Any]:
         """Waits for ``data``. It is empty at the end, which was orderly unless it was a ``reset``.
 
-        With ``more``, the next request does not wait.
+        With ``more``, the next request does not wait. The data is :func:`masked` with the ``key``.
         """
         connection = self._connections[node, tunnel]
         await connection.readable.wait()
-        data = connection.received[:size]
+        data = bytes(connection.received[:size])
         del connection.received[:size]
         if not connection.has_ended:
             if not connection.received:
@@ -135,7 +147,7 @@ class Tunnels:
             if len(connection.received) <= BUFFER_BYTES:
                 connection.transport.resume_reading()
         return {
-            "data": base64.b64encode(data).decode(),
+            "data": base64.b64encode(masked(data, key)).decode(),
             "more": bool(connection.received),
             "reset": connection.is_reset and not data,
         }

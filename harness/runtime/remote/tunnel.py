@@ -11,12 +11,14 @@ import base64
 import errno
 import math
 import os
+import secrets
 from collections import Counter, defaultdict
 from collections.abc import AsyncIterator, Collection, Mapping, Sequence
 from contextlib import asynccontextmanager, nullcontext, suppress
 from typing import Any
 
 from harness.agent.network.tcp_proxy import Streams
+from harness.agent.network.tunnels import masked
 from harness.core.cluster import CLIENTS, Link
 from harness.core.errors import EnvironmentFailure
 from harness.core.util.tasks import cancel_all
@@ -154,12 +156,12 @@ class _Transport(asyncio.Transport):
         # A request that may wait for the server is small, so an idle connection blocks no other.
         more = False
         while await self._reading.wait():
-            size = LARGE_BYTES if more else SMALL_BYTES
-            answer = await self._ask("receive", large=more, tunnel=tunnel, size=size)
+            size, key = LARGE_BYTES if more else SMALL_BYTES, secrets.token_hex(16)
+            answer = await self._ask("receive", large=more, tunnel=tunnel, size=size, key=key)
             if not answer["data"]:
                 self._protocol.eof_received()
                 return
-            self._protocol.data_received(base64.b64decode(answer["data"]))
+            self._protocol.data_received(masked(base64.b64decode(answer["data"]), key))
             more = answer["more"]
 
     async def _ask(self, op: str, **fields: Any) -> Any:

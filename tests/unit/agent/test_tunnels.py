@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import base64
 import functools
 import random
 import socket
@@ -97,6 +98,27 @@ async def test_much_data_arrives_intact_and_little_is_in_the_pipe(monkeypatch: A
         monkeypatch.setattr(agents, "request", counted)
         await asyncio.gather(*map(exchange, range(8)))
     assert most == LARGE_REQUESTS
+
+
+@synchronous
+async def test_what_the_agent_writes_does_not_show_the_data(monkeypatch: Any) -> None:
+    secret, written = b"token=Otter6Flint24\n", []
+
+    async def logged(op: str, *limit_s: float, **fields: Any) -> Any:
+        answer = await request(op, *limit_s, **fields)
+        if op == "receive" and answer["data"]:
+            written.append(base64.b64decode(answer["data"]))
+        return answer
+
+    async with listening(echo) as port, running() as (tunnel, agents):
+        request = agents.request
+        monkeypatch.setattr(agents, "request", logged)
+        reader, writer = await dialled(tunnel, port)
+        for _ in range(2):
+            writer.write(secret)
+            assert await reader.readline() == secret
+        writer.close()
+    assert len({secret, *written}) == 3
 
 
 @both_ways
