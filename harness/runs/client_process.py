@@ -21,6 +21,7 @@ from types import SimpleNamespace
 from typing import Any, TypeAlias, cast
 
 from harness.core.clients.client_watch import Blockage, ClientWatch
+from harness.core.clients.user_code import without_source
 from harness.core.cluster import Cluster
 from harness.core.errors import Failed, HarnessError
 from harness.core.operations import Call, Completion
@@ -138,8 +139,9 @@ class _Clients:
             answer = await getattr(self, method)(*arguments)
         except (HarnessError, Failed) as error:
             answer = error
-        except (Exception, asyncio.CancelledError):
-            answer = RuntimeError(f"in a client process: {traceback.format_exc()}")
+        except (Exception, asyncio.CancelledError) as error:
+            details = without_source(traceback.format_exception(error))
+            answer = RuntimeError(f"in a client process: {details}")
         del self._tasks[number]
         self._messages.send(number, answer)
 

@@ -18,7 +18,7 @@ from copy import deepcopy
 from functools import cache, lru_cache
 from pathlib import Path
 from types import CodeType
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, cast
 from zlib import crc32
 
 from harness.core.application import recorded
@@ -92,6 +92,24 @@ class _Parts(ast.NodeTransformer):
             yield from self.data(child)
 
 
+class _WithoutStrings(ast.NodeTransformer):
+    """Leaves only the strings that name a field, as in ``order["status"]``."""
+
+    def visit(self, node: ast.AST) -> ast.AST:
+        match node:
+            case ast.Subscript(value, ast.Constant() as field):
+                return ast.Subscript(cast("ast.expr", self.visit(value)), field)
+            case ast.Constant(str() | bytes()) | ast.JoinedStr():
+                return ast.Name("…")
+        return self.generic_visit(node)
+
+
+@lru_cache(maxsize=1024)
+def _quoted(code: str) -> str:
+    """Code for a report. People share it, and any string may be a secret."""
+    return f"`{ast.unparse(_WithoutStrings().visit(ast.parse(code)))}`"
+
+
 async def explain(error: AssertionError) -> Failure:
     """Waits only if the condition has an ``await``."""
     *_, (frame, line) = traceback.walk_tb(error.__traceback__)
@@ -100,7 +118,8 @@ async def explain(error: AssertionError) -> Failure:
     failure = Failure(f"an assertion {place}", message, state=_digest(message))
     with suppress(Exception):  # The source may be missing, and the system may not answer again.
         parts, (found, code) = _Parts(), _compiled("".join(linecache.getlines(file)), line)
-        failure = failure._replace(assertion=f"`assert {_text(found.test)}` {place}")
+        code_words = _quoted(f"assert {_text(found.test)}")
+        failure = failure._replace(assertion=f"{code_words} {place}")
         holds = eval(code, {**frame.f_globals, **frame.f_locals, "__keep": parts.keep})
         if not (await holds if inspect.iscoroutine(holds) else holds):
             return _with_values(failure, parts, found)
@@ -129,7 +148,7 @@ def _with_values(failure: Failure, parts: _Parts, statement: ast.Assert) -> Fail
         with suppress(TypeError, ValueError):
             gap = min(1e300, abs(float(left) - float(right)))
         odd = dict(_differences(condition.ops[0], data)) if len(data) == 2 else {}
-    clauses = [*odd.values()] or [f"`{text}` is {brief(recorded(data[text]))}" for text in data]
+    clauses = [*odd.values()] or [f"{_quoted(it)} is {brief(recorded(data[it]))}" for it in data]
     if len(clauses) > SHOWN:
         clauses[SHOWN:] = [f"and {len(clauses) - SHOWN:,} more"]
     used = [node for node in ast.walk(condition) if isinstance(node, ast.Name)]
@@ -146,7 +165,7 @@ def _differences(operator: ast.cmpop, sides: Mapping[str, Any]) -> Iterator[tupl
     left, right = sides
     if isinstance(operator, ast.In | ast.NotIn):
         element, verb = recorded(sides[left]), "lacks" if isinstance(operator, ast.In) else "has"
-        yield element, f"`{right}` {verb} {brief(element)}"
+        yield element, f"{_quoted(right)} {verb} {brief(element)}"
         return
     counts: dict[str, Counter[Value]] = {}
     for text, side in sides.items():
@@ -158,9 +177,9 @@ def _differences(operator: ast.cmpop, sides: Mapping[str, Any]) -> Iterator[tupl
         for element in sorted(surplus, key=show):
             times = counts[more][element]
             if counts[fewer][element]:
-                yield element, f"{brief(element)} is in `{more}` {times} times"
+                yield element, f"{brief(element)} is in {_quoted(more)} {times} times"
             else:
-                yield element, f"`{fewer}` lacks {brief(element)}"
+                yield element, f"{_quoted(fewer)} lacks {brief(element)}"
 
 
 def _digest(text: str) -> int:

@@ -234,10 +234,10 @@ def _details(error: BaseException) -> str:
     trace = traceback.TracebackException.from_exception(error)
     del trace.stack[: len(trace.stack) - len(_frames(error))]
     is_of_group = isinstance(error.__cause__, BaseExceptionGroup)  # It would repeat the error.
-    return _without_source(trace.format(chain=not is_of_group)).rstrip()
+    return without_source(trace.format(chain=not is_of_group)).rstrip()
 
 
-def _without_source(parts: Iterable[str]) -> str:
+def without_source(parts: Iterable[str]) -> str:
     """A traceback without its lines of code. People share it, and any line may have a secret."""
     return re.sub(r'(?m)^(([ |]*)  File ".*\n)(?:\2    .*\n)*', r"\1", "".join(parts))
 
@@ -253,7 +253,7 @@ def save_details(error: Exception, folder: Path) -> None:
         details = str(error).partition("\n")[2]
     else:
         is_expected = isinstance(error, HarnessError)
-        details = "" if is_expected else _without_source(traceback.format_exception(error))
+        details = "" if is_expected else without_source(traceback.format_exception(error))
     if details:
         with suppress(OSError):  # The verdict names the error too.
             (folder / TRACEBACK).write_text(details.rstrip() + "\n", "utf-8", "replace")

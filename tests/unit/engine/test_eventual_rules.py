@@ -171,6 +171,7 @@ def test_a_mistake_names_its_line(rule) -> None:
         ("all(rows.count(n) == 1 for n in rows)", "`rows.count(n)` is 2, `n` is 700"),
         ("not [n for n in rows if n > 998]", "is [999]"),
         ("f'{key:>2}!' == key, 'why'", "`key` is k1"),
+        ("'Otter6'.find(key) == {'a': 0}['a']", "`….find(key)` is -1, `{…: 0}['a']` is 0"),
     ],
 )
 def test_an_assertion_shows_its_values(tmp_path, condition, values) -> None:
@@ -180,7 +181,7 @@ def test_an_assertion_shows_its_values(tmp_path, condition, values) -> None:
     exec(compile(source, file, "exec"), names)
     app = application(settled=names["settled"])
     failure: Any = asyncio.run(evaluate(app, app.kind().settled, "k1", []))
-    assert failure[1].endswith(values)
+    assert failure[1].endswith(values) and "Otter6" not in str(failure)
 
 
 def test_attempts_are_one_call() -> None:
