@@ -22,8 +22,7 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Collection, Mapping, Sequence
-from itertools import combinations
-from os.path import commonprefix
+from itertools import combinations, takewhile
 from typing import Any
 
 from harness.core.cluster.services import MOST_NODES, Service, replica_names
@@ -88,7 +87,8 @@ def group_services(services: Services, wanted: Sequence[str]) -> tuple[Service, 
 
 def _group_name(names: Sequence[str], taken: Collection[str]) -> str:
     """A name that hides no node, except in a group like ``db`` and ``db-replica``."""
-    stem = commonprefix(names).rstrip("-_.0123456789")  # noqa: RUF071 (no paths)
+    common = takewhile(lambda letters: len({*letters}) == 1, zip(*names, strict=False))
+    stem = "".join(letters[0] for letters in common).rstrip("-_.0123456789")
     if len(names) == 1 or stem == names[0]:
         return names[0]
     name = stem or names[0]
