@@ -74,8 +74,6 @@ def bisect_command(
         bisection.confirm(yes=yes)
         found = bisection.search(good, bad or "HEAD", trials)
         say("", *found.lines)
-        if bisection.plan.spec.compose:
-            say("Compose's images are now from the last tested commit. Build them again.")
         code = int(found.exit_code)
         result = {"suspects": found.suspects, "confidence": round(found.confidence, 4)}
     elif bad is None and bisection.home.is_bisecting():

@@ -59,6 +59,7 @@ GROUPS = {
         "actions",
         "rejoin",
         "data",
+        "share",
         "branches",
         "firewall",
         "shaper",

@@ -82,6 +82,13 @@ class RunSpec:
         "/var/lib/db or db1:/data. Default: each node's own volumes.",
         joined=True,
     )
+    share: tuple[str, ...] = _named(
+        (),
+        "--share",
+        "What the system of --compose or of a manifest may use outside of its project: networks, "
+        "containers, volumes or paths by their names, or host for the host's network.",
+        joined=True,
+    )
     containers: tuple[str, ...] = _field(
         (),
         "--containers",

@@ -6,11 +6,10 @@ import os
 import re
 import stat
 import time
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
-from typing import Any
 
 from harness.agent.disk.temporary import HOMES
 from harness.core.cluster.compose_paths import first_path
@@ -67,33 +66,18 @@ def _published_ports(spec: RunSpec) -> Iterator[str]:
 
 
 def _outside_project(spec: RunSpec) -> Iterator[str]:
-    """Each run has its own containers, and copies of volumes and folders."""
-    from harness.runtime.docker import bind_mounts, compose, compose_config, subnets
+    """Each run has its own containers and networks, and copies of volumes and folders."""
+    from harness.runtime.docker import compose, compose_config, sealing, subnets
 
-    file = compose_config.read(spec.compose, spec.names)
+    for name in spec.share:
+        yield f"{name} (--share)"
+    file = sealing.sealed(compose_config.read(spec.compose, spec.names), spec.share)
     fixed = compose.fixed_subnets(file)
-    for name, network in (file.get("networks") or {}).items():
-        if network and (network.get("external") or network.get("driver", "bridge") != "bridge"):
-            yield f"the network {name}"
     for name, service in file["services"].items():
-        for key in ("external_links", "devices", "provider"):
-            if service.get(key):
-                yield f"the {key} of {name}"
-        if not all(subnets.is_in(address, fixed) for address in _extra_addresses(service)):
+        if service.get("devices"):
+            yield f"the devices of {name}"
+        if not all(subnets.is_in(address, fixed) for address in sealing.extra_addresses(service)):
             yield f"the extra_hosts of {name}"
-        for key in ("network_mode", "pid", "ipc", "volumes_from"):
-            if re.search(r"^host$|^bridge$|\bcontainer:", str(service.get(key))):
-                yield f"the {key} of {name}"
-        for source, is_writable in map(bind_mounts.parsed, service.get("volumes") or ()):
-            if is_writable and bind_mounts.belongs_to_system(Path(source)):
-                yield source
-
-
-def _extra_addresses(service: Mapping[str, Any]) -> Iterator[str]:
-    hosts = service.get("extra_hosts") or ()
-    if isinstance(hosts, Mapping):
-        return map(str, hosts.values())
-    return (re.split("[=:]", entry, maxsplit=1)[-1].strip("[]") for entry in hosts)
 
 
 def has_own_code(spec: RunSpec) -> bool:
@@ -112,9 +96,9 @@ def shared_at_work(spec: RunSpec, pid: int, own: Path) -> str:
 
 def _unmovable_subnets(spec: RunSpec) -> str:
     """The subnets that a Compose file sets, unless further runs can get others."""
-    from harness.runtime.docker import compose, compose_config, fixed_addresses
+    from harness.runtime.docker import compose, compose_config, fixed_addresses, sealing
 
-    file = compose_config.read(spec.compose, spec.names)
+    file = sealing.sealed(compose_config.read(spec.compose, spec.names), spec.share)
     if not (fixed := compose.fixed_subnets(file)):
         return ""
     code = CodeFiles()

@@ -4,7 +4,7 @@ A run that could not start is repeated once, and a full disk ends the suite. A r
 has made too short for a verdict does not count.
 
 Runs could share data with servers that the harness did not start, a folder path in the ``--server``
-command, or an external network in a Compose file, for example.
+command, or a network in ``--share``, for example.
 """
 
 from __future__ import annotations

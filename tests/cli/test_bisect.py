@@ -7,6 +7,7 @@ import shutil
 import signal
 import subprocess
 from collections import Counter
+from contextlib import closing
 from dataclasses import replace
 from pathlib import Path
 
@@ -17,6 +18,8 @@ from harness.debug.bisect.search import chance_to_miss, passes_needed
 from harness.debug.bisect.trial import Trial, trial
 from harness.debug.wanted import Wanted
 from harness.runs.plan.moved_files import Move, start_folder
+from harness.runtime.docker import leftovers
+from harness.runtime.docker.engine import Engine
 from harness.store import load_run
 from harness.suite_results.campaign import Share
 from tests import services
@@ -30,6 +33,7 @@ from tests.cli.commands import (
     start,
     until,
 )
+from tests.compose.compose_files import docker, remove_built_images
 from tests.programs.example_store import STORE
 from tests.support.rates import at_rate
 
@@ -333,6 +337,9 @@ def test_docker_images_are_built_for_each_commit(tmp_path: Path) -> None:
         arguments = ("bisect", "runs/latest", "--good", commits[0], "--trials", "1", "--json")
         done = harness_process(*arguments, cwd=tmp_path, timeout_s=900)
     finally:
-        subprocess.run(["docker", "image", "rm", "harness-bisect-test"], check=False)
+        remove_built_images(tmp_path)
+        with closing(Engine.connect()) as engine:
+            leftovers.remove_stale_builds(engine, ())
+    assert not docker("images", "--quiet", "harness-bisect-test")
     marks = {it["commit"]: it["mark"] for it in last_json(done)["commits"]}
     assert (marks[commits[2]], last_json(done)["suspects"]) == ("skip", [commits[1]]), done.stdout

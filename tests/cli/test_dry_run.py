@@ -7,6 +7,7 @@ import json
 import re
 import shlex
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
@@ -15,6 +16,7 @@ from harness.core.util.dry_run import dry_run, skipped_steps
 from harness.reports.terminal import outline
 from harness.reports.words import spec_command
 from harness.runtime.docker import compose
+from harness.runtime.docker.compose_builds import provide_images
 from harness.runtime.docker.engine import Engine
 from harness.series.choice.explorer import Explorer
 from harness.store import load_run
@@ -165,7 +167,7 @@ def test_no_image_is_built(monkeypatch) -> None:
     monkeypatch.delattr(compose, "execute")
     file = {"name": "shop", "services": {"api": {"build": "."}, "db": {"image": "db"}}}
     with dry_run():
-        asyncio.run(compose.provide_images(file, "compose.yml", ["api", "db"], "db".__eq__))
+        asyncio.run(provide_images(file, "compose.yml", ["api", "db"], Mock(has_image="db".__eq__)))
         [unknown] = skipped_steps()
     assert "images of api, which" in unknown
 

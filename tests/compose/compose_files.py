@@ -8,6 +8,7 @@ import shutil
 import stat
 import subprocess
 
+from harness.runtime.docker.owner import CONTEXT
 from tests.programs.redirected_store import SCRIPT
 from tests.support import audit
 
@@ -24,6 +25,17 @@ def left_over():
     """The containers, networks and volumes of the runs of this process."""
     volumes = docker("volume", "ls", "--format", "{{.Labels}}").splitlines()
     return [*audit.on_engine(os.getpid()), *(it for it in volumes if f'"pid":{os.getpid()},' in it)]
+
+
+def built_images(folder):
+    """The images that runs have built from a folder."""
+    listed = docker("images", "--quiet", "--filter", f"label={CONTEXT}={folder}")
+    return [*dict.fromkeys(listed.split())]
+
+
+def remove_built_images(folder):
+    if found := built_images(folder):
+        docker("rmi", *found)
 
 
 def write(folder, services, **more):

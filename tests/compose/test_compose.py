@@ -57,6 +57,25 @@ def own_stack(file, *services):
         compose(file, "down", "-t", "0", "-v")
 
 
+def make_huge(folder):
+    folder.mkdir()
+    with (folder / "file").open("wb") as huge:
+        huge.truncate(2 << 30)
+
+
+def test_a_folder_that_is_too_large_for_a_copy_is_refused(image, tmp_path):
+    make_huge(tmp_path / "huge")
+    file = write(tmp_path, {"b": node(image, "b", volumes=["./huge:/data"])})
+    done = run_command(
+        *("run", "--compose", file, "--client", "tests.programs.redirected_store:Store"),
+        *("--nemesis", "none"),
+        cwd=tmp_path,
+    )
+    output = " ".join((done.stdout + done.stderr).split())
+    assert done.returncode == 2 and "./huge is too large to copy" in output, output
+    assert not left_over()
+
+
 def test_the_users_folder_stays_the_same_and_nothing_is_left(image, tmp_path):
     """The file has bind mounts of all kinds, no logs, and a service that ends."""
     shop = tmp_path / "my $hop"
@@ -65,16 +84,14 @@ def test_the_users_folder_stays_the_same_and_nothing_is_left(image, tmp_path):
     (shop / "data/a/old").chmod(0o640)
     (shop / "one.txt").write_text("mine")
     (shop / "named").mkdir()
-    (shop / "huge").mkdir()
-    with (shop / "huge/file").open("wb") as huge:
-        huge.truncate(2 << 30)
+    make_huge(shop / "huge")
     owner = 4321 if os.geteuid() == 0 else os.geteuid()
     os.chown(shop / "data/a/old", owner, -1)
     script = (
         "import os; it = os.stat('/data/old'); "
         "print(open('/data/old').read(), it.st_uid, oct(it.st_mode), os.listdir('/huge')); "
         "[open(it, 'w').write('run') for it in "
-        "('/data/old', '/one.txt', '/new/x', '/named/x', '/huge/x')]; "
+        "('/data/old', '/one.txt', '/new/x', '/named/x')]; "
         "print(open('/all/a/old').read())"
     )
     mounts = [
@@ -85,7 +102,7 @@ def test_the_users_folder_stays_the_same_and_nothing_is_left(image, tmp_path):
             "./absent/new:/new",
             "named:/named",
         ),
-        {"type": "bind", "source": "./huge", "target": "/huge"},
+        {"type": "bind", "source": "./huge", "target": "/huge", "read_only": True},
     ]
     quiet = {"logging": {"driver": "none"}}
     options = {"type": "none", "o": "bind", "device": str(shop / "named").replace("$", "$$")}
@@ -113,9 +130,8 @@ def test_the_users_folder_stays_the_same_and_nothing_is_left(image, tmp_path):
     output = " ".join(done.stdout.split())
     assert "once has ended with exit code 0, so it is a job" in output
     assert "copies of ./data ./named ./one.txt" in output
-    assert "empty folders for ./huge (more than 1 GiB" in output
     (log,) = (tmp_path / "runs").glob("*/2*/services/once.log")
-    assert log.read_text() == f"mine {owner} 0o100640 []\nrun\n"
+    assert log.read_text() == f"mine {owner} 0o100640 ['file']\nrun\n"
     assert not left_over()
 
 

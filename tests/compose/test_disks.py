@@ -18,7 +18,15 @@ from harness.core.protocols import Containers
 from harness.runs.plan.options import spec_from
 from harness.runs.plan.prepare import prepare
 from harness.runtime.docker.runtime import DockerRuntime
-from tests.compose.compose_files import FILL, docker, inside, left_over, state_of, write
+from tests.compose.compose_files import (
+    FILL,
+    docker,
+    inside,
+    left_over,
+    remove_built_images,
+    state_of,
+    write,
+)
 from tests.programs.redirected_store import Store
 
 pytestmark = pytest.mark.docker
@@ -66,7 +74,7 @@ def shop(image, tmp_path):
     file = write(folder, {"a": node, "init": init}, volumes={"wal": {}})
     before = state_of(folder)
     yield SimpleNamespace(containers=Containers(file, upgrade=image))
-    docker("rmi", tag)
+    remove_built_images(tmp_path)
     assert state_of(folder) == before
     assert not left_over()
 

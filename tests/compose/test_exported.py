@@ -20,7 +20,13 @@ from harness.runtime.exported.project import Project
 from harness.runtime.exported.runtime import ExportedRuntime
 from harness.store import codec
 from tests.cli.commands import ROOT, harness_process
-from tests.compose.compose_files import FILL, docker, left_over, state_of, write
+from tests.compose.compose_files import (
+    FILL,
+    left_over,
+    remove_built_images,
+    state_of,
+    write,
+)
 from tests.support.packages import need_emulator
 
 pytestmark = [pytest.mark.docker, pytest.mark.soak]
@@ -130,7 +136,7 @@ def test_a_built_image_with_restarts_and_a_wrong_clock(image, cache, tmp_path, i
         project = export(containers, ["a"], cache)
         assert export(containers, ["a"], cache) == project
     finally:
-        docker("rmi", tag)
+        remove_built_images(tmp_path)
 
     async def steps(cluster, ask):
         assert await ask("open('/db/link').read(), os.stat('/db').st_uid") == "('image', 70)"

@@ -15,6 +15,7 @@ from harness.runtime.docker.engine import Engine
 from harness.store import load_run
 from harness.store.node_logs import read_logs
 from tests.cli.commands import ROOT, SLOW_START, command, environment, harness_process
+from tests.compose.compose_files import remove_built_images
 from tests.support import audit
 
 pytestmark = pytest.mark.docker
@@ -28,7 +29,7 @@ def engine(image: str) -> Iterator[Engine]:
     """Returns the Docker engine. After the tests, removes the image of the example store."""
     engine = Engine.connect()
     yield engine
-    engine.remove_image("example-store")
+    remove_built_images(STORE)
     engine.close()
 
 
@@ -43,7 +44,7 @@ def running_store(engine: Engine) -> Iterator[None]:
         compose_store("up", "-d")
         yield
     finally:
-        compose_store("down", "-t", "1")
+        compose_store("down", "-t", "1", "--rmi", "all")
 
 
 def test_a_compose_file_as_it_is(engine: Engine, tmp_path: Path) -> None:

@@ -10,7 +10,7 @@ import re
 import shutil
 import stat
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 from ipaddress import ip_address, ip_network
 from pathlib import Path
 
@@ -46,11 +46,11 @@ def copy(source: Path | None, to: Path, moves: Mapping[str, str], *, written: bo
         source: the original. None if it does not exist, or was copied as a part of its folder.
         moves: old and new subnets. Their addresses are replaced in small text files.
         written: whether a container may write to it. If not, it is copied only if addresses in it
-            have to be replaced.
+            have to be replaced, or if it has a socket, which leads to a server of the user.
 
     Returns:
-        ``copied``, ``missing`` or ``too large`` if ``to`` takes the place of the original. In the
-        last two cases it is empty. ``kept`` if the original can be used.
+        ``copied``, or ``missing`` if ``to`` is empty. ``kept`` if the original can be used.
+        ``too large`` if neither can be used.
 
     Raises:
         Refused: ``to`` is behind a copied symbolic link, which might lead back to the user's files.
@@ -65,16 +65,14 @@ def copy(source: Path | None, to: Path, moves: Mapping[str, str], *, written: bo
         return "kept"  # A socket or a device that only the engine's host has.
     to.parent.mkdir(parents=True, exist_ok=True)
     entries, size = [], 0
-    for path, status in walk(source):
-        entries.append((path, status))
-        size += status.st_size
-        if size > MAX_BYTES or len(entries) > MAX_FILES:
-            if not written:
-                return "kept"
-            to.mkdir(exist_ok=True) if source.is_dir() else to.touch()
-            _copy_attributes(entries[0][1], to)
-            return "too large"
-    if not written and not any(moved_text(*it, moves) for it in entries):
+    with nullcontext() if written else suppress(PermissionError):
+        for path, status in walk(source):
+            entries.append((path, status))
+            size += status.st_size
+            if size > MAX_BYTES or len(entries) > MAX_FILES:
+                return "too large" if written else "kept"
+    has_socket = any(stat.S_ISSOCK(status.st_mode) for _, status in entries)
+    if not (written or has_socket or any(moved_text(*it, moves) for it in entries)):
         return "kept"
     for path, status in entries:
         # The user's own containers may be running, and may remove files.

@@ -395,12 +395,14 @@ class Containers:
             run.
         upgrade: the image with another version of the server, for faults that change the version.
         data: the folders in the containers that hold the data, as ``FOLDER`` or ``NODE:FOLDER``.
+        share: the names of what the Compose file may use outside of its project.
     """
 
     compose: str = ""
     names: tuple[str, ...] = ()
     upgrade: str = ""
     data: tuple[str, ...] = ()
+    share: tuple[str, ...] = ()
 
 
 @runtime_checkable

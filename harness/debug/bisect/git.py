@@ -91,7 +91,7 @@ class Checkout:
     def temporary(self, commit: str) -> Iterator[Checkout]:
         """Another working tree of this repository. It is empty until :meth:`switch` is called."""
         with TemporaryDirectory(prefix="harness-bisect-") as folder:
-            # Compose derives the names of images from the name of the folder.
+            # A Compose file may name a built image, whose name comes from that of the folder.
             root = Path(folder).resolve() / self.root.name
             try:
                 self._git("worktree", "add", "--detach", "--no-checkout", str(root), commit)

@@ -27,7 +27,7 @@ from harness.debug.bisect import git
 from harness.debug.wanted import Shown, Wanted
 from harness.runs.execute import run_once
 from harness.runs.plan.prepare import prepare_again
-from harness.runtime.docker.compose import NOT_BUILT
+from harness.runtime.docker.compose_builds import NOT_BUILT
 from harness.store import load_run
 from harness.store.codec import parse, to_json
 from harness.store.load import load_meta

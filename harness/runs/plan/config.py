@@ -43,6 +43,7 @@ _OF_TARGET = (
     *("upgrade", "rejoin", "data", "maelstrom", "nodes", "entry", "trusted", "ready_timeout"),
     "localhost",
     "server_flags",
+    "share",
 )
 PLACES = {
     **{name: (f"target.{name}",) for name in (it.replace("_", "-") for it in _OF_TARGET)},
@@ -175,7 +176,17 @@ def with_file(options: Mapping[str, Any]) -> dict[str, Any]:
             # The file's workload, nodes and runtime would not fit this other system.
             return own
         unused = chain(*(details for name, details in DETAILS.items() if not own.get(name)))
-        dropped = (*STARTS, "upgrade", "rejoin", "data", "entry", "trusted", "yes", *unused)
+        dropped = (
+            *STARTS,
+            "upgrade",
+            "rejoin",
+            "data",
+            "share",
+            "entry",
+            "trusted",
+            "yes",
+            *unused,
+        )
         dropped += ("localhost", "server_flags")
         file = {name: it for name, it in file.items() if name not in dropped}
     return overridden(file, own)

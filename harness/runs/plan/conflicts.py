@@ -93,6 +93,9 @@ def check_options(spec: RunSpec) -> None:
     if "upgrade" in given and not given & {"compose", "server"}:
         words = "--upgrade needs --compose or --server. Pass one of them, or remove --upgrade."
         raise Conflict(words, "upgrade", "compose")
+    if "share" in given and not given & {"compose", "kubernetes"}:
+        words = "--share needs --compose or --kubernetes. Pass one of them, or remove --share."
+        raise Conflict(words, "share", "compose")
     # The user's own system may be called raft, too.
     has_servers = given & {*STARTS} or spec.runtime == Unmanaged.name
     is_name = spec.target == REFERENCE and has_servers

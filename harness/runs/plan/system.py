@@ -239,7 +239,7 @@ class System(Hosting):
             raise UsageError(f"Target {name} does not use {flag}. Remove it, or pass --client.")
         if self.servers.are_external:  # Runtimes and plug-ins ask for ExternalContainers.
             names = () if self.remote else spec.containers
-            found = Containers(spec.compose, names, spec.upgrade, spec.data)
+            found = Containers(spec.compose, names, spec.upgrade, spec.data, spec.share)
             cast(ExternalContainers, target).containers = found
         return target
 

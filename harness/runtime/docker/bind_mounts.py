@@ -15,6 +15,7 @@ from pathlib import Path, PurePosixPath
 from typing import Any
 
 from harness.agent.disk.copies import MAX_BYTES, MAX_FILES
+from harness.core.errors import UsageError
 from harness.runtime.docker.compose_config import File
 from harness.runtime.transport import Agent
 
@@ -25,6 +26,7 @@ VOLUMES = Path("/.user-volumes")
 COPY_S = 600.0
 PATH_STARTS = ("/", ".", "~")
 """The first characters that distinguish a path from the name of a volume."""
+_WITH_SOCKETS = ("/run", "/var/run", "/run/docker.sock", "/var/run/docker.sock")
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,25 +59,35 @@ def sources(
     ]
 
 
-async def copy(agent: Agent, found: list[Source], moves: Mapping[str, str]) -> dict[Path, str]:
+async def copy(
+    agent: Agent, found: list[Source], moves: Mapping[str, str], folder: Path
+) -> dict[Path, str]:
     """Lets the agent make the copies. Returns what it did with each source that is replaced.
 
     ``moves`` maps subnets to the new ones whose addresses the copies must contain.
+
+    Raises:
+        UsageError: a source to which a container may write is too large.
     """
     done: dict[Path, str] = {}
     for source in found:
         is_part = any(done.get(parent) in ("copied", "missing") for parent in source.path.parents)
-        if is_part or source.written or moves or not source.exists:
-            answer = await agent.request(
-                "copy",
-                COPY_S,
-                source=source.seen_at if source.exists and not is_part else None,
-                to=f"{COPIES}/{_relative(source.path)}",
-                moves=moves,
-                written=source.written,
+        answer = await agent.request(
+            "copy",
+            COPY_S,
+            source=source.seen_at if source.exists and not is_part else None,
+            to=f"{COPIES}/{_relative(source.path)}",
+            moves=moves,
+            written=source.written,
+        )
+        if answer["done"] == "too large":
+            raise UsageError(
+                f"{_name_of(source.path, folder)} is too large to copy (more than "
+                f"{MAX_BYTES >> 30} GiB or {MAX_FILES:,} files), and a run must not write to it. "
+                "Mount it with :ro, or mount a smaller folder or a new volume instead."
             )
-            if answer["done"] != "kept":
-                done[source.path] = "part" if is_part else answer["done"]
+        if answer["done"] != "kept":
+            done[source.path] = "part" if is_part else answer["done"]
     return done
 
 
@@ -91,23 +103,26 @@ def use_copies(file: File, folder: Path, done: Mapping[Path, str], volume: str) 
 
 def describe(done: Mapping[Path, str], folder: Path) -> str:
     """One line that says what the run uses instead of the user's folders."""
-    texts = {
-        "copied": "copies of {}",
-        "missing": "empty folders for {} (not there)",
-        "too large": f"empty folders for {{}} (more than {MAX_BYTES >> 30} GiB or {MAX_FILES:,} "
-        "files; mount with :ro what is only read)",
-    }
-
-    def name_of(path: Path) -> str:
-        if VOLUMES in path.parents:
-            return path.name
-        return f"./{path.relative_to(folder)}" if folder in path.parents else str(path)
-
+    texts = {"copied": "copies of {}", "missing": "empty folders for {} (not there)"}
     parts = []
     for how, text in texts.items():
-        if names := [name_of(path) for path in done if done[path] == how]:
+        if names := [_name_of(path, folder) for path in done if done[path] == how]:
             parts.append(text.format(" ".join(names)))
     return f"your volumes and folders are not changed: the run uses {'; '.join(parts)}"
+
+
+def _name_of(path: Path, folder: Path) -> str:
+    if VOLUMES in path.parents:
+        return path.name
+    return f"./{path.relative_to(folder)}" if folder in path.parents else str(path)
+
+
+def mounted_by(file: File, service: str, folder: Path) -> Iterator[tuple[Path, bool]]:
+    """The paths of the host that a service mounts, each with whether it may write to it."""
+    settings, volumes = file["services"][service], file.get("volumes") or {}
+    used = (parsed(entry)[0] for entry in settings.get("volumes") or ())
+    part = {"services": {service: settings}, "volumes": {name: volumes.get(name) for name in used}}
+    return ((path, writable) for _, _, path, writable in _mounts(part, folder))
 
 
 def _mounts(file: File, folder: Path) -> Iterator[tuple[Any, int | str, Path, bool]]:
@@ -116,18 +131,21 @@ def _mounts(file: File, folder: Path) -> Iterator[tuple[Any, int | str, Path, bo
     Yields the list or mapping that holds each of them, its index or key there, its path on the
     host, and whether it is writable.
     """
+    written = set()
     for service in file["services"].values():
         entries = service.get("volumes") or []
         for index, entry in enumerate(entries):
             source, writable = parsed(entry)
+            if writable:
+                written.add(source)
             if isinstance(entry, Mapping):
                 if entry.get("type") == "bind":
                     yield entry, "source", resolved(source, folder), writable
             elif source.startswith(PATH_STARTS):
                 yield entries, index, resolved(source, folder), writable
-    for volume in (file.get("volumes") or {}).values():
+    for name, volume in (file.get("volumes") or {}).items():
         if device := device_of(volume or {}):
-            yield volume["driver_opts"], "device", resolved(device, folder), True
+            yield volume["driver_opts"], "device", resolved(device, folder), name in written
 
 
 def device_of(volume: Mapping[str, Any]) -> str:
@@ -186,7 +204,18 @@ def belongs_to_system(path: Path) -> bool:
     special = mode is not None and not (stat.S_ISDIR(mode) or stat.S_ISREG(mode))
     kernel = any(map(path.is_relative_to, ("/proc", "/sys", "/dev")))
     return (
-        special
-        or (kernel and Path("/dev/shm") not in path.parents)
-        or str(path) in ("/run", "/var/run", "/run/docker.sock", "/var/run/docker.sock")
+        special or (kernel and Path("/dev/shm") not in path.parents) or str(path) in _WITH_SOCKETS
     )
+
+
+def leads_outside(path: Path, *, writable: bool) -> bool:
+    """Whether a container could change the user's things through a path that is not copied.
+
+    A read-only mount does not protect a socket or a disk. A character device, such as
+    ``/dev/null`` or ``/dev/fuse``, stores nothing.
+    """
+    mode = _mode(path)
+    if not belongs_to_system(path) or stat.S_ISCHR(mode or 0):
+        return False
+    is_plain = mode is None or stat.S_ISDIR(mode) or stat.S_ISREG(mode)
+    return writable or not is_plain or str(path) in _WITH_SOCKETS

@@ -9,15 +9,16 @@ These are the main changes:
   names that contain the project's name, which is different for every run.
 - Every node gets a fixed address. Otherwise nodes could swap their addresses when they restart.
 - Containers, networks and volumes get the run's label. The cleanup finds them by this label.
+- Nothing is built or pulled, because :mod:`.compose_builds` has provided the images.
 - Logs go to the engine, where the harness can read them, and not to the user's log server.
 
-Writable bind mounts, external volumes and volumes with a ``device`` are copied, except for sockets,
-``/run`` and ``/dev``. Services that are no nodes publish their ports if these are free. If the
-subnet is replaced, so are its addresses in the file and in mounted text files of up to 1 MiB.
+Writable bind mounts, external volumes and volumes with a ``device`` are copied. :mod:`.sealing`
+replaces or refuses the other things outside of the project. If the subnet is replaced, so are its
+addresses in the file and in mounted text files of up to 1 MiB.
 
-The ports of nodes are not published on the host. Addresses that are built into an image cannot be
-replaced. Only ``local`` volumes can have ``driver_opts``. The nodes' network needs IPv4, although
-faults apply to IPv6 too.
+Ports are published only for clients in the host's network, and only on loopback. Addresses that are
+built into an image cannot be replaced. Only ``local`` volumes can have ``driver_opts``. The nodes'
+network needs IPv4, although faults apply to IPv6 too.
 """
 
 from __future__ import annotations
@@ -26,10 +27,8 @@ import asyncio
 import json
 import re
 import shlex
-from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
-from functools import partial
+from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
-from tempfile import TemporaryDirectory
 from typing import Any
 
 from harness.agent.disk.copies import with_moved_addresses
@@ -37,15 +36,12 @@ from harness.core.cluster import ServerSpec
 from harness.core.cluster.compose_paths import first_path
 from harness.core.errors import UsageError, unknown
 from harness.core.server_assertions import ASSERTIONS_FILE, VARIABLE
-from harness.core.util.answers import known_answers
 from harness.core.util.children import Child
-from harness.core.util.dry_run import skips
 from harness.runtime.docker import subnets
 from harness.runtime.docker.compose_config import File, command, error_in
+from harness.runtime.docker.compose_images import image_of
 from harness.runtime.docker.compose_nodes import choose, has_container, replicas
-
-NOT_BUILT = "images cannot be built, so existing ones are used"
-"""The start of the note of a run whose images may be older than their source files."""
+from harness.runtime.port_forwarder import LOOPBACK
 
 _BRIDGE_NAME = "com.docker.network.bridge.name"
 START_S = 900.0
@@ -82,9 +78,9 @@ def nodes(file: File, wanted: Sequence[str]) -> tuple[str, ...]:
     return chosen
 
 
-def image_of(file: File, service: str) -> str:
-    """A service's image. A built one has the name that Compose would choose, in every run."""
-    return str(file["services"][service].get("image") or f"{file['name']}-{service}")
+def is_own_bridge(network: Mapping[str, Any]) -> bool:
+    """Whether Compose creates a network, and only the project's containers are in it."""
+    return network.get("driver") in (None, "bridge") and not _is_external(network)
 
 
 def fixed_subnets(file: File) -> list[str]:
@@ -93,8 +89,8 @@ def fixed_subnets(file: File) -> list[str]:
     return [
         pool["subnet"]
         for network in networks
-        if _is_bridge(network) and not _is_external(network)
-        for pool in (network.get("ipam") or {}).get("config") or ()
+        if is_own_bridge(network)
+        for pool in _pools(network)
         if pool.get("subnet")
     ]
 
@@ -129,30 +125,28 @@ def for_run(
     labels: Mapping[str, str],
     free: Iterator[str],
     publish: bool,
-    used_ports: Collection[int] = (),
+    *,
+    keeps_ports: bool = False,
 ) -> File:
     """Adapts a Compose file for one run, as described at the top of this module.
 
     ``free`` are subnets that are not in use. With ``publish``, the ports of nodes are published at
-    free ports of this host's loopback interface. Other services do not publish ``used_ports``.
+    free ports of this host's loopback interface. With ``keeps_ports``, the other services publish
+    their ports there, under the numbers in the file.
     """
     services: File = {}
     for name, service in file["services"].items():
         changed = services[name] = dict(service)
-        changed["labels"] = _merged(service.get("labels"), labels)
+        changed["labels"] = merged(service.get("labels"), labels)
         changed["logging"] = {"driver": "json-file"}
-        if "build" in changed:
-            changed["image"] = image_of(file, name)
-        if name in chosen:
-            changed.pop("ports", None)
-            if publish:
-                changed["ports"] = [f"127.0.0.1::{port}" for port in _ports_of(file, chosen)]
-        elif "ports" in changed:
-            changed["ports"] = [
-                entry
-                for entry in changed["ports"]
-                if not any(outside in used_ports for outside, _ in _port_pairs(entry))
-            ]
+        if has_container(service):
+            changed |= {"image": image_of(file, name), "pull_policy": "never"}
+        changed.pop("build", None)
+        ports = changed.pop("ports", ())
+        if name in chosen and publish:
+            changed["ports"] = [f"{LOOPBACK}::{port}" for port in _ports_of(file, chosen)]
+        elif name not in chosen and keeps_ports:
+            changed["ports"] = [*dict.fromkeys(map(_on_loopback, ports))]
     networks = dict(file.get("networks") or {})
     if any(_joins_default(service) for service in services.values()):
         networks.setdefault("default", None)
@@ -177,7 +171,7 @@ def with_assertions(service: File, source: Path) -> File:
     if any(re.search(r"['\":]/dev/?['\":]", repr(volume)) for volume in volumes):
         return service  # The engine would create the mount point in the user's folder.
     mount = {"type": "bind", "source": str(source).replace("$", "$$"), "target": target}
-    environment = _merged(service.get("environment"), {VARIABLE: target})
+    environment = merged(service.get("environment"), {VARIABLE: target})
     return service | {"volumes": [*volumes, mount], "environment": environment}
 
 
@@ -194,7 +188,7 @@ def with_command(service: File, spec: ServerSpec, of_image: Sequence[str]) -> Fi
     parts = (old if it == "{command}" else [it.replace("$", "$$")] for it in spec.argv)
     return service | {
         "command": [word for part in parts for word in part],
-        "environment": _merged(service.get("environment"), spec.env),
+        "environment": merged(service.get("environment"), spec.env),
     }
 
 
@@ -212,36 +206,6 @@ async def execute(file: File, path: Path, project: str, original: str, *words: s
     return error_in(child.last_lines(2)) if child.returncode else None
 
 
-async def provide_images(
-    file: File, original: str, names: Collection[str], has_image: Callable[[str], bool]
-) -> str | None:
-    """Builds the images of these services, and pulls the missing ones. Returns the first error.
-
-    All runs of a command use the images of its first build.
-    """
-    services = {
-        name: {**service, "image": image_of(file, name)} if has_container(service) else service
-        for name, service in file["services"].items()
-    }
-    names = [name for name in names if has_container(services[name])]
-    absent = ", ".join(name for name in names if not has_image(services[name]["image"]))
-    if skips(
-        absent and f"the volumes in the images of {absent}, which are not built or pulled yet"
-    ):
-        return absent and "a dry run builds and pulls no image. Make one real run first"
-    built = [it for it in names if "build" in services[it]]
-    named = {key: it for key, it in file.items() if key != "name"} | {"services": services}
-    with TemporaryDirectory() as folder:
-        do = partial(execute, named, Path(folder, "compose.json"), file["name"], original)
-        recipes = {name: [services[name]["image"], services[name]["build"]] for name in built}
-        question, answers = ("build", original, json.dumps(recipes)), known_answers()
-        if question not in answers or not all(has_image(services[it]["image"]) for it in built):
-            answers[question] = await do("build", *built) if built else None
-        error: str | None = answers[question]
-        missing = [it for it in names if it not in built and not has_image(services[it]["image"])]
-        return error or (await do("pull", *missing) if missing else None)
-
-
 def _ports_of(file: File, nodes: Sequence[str]) -> list[int]:
     """The ports that any node publishes or exposes. Many files name them for only one node."""
     services = [service for name, service in file["services"].items() if name in nodes]
@@ -249,32 +213,35 @@ def _ports_of(file: File, nodes: Sequence[str]) -> list[int]:
     return sorted({_container_port(entry) for entries in lists for entry in entries})
 
 
-def _container_port(port: Any) -> int:
-    """Reads the container's port from an entry of ``ports``.
+def _on_loopback(entry: Any) -> str:
+    """An entry of ``ports`` in the short syntax, with the loopback address in place of its own."""
+    if isinstance(entry, Mapping):
+        entry = f"{entry.get('published') or ''}:{entry['target']}/{entry.get('protocol') or 'tcp'}"
+    outside, inside = f":{entry}".split(":")[-2:]
+    return f"{LOOPBACK}:{outside}:{inside}"
 
-    The entry has the long or the short syntax (``127.0.0.1:8001:8000/tcp``).
-    """
-    if isinstance(port, Mapping):
-        return int(port["target"])
-    return int(str(port).partition("/")[0].rpartition(":")[2].partition("-")[0])
+
+def _container_port(entry: Any) -> int:
+    """The container's first port in an entry of ``ports``."""
+    return int(re.split("[-/]", _on_loopback(entry).rpartition(":")[2])[0])
 
 
 def _port_pairs(entry: Any) -> list[tuple[int, int]]:
     """The fixed TCP ports in an entry of ``ports``, as (host's port, container's port)."""
-    if isinstance(entry, Mapping):
-        entry = f"{entry.get('published') or ''}:{entry['target']}/{entry.get('protocol') or 'tcp'}"
-    found = re.fullmatch(r"(?:.*:)?(\d+)(?:-\d+)?:(\d+)(?:-(\d+))?(?:/tcp)?", str(entry))
+    found = re.fullmatch(r".*:(\d+)(?:-\d+)?:(\d+)(?:-(\d+))?(?:/tcp)?", _on_loopback(entry))
     if found is None:
         return []
     outside, first, last = int(found[1]), int(found[2]), int(found[3] or found[2])
     return list(enumerate(range(first, last + 1), start=outside))
 
 
-def _is_bridge(network: Mapping[str, Any]) -> bool:
-    return network.get("driver") in (None, "bridge")
+def _pools(network: Mapping[str, Any]) -> list[File]:
+    """A network's pools of addresses. One such as ``0.0.0.0/24`` only asks for a size."""
+    pools = (network.get("ipam") or {}).get("config") or ()
+    return [pool for pool in pools if not pool.get("subnet", "").startswith(("0.0.0.0/", "::/"))]
 
 
-def _merged(given: Any, added: Mapping[str, str]) -> dict[str, str]:
+def merged(given: Any, added: Mapping[str, str]) -> dict[str, str]:
     """Adds labels or variables to those that the file sets, which are a list or a mapping.
 
     A dollar sign in the added ones is written as ``$$``, because Compose would otherwise expand
@@ -291,7 +258,7 @@ def _is_external(thing: Any) -> bool:
 
 def _without_name(thing: Any, labels: Mapping[str, str]) -> File:
     kept = {key: value for key, value in (thing or {}).items() if key != "name"}
-    return kept | {"labels": _merged(kept.get("labels"), labels)}
+    return kept | {"labels": merged(kept.get("labels"), labels)}
 
 
 def _joins_default(service: Mapping[str, Any]) -> bool:
@@ -327,10 +294,10 @@ def _network(
                 settings["aliases"] = [*settings.get("aliases", ()), service["container_name"]]
             service["networks"] = joined
             members.append((service, settings))
-    if not _is_bridge(changed) or any(replicas(service) != 1 for service, _ in members):
+    if not is_own_bridge(changed) or any(replicas(service) != 1 for service, _ in members):
         return changed
     ipam = changed["ipam"] = dict(changed.get("ipam") or {})
-    pools = ipam["config"] = list(ipam.get("config") or ())
+    pools = ipam["config"] = _pools(network)
     if ipam.get("driver", "default") == "default":
         versions = {6 if ":" in pool.get("subnet", "") else 4 for pool in pools}
         subnet = "" if 4 in versions else next(free)

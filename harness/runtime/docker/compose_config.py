@@ -33,6 +33,8 @@ from harness.runtime.programs import run
 File: TypeAlias = dict[str, Any]
 """A Compose file with all variables and references resolved (https://compose-spec.io)."""
 
+PLUG_IN = "Docker's Compose plug-in (docker-compose-plugin, or on Ubuntu docker-compose-v2)"
+
 _READ_S = 30.0
 _SETTINGS = ("COMPOSE_FILE", "COMPOSE_PATH_SEPARATOR", "COMPOSE_PROFILES")
 _ONLY_YAML_1_1 = ("tag:yaml.org,2002:value", "tag:yaml.org,2002:timestamp")
@@ -60,14 +62,16 @@ def _find_command() -> tuple[str, ...]:
             if plug_in
             else "there is no Compose command here"
         )
-        raise EnvironmentFailure(
-            f"{state}: install Docker's plug-in (docker-compose-plugin), or docker-compose "
-            "(Debian: apt-get install docker-compose)"
-        )
+        raise EnvironmentFailure(f"{state}: install {PLUG_IN}, or on Debian docker-compose")
     # Compose 1 needs half a second to start, so a dry run trusts it.
     if not skips("") and (done := run(["docker-compose", "version"], _READ_S)).returncode:
         raise EnvironmentFailure(f"docker-compose does not work: {last_lines(done.stderr, 1)}")
     return ("docker-compose",)
+
+
+def is_version_1() -> bool:
+    """Whether the Compose command is the old one, which is written in Python."""
+    return run([*command(), "version", "--short"], _READ_S).stdout.startswith("1.")
 
 
 def files_of(option: str) -> tuple[str, ...]:

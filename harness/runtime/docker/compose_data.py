@@ -22,10 +22,11 @@ from dataclasses import dataclass
 
 from harness.core.capabilities.power import OtherFile
 from harness.core.cluster import ServerSpec
-from harness.core.errors import EnvironmentFailure
+from harness.core.errors import EnvironmentFailure, UsageError
 from harness.runtime.disks import Disks
 from harness.runtime.docker.bind_mounts import COPIES, COPY_S
 from harness.runtime.docker.compose_config import File
+from harness.runtime.docker.compose_nodes import is_active
 from harness.runtime.docker.data_folders import Choice, Mount
 from harness.runtime.docker.external import ExternalCluster, ExternalProcesses
 from harness.runtime.transport import ANSWER_S, Agent
@@ -64,6 +65,19 @@ def needs(file: File, service: str) -> dict[str, str]:
     if isinstance(needed, Mapping):
         return {name: it.get("condition", "") for name, it in needed.items()}
     return dict.fromkeys(needed, "")
+
+
+def active_part(file: File, nodes: Sequence[str]) -> File:
+    """A copy of the file without the services that Compose does not start.
+
+    Raises:
+        UsageError: one of them is a node, or another service needs it.
+    """
+    active = {name: it for name, it in file["services"].items() if is_active(it)}
+    for name in (*nodes, *(it for one in active for it in needs(file, one))):
+        if name not in active:
+            raise UsageError(f"The profile of service {name} is not active. Set COMPOSE_PROFILES.")
+    return file | {"services": active}
 
 
 def preparers(file: File, choice: Choice) -> list[str]:

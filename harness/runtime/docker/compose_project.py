@@ -14,12 +14,11 @@ from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
 
-from harness.agent.machines import listening_ports
 from harness.core.cluster import ServerSpec
 from harness.core.cluster.compose_paths import first_path
 from harness.core.cluster.services import service_names, tested_disks
 from harness.core.errors import EnvironmentFailure, NodeFailure
-from harness.core.protocols import Containers
+from harness.core.protocols import Containers, HasDrivers
 from harness.core.server_assertions import ASSERTIONS_FILE
 from harness.runtime import disks
 from harness.runtime.docker import (
@@ -29,16 +28,20 @@ from harness.runtime.docker import (
     compose_config,
     compose_data,
     data_folders,
+    sealing,
     subnets,
     user_volumes,
 )
+from harness.runtime.docker.compose_builds import NOT_BUILT, provide_images
 from harness.runtime.docker.compose_config import File
 from harness.runtime.docker.compose_data import DATA, DataProcesses, DiskCluster, DiskProcesses
-from harness.runtime.docker.compose_nodes import has_container, is_active, sentinels
+from harness.runtime.docker.compose_images import image_for, image_of
+from harness.runtime.docker.compose_nodes import has_container, sentinels
 from harness.runtime.docker.compose_services import join_networks
 from harness.runtime.docker.data_folders import Choice
 from harness.runtime.docker.engine import SERVICE, ContainerStatus, Engine
 from harness.runtime.docker.external import ExternalProvisioner, last_words, log_of
+from harness.runtime.docker.host_ports import refuse_used_ports
 from harness.runtime.docker.owner import RUN, project_of
 
 _POLL_S = 0.1
@@ -59,6 +62,9 @@ class ComposeProvisioner(ExternalProvisioner):
     file: File = field(default_factory=dict)
     ports: clients.Ports = field(default_factory=dict)
     """The ports that the user's file publishes, with the names of their services."""
+    sentinels: Sequence[str] = ()
+    upgrade: str = ""
+    """The image of ``--upgrade``, which a service may build."""
     originals: dict[str, File] = field(default_factory=dict)
     """Node → its service before the first change of its image or command."""
     composing: asyncio.Lock = field(default_factory=asyncio.Lock)
@@ -69,7 +75,9 @@ class ComposeProvisioner(ExternalProvisioner):
         run_id = self.request.run_id
         paths = await self.calls(compose_config.files_of, self.external.compose)
         self.say(f"{' with '.join(paths)}: building the images and starting the services")
-        file = await self.calls(compose_config.read, self.external.compose, self.request.nodes)
+        file = await self._read_and_seal()
+        self.sentinels = sentinels(file["services"])
+        self.upgrade = image_for(file, self.external.upgrade)
         if self.groups and (network := join_networks(file["services"], self.request.nodes)):
             self.say(f"the nodes share no network, so all of them join {network}")
         taken = [*await self.calls(self.engine.subnets), *subnets.host_routes()]
@@ -80,7 +88,7 @@ class ComposeProvisioner(ExternalProvisioner):
             self.say(f"subnets of the file are in use, so the run uses {changes}")
         file = compose.with_moved_subnets(file, moves)
         volumes = await self._user_volumes(file)
-        active = [name for name, it in file["services"].items() if is_active(it)]
+        active = [*file["services"]]
         await self._provide_images(
             file, [name for name in active if has_container(file["services"][name])]
         )
@@ -89,16 +97,14 @@ class ComposeProvisioner(ExternalProvisioner):
             file, volumes, moves, keeps_data=bool(choice)
         )
         self.ports = compose.published_ports(file)
-        # Clients in the host's network would reach the program that has the port now.
-        used = listening_ports() if self.has_client_network else ()
         free = filter(self._claim, subnets.candidates(run_id, [*taken, *fixed, *moves.values()]))
         labels = self.labels("service")
         unpublished = self.request.nodes
         if self.groups and not (self.has_client_network or self.publish):
             unpublished = (*service_names(one for one in self.groups if one.is_default),)
-        self.file = await self.calls(
-            compose.for_run, file, unpublished, labels, free, self.publish, used
-        )
+        adapt = partial(compose.for_run, keeps_ports=self._needs_host_ports())
+        self.file = await self.calls(adapt, file, unpublished, labels, free, self.publish)
+        refuse_used_ports(self.file)
         try:
             done = await self._provide_data(choice, copies, data) if choice else ()
             await self.calls(self._share_assertions)
@@ -114,6 +120,18 @@ class ComposeProvisioner(ExternalProvisioner):
             if node not in services:
                 raise NodeFailure(f"Compose did not start {node}")
         return services
+
+    async def _read_and_seal(self) -> File:
+        shared, nodes = self.external.share, self.request.nodes
+        file = await self.calls(compose_config.read, self.external.compose, nodes)
+        if replaced := [name for name in sealing.outside_networks(file) if name not in shared]:
+            self.say(f"the run uses private networks instead of {' '.join(replaced)} (see --share)")
+        return compose_data.active_part(sealing.sealed(file, shared), nodes)
+
+    def _needs_host_ports(self) -> bool:
+        """Whether the user's code may call ``localhost`` in the host's network."""
+        on_host = isinstance(self.request.target, HasDrivers) and not self.has_client_network
+        return on_host or sealing.HOST in self.external.share
 
     def _claim(self, subnet: str) -> bool:
         """Reserves a subnet until the run ends, because Compose creates its network only later."""
@@ -135,11 +153,11 @@ class ComposeProvisioner(ExternalProvisioner):
 
     async def _provide_images(self, file: File, names: Sequence[str]) -> None:
         has_image = self.engine.has_image
-        if error := await compose.provide_images(file, self.external.compose, names, has_image):
+        if error := await provide_images(file, self.external.compose, names, self.engine):
             for name in names:
-                if not await self.calls(has_image, compose.image_of(file, name)):
+                if not await self.calls(has_image, image_of(file, name)):
                     raise EnvironmentFailure(f"the Compose file does not start: {error}")
-            self.say(f"{compose.NOT_BUILT} ({error})")
+            self.say(f"{NOT_BUILT} ({error})")
 
     async def _choose_data(self, file: File) -> Choice | None:
         """The nodes' data folders. None if no fault of the run needs them."""
@@ -182,6 +200,8 @@ class ComposeProvisioner(ExternalProvisioner):
             labels = self.labels("probe")
             return path in volumes or self.engine.has_path(str(path), self.image, labels)
 
+        # Only now does the file have the mounts of the containers in ``volumes_from``.
+        await self.calls(sealing.check, file, folder, self.external.share)
         found = await self.calls(bind_mounts.sources, file, folder, engine_has)
         has_disks = self.request.disks
         copies = await self._volume("copies") if found or keeps_data else ""
@@ -198,7 +218,7 @@ class ComposeProvisioner(ExternalProvisioner):
             volumes=[(self.name("data"), "/tmpfs" if has_disks else DATA)] if data else (),
             shared=[(data, DATA)] if has_disks else (),
         )
-        done = await bind_mounts.copy(agent, found, moves)
+        done = await bind_mounts.copy(agent, found, moves, folder)
         bind_mounts.use_copies(file, folder, done, copies)
         if done:
             self.say(bind_mounts.describe(done, folder))
@@ -216,7 +236,7 @@ class ComposeProvisioner(ExternalProvisioner):
         await compose_data.create(self.agent, choice)
         for name in (*first, *choice.folders):
             if paths := {str(it.target): initial(it) for it in choice.filled_by(name)}:
-                image = compose.image_of(file, name)
+                image = image_of(file, name)
                 await self.calls(self.engine.fill, image, paths, self.labels("fill"))
         if first:
             self.file = data_folders.redirected(file, choice, initial)
@@ -266,7 +286,9 @@ class ComposeProvisioner(ExternalProvisioner):
         services[node] = compose.with_command(original, spec, of_image)
 
     async def _renew(self, node: str) -> str:
-        await self._up("--no-start", "--no-deps", "--force-recreate", node)
+        # Compose 1 cannot replace a container on Docker 26 or later.
+        await self.calls(self.engine.remove, (await self._services())[node])
+        await self._up("--no-start", "--no-deps", node)
         return (await self._services())[node]
 
     async def _services(self) -> dict[str, str]:
@@ -280,8 +302,7 @@ class ComposeProvisioner(ExternalProvisioner):
     async def observers(self) -> Sequence[ContainerStatus]:
         """The Sentinels. If they could always reach the master, no partition would replace it."""
         found = await self._services()
-        names = sentinels(self.file["services"])
-        names = [it for it in names if it in found and it not in self.request.nodes]
+        names = [it for it in self.sentinels if it in found and it not in self.request.nodes]
         if names:
             self.say(f"in partitions, the Sentinels {' '.join(names)} stay with the majority")
         return [await self.calls(self.engine.inspect, found[it]) for it in names]
@@ -298,8 +319,9 @@ class ComposeProvisioner(ExternalProvisioner):
         """Lets Compose replace a node's container by one with another image. The volumes stay."""
         services = self.file["services"]
         original = self.originals.setdefault(node, services[node])
-        image = self.external.upgrade if new else original["image"]
-        services[node] = {**services[node], "image": image}
+        image = self.upgrade if new else original["image"]
+        policy = "never" if await self.calls(self.engine.has_image, image) else "always"
+        services[node] = {**services[node], "image": image, "pull_policy": policy}
         # Many containers ignore SIGTERM, so they are killed soon.
         await self._up("-d", "--no-deps", "-t", "2", node)
         return (await self._services())[node], image

@@ -17,8 +17,8 @@ from typing import Any
 from harness.core.errors import UsageError, unknown
 from harness.runtime.docker import bind_mounts
 from harness.runtime.docker.bind_mounts import container_path, target_of
-from harness.runtime.docker.compose import image_of
 from harness.runtime.docker.compose_config import File
+from harness.runtime.docker.compose_images import image_of
 
 _NAMED, _PRIVATE = PurePosixPath("/.volumes"), PurePosixPath("/.services")
 """The sources of named volumes, and those of folders that only one container has, are in these."""

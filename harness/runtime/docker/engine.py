@@ -194,6 +194,12 @@ class Engine:
         loopback = ("http://127.", "http://localhost", "http://[::1]")
         return self.address.startswith((*local, *loopback))
 
+    def has_api(self, version: str) -> bool:
+        """Whether the engine speaks this version of the API, or a later one."""
+        from docker.utils import version_gte
+
+        return bool(version_gte(self._api.api_version, version))
+
     def info(self) -> EngineInfo:
         """The engine's description of itself."""
         with _errors_named("asking the engine for its version"):

@@ -22,6 +22,7 @@ from secrets import token_hex
 from harness.agent.disk import copies
 from harness.runtime.docker import bind_mounts, compose, images, subnets
 from harness.runtime.docker.compose_config import File
+from harness.runtime.docker.compose_images import image_of
 from harness.runtime.docker.compose_nodes import has_container, is_active
 from harness.runtime.docker.engine import Engine, EngineFailure
 from harness.runtime.docker.owner import Owner, labels
@@ -113,7 +114,7 @@ def _parts_of(
     for source in bind_mounts.sources(file, folder, engine_has):
         if source.exists:
             yield str(source.path), _mounted(source.path, moves)
-    used = (compose.image_of(file, name) for name, one in services.items() if has_container(one))
+    used = (image_of(file, name) for name, one in services.items() if has_container(one))
     for image in filter(None, dict.fromkeys((*used, upgrade))):
         yield f"the image {image}", _image(engine, image, marks)
 

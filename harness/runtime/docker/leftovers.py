@@ -3,16 +3,31 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from functools import partial
+from pathlib import Path
 
-from harness.runtime.docker import images, programs
+from harness.runtime.docker import compose_images, images, programs
 from harness.runtime.docker.engine import DockerObject, Engine, EngineFailure, NotFound
-from harness.runtime.docker.owner import BUILT_ON, IMAGE, RESUME, ROLE, RUN, is_dead, project_of
+from harness.runtime.docker.owner import (
+    BUILT_ON,
+    CONTEXT,
+    IMAGE,
+    RESUME,
+    ROLE,
+    RUN,
+    is_dead,
+    project_of,
+)
 
-_REPOSITORIES = (programs.REPOSITORY, images.NODE_REPOSITORY, images.BASE_REPOSITORY)
+_REPOSITORIES = (
+    programs.REPOSITORY,
+    images.NODE_REPOSITORY,
+    images.BASE_REPOSITORY,
+    compose_images.REPOSITORY,
+)
 
 
 def dead_runs(engine: Engine) -> Mapping[str, Sequence[DockerObject]]:
@@ -86,6 +101,8 @@ def _resume(engine: Engine, name: str) -> str | None:
 def old_images(engine: Engine) -> Iterator[DockerObject]:
     """Finds images of the harness that the installed version of the harness does not use.
 
+    The images of Compose files are among them, because a run builds these again.
+
     Some of them have no name. Such an image remains when two runs build the same image at the same
     time.
     """
@@ -115,4 +132,21 @@ def remove_old_images(engine: Engine) -> list[str]:
 
 def describe_old(image: DockerObject) -> str:
     """A description of an old image."""
+    if CONTEXT in image.labels:
+        return f"image {image.name} (of a Compose file)"
     return f"image {image.name[:40]} (of another version)"
+
+
+def remove_stale_builds(engine: Engine, built: Collection[str]) -> None:
+    """Removes the images of Compose files that were replaced, or whose folder is gone.
+
+    Only images of the folders ``built`` count as replaced, because a build that is under way also
+    has images without a tag. An image stays as long as a container uses it.
+    """
+    for image in engine.images(CONTEXT):
+        has_tag, folder = image.name != image.id, image.labels[CONTEXT]
+        if has_tag and not image.name.startswith(f"{compose_images.REPOSITORY}:"):
+            continue
+        with suppress(EngineFailure, OSError):
+            if (not has_tag and folder in built) or not Path(folder).exists():
+                engine.remove_image(image.name)

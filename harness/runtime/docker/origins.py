@@ -8,6 +8,7 @@ from pathlib import Path
 
 from harness.runtime.docker import bind_mounts, external
 from harness.runtime.docker.compose_config import File
+from harness.runtime.docker.compose_images import builder_of
 from harness.runtime.docker.compose_nodes import is_active
 from harness.runtime.docker.engine import Engine, NotFound
 
@@ -28,8 +29,8 @@ def paths_of(file: File, folder: Path) -> Iterator[Path]:
 
 def ready_made_images(file: File) -> list[str]:
     """The images that a run does not build. The others follow from their files."""
-    services = filter(is_active, file["services"].values())
-    return [one["image"] for one in services if one.get("image") and not one.get("build")]
+    named = (one.get("image") for one in file["services"].values() if is_active(one))
+    return [image for image in named if image and not builder_of(file, image)]
 
 
 def image_ids(tags: Iterable[str]) -> dict[str, str]:

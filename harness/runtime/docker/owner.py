@@ -25,6 +25,8 @@ It belongs to a volume that the run creates for this purpose.
 """
 BUILT_ON = "quorum-harness.on"
 """The label that names the nodes' image on which a target's image was built."""
+CONTEXT = "quorum-harness.context"
+"""The label that names the folder from which an image of a Compose file was built."""
 
 
 @dataclass(frozen=True, slots=True)

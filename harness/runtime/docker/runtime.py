@@ -16,6 +16,7 @@ from functools import cache, partial
 from itertools import chain
 
 from harness.core.cluster import Cluster, Place, Provision
+from harness.core.cluster.compose_paths import first_path
 from harness.core.cluster.services import Service, service_names
 from harness.core.errors import EnvironmentFailure, unknown
 from harness.core.platforms import is_linux, or_netns
@@ -25,10 +26,20 @@ from harness.core.results.outline import Launch
 from harness.core.traits import RuntimeTraits
 from harness.core.util.dry_run import skips
 from harness.runtime.controls import TOOLS, ChoosesShaper, why_unavailable
-from harness.runtime.docker import compose, compose_config, external, images, leftovers, programs
+from harness.runtime.docker import (
+    compose,
+    compose_config,
+    external,
+    images,
+    leftovers,
+    programs,
+    sealing,
+)
 from harness.runtime.docker.attached import AttachedTransport, agent_container
 from harness.runtime.docker.cluster import HOME, NodeProvisioner, node_user
+from harness.runtime.docker.compose_builds import provide_images
 from harness.runtime.docker.compose_config import File
+from harness.runtime.docker.compose_images import image_of, users_image
 from harness.runtime.docker.compose_nodes import choose, sentinels
 from harness.runtime.docker.compose_project import ComposeProvisioner, find_data
 from harness.runtime.docker.compose_services import declares_server, group_services, with_replicas
@@ -107,7 +118,9 @@ class DockerRuntime(ChoosesShaper):
         if containers.compose:
             file = self._read(containers.compose)
             self.why_nodes = "" if wanted else choose(file.get("services") or {}).why
-            return compose.nodes(file, wanted)
+            nodes = compose.nodes(file, wanted)
+            _check_project(file, containers)
+            return nodes
         with closing(Engine.connect()) as engine:
             found = external.find(engine, containers.names)
         for name in wanted:
@@ -127,6 +140,7 @@ class DockerRuntime(ChoosesShaper):
         if is_one_cluster and not is_asked and named.keys() >= {*nodes}:
             return ()
         compose.nodes(file := with_replicas(file, nodes), nodes)
+        _check_project(file, containers)
         return _with_folders(file, containers, services)
 
     def lacks_data(self, containers: Containers, wanted: tuple[str, ...]) -> str | None:
@@ -213,6 +227,20 @@ async def _ensure_image(engine: Engine, say: Callable[[str], None]) -> str:
         stop.set()
 
 
+def _check_project(file: File, containers: Containers) -> None:
+    """Raises an error for a project that no run could test, before anything is built."""
+    sealing.check(file, first_path(containers.compose).resolve().parent, containers.share)
+    if not containers.upgrade:
+        return
+    with closing(Engine.connect()) as engine:
+        # Compose 1 reads ContainerConfig of an image, which this version of the API has dropped.
+        if engine.has_api("1.45") and compose_config.is_version_1():
+            raise EnvironmentFailure(
+                "--upgrade does not work with docker-compose 1 on Docker 26 or later. Install "
+                f"{compose_config.PLUG_IN}."
+            )
+
+
 def _lacks_data(
     read: Callable[[str], File], containers: Containers, wanted: tuple[str, ...]
 ) -> str | None:
@@ -222,24 +250,26 @@ def _lacks_data(
         if not (lacking := find_data(engine, file, containers, nodes).lacking):
             return None
         error = _provide_images(engine, file, containers.compose, lacking)
-        if not all(engine.has_image(compose.image_of(file, it)) for it in lacking):
+        if not all(engine.has_image(image_of(file, it)) for it in lacking):
             return None if skips("") else f"the image of a node is missing ({error})"
         return find_data(engine, file, containers, nodes).refusal()
 
 
 def _provide_images(engine: Engine, file: File, path: str, names: list[str]) -> str | None:
     """Only the current images show whether they declare volumes."""
-    providing = compose.provide_images(file, path, names, engine.has_image)
+    providing = provide_images(file, path, names, engine)
     with ThreadPoolExecutor(1) as pool:  # The caller may have an event loop.
         return pool.submit(asyncio.run, providing).result()
 
 
 def _launch(engine: Engine, file: File, node: str, folders: Sequence[Mount]) -> Launch:
-    service, image = file["services"][node], compose.image_of(file, node)
+    service, image = file["services"][node], image_of(file, node)
     parts = (service.get(key) or () for key in ("entrypoint", "command"))
     words = [*chain(*(shlex.split(part) if isinstance(part, str) else part for part in parts))]
     data = tuple(str(folder.target) for folder in folders if folder.service == node)
-    return Launch(image=image, command=(*(words or engine.image_command(image)),), data=data)
+    return Launch(
+        image=users_image(file, node), command=(*(words or engine.image_command(image)),), data=data
+    )
 
 
 def _with_folders(
@@ -255,7 +285,7 @@ def _with_folders(
     )
     owners = [*service_names(one for one in clusters if one.is_default)]
     with closing(Engine.connect()) as engine:
-        missing = [node for node in nodes if not engine.has_image(compose.image_of(file, node))]
+        missing = [node for node in nodes if not engine.has_image(image_of(file, node))]
         _provide_images(engine, file, containers.compose, missing)
         folders = find_data(engine, file, containers, nodes).all
         folders += find_data(engine, file, replace(containers, data=()), owners).all

@@ -48,6 +48,9 @@ def as_bind_mounts(file: File, engine: Engine) -> dict[Path, UserVolume]:
                 )
     for key in volumes.keys() - used.keys():
         del volumes[key]
+    for key in volumes:
+        if device_of(volumes[key] or {}) and not used[key]:
+            _forbid_filling(file, key)
     owned = {key: found for key in volumes if (found := user_volume(key, volumes[key] or {}))}
     written = [volume for key, volume in owned.items() if used[key]]
     copied = {}

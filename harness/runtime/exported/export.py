@@ -24,8 +24,11 @@ from harness.runtime.docker import (
     compose_data,
     compose_nodes,
     data_folders,
+    sealing,
 )
+from harness.runtime.docker.compose_builds import provide_images
 from harness.runtime.docker.compose_config import File
+from harness.runtime.docker.compose_images import image_of
 from harness.runtime.docker.data_folders import A_FILE, IN_MEMORY, SHARED, Mount
 from harness.runtime.docker.engine import Engine
 from harness.runtime.docker.hostbase import PATH
@@ -53,14 +56,18 @@ def export(containers: Containers, names: Sequence[str], cache: Path) -> Project
         UsageError: the file is wrong, or uses a feature that is not supported.
         EnvironmentFailure: Docker, Compose or an image is missing.
     """
-    if containers.upgrade or not containers.compose:
-        flag = "--upgrade IMAGE" if containers.compose else "--containers"
+    unfit = {
+        "--containers": not containers.compose,
+        "--upgrade IMAGE": containers.upgrade,
+        "--share": containers.share,
+    }
+    for flag in filter(unfit.get, unfit):
         raise UsageError(f"{flag} works only in Docker. Remove it, or pass --runtime docker.")
     whole = compose_config.read(containers.compose)
     folder = first_path(containers.compose).resolve().parent
     if not (nodes := compose.nodes(whole, names)):
         raise UsageError(f"{first_path(containers.compose)} has no services.")
-    file = _active_part(whole, nodes)
+    file = compose_data.active_part(sealing.sealed(whole, ()), nodes)
     features.check(file)
     with closing(Engine.connect()) as engine:
         found = _images(engine, whole, containers.compose, [*file["services"]])
@@ -94,22 +101,14 @@ def export(containers: Containers, names: Sequence[str], cache: Path) -> Project
     )
 
 
-def _active_part(file: File, nodes: Sequence[str]) -> File:
-    active = {name: it for name, it in file["services"].items() if compose_nodes.is_active(it)}
-    for name in (*nodes, *(it for one in active for it in compose_data.needs(file, one))):
-        if name not in active:
-            raise UsageError(f"The profile of service {name} is not active. Set COMPOSE_PROFILES.")
-    return file | {"services": active}
-
-
 def _images(engine: Engine, file: File, path: str, names: list[str]) -> dict[str, Any]:
-    providing = compose.provide_images(file, path, names, engine.has_image)
+    providing = provide_images(file, path, names, engine)
     with ThreadPoolExecutor(1) as pool:  # The caller may have an event loop.
         if error := pool.submit(asyncio.run, providing).result():
             raise EnvironmentFailure(
                 f"Cannot build or pull the images of {first_path(path)}: {error}"
             )
-    found = {name: engine.inspect_image(compose.image_of(file, name)) for name in names}
+    found = {name: engine.inspect_image(image_of(file, name)) for name in names}
     machine = os.uname().machine
     for name, image in found.items():
         if image["Architecture"] != ARCHITECTURES.get(machine, machine):

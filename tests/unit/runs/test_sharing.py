@@ -56,9 +56,8 @@ FIXED = {"ipam": {"config": [{"subnet": "10.1.0.0/24"}]}}
     [
         ({"volumes": ["./data:/data", "/cache"], "network_mode": "service:a"}, None, False, False),
         ({"ports": ["80:80"]}, None, True, False),
-        ({"network_mode": "host"}, None, True, True),
-        ({"volumes": ["/var/run/docker.sock:/docker.sock"]}, None, True, True),
-        ({}, {"external": True}, True, True),
+        ({}, {"external": True}, False, False),
+        ({"devices": ["/dev/fuse"]}, None, True, True),
         ({"extra_hosts": ["a:10.1.0.2", "b=10.1.0.3"]}, FIXED, False, False),
         ({"extra_hosts": {"a": "10.1.0.2", "db": "10.2.0.2"}}, FIXED, True, True),
         ({"extra_hosts": ["db:host-gateway"]}, FIXED, True, True),
@@ -70,6 +69,13 @@ def test_what_a_compose_file_shares(monkeypatch, proxy, network, is_shared, keep
     spec = spec_from({"compose": "compose.yml", "client": "cat", "nodes": "a"})
     assert bool(sharing.shared_by_options(spec, "docker")) is is_shared
     assert inherits_damage(cast(Plan, SimpleNamespace(spec=spec))) is keeps_state
+
+
+@pytest.mark.parametrize("name", ["host", "/var/run/docker.sock", "shop"])
+def test_runs_share_what_the_user_shares(name):
+    spec = spec_from({"compose": "compose.yml", "client": "cat", "share": name})
+    assert sharing.shared_by_options(spec, "docker") == f"{name} (--share)"
+    assert inherits_damage(cast(Plan, SimpleNamespace(spec=spec)))
 
 
 @pytest.mark.parametrize(("how", "is_shared"), [(">>db", True), ("<db", False), (">own/db", False)])

@@ -2,10 +2,15 @@
 
 from __future__ import annotations
 
+import asyncio
 import os
 import socket
+from unittest.mock import Mock
+
+import pytest
 
 from harness.agent.disk import copies
+from harness.core.errors import UsageError
 from harness.runtime.docker import bind_mounts
 
 
@@ -50,11 +55,33 @@ def test_what_is_only_read_is_copied_only_for_new_addresses(tmp_path):
     assert (source.read_bytes(), to.read_bytes()) == (b"peer=10.0.0.7\r\n", b"peer=10.9.0.7\r\n")
 
 
-def test_a_folder_with_too_many_files_becomes_an_empty_one(tmp_path, monkeypatch):
+def test_a_folder_with_too_many_files_is_refused_unless_it_is_only_read(tmp_path, monkeypatch):
     monkeypatch.setattr(copies, "MAX_FILES", 2)
-    (source := tmp_path / "source").mkdir(mode=0o710)
+    (tmp_path / "data").mkdir()
     for name in "abc":
-        (source / name).touch()
-    assert copies.copy(source, tmp_path / "to", {}, written=True) == "too large"
-    assert not list((tmp_path / "to").iterdir())
-    assert (tmp_path / "to").stat().st_mode == source.stat().st_mode
+        (tmp_path / "data" / name).touch()
+
+    async def request(op, limit_s, source, to, moves, written):
+        return {"done": copies.copy(tmp_path / "data", tmp_path / "to", moves, written=written)}
+
+    def copy(mount):
+        bound = {"driver_opts": {"o": "bind", "device": "data"}}
+        file = {"services": {"a": {"volumes": [mount]}}, "volumes": {"named": bound}}
+        found = bind_mounts.sources(file, tmp_path)
+        return asyncio.run(bind_mounts.copy(Mock(request=request), found, {}, tmp_path))
+
+    for mount in ("./data:/data", "named:/data"):
+        with pytest.raises(UsageError, match=r"^\./data is too large to copy .* with :ro"):
+            copy(mount)
+        assert copy(f"{mount}:ro") == {}
+    assert not (tmp_path / "to").exists()
+
+
+def test_a_folder_that_is_only_read_loses_its_sockets(tmp_path, monkeypatch):
+    (source := tmp_path / "run").mkdir()
+    (source / "pid").touch()
+    monkeypatch.chdir(source)
+    with socket.socket(socket.AF_UNIX) as server:
+        server.bind("db.sock")
+    assert copies.copy(source, tmp_path / "to", {}, written=False) == "copied"
+    assert [path.name for path in (tmp_path / "to").iterdir()] == ["pid"]

@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import socket
+import sys
 from typing import Any
 
 import pytest
 
 from harness.core.errors import EnvironmentFailure, UsageError
 from harness.runtime.docker import compose, subnets
+from harness.runtime.docker.host_ports import refuse_used_ports
 
 SHOP: dict[str, Any] = {
     "name": "shop",
@@ -53,9 +56,8 @@ def test_every_service_keeps_its_address() -> None:
     }
 
 
-def test_ports_of_nodes_do_not_conflict() -> None:
-    assert "ports" not in for_run()["services"]["a"]
-    assert for_run()["services"]["proxy"]["ports"] == ["80:80"]
+def test_no_port_of_the_host_is_taken() -> None:
+    assert not any("ports" in service for service in for_run()["services"].values())
     assert for_run(publish=True)["services"]["b"]["ports"] == ["127.0.0.1::8000"]
 
 
@@ -65,9 +67,42 @@ def test_in_a_virtual_machine_all_nodes_publish_the_ports_that_one_names() -> No
     assert made["b"]["ports"] == ["127.0.0.1::8000", "127.0.0.1::9000"]
 
 
-def test_a_port_that_is_in_use_is_not_published_but_known_to_clients() -> None:
-    free = iter(["10.0.1.0/24", "10.0.2.0/24"])
-    assert compose.for_run(SHOP, "ab", {}, free, False, [80])["services"]["proxy"]["ports"] == []
+@pytest.mark.parametrize(
+    ("ports", "published"),
+    [
+        ([80], ":80"),
+        (["81:80", "0.0.0.0:81:80", "[::]:81:80", ":::81:80"], "81:80"),
+        (["192.168.0.2::80"], ":80"),
+        (["81-82:91-92/udp"], "81-82:91-92/udp"),
+        ([{"target": 80}], ":80/tcp"),
+        (
+            [{"target": 80, "published": "81-85", "host_ip": "::", "protocol": "udp"}],
+            "81-85:80/udp",
+        ),
+    ],
+)
+def test_clients_in_the_hosts_network_get_ports_on_loopback(ports: Any, published: str) -> None:
+    service = {"image": "shop", "ports": ports}
+    file = {"services": {"node": service, "proxy": service}}
+    made = compose.for_run(file, ["node"], {}, iter(["10.0.1.0/24"]), False, keeps_ports=True)
+    assert made["services"]["proxy"]["ports"] == [f"127.0.0.1:{published}"]
+    assert "ports" not in made["services"]["node"]
+
+
+def test_a_port_that_a_program_has_is_refused() -> None:
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        port = server.getsockname()[1]
+        file = {"services": {"proxy": {"ports": [f"127.0.0.1:{port}:80"]}}}
+        with pytest.raises(UsageError, match=f"Port {port} of service proxy is in use"):
+            refuse_used_ports(file)
+    with socket.socket() as unused:  # It keeps the port from other tests, but does not listen.
+        unused.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        unused.bind(("127.0.0.1", 0))
+        if sys.platform == "linux":
+            refuse_used_ports({"services": {"proxy": {"ports": [f"{unused.getsockname()[1]}:80"]}}})
+
+
+def test_clients_know_the_published_ports() -> None:
     assert compose.published_ports(SHOP) == {
         8001: ("a", 8000),
         8002: ("b", 8000),
@@ -102,6 +137,14 @@ def test_services_get_fixed_addresses_in_a_subnet_of_the_file() -> None:
     made = for_run(services=services, networks={"net": {"ipam": {"config": [pool]}}})
     numbers = [it["networks"]["net"]["ipv4_address"][7:] for it in made["services"].values()]
     assert numbers == ["11", "13", "2", "12"]
+
+
+def test_a_subnet_that_only_asks_for_a_size_is_not_fixed() -> None:
+    networks = {"default": {"ipam": {"config": [{"subnet": "0.0.0.0/24"}]}}}
+    assert compose.fixed_subnets({"networks": networks}) == []
+    made = for_run(networks=networks)
+    assert made["networks"]["default"]["ipam"] == {"config": [{"subnet": "10.0.1.0/24"}]}
+    assert made["services"]["b"]["networks"]["default"] == {"ipv4_address": "10.0.1.12"}
 
 
 def test_only_subnets_that_are_in_use_are_moved() -> None:

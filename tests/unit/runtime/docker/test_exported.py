@@ -11,7 +11,7 @@ import pytest
 
 from harness.agent.servers.containers import inside
 from harness.core.errors import UsageError
-from harness.runtime.docker import compose_config
+from harness.runtime.docker import compose_config, compose_data
 from harness.runtime.exported import export, features, images
 
 
@@ -92,7 +92,7 @@ def test_only_a_required_dependency_needs_an_active_profile(monkeypatch):
         printed = json.dumps({"services": services})
         monkeypatch.setattr(compose_config, "_settings", lambda _: {"COMPOSE_PROFILES": ""})
         monkeypatch.setattr(compose_config, "command", lambda: ("sh", "-c", 'echo "$0"', printed))
-        return export._active_part(compose_config.read(__file__), ["a"])["services"]
+        return compose_data.active_part(compose_config.read(__file__), ["a"])["services"]
 
     assert active_part(required=False) == {"a": {"depends_on": {}}}
     with pytest.raises(UsageError, match="COMPOSE_PROFILES"):

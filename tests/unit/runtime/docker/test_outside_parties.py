@@ -1,14 +1,17 @@
 """Tests cases that only some hosts, engines and versions of Compose have."""
 
+from contextlib import nullcontext
 from unittest.mock import MagicMock
 
 import pytest
 
 from harness.agent.network.host_names import is_unknown
-from harness.core.errors import UsageError
-from harness.runtime.docker import compose
+from harness.core.errors import EnvironmentFailure, UsageError
+from harness.core.protocols import Containers
+from harness.runtime.docker import compose, compose_config
 from harness.runtime.docker.compose_services import group_services
 from harness.runtime.docker.engine import Engine
+from harness.runtime.docker.runtime import DockerRuntime
 from harness.runtime.netns.environment import inherited
 
 
@@ -37,6 +40,26 @@ def test_an_internal_network_has_an_address_of_the_host():
 )
 def test_a_name_with_a_loopback_address_is_replaced(host, unknown):
     assert is_unknown([(2, 1, 6, "", (host, 0))]) == unknown
+
+
+@pytest.mark.parametrize(
+    ("api", "version", "upgrade", "is_refused"),
+    [
+        ("1.45", "1.29.2", "new", True),
+        ("1.100", "1.29.2", "new", True),
+        ("1.44", "1.29.2", "new", False),
+        ("1.45", "2.24.6", "new", False),
+        ("1.45", "1.29.2", "", False),
+    ],
+)
+def test_compose_1_cannot_upgrade_on_docker_26(monkeypatch, api, version, upgrade, is_refused):
+    pytest.importorskip("docker")
+    monkeypatch.setattr(Engine, "connect", lambda: Engine(MagicMock(**{"api.api_version": api})))
+    monkeypatch.setattr(compose_config, "command", lambda: ("sh", "-c", f"echo {version}"))
+    monkeypatch.setattr(compose_config, "read", lambda _: {"services": {"a": {"image": "old"}}})
+    refusal = pytest.raises(EnvironmentFailure, match="docker-compose-v2")
+    with refusal if is_refused else nullcontext():
+        DockerRuntime().nodes_of(Containers("compose.yml", upgrade=upgrade), ())
 
 
 def test_too_many_replicas_are_refused():

@@ -8,6 +8,7 @@ from unittest.mock import AsyncMock, Mock
 
 from harness.core.util.answers import reusing_answers
 from harness.runtime.docker import compose, compose_config
+from harness.runtime.docker.compose_builds import provide_images
 from harness.runtime.docker.engine import ContainerStatus
 from harness.runtime.docker.external import ExternalProcesses
 
@@ -31,7 +32,8 @@ def test_a_command_builds_again_only_if_the_recipe_differs_or_the_image_is_gone(
     def builds(context, *, has_image=True):
         execute.reset_mock()
         file = {"name": "shop", "services": {"a": {"build": context}}}
-        asyncio.run(compose.provide_images(file, "compose.yml", ["a"], lambda _: has_image))
+        engine = Mock(has_image=lambda _: has_image, images=lambda _: [])
+        asyncio.run(provide_images(file, "compose.yml", ["a"], engine))
         return execute.called
 
     with reusing_answers():

@@ -25,6 +25,12 @@ def test_a_share_is_opened_read_only_and_copied(tmp_path):
     assert (source.path, source.written) == (path, True)
 
 
+def test_the_engine_does_not_fill_a_folder_that_is_only_read():
+    file = file_with({"driver_opts": {"o": "bind", "device": "/shop"}}, "data:/data:ro")
+    as_bind_mounts(file, Mock())
+    assert file["services"]["a"]["volumes"] == ["data:/data:ro,nocopy"]
+
+
 @pytest.mark.parametrize(
     "volume", [None, {"driver": "cloud"}, {"driver_opts": {"type": "tmpfs", "device": "tmpfs"}}]
 )
