@@ -77,6 +77,12 @@ def moves(
     return found
 
 
+def has_spare_pool(network: ipaddress.IPv4Network | ipaddress.IPv6Network) -> bool:
+    """Whether a range contains all subnets that :func:`moves` can choose."""
+    pool = _SPARE_POOLS[network.version]
+    return network.prefixlen <= pool.prefixlen and network.overlaps(pool)
+
+
 def is_in(address: str, subnets: Iterable[str]) -> bool:
     """Whether a text is an address in one of these subnets."""
     try:

@@ -11,15 +11,19 @@ import pytest
 from harness.agent.disk import copies
 from harness.runs import sharing
 from harness.runs.plan.options import spec_from
-from harness.runtime.docker import compose_config, fixed_addresses, subnets
+from harness.runtime.docker import compose_config, fixed_addresses, images, subnets
 from harness.runtime.docker.engine import Engine, EngineFailure
 
 SUBNET, PEER = "172.28.0.0/16", "172.28.5.2"
 
 
+def image(content, **others):
+    return [images.archive({"etc/peers": content, **others}).getvalue()]
+
+
 @pytest.fixture
 def engine(monkeypatch):
-    engine = Mock(inspect_image=lambda _: {"Config": {}}, export=lambda *_: [b"\0 10.0.0.1"])
+    engine = Mock(inspect_image=lambda _: {"Config": {}}, export=lambda *_: image(b"\0 10.0.0.1"))
     engine.has_path.return_value = False
     monkeypatch.setattr(Engine, "connect", lambda: engine)
     monkeypatch.setattr(fixed_addresses.images, "existing", lambda _: "ours")
@@ -64,7 +68,7 @@ def test_addresses_in_the_file_and_in_mounted_texts_can_move(shared, tmp_path):
         ({}, {"configs": {"peers": {"file": "text"}}}, "peers in configs"),
         ({}, {"secrets": {"key": {"file": "missing"}}}, "key in secrets"),
         ({"volumes": ["./binary:/peers"]}, {}, "binary"),
-        ({"volumes": ["./scripts:/scripts:ro"]}, {}, "scripts"),
+        ({"volumes": ["./scripts:/scripts:ro"]}, {}, "scripts/start.sh"),
     ],
 )
 def test_what_a_run_cannot_replace_is_named(shared, tmp_path, service, more, named):
@@ -90,7 +94,7 @@ def test_a_mount_that_only_the_engine_sees_is_unknown(shared, engine):
 @pytest.mark.parametrize(
     "changes",
     [
-        {"export": lambda *_: [b"peers=172.2", b"8.5.3"]},
+        {"export": lambda *_: image(b"peers=172.28.5.3")},
         {"inspect_image": lambda _: {"Config": {"Env": [f"PEER={PEER}"]}}},
         {"export": Mock(side_effect=EngineFailure("no such image"))},
     ],
@@ -101,8 +105,44 @@ def test_addresses_in_an_image_are_found(shared, engine, changes):
 
 
 def test_the_image_of_an_upgrade_counts_too(shared, engine):
-    engine.export = lambda image, _: [PEER.encode() if image == "new" else b""]
-    assert shared(upgrade="new").endswith("the image new")
+    engine.export = lambda name, _: image(PEER.encode() if name == "new" else b"")
+    assert shared(upgrade="new").endswith("/etc/peers of the image new")
+
+
+def test_a_file_of_a_built_image_can_be_ignored(shared, engine):
+    engine.export = lambda *_: image(b"", **{"app/compose.yml": PEER.encode()})
+    assert shared({"build": "/shop"}).endswith(
+        "/app/compose.yml of the image store. If no server reads this file, add it to .dockerignore"
+    )
+
+
+@pytest.mark.parametrize(
+    ("rule", "is_fixed"),
+    [
+        ("host all all 172.16.0.0/12 trust", True),
+        ("host all all 172.16.0.0 255.240.0.0 trust", True),
+        ("CREATE USER app@'172.28.%'", True),
+        ("allow 172.*", True),
+        ("allow 172.28.0.0/16", False),
+        ("allow 0.0.0.0/0 192.168.0.0/16", False),
+        ("allow 10.0.0.0/8 172.16.0.0/12", False),
+    ],
+)
+def test_a_range_that_a_moved_run_would_leave_is_found(
+    shared, tmp_path, monkeypatch, rule, is_fixed
+):
+    monkeypatch.delenv("PYTEST_CURRENT_TEST")  # It has the rule, and the environment is searched.
+    (tmp_path / "rules").write_text(rule)
+    assert shared({"volumes": ["./rules:/rules:ro"]}).endswith("rules") is is_fixed
+
+
+def test_a_list_of_all_private_ranges_excuses_only_its_own_file(shared, engine):
+    engine.export = lambda *_: image(b"172.16.0.0/12", a_library=b"10.0.0.0/8 172.16.0.0/12")
+    assert shared().endswith("/etc/peers of the image store")
+
+
+def test_an_address_is_found_across_two_chunks():
+    assert fixed_addresses.contains([b"peers=172.2", b"8.5.3"], [b"172.28.5."])
 
 
 @pytest.mark.parametrize("client", ["own.py", "own.py:Store", "own:Store", "python3 own.py"])
