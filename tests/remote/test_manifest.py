@@ -343,10 +343,19 @@ def test_an_object_that_exists_is_left_alone(namespace: Namespace, older: str) -
     assert namespace.objects() == {name.strip()}
 
 
+def test_an_older_service_sends_no_requests_to_the_run(namespace: Namespace) -> None:
+    (namespace.folder / "older.yaml").write_text(SERVICE.replace("name: shop", "name: live"))
+    namespace.kubectl("create", "-f", str(namespace.folder / "older.yaml"))
+    code, output = namespace.run("--nemesis", "kill")
+    assert code == 2 and "--share live" in output, output
+    assert namespace.objects() == {"service/live"}
+
+
 @pytest.mark.parametrize(
     ("old", "new", "words"),
     [
         ("replicas: 3", "replicas: [3", "error parsing"),
+        ("emptyDir: {}", "hostPath: {path: /srv}", "--share /srv"),
         ("kind: StatefulSet", "kind: StatefulSett", "no matches for kind"),
         ("workingDir", "workDir", "unknown field"),
         ("name: db", "name: d_b", "is invalid"),

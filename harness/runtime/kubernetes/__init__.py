@@ -24,6 +24,8 @@ class KubernetesRuntime:
     def use(self, spec: RunSpec) -> None:
         given = spec.kubernetes
         if statefulset_in(given) is not None or selector_in(given):
+            if spec.share:
+                raise UsageError("--share needs a manifest, and no running Pods. Remove it.")
             self._chosen = StatefulSetRuntime()
         elif Path(given).exists() or given.lower().endswith((".yaml", ".yml", ".json")):
             from harness.runtime.kubernetes.manifest import ManifestRuntime

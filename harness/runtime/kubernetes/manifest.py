@@ -14,6 +14,7 @@ from harness.core.errors import EnvironmentFailure, UsageError
 from harness.core.plan import RunSpec
 from harness.core.util.tasks import shielded
 from harness.runtime.controls import why_unavailable
+from harness.runtime.kubernetes import manifest_sealing
 from harness.runtime.kubernetes.kubectl import Kubectl, KubectlFailure, Object
 from harness.runtime.kubernetes.manifest_file import Manifest
 from harness.runtime.kubernetes.manifest_rewrite import FOLDER, LINKS, Changes, rewrite, trial_pod
@@ -173,8 +174,10 @@ class _System:
         return self._changes(run, links=wanted and not self.why_no_links)
 
     def check_allowed(self) -> None:
-        """Raises an error if the API server would refuse the objects or their Pods."""
+        """Raises an error if the objects cannot be sealed, or the API server would refuse them."""
         if not self._refusal:
+            services = self.kubectl.items("service", f"!{LABEL}")
+            manifest_sealing.check(self.manifest.objects, services, self.spec.share)
             return
         path, words = self.manifest.path, self._refusal.words.rstrip(".")
         if self._refusal.reason == "Forbidden" or "denied the request" in words:

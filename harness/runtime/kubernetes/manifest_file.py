@@ -6,12 +6,14 @@ import json
 import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
+from itertools import filterfalse
 from pathlib import Path
 
 from harness.core.errors import UsageError, unknown
 from harness.core.util.depth import TOO_DEEP, not_too_deep
 from harness.runtime.kubernetes.kubectl import Kubectl, KubectlFailure, Object
 from harness.runtime.kubernetes.manifest_rewrite import is_statefulset
+from harness.runtime.kubernetes.manifest_sealing import is_entrance, is_well_formed
 
 _BAD_FILE = re.compile(
     r"error (parsing|validating data)|unable to decode|no matches for kind|no objects passed"
@@ -22,7 +24,7 @@ _BAD_FILE = re.compile(
 
 @dataclass(frozen=True, slots=True)
 class Manifest:
-    """The objects of a manifest, without its Namespace objects.
+    """The objects of a manifest, without its Namespace objects and its entrances from outside.
 
     A run neither creates nor deletes a namespace, because others may put objects into it.
     """
@@ -61,8 +63,10 @@ class Manifest:
         Raises:
             UsageError: a run cannot use them.
         """
-        manifest = cls(path, [it for it in objects if it["kind"] != "Namespace"])
-        if problem := manifest._problem():
+        manifest = cls(
+            path, [it for it in objects if it["kind"] != "Namespace" and not is_entrance(it)]
+        )
+        if problem := manifest._problem() or manifest._wrong_field():
             raise UsageError(f"{path} {problem}")
         return manifest
 
@@ -90,6 +94,14 @@ class Manifest:
         except (KeyError, TypeError, AttributeError):
             pass
         return "has an incomplete StatefulSet. Check it with kubectl create --dry-run=server."
+
+    def _wrong_field(self) -> str | None:
+        for found in filterfalse(is_well_formed, self.objects):
+            return (
+                f"has a wrong field in the {found['kind']} {found['metadata']['name']}. Check it "
+                "with kubectl create --dry-run=server."
+            )
+        return None
 
     @property
     def statefulset(self) -> Object:

@@ -14,6 +14,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from harness.runtime.kubernetes.kubectl import Object
+from harness.runtime.kubernetes.manifest_sealing import part, seal
 from harness.runtime.remote.site import FIRST_LINE
 
 FOLDER = "/.quorum"
@@ -59,15 +60,15 @@ def rewrite(objects: Sequence[Object], changes: Changes) -> list[Object]:
     result = sorted(deepcopy(list(objects)), key=is_statefulset)
     statefulset = result[-1]["spec"]
     claims = statefulset.get("volumeClaimTemplates") or ()
-    for labelled in (*result, *claims, statefulset["template"]):
-        metadata = _part(labelled, "metadata")
-        _part(metadata, "labels").update(changes.labels)
-    # Otherwise the StatefulSet could adopt Pods that existed before.
-    _part(_part(statefulset, "selector"), "matchLabels").update(changes.labels)
+    for labelled in (*result, *claims):
+        metadata = part(labelled, "metadata")
+        part(metadata, "labels").update(changes.labels)
+    for found in result:
+        seal(found, changes.labels)
     # No server starts before all Pods exist.
     statefulset["podManagementPolicy"] = "Parallel"
     if (service := service_of(result)) is not None:
-        _part(service, "spec")["publishNotReadyAddresses"] = True
+        part(service, "spec")["publishNotReadyAddresses"] = True
     _rewrite_pod(statefulset["template"]["spec"], changes)
     return result
 
@@ -180,13 +181,6 @@ def _links(changes: Changes) -> Object:
             "capabilities": {"drop": ["ALL"], "add": ["NET_ADMIN", "NET_RAW"]},
         },
     }
-
-
-def _part(parent: Object, key: str) -> Object:
-    """The mapping under a key. It is added if it is absent or, as YAML allows, null."""
-    part: Object = parent.get(key) or {}
-    parent[key] = part
-    return part
 
 
 def _append(parent: Object, key: str, item: Object) -> None:

@@ -13,6 +13,7 @@ from typing import Any
 import pytest
 
 from harness.core.errors import EnvironmentFailure, UsageError
+from harness.runtime.kubernetes import manifest_sealing
 from harness.runtime.kubernetes.manifest_file import Manifest
 from harness.runtime.kubernetes.manifest_rewrite import Changes, rewrite, trial_pod
 from harness.runtime.kubernetes.manifest_runs import seems_alive
@@ -58,6 +59,74 @@ def test_pods_and_their_names_exist_before_any_server_is_ready() -> None:
     peers, public, result = rewrite([statefulset(), *services], CHANGES)
     assert (peers["spec"], public["spec"]) == ({"publishNotReadyAddresses": True}, {})
     assert result["spec"]["podManagementPolicy"] == "Parallel"
+
+
+def test_no_port_is_published_beyond_the_cluster() -> None:
+    outer = {"type": "LoadBalancer", "externalIPs": ["192.0.2.1"]}
+    pod = {"containers": [SERVER | {"ports": [{"containerPort": 80, "hostPort": 80}]}]}
+    objects = [
+        named("Service", "public", spec=outer | {"ports": [{"port": 80, "nodePort": 30080}]}),
+        named("Ingress", "web", apiVersion="networking.k8s.io/v1"),
+        named("HTTPRoute", "web", apiVersion="gateway.networking.k8s.io/v1"),
+        named("Pod", "tool", spec=deepcopy(pod)),
+        statefulset(pod),
+    ]
+    service, tool, result = rewrite(Manifest.of("shop.yaml", objects).objects, CHANGES)
+    assert service["spec"] == {"ports": [{"port": 80}]}
+    for made in (tool, result["spec"]["template"]):
+        assert made["spec"]["containers"][0]["ports"] == [{"containerPort": 80}]
+
+
+def test_controllers_and_policies_select_no_older_pods() -> None:
+    policy = named("NetworkPolicy", "deny", spec={"podSelector": {}})
+    replicas = statefulset() | {"kind": "ReplicaSet"}
+    policy, replicas, _ = rewrite([policy, replicas, statefulset()], CHANGES)
+    assert policy["spec"]["podSelector"] == {"matchLabels": {"run": "r1"}}
+    spec, both = replicas["spec"], {"app": "shop", "run": "r1"}
+    assert spec["selector"]["matchLabels"] == spec["template"]["metadata"]["labels"] == both
+
+
+def with_volume(volume: Any, *, read_only: bool = False, **spec: Any) -> dict[str, Any]:
+    server = SERVER | {"volumeMounts": [{"name": "data", "readOnly": read_only}]}
+    return statefulset({"containers": [server], "volumes": [{"name": "data", **volume}]}, **spec)
+
+
+CLAIMED = {"persistentVolumeClaim": {"claimName": "orders"}}
+
+
+@pytest.mark.parametrize(
+    ("found", "selector", "name"),
+    [
+        (statefulset({"containers": [SERVER], "hostNetwork": True}), {}, "host"),
+        (with_volume({"hostPath": {"path": "/srv"}}), {}, "/srv"),
+        (with_volume(CLAIMED), {}, "orders"),
+        (named("PersistentVolume", "disk"), {}, "disk"),
+        (named("PersistentVolumeClaim", "old", spec={"volumeName": "disk"}), {}, "old"),
+        (statefulset(), {"app": "shop"}, "live"),
+    ],
+)
+def test_what_cannot_be_sealed_is_refused_unless_it_is_shared(
+    found: Any, selector: Any, name: str
+) -> None:
+    services = [named("Service", "live", spec={"selector": selector})]
+    with pytest.raises(UsageError, match=f"pass --share {name}"):
+        manifest_sealing.check([found], services, ())
+    manifest_sealing.check([found], services, [name])
+    with pytest.raises(UsageError, match="unknown name in --share 'other'"):
+        manifest_sealing.check([found], services, [name, "other"])
+
+
+@pytest.mark.parametrize(
+    "objects",
+    [
+        [with_volume(CLAIMED, read_only=True)],
+        [with_volume(CLAIMED), named("PersistentVolumeClaim", "orders")],
+        [with_volume(CLAIMED, volumeClaimTemplates=[{"metadata": {"name": "data"}}])],
+    ],
+)
+def test_storage_that_is_new_or_only_read_is_allowed(objects: Any) -> None:
+    services = [named("Service", "live", spec={"selector": {"app": "shop", "stage": "live"}})]
+    manifest_sealing.check(objects, services, ())
 
 
 def test_the_original_command_becomes_the_arguments_of_the_agent() -> None:
@@ -160,6 +229,7 @@ def test_the_names_of_pods_and_claims_follow_the_ordinals() -> None:
         ([statefulset({"containers": []})], "incomplete"),
         ([statefulset(template=None)], "incomplete"),
         ([statefulset(volumeClaimTemplates=[{}])], "incomplete"),
+        ([statefulset(), named("Service", "db", spec={"ports": [80]})], "field in the Service db"),
         ([statefulset(), named("Job", "")], "a Job without a name"),
         (
             [statefulset(), named("Secret", "", metadata={"name": "key", "namespace": "other"})],
