@@ -69,7 +69,8 @@ test-remote: $(VENV)/.installed-dev
 soak-remote: $(VENV)/.installed-dev
 	$(call in_labs,-m 'remote and soak' --timeout 3600)
 
-# Demonstrates all known bugs of real systems. Takes half an hour.
+# Demonstrates all known bugs of real systems. Takes half an hour. It asks before it installs their
+# programs, unless you pass ARGS=--yes.
 museum: $(VENV)/.installed-dev
 	$(BIN)/harness museum all $(ARGS)
 

@@ -1,16 +1,18 @@
-"""Asks the user before a run changes anything on other machines.
+"""Asks the user before the harness changes anything on other machines, or installs a program.
 
-The permission is ``RunSpec.yes``, or an answer that this process remembers. It is never stored.
+The permission is ``--yes``, or an answer that this process remembers. It is never stored.
 """
 
 from __future__ import annotations
 
 import sys
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
+from typing import TextIO
 
 from harness.core.capabilities.remote import OnOtherMachines
 from harness.core.errors import UsageError
 from harness.core.plan import RunSpec
+from harness.core.programs import cache_folder
 from harness.core.util.terminal import terminal
 from harness.engine import PreparedRun
 from harness.reports.words import clean
@@ -55,6 +57,31 @@ def confirm(spec: RunSpec, runtime: object, faults: Iterable[str]) -> None:
     lines = [f"{what}:", *(f"  {it}" for it in runtime.affected()), f"Faults: {named or 'none'}"]
     if named:
         lines.append("A fault can hit all nodes at once. A kill loses data that is only in memory.")
+    _ask(stream, lines)
+    _answered.add(scope(spec, runtime))
+
+
+def confirm_installation(origins: Sequence[str]) -> None:
+    """Returns if there is nothing to install, or the user allows it.
+
+    Raises:
+        UsageError: the answer is not yes, or there is no terminal.
+    """
+    if not origins:
+        return
+    risk = "These packages may be unofficial builds"
+    stream = terminal()
+    if stream is None:
+        raise UsageError(
+            f"Programs are missing, and there is no terminal to ask for permission. {risk}. "
+            f"To install them, pass --yes, or run: harness get {' '.join(origins)}"
+        )
+    packages = [f"  {origin}" for origin in origins]
+    _ask(stream, [f"This installs into {cache_folder()}:", *packages, f"{risk}."])
+
+
+def _ask(stream: TextIO, lines: Iterable[str]) -> None:
+    """Raises UsageError unless the answer is yes."""
     stream.write("\n".join(map(clean, lines)) + "\nContinue? [y/N] ")
     stream.flush()
     answer = sys.stdin.readline()
@@ -62,4 +89,3 @@ def confirm(spec: RunSpec, runtime: object, faults: Iterable[str]) -> None:
         stream.write("\n")
     if answer.strip().lower() not in ("y", "yes"):
         raise UsageError("Cancelled. Nothing was changed.")
-    _answered.add(scope(spec, runtime))

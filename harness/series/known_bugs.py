@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
 from harness.core.errors import EnvironmentFailure
 from harness.core.plan import RunSpec
-from harness.core.programs import programs_of
+from harness.core.programs import kept, programs_of
 from harness.core.verdict import ExitCode
 from harness.runs.execute import completed, run_once
 from harness.runs.plan.prepare import prepare
@@ -146,8 +147,19 @@ KNOWN_BUGS = (
 )
 
 
+def missing_origins(bugs: Iterable[KnownBug]) -> list[str]:
+    """What :func:`demonstrate` would install for these bugs, as arguments of ``harness get``."""
+    specs = (spec for bug in bugs for spec in (bug.shown, bug.control))
+    origins = dict.fromkeys(origin for spec in specs for origin in _origins(spec))
+    return [origin for origin in origins if not kept(origin).is_dir()]
+
+
+def _origins(spec: RunSpec) -> list[str]:
+    return [program.origin for program in programs_of(System(spec).target) if program.origin]
+
+
 def demonstrate(bug: KnownBug, tries: int, runtime: str, out: Path) -> tuple[str, bool]:
-    """Makes the two runs of a known bug.
+    """Makes the two runs of a known bug. The user must have allowed its :func:`missing_origins`.
 
     Returns the results in words, and whether both are as expected.
     """
@@ -169,9 +181,8 @@ def _first_run(ends: set[ExitCode], spec: RunSpec, tries: int, out: Path) -> Run
 
     Stops after ``tries`` runs. Returns the last run, whatever its exit code is.
     """
-    for program in programs_of(System(spec).target):
-        if program.origin:
-            programs.get(program.origin)
+    for origin in _origins(spec):
+        programs.get(origin)
     for seed in range(1, tries + 1):
         again = replace(spec, seed=seed)
         summary = summary_of(completed(run_once(prepare(again), out)), again, wall_s=0.0)
