@@ -22,7 +22,8 @@ from pathlib import Path
 from statistics import median
 from tempfile import TemporaryDirectory
 
-from harness.store.results import FILE, Results
+from harness.store.results import Results
+from harness.store.suite_files import FILE
 
 SUITE = """\
 [target]
@@ -42,17 +43,11 @@ def two_workers(folder: Path) -> Iterator[tuple[str, dict[str, int]]]:
         address = f"127.0.0.1:{free.getsockname()[1]}"
     dask = [sys.executable, "-m", "dask"]
     port = address.rpartition(":")[2]
-    worker = [
-        *dask,
-        "worker",
-        f"tcp://{address}",
-        "--nthreads",
-        "1",
-        "--no-nanny",
-        "--no-dashboard",
-    ]
+    # Even without a dashboard, Dask serves HTTP at this address.
+    on_loopback = ["--host", "127.0.0.1", "--no-dashboard", "--dashboard-address", "127.0.0.1:0"]
+    worker = [*dask, "worker", f"tcp://{address}", "--nthreads", "1", "--no-nanny", *on_loopback]
     commands = {
-        "scheduler": [*dask, "scheduler", "--host", "127.0.0.1", "--port", port, "--no-dashboard"],
+        "scheduler": [*dask, "scheduler", "--port", port, *on_loopback],
         "worker": worker,
         "other worker": worker,
     }

@@ -7,15 +7,26 @@ All views show the same :class:`~harness.reports.model.Report`, which :func:`bui
 
 from pathlib import Path
 
+from harness.core.outputs import REPORT, may_replace, require_replaceable
 from harness.core.results.finding_files import file_of, files_beside
+from harness.core.results.seals import SQL_COMMENT, sealed
 from harness.core.run import RunRecord
 from harness.core.util.files import replace_file
 from harness.privacy.private_files import protect
 from harness.reports.exports.json_output import json_line
 from harness.reports.isolation import SCRIPT_FILE
-from harness.reports.model import ISSUE_FILE, REPORT_FILE, Report, build
+from harness.reports.model import ISSUE_FILE, JUNIT_FILE, REPORT_FILE, Report, build
 
-__all__ = ["build", "json_line", "write", "write_if_possible"]
+__all__ = ["build", "json_line", "require_own_files", "write", "write_if_possible"]
+
+_OF_EACH_FINDING = (REPORT_FILE, ISSUE_FILE, SCRIPT_FILE)
+
+
+def require_own_files(folder: Path) -> None:
+    """Raises UsageError if a file of the user has the place of one of a run's reports."""
+    for name in (JUNIT_FILE, *_OF_EACH_FINDING):
+        for path in (folder / name, *files_beside(folder, name)):
+            require_replaceable(path, REPORT)
 
 
 def write(run: RunRecord | Report, folder: Path) -> Path:
@@ -23,7 +34,8 @@ def write(run: RunRecord | Report, folder: Path) -> Path:
 
     For a violation, also writes a bug report, and the SQL script of any transactions. Each further
     finding gets a page and a bug report of its own. The run's files with secrets become private
-    first, because copies of a folder lose their modes.
+    first, because copies of a folder lose their modes. A file that the user has written or edited
+    stays as it is.
 
     Raises:
         OSError: the folder cannot be written.
@@ -38,11 +50,12 @@ def write(run: RunRecord | Report, folder: Path) -> Path:
     if record.ending.focus:
         return path
     if xml := record.extras.attempt("file junit.xml", lambda: junit.render(report), ""):
-        replace_file(folder / "junit.xml", xml.encode())
+        _update(folder / JUNIT_FILE, sealed(xml))
     # With other accepted findings, another one may have had the headline.
-    for name in (REPORT_FILE, ISSUE_FILE, SCRIPT_FILE):
+    for name in _OF_EACH_FINDING:
         for old in files_beside(folder, name):
-            old.unlink()
+            if may_replace(old, REPORT):
+                old.unlink()
     for defect in record.ending.beside:
         _write_finding(build(record.about(defect)), folder)
     return path
@@ -54,12 +67,18 @@ def _write_finding(report: Report, folder: Path) -> Path:
 
     finding = report.record.ending.focus
     if report.proof and (script := report.proof.script()):
-        replace_file(folder / file_of(SCRIPT_FILE, finding), script.encode())
+        _update(folder / file_of(SCRIPT_FILE, finding), sealed(script, SQL_COMMENT))
     if text := issue.text(report):
-        replace_file(folder / file_of(ISSUE_FILE, finding), text.encode())
+        _update(folder / file_of(ISSUE_FILE, finding), sealed(text))
     path = folder / file_of(REPORT_FILE, finding)
-    replace_file(path, html.render(report, text).encode())
+    _update(path, sealed(html.render(report, text)))
     return path
+
+
+def _update(path: Path, content: bytes) -> None:
+    """Commands such as ``shrink`` add to the reports of a run. An edited one must not stop them."""
+    if may_replace(path, REPORT):
+        replace_file(path, content)
 
 
 def write_if_possible(run: RunRecord | Report) -> None:

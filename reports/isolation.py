@@ -170,8 +170,9 @@ class Proof:
     def script_file(self, folder: Path, finding: str = "") -> Path | None:
         """The file in a run's folder that has this script. Another promise has another script."""
         path = folder / file_of(SCRIPT_FILE, finding)
+        script = self.script().encode()
         with suppress(OSError):
-            return path if path.read_bytes() == self.script().encode() else None
+            return path if script and path.read_bytes().startswith(script) else None
         return None
 
 

@@ -60,7 +60,7 @@ from harness.reports.words import (
 )
 from harness.sql.published_bugs import PublishedBug, published_bug
 
-REPORT_FILE, ISSUE_FILE = "report.html", "issue.md"
+REPORT_FILE, ISSUE_FILE, JUNIT_FILE = "report.html", "issue.md", "junit.xml"
 """The names of the page and of the bug report in the folder of a run."""
 UNCLEAR = "The cause is not clear."
 

@@ -23,7 +23,7 @@ from harness.reports.words import outcome, spec_command
 from harness.runs.plan.config import combinations
 from harness.store import load_run
 from harness.store.failures import RUNS, spec_of
-from harness.store.results import FILE
+from harness.store.suite_files import FILE
 
 SUITE = Path("examples/isolation.toml")
 

@@ -46,7 +46,7 @@ from harness.suite_results.accepted import ANY, FILE, Entry, entries_for, is_spe
     "also covers runs without faults. Omit this option if the report calls the cause tested. "
     "Default: only runs like those that failed.",
 )
-@options.out_option
+@options.read_only_out_option
 @options.json_option
 def accept_command(
     finding: str, reason: str, faults: tuple[str, ...], out: Path, as_json: bool

@@ -17,10 +17,12 @@ import click
 from harness.cli.meter import Meter, say, say_json
 from harness.cli.option_types import SECONDS
 from harness.cli.options import count_option, json_option, yes_option
+from harness.core.outputs import REPORT, require_replaceable
 from harness.core.results.explanation import Explanation
 from harness.core.units import SECOND
 from harness.core.verdict import ExitCode
 from harness.debug.explain.inquiry import MOMENTS, REAL_COUNT, SIMULATED_COUNT, Inquiry, store
+from harness.reports.model import REPORT_FILE
 from harness.reports.words import columns, counted, instant, kind_words, path_words
 from harness.store import load_run
 
@@ -81,6 +83,7 @@ def explain_command(
     """
     until = time.monotonic() + (inf if timeout is None else timeout)
     record = load_run(run)
+    require_replaceable(run / REPORT_FILE, REPORT)
     inquiry = Inquiry.of(
         record, check=check, moments=moments, count=test_count, until=until, yes=yes
     )

@@ -10,6 +10,7 @@ import click
 
 import harness
 from harness.core.errors import UsageError
+from harness.core.outputs import NEW, require_replaceable
 
 TEMPLATES = Path(harness.__file__).parent / "templates"
 KINDS = ("client", "target", "workload", "nemesis", "checker")
@@ -48,8 +49,7 @@ def new_command(kind: str, name: str, language: str | None) -> None:
         run = f"harness run --server COMMAND --client '{start} {{address:8000}}'"
         advice = "\n  ".join(filter(None, (f"Wrote {folder}/. Change call(), then:", build, run)))
     for path in files:
-        if path.exists():
-            raise UsageError(f"{path} already exists. Choose another name.")
+        require_replaceable(path, NEW, "choose another name")
     for path, template in files.items():
         text = (TEMPLATES / template).read_text("utf-8")
         path.parent.mkdir(exist_ok=True)

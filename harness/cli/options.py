@@ -18,6 +18,7 @@ from harness.core.cluster.compose_paths import join_paths
 from harness.core.plan import Option
 from harness.core.util.dry_run import dry_run
 from harness.runs.plan.options import FIELDS, TYPES, option_of, parse, texts
+from harness.store.latest import require_own_latest
 
 Command = TypeVar("Command", bound=Callable[..., Any])
 
@@ -122,12 +123,22 @@ class _RepeatedPaths(click.Option):
         return super().type_cast_value(ctx, join_paths(value) if isinstance(value, list) else value)
 
 
-out_option = click.option(
+def _check_out(context: click.Context, _: click.Parameter, out: Path) -> Path:
+    """Some commands store their first run only after a long search."""
+    if not context.resilient_parsing:
+        require_own_latest(out)
+    return out
+
+
+_out_option = partial(
+    click.option,
     "--out",
     type=click.Path(path_type=Path),
     default=Path("runs"),
     help="The folder in which runs are stored.",
 )
+out_option = _out_option(callback=_check_out)
+read_only_out_option = _out_option()
 json_option = click.option(
     "--json", "as_json", is_flag=True, help="Print the result as one JSON object in the last line."
 )

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 import click
 
 from harness.cli.meter import say
-from harness.cli.options import out_option
+from harness.cli.options import read_only_out_option
 from harness.cli.report import index_of
 from harness.core.errors import EnvironmentFailure, HarnessError
 from harness.reports.model import build
@@ -29,7 +29,7 @@ HEADERS = {"Cache-Control": "no-store", "X-Content-Type-Options": "nosniff"}
 
 
 @click.command("serve")
-@out_option
+@read_only_out_option
 @click.option("--host", default="127.0.0.1", help="The address to listen on.")
 @click.option("--port", type=click.IntRange(0, 65535), default=8080, help="The port to listen on.")
 def serve_command(out: Path, host: str, port: int) -> None:

@@ -34,7 +34,7 @@ from harness.series.executors.worker_pool import on_all_cores
 from harness.series.job import Job, KeptJob
 from harness.store import load_run
 from harness.store.full_disk import full_disk_line, reporting_full_disk
-from harness.store.run import point_to_latest
+from harness.store.latest import point_to_latest
 from harness.suite_results.accepted import NOTHING, Accepted
 from harness.suite_results.campaign import RunSummary
 

@@ -18,10 +18,10 @@ from harness.reports.exports.suites import title
 from harness.reports.words import counted
 from harness.series.reducer import Effort, Order
 from harness.series.reduction import INTERRUPTED, is_reducible, reduce_walk
+from harness.store.latest import point_to_latest
 from harness.store.load import load_faults, load_run
 from harness.store.reductions import SmallRun
 from harness.store.results import Results
-from harness.store.run import point_to_latest
 from harness.suite_results.accepted import Accepted
 from harness.suite_results.campaign import Failure
 

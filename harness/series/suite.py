@@ -38,7 +38,7 @@ from harness.series.job import SuiteJob
 from harness.series.starts import SEARCH_SHARE
 from harness.series.suite_log import SuiteLog
 from harness.store.full_disk import reporting_full_disk
-from harness.store.results import UNDER_WAY
+from harness.store.suite_files import UNDER_WAY
 from harness.suite_results.campaign import Combination, RunSummary
 
 

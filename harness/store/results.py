@@ -22,7 +22,7 @@ import tarfile
 import time
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import ExitStack, closing, contextmanager
+from contextlib import ExitStack, closing, contextmanager, suppress
 from dataclasses import replace
 from datetime import UTC, datetime
 from functools import wraps
@@ -48,6 +48,13 @@ from harness.store.full_disk import reporting_full_disk, reserve
 from harness.store.promises import PROMISES, add_promises, promises
 from harness.store.reductions import REDUCTIONS, SmallRun, add_small_run, with_small_runs
 from harness.store.subjects import SUBJECTS, set_subject, subject_of
+from harness.store.suite_files import (
+    FILE,
+    LOCK,
+    SECRET_OPTIONS,
+    require_own_results,
+    require_own_working_files,
+)
 from harness.suite_results.campaign import (
     Combination,
     Covered,
@@ -60,14 +67,6 @@ from harness.suite_results.campaign import (
 from harness.suite_results.novelty import Tested
 from harness.suite_results.subject import Subject
 from harness.suite_results.turns import Turn
-
-FILE = "results.sqlite"
-SECRET_OPTIONS = "secret-options"
-LOCK = ".suite"
-"""The lock file of a folder of runs. Only the process that holds the lock writes results."""
-
-UNDER_WAY = ".under-way"
-"""The name of the folder for runs of a suite that have not ended yet."""
 
 _SCHEMA = """
 create table if not exists suites (
@@ -162,7 +161,8 @@ class Results:
         full_disk: the path that could not be written because the disk was full. Else empty.
 
     Raises:
-        UsageError: there are no results, and ``make`` is not set.
+        UsageError: there are no results, and ``make`` is not set. Or a file of the user has
+            the name of one of the suite's files.
         EnvironmentFailure: the file cannot be opened, is of a newer version, or another process
             writes it.
     """
@@ -177,8 +177,12 @@ class Results:
         with ExitStack() as self._opened:
             self._reserved = self._opened.enter_context(ExitStack())
             try:
+                # On a full disk, the results are only read.
+                with suppress(DiskFull), _reporting_full_database(path):
+                    require_own_results(out)
                 with _reporting_full_database(path):
                     if make:
+                        require_own_working_files(out)
                         self._lock()
                     self._open_or_copy(path, make=make)
             except BlockingIOError:
@@ -227,8 +231,9 @@ class Results:
             self._db.execute("pragma synchronous=normal")
             _convert(self._db, version)
             if has_old_secrets(self._db):
-                for file in self._out.glob(f"{FILE}*"):
-                    file.chmod(PRIVATE)
+                for ending in ("", "-wal", "-shm"):
+                    with suppress(FileNotFoundError):
+                        Path(f"{path}{ending}").chmod(PRIVATE)
             self._reserved.enter_context(reserve(self._out))
         elif version < STORED[FILE].version:
             self._continue_in_memory()

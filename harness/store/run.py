@@ -8,7 +8,6 @@ the clock's origin and the start of each phase. It is replaced as a whole each t
 
 from __future__ import annotations
 
-import os
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, field, replace
@@ -39,6 +38,7 @@ from harness.histories.jsonl import Header, HistoryWriter
 from harness.privacy.public import has_secret
 from harness.store.codec import to_json
 from harness.store.full_disk import reporting_full_disk, reserve
+from harness.store.latest import point_to_latest, require_own_latest
 from harness.store.layout import (
     FAULTS,
     HISTORY,
@@ -86,8 +86,10 @@ class RunFolder:
         """Creates ``out/<name>/<UTC>-<seed>/`` and points the link ``out/latest`` to it.
 
         Raises:
+            UsageError: ``out/latest`` is the user's.
             EnvironmentFailure: the folder cannot be created.
         """
+        require_own_latest(out)
         started = now or datetime.now(UTC)
         wanted = run_path(out, spec, started.strftime("%Y%m%dT%H%M%SZ"))
         try:
@@ -276,14 +278,6 @@ def _create_unique(parent: Path, name: str) -> Path:
             number += 1
         else:
             return path
-
-
-def point_to_latest(out: Path, path: Path) -> None:
-    """Replaces the link ``latest`` in one step, so that it always exists."""
-    half = out / f".latest.{os.getpid()}"
-    half.unlink(missing_ok=True)
-    half.symlink_to(path.relative_to(out), target_is_directory=True)
-    half.replace(out / "latest")
 
 
 def _append(file: BinaryIO, line: bytes) -> None:

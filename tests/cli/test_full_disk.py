@@ -22,6 +22,7 @@ from harness.core.errors import DiskFull
 from harness.core.events import LoadBegan, Noted
 from harness.core.operations import Invoke
 from harness.core.plan import RunSpec
+from harness.core.results.seals import sealed
 from harness.core.verdict import Anomaly, CheckResult, ExitCode, Verdict
 from harness.debug.shrink import shrink
 from harness.engine import Recording
@@ -137,7 +138,7 @@ def test_a_violation_wins_in_a_suite(moment, suite, monkeypatch):
 @pytest.mark.parametrize("moment", ["load", "results", *map(in_soak, ("verdict", "junit"))])
 def test_a_suite_without_a_violation_passes_only_after_it_is_resumed(moment, suite, tmp_path):
     (tmp_path / "runs").mkdir()
-    (tmp_path / "runs/junit.xml").write_text("of an earlier suite")
+    (tmp_path / "runs/junit.xml").write_bytes(sealed("of an earlier suite"))
     with pytest.MonkeyPatch.context() as patch:
         MOMENTS[moment](patch)
         done = suite()

@@ -132,7 +132,7 @@ def shrunk(folder: Path, runtime: str, *more: str) -> str:
     at_rate(1, 10, run, lambda checks: checks["linearizable"]["verdict"] == "invalid")
     writing = "shrink", "runs/latest", "--pytest", "test_old.py", *more
     assert command(*writing, cwd=folder).returncode == 1
-    assert "exists already" in command(*writing, cwd=folder).stderr
+    assert "already exists" in command(*writing, cwd=folder).stderr
     return (folder / "test_old.py").read_text()
 
 

@@ -30,6 +30,7 @@ from harness.runs.plan.prepare import prepare_again
 from harness.runtime.docker.compose_builds import NOT_BUILT
 from harness.store import load_run
 from harness.store.codec import parse, to_json
+from harness.store.latest import require_own_latest
 from harness.store.load import load_meta
 
 
@@ -71,6 +72,7 @@ def trial(plan: Plan, wanted: Wanted, folder: Path, out: Path) -> Trial:
         CannotTest: the images of a Compose file cannot be built.
         KeyboardInterrupt: the run was interrupted.
     """
+    require_own_latest(out)
     latest = out / "latest"
     latest.unlink(missing_ok=True)
     with TemporaryDirectory() as scratch:

@@ -16,6 +16,7 @@ from textwrap import wrap
 
 from harness.checker.checks.registry import TRACED
 from harness.core.errors import UsageError
+from harness.core.outputs import NEW, require_replaceable
 from harness.core.plan import FLAGS, VM, Plan, RunSpec
 from harness.core.run import RunRecord
 from harness.core.verdict import LINEARIZABLE
@@ -55,8 +56,8 @@ def require_new(file: Path) -> None:
         raise UsageError(f"--pytest {file}: Name a Python file, such as test_lost_write.py.")
     if not file.parent.is_dir():
         raise UsageError(f"--pytest {file}: There is no folder {file.parent}. Create it first.")
-    for taken in (path for path in (file, _plan_file(file)) if path.exists()):
-        raise UsageError(f"--pytest {file}: {taken} exists already. Choose another name.")
+    for path in (file, _plan_file(file)):
+        require_replaceable(path, NEW, "pass another file to --pytest")
 
 
 def _plan_file(test: Path) -> Path:
@@ -98,6 +99,7 @@ def write_test(file: Path, record: RunRecord, run: SystemRun, wanted: Wanted) ->
         *("}", "", "", *head, *(f"    {line}" for line in body), ""),
     ]
     files = {file: "\n".join(lines).encode(), **files}
+    require_new(file)  # The user may have written it during the search.
     try:
         for path, content in files.items():
             path.write_bytes(content)

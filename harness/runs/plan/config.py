@@ -208,10 +208,15 @@ def _system(options: Mapping[str, Any]) -> dict[str, str]:
 def read_suite(path: Path) -> dict[str, Any]:
     """The options of ``harness suite`` in the table ``[suite]``: budget, seeds, …
 
+    Without an ``out`` of its own, a suite uses that of the table ``[run]``.
+
     Raises:
         UsageError: as for :func:`read_run`.
     """
-    found = _suite(_tables(path), path).items()
+    tables = _tables(path)
+    out = dict(_entries(tables)).get("run.out")
+    shared = {} if out is None else {"out": str(out)}
+    found = {**shared, **_suite(tables, path)}.items()
     return {name: it for name, it in found if name not in SUITE_LISTS and _counts(name)}
 
 

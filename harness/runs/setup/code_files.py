@@ -20,7 +20,7 @@ from pathlib import Path
 from harness.histories.source import LATEST
 from harness.runs.plan.user_files import CODE, CONFIGURATION
 from harness.runs.setup.python_imports import PythonImports
-from harness.store.results import FILE as RESULTS
+from harness.store.suite_files import FILE as RESULTS
 
 MOST_IN_FOLDER = 20_000
 LARGEST_TEXT_BYTES = 1 << 20

@@ -8,6 +8,7 @@ from pathlib import Path
 from zipfile import ZIP_DEFLATED, BadZipFile, ZipFile
 
 from harness.core.errors import FormatError, UsageError
+from harness.core.outputs import NEW, require_replaceable
 from harness.core.util.files import PRIVATE
 from harness.runs.vm.recipe import FILE, Recipe
 from harness.runs.vm.replay import needed_files
@@ -18,6 +19,7 @@ RUN, INPUTS = "run/", "inputs/"
 
 def pack(folder: Path, file: Path) -> None:
     """Writes a private pack. Raises UsageError if the file exists or cannot be created."""
+    require_replaceable(file, NEW, "pass another file to --pack")
     members = {INPUTS + it.name: it for it in needed_files(Recipe.load(folder))}
     members |= {f"{RUN}{it.relative_to(folder)}": it for it in folder.rglob("*") if it.is_file()}
     try:

@@ -14,6 +14,7 @@ import pytest
 
 from harness import reports
 from harness.core.operations import Call, History, Operation, Outcome
+from harness.core.results.seals import sealed
 from harness.core.units import MILLISECOND, SECOND
 from harness.core.verdict import Verdict
 from harness.reports.figures import KEPT_LIMIT, SLOWEST, figures
@@ -221,7 +222,7 @@ def test_write(tmp_path: Path) -> None:
     path = reports.write(records.stale_read(), tmp_path)
     assert path == tmp_path / "report.html"
     assert b"\r" not in path.read_bytes()
-    assert path.read_text(encoding="utf-8") == html.render(build(records.stale_read()))
+    assert path.read_bytes() == sealed(html.render(build(records.stale_read())))
     assert (tmp_path / "junit.xml").exists()
     assert path.stat().st_size < 250_000
 

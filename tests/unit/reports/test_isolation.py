@@ -18,6 +18,7 @@ from harness.checker.causes.likely import likely_cause
 from harness.checker.checks.registry import TRACED
 from harness.core.operations import Call, History, Operation, Outcome
 from harness.core.results import causes as ids
+from harness.core.results.seals import SQL_COMMENT, sealed
 from harness.core.run import RunRecord
 from harness.core.verdict import Anomaly, ExitCode, Verdict
 from harness.reports import build, final, steps
@@ -81,7 +82,8 @@ def test_a_run_that_passed_shows_its_level_but_no_violation(tmp_path: Path) -> N
 def test_the_script_is_in_the_folder_and_named(tmp_path: Path) -> None:
     record = replace(SKEW, folder=tmp_path)
     reports.write(record, tmp_path)
-    assert (tmp_path / "anomaly.sql").read_text() == made.script_of(made.WRITE_SKEW)
+    script = made.script_of(made.WRITE_SKEW)
+    assert (tmp_path / "anomaly.sql").read_bytes() == sealed(script, SQL_COMMENT)
     assert any(it.endswith("anomaly.sql") for it in final.lines(build(record)))
     other = replace(made.run(made.READ_SKEW), folder=tmp_path)
     assert not any(it.endswith("anomaly.sql") for it in final.lines(build(other)))

@@ -16,7 +16,8 @@ from harness.core.plan import RunSpec
 from harness.core.results.stored_formats import STORED, StoredFormat
 from harness.store import load_run
 from harness.store.codec import to_json
-from harness.store.results import FILE, Results
+from harness.store.results import Results
+from harness.store.suite_files import FILE
 from harness.suite_results.campaign import Combination
 from harness.traces.reader import TraceDamage, read_trace
 from tests.unit.store.folders import run_folder
