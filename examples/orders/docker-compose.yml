@@ -8,7 +8,7 @@ services:
   api:
     <<: *application
     command: python3 api.py
-    ports: ["8000"]
+    ports: ["127.0.0.1::8000"]
   worker:
     <<: *application
     command: python3 worker.py

@@ -3,7 +3,7 @@ services:
     build: {context: ., args: {BASE: "${BASE:-python:3.13-slim-trixie}"}}
     image: example-store
     command: --me a:8000
-    ports: ["8000:8000"]
+    ports: ["127.0.0.1:8000:8000"]
   b:
     image: example-store
     command: --me b:8000

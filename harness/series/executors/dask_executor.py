@@ -138,8 +138,8 @@ class DaskExecutor:
         able = (self._able[self._is_real(specs[0])] for specs in self._sent.values())
         if now - self._heard > PATIENCE_S and not all(able):
             raise EnvironmentFailure(
-                "No worker can make the remaining runs. Start one with `dask worker`, and for "
-                f"runs on real nodes with `--resources {RESOURCE}=1`."
+                "No worker can make the remaining runs. Start one as docs/suite-reference.md "
+                f"shows, and for runs on real nodes with `--resources {RESOURCE}=1`"
             )
 
     def close(self) -> Sequence[RunSummary]:
