@@ -37,7 +37,7 @@ from harness.core.points import LONE_START, OF_STATES
 from harness.core.results.outcome import ACCEPTED, RunOutcome
 from harness.core.results.settings import HIDDEN
 from harness.core.results.stored_formats import STORED
-from harness.core.util.files import PRIVATE, replace_file
+from harness.core.util.files import PRIVATE, READ_BY_OTHERS, replace_file
 from harness.privacy.public import has_secret, public, public_spec, redactor_for
 from harness.store.accepted_runs import ACCEPTED_RUNS, accepted_findings, add_accepted
 from harness.store.checklists import CHECKLISTS, checklist, set_checklist
@@ -616,6 +616,6 @@ def _extract(packed: bytes, half: Path) -> None:
         for member in (it for it in file if it.isfile() or it.islnk()):
             path = half / (half / member.name).resolve().relative_to(half.resolve())
             path.parent.mkdir(parents=True, exist_ok=True)
-            path.touch(PRIVATE if member.mode == PRIVATE else 0o666)
+            path.touch(0o666 if member.mode & READ_BY_OTHERS else PRIVATE)
             with path.open("wb") as copy:
                 shutil.copyfileobj(file.extractfile(member) or io.BytesIO(), copy)

@@ -14,6 +14,7 @@ from tempfile import mkdtemp
 from harness import reports
 from harness.core.plan import Plan
 from harness.core.run import RunRecord
+from harness.core.util.files import copy_files
 from harness.debug.shrink.shrinking import Failure, without_idle_nemeses
 from harness.reports import steps
 from harness.runs.triage.steps import SERIES, triage
@@ -55,12 +56,7 @@ class Smallest:
 def copy_run(source: Path, plan: Plan, out: Path, began: datetime | None = None) -> RunRecord:
     """Copies a run to a new folder in ``out``, with another plan. ``began`` names the folder."""
     folder = RunFolder.create(out, plan.spec, began)
-    # Not copytree, which would make the copy of a read-only run read-only.
-    for file in sorted(source.rglob("*")):
-        if file.is_file() and not file.is_symlink():
-            copy = folder.path / file.relative_to(source)
-            copy.parent.mkdir(parents=True, exist_ok=True)
-            shutil.copyfile(file, copy)
+    copy_files(source, folder.path)
     folder.save_plan(plan)
     return load_run(folder.path)
 
