@@ -133,7 +133,9 @@ runs:
         LD_LIBRARY_PATH: ${{ steps.install.outputs.libraries }}
       run: |
         umask g+r  # Otherwise a strict umask would mark every file as secret.
-        PATH="$BIN:$PATH" harness suite --out="$OUT" ${BUDGET:+"--budget=$BUDGET"} ${FAIL_ON:+"--fail-on=$FAIL_ON"} -- "$CONFIG"
+        PATH="$BIN:$PATH"
+        # If the job is cancelled, only the step's own process gets the signals.
+        exec harness suite --out="$OUT" ${BUDGET:+"--budget=$BUDGET"} ${FAIL_ON:+"--fail-on=$FAIL_ON"} -- "$CONFIG"
     - name: Save the results
       if: always() && steps.suite.outcome != 'skipped'
       uses: actions/cache/save@v6
@@ -157,11 +159,11 @@ runs:
       uses: actions/upload-artifact@v7
       with:
         name: ${{ steps.settings.outputs.artifact }}
-        path: ${{ steps.files.outputs.paths }}
+        path: ${{ steps.files.outputs.folder }}
     # Another job may have taken the name.
     - name: Upload the runs under another name
       if: always() && steps.upload.outcome == 'failure'
       uses: actions/upload-artifact@v7
       with:
         name: ${{ steps.settings.outputs.other-artifact }}
-        path: ${{ steps.files.outputs.paths }}
+        path: ${{ steps.files.outputs.folder }}

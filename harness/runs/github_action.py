@@ -1,7 +1,7 @@
 """Derives the settings of the GitHub action's steps, and writes them as outputs of a step.
 
 ``action.yml`` runs this module, and passes its inputs as environment variables. After the suite,
-it passes the folder of the runs as an argument, and gets the patterns of the files to upload.
+it passes the folder of the runs as an argument, and gets the folder to upload.
 
 Jobs share their known failures if they have the same config, artifact, folder and matrix values.
 GitHub accepts the name of an artifact only once in a workflow run. If the name is taken, the first
@@ -17,12 +17,15 @@ import os
 import platform
 import re
 import secrets
+import shutil
 import sys
 from collections.abc import Mapping
 from contextlib import suppress
 from pathlib import Path
+from tempfile import mkdtemp
 
 from harness.core.errors import UsageError
+from harness.core.util.files import regular_files
 from harness.core.util.utf8 import restart_in_utf8
 from harness.store.sharing import is_shared
 
@@ -62,12 +65,21 @@ def settings(env: Mapping[str, str]) -> dict[str, str]:
     }
 
 
-def uploads(out: Path) -> dict[str, str]:
-    """Patterns for all files in ``out``, except those that may have secrets."""
-    private = (path for path in out.rglob("*") if path.is_file() and not is_shared(path, out))
-    # The upload follows links, such as `latest`.
-    left_out = sorted({*private, *filter(Path.is_symlink, out.rglob("*"))})
-    return {"paths": "\n!".join(glob.escape(str(path)) for path in (out, *left_out))}
+def uploads(out: Path, job_folder: Path) -> dict[str, str]:
+    """A new folder with the files in ``out`` that are safe to share.
+
+    A list of the other files could be too long for an input, and would miss those that come later.
+    """
+    copy = Path(mkdtemp(prefix="harness-upload-", dir=job_folder))
+    for file in regular_files(out):
+        if is_shared(file, out):
+            target = copy / file.relative_to(out)
+            target.parent.mkdir(parents=True, exist_ok=True)
+            try:
+                target.hardlink_to(file)  # It also fits on a disk that the suite has filled.
+            except OSError:
+                shutil.copyfile(file, target)
+    return {"folder": glob.escape(str(copy))}
 
 
 def _reserve(out: Path, job_folder: Path) -> tuple[Path, bool]:
@@ -96,7 +108,8 @@ def _digest(content: bytes) -> str:
 
 def _main() -> None:
     restart_in_utf8()
-    outputs = uploads(Path(sys.argv[1])) if sys.argv[1:] else settings(os.environ)
+    job_folder = Path(os.environ["RUNNER_TEMP"])
+    outputs = uploads(Path(sys.argv[1]), job_folder) if sys.argv[1:] else settings(os.environ)
     # With a delimiter, a line break in an input cannot begin another output.
     end = secrets.token_hex(8)
     with Path(os.environ["GITHUB_OUTPUT"]).open("a", encoding="utf-8") as file:

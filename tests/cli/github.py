@@ -20,6 +20,8 @@ from harness.runs import github_action
 from tests.cli.commands import ROOT, environment
 
 ACTION = yaml.safe_load((ROOT / "action.yml").read_text())
+LONGEST_VARIABLE = 128 << 10
+"""An input becomes an environment variable, whose length Linux limits."""
 
 _TOKEN = re.compile(r"'[^']*'|[A-Za-z][\w-]*(?:\.[\w-]+)+|toJSON\(matrix\)|&&|\|\|")
 _OUTPUT = re.compile(r"^([\w-]+)(?:=([^\n]*)|<<(\w+)\n(.*?)\n\3)$", re.MULTILINE | re.DOTALL)
@@ -79,6 +81,8 @@ class Job:
     matrix: dict[str, Any] | None
     failed: bool = False
     log: str = ""
+    signals: list[tuple[str, int]] = field(default_factory=list)
+    """Cancels the job: when a text appears in the log, only the step's process gets its signal."""
 
     def use(self, inputs: dict[str, str] | None = None) -> dict[str, str]:
         """Executes the action, and returns its outputs."""
@@ -107,6 +111,8 @@ class Job:
         given = {
             name: _fill(it, values) for name, it in step.get("with", step.get("env", {})).items()
         }
+        if any(len(it.encode()) >= LONGEST_VARIABLE for it in given.values()):
+            raise StepFailed("Argument list too long")
         if "run" in step:
             assert step["shell"] == "bash"
             return self._bash(_fill(step["run"], values), given)
@@ -127,17 +133,24 @@ class Job:
     def _bash(self, script: str, env: dict[str, str]) -> dict[str, str]:
         output = Path(self.env["GITHUB_OUTPUT"])
         output.write_text("")
-        done = subprocess.run(
-            ["bash", "--noprofile", "--norc", "-eo", "pipefail", "-c", script],
+        output.with_name("step.sh").write_text(script)
+        bash = ["bash", "--noprofile", "--norc", "-eo", "pipefail", output.with_name("step.sh")]
+        with subprocess.Popen(
+            ["env", "--default-signal=INT", *bash],
             env=self.env | env,
             cwd=self.workspace,
-            capture_output=True,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
             text=True,
-            check=False,
-        )
-        self.log += done.stdout + done.stderr
-        if done.returncode:
-            raise StepFailed(f"Process completed with exit code {done.returncode}.")
+        ) as step:
+            assert step.stdout
+            for line in step.stdout:
+                self.log += line
+                if self.signals and self.signals[0][0] in line:
+                    self.failed = True
+                    step.send_signal(self.signals.pop(0)[1])
+        if step.returncode:
+            raise StepFailed(f"Process completed with exit code {step.returncode}.")
         if output.with_suffix(".arguments").exists():
             self._run_module(output)
         return {it[1]: it[2] or it[4] or "" for it in _OUTPUT.finditer(output.read_text())}
@@ -178,10 +191,10 @@ class Job:
             raise StepFailed("The artifact name is not valid.")
         if (self.run, name) in self.github.artifacts:
             raise StepFailed("An artifact with this name already exists on the workflow run.")
-        wanted, *excluded = path.split("\n!")
-        left_out = {name for pattern in excluded for name in self._files(pattern)}
+        top = self.workspace / path  # The names in an artifact are relative to its folder.
         if files := {
-            name: data for name, data in self._files(wanted).items() if name not in left_out
+            os.path.relpath(self.workspace / name, top): data
+            for name, data in self._files(path).items()
         }:
             self.github.artifacts[self.run, name] = files
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import shutil
+import signal
 import subprocess
 import sys
 import tomllib
@@ -63,7 +64,7 @@ def test_the_lists_of_the_nightly_suite_pass(github: GitHub) -> None:
     job.env["OWN_PROCESS"] = "yes"
     job.use()
     assert not job.failed, job.log
-    junit = ET.fromstring(github.artifacts[1, "harness-runs"]["runs/junit.xml"])
+    junit = ET.fromstring(github.artifacts[1, "harness-runs"]["junit.xml"])
     assert [case.findtext("system-out") for case in junit.iter("testcase")] == ["1 passed"] * 4
     assert "| raft | set | kill,pause |" in Path(job.env["GITHUB_STEP_SUMMARY"]).read_text()
     assert "::error" not in job.log and "::warning" not in job.log
@@ -88,7 +89,7 @@ def test_uses_have_their_own_artifacts_and_results(github: GitHub) -> None:
         outputs = job.use(inputs)
         assert not job.failed and "Cache save failed" not in job.log, job.log
         files = github.artifacts[job.run, outputs["artifact"]]
-        return files[f"{outputs['out']}/results.sqlite"].decode().split()
+        return files["results.sqlite"].decode().split()
 
     for attempt in (1, 2):
         job = github.job({"harness.toml": "", "b.toml": ""}, attempt=attempt)
@@ -122,6 +123,36 @@ def test_inputs_stay_text_and_override_the_file(github: GitHub, suite, inputs, o
     job = github.job({inputs.get("config", "harness.toml"): f"[suite]\n{suite}"})
     job.use(inputs)
     assert f"<suite><--out=runs>{options}" in job.log
+
+
+def test_a_cancelled_job_tells_the_suite_and_uploads_its_runs(github: GitHub) -> None:
+    suite = """
+        trap 'echo got the signal | tee runs/junit.xml; kill $!; exit 130' INT
+        sleep 60 >/dev/null & echo the suite runs
+        wait
+    """
+    install(github, "harness", suite)
+    job = github.job(EMPTY)
+    job.signals = [("the suite runs", signal.SIGINT)]
+    assert job.use() == {"out": "runs", "artifact": "harness-runs"}
+    assert github.artifacts[1, "harness-runs"] == {"junit.xml": b"got the signal\n"}
+
+
+def test_only_the_public_files_of_ended_runs_are_uploaded(github: GitHub) -> None:
+    job = github.job(EMPTY)
+    out = job.workspace / "runs"
+    public = {"a/ended/plan.json", "a/ended/report.html"}
+    private = {f"a/ended/{number:0200}" for number in range(700)} | {"a/ended/ two\nlines*"}
+    unfinished = {"a/killed/plan.json", "a/killed/nodes/n1/log.txt", ".under-way/a/verdict.json"}
+    for name in public | private | unfinished:
+        (out / name).parent.mkdir(parents=True, exist_ok=True)
+        (out / name).touch()
+        (out / name).chmod(0o600 if name in private else 0o644)
+    (out / "latest").symlink_to("a/killed")
+    (out / "a/ended/link").symlink_to(job.workspace / "harness.toml")
+    job.use()
+    assert not job.failed, job.log
+    assert github.artifacts[1, "harness-runs"].keys() == public | {"results.sqlite"}
 
 
 def test_the_runs_are_no_change_of_the_repository(github: GitHub) -> None:
