@@ -10,7 +10,7 @@ from threading import Event
 from typing import Protocol
 
 from harness.core.plan import RunSpec
-from harness.core.util.signals import noting_ctrl_c
+from harness.core.util.signals import noting_ctrl_c, uninterrupted
 from harness.suite_results.campaign import RunSummary
 
 POLL_S = 0.25
@@ -122,4 +122,5 @@ def run_series(
 
 def _deliver(run: RunSummary, strategy: Strategy) -> bool:
     """An interrupted run counts only if it has left a folder, which the user must hear of."""
-    return bool((run.folder or not run.interrupted) and strategy.learn(run))
+    with uninterrupted():  # Otherwise a finding could get lost while its report is written.
+        return bool((run.folder or not run.interrupted) and strategy.learn(run))

@@ -10,6 +10,8 @@ import signal
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from functools import partial
+from queue import SimpleQueue
 from types import FrameType
 
 
@@ -48,6 +50,41 @@ def noting_ctrl_c(note: Callable[[], None] = lambda: None) -> Iterator[None]:
     finally:
         for number, handler in before.items():
             signal.signal(number, handler)
+
+
+@contextmanager
+def uninterrupted() -> Iterator[None]:
+    """In the block, a Ctrl-C raises nothing. Enclosing blocks of :func:`noting_ctrl_c` note it."""
+    before = {number: it for number, it in _handlers().items() if isinstance(it, CtrlC)}
+    try:
+        for number in before:
+            signal.signal(number, lambda got, _: before[signal.Signals(got)].note())
+        yield
+    finally:
+        for number, handler in before.items():
+            signal.signal(number, handler)
+
+
+@contextmanager
+def upon_ctrl_c(work: Callable[[], None]) -> Iterator[None]:
+    """At the first Ctrl-C, does ``work`` in another thread. The end of the block waits for it."""
+    answers: SimpleQueue[bool] = SimpleQueue()  # Unlike an Event, it is safe in a signal handler.
+
+    def wait_and_work() -> None:
+        # The main thread handles signals: it must be able to end its waits, or to delay them.
+        signal.pthread_sigmask(signal.SIG_BLOCK, signal.valid_signals())
+        if answers.get():
+            work()
+
+    thread = threading.Thread(target=wait_and_work, daemon=True)
+    with noting_ctrl_c(partial(answers.put, True)):
+        thread.start()
+        try:
+            yield
+        finally:
+            with uninterrupted():
+                answers.put(False)
+                thread.join()
 
 
 def raise_lost_ctrl_c() -> None:

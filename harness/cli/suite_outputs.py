@@ -1,0 +1,91 @@
+"""Writes what a CI job keeps of a suite: junit.xml, index.html, annotations and the summary."""
+
+from __future__ import annotations
+
+import os
+import sys
+from collections.abc import Callable, Collection
+from contextlib import closing, suppress
+from dataclasses import dataclass, field
+from pathlib import Path
+from threading import Lock
+
+from harness.cli.meter import say
+from harness.cli.report import INDEX_FILE, write_index
+from harness.core.errors import DiskFull, HarnessError, UsageError
+from harness.core.outputs import replace_report
+from harness.core.results.seals import sealed
+from harness.reports.exports import suites
+from harness.reports.exports.annotations import emit
+from harness.reports.model import JUNIT_FILE
+from harness.store import load_run
+from harness.store.full_disk import reporting_full_disk
+from harness.store.results import Results
+from harness.suite_results.campaign import Failure, Suite
+
+
+@dataclass(slots=True)
+class SuiteOutputs:
+    """The outputs of one suite. They can be published again, and from any thread.
+
+    Attributes:
+        failing: the outcomes that are failures in junit.xml.
+    """
+
+    out: Path
+    failing: Collection[str]
+    _lock: Lock = field(default_factory=Lock)
+    _is_final: bool = False
+    _emitted: set[str] | None = None
+    """The failures that the job already shows."""
+
+    def publish_stored(self, number: int) -> None:
+        """Publishes the results so far, because a cancelled job is killed within seconds."""
+        # The suite itself reports an error when it publishes its final results.
+        with self._lock, suppress(HarnessError, OSError):
+            if not self._is_final:
+                with closing(Results(self.out)) as results:
+                    self._publish(results.suite(number))
+
+    def publish(self, found: Suite) -> str:
+        """Publishes the final results. Returns the path of a file that did not fit on the disk."""
+        with self._lock:
+            self._is_final = True
+            return self._publish(found)
+
+    def _publish(self, found: Suite) -> str:
+        unwritten = self._write_files(found)
+        self._emit(found)
+        return unwritten
+
+    def _write_files(self, found: Suite) -> str:
+        out, junit = self.out, self.out / JUNIT_FILE
+        writers: dict[Path, Callable[[], object]] = {
+            junit: lambda: replace_report(junit, sealed(suites.to_junit(found, self.failing, out))),
+            out / INDEX_FILE: lambda: write_index(out, found),
+        }
+        unwritten = ""
+        for path, write in writers.items():
+            try:
+                with reporting_full_disk(path):
+                    write()
+            except UsageError as error:  # The user has written the file during the suite.
+                say(f"{error} Then repeat the command with --resume.")
+            except DiskFull as error:
+                unwritten = error.path
+                path.unlink(missing_ok=True)  # It would show the results of an earlier suite.
+        return unwritten
+
+    def _emit(self, found: Suite) -> None:
+        """A job's log and summary only grow, so a later call adds only the new failures."""
+        new = [one for one in found.failures if _name(one) not in (self._emitted or ())]
+        if new or self._emitted is None:
+            kept = [load_run(self.out / one.first.folder) for one in new if one.first.folder]
+            head = suites.to_markdown(found, self.out)
+            emit(kept, sys.stdout, os.environ, head, suites.notices(found))
+            self._emitted = {*map(_name, found.failures)}
+
+
+def _name(failure: Failure) -> str:
+    """Stays the same when the failure gets further runs."""
+    return f"{failure.system} {failure.defect.id if failure.defect else suites.title(failure)}"
