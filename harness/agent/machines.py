@@ -300,7 +300,7 @@ def is_unchanged(process: Process) -> bool:
 
 
 def has_exited(process: Process) -> bool:
-    """Whether all threads of a process have ended, and so have closed its files and ports."""
+    """Whether all threads of a process have ended, and so have closed its descriptors."""
     try:
         fields = _fields(process.pid)
     except OSError:

@@ -8,10 +8,12 @@ import signal
 import subprocess
 import time
 from collections.abc import Callable, Collection, Mapping, Sequence
-from contextlib import suppress
+from contextlib import closing, suppress
 
 from harness.agent import linux
 from harness.agent.machines import Machine, Process, has_exited, is_unchanged
+from harness.agent.servers.ports import Ports
+from harness.agent.servers.waiting import until
 
 Find = Callable[[], list[Process]]
 """Returns the current processes of a server."""
@@ -90,14 +92,16 @@ async def stop(find: Find, timeout_s: float, is_stuck: Callable[[], bool] = bool
     Returns:
         Whether SIGTERM was enough.
     """
-    send(signalled := find(), signal.SIGTERM)
-    deadline = time.monotonic() + timeout_s
-    while left := find():
-        if time.monotonic() > deadline or is_stuck():
-            await kill(find)
-            break
-        await asyncio.sleep(0.005)
-    await _await_exits(signalled)
+    signalled = find()
+    with closing(Ports(signalled)) as ports:
+        send(signalled, signal.SIGTERM)
+        deadline = time.monotonic() + timeout_s
+        while left := find():
+            if time.monotonic() > deadline or is_stuck():
+                await kill(find)
+                break
+            await asyncio.sleep(0.005)
+        await _await_release(signalled, ports)
     return not left
 
 
@@ -107,19 +111,24 @@ async def kill(find: Find) -> None:
     Raises:
         SignalFailed: the signal did not take effect in time.
     """
-    await _await_exits(await send_until_effect(find, signal.SIGKILL))
+    signalled = find()
+    with closing(Ports(signalled)) as ports:
+        send(signalled, signal.SIGKILL)
+        signalled = [*signalled, *await send_until_effect(find, signal.SIGKILL)]
+        await _await_release(signalled, ports)
+    reap()
 
 
-async def _await_exits(ended: Collection[Process]) -> None:
-    """A process is no longer found before its last thread has released its ports and locks.
+async def _await_release(ended: Collection[Process], ports: Ports) -> None:
+    """A process is no longer found before it has released its ports and locks.
 
     It runs no more code, so it is no error if this takes too long.
     """
-    deadline = time.monotonic() + _EXIT_S
-    while not all(map(has_exited, ended)):
-        if time.monotonic() > deadline:
-            return
-        await asyncio.sleep(0.001)
+
+    async def is_released() -> bool:
+        return all(map(has_exited, ended)) and ports.are_free()
+
+    await until(is_released, _EXIT_S, poll_s=0.001)
 
 
 def state(processes: Sequence[Process]) -> tuple[str, int | None]:

@@ -6,9 +6,8 @@ import asyncio
 import os
 import signal
 import subprocess
-import time
 from collections import Counter
-from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from contextlib import suppress
 from dataclasses import asdict, dataclass
 from pathlib import Path
@@ -17,6 +16,7 @@ from typing import Any, ClassVar
 from harness.agent import linux
 from harness.agent.machines import Process, find_processes
 from harness.agent.servers import processes
+from harness.agent.servers.waiting import until
 from harness.agent.tools import ENVIRONMENT, NotRunning, Refused, ToolFailed
 
 LOG_BYTES = 8 << 20
@@ -178,16 +178,6 @@ async def run(*argv: str) -> bytes:
         lines = done.stdout.decode(errors="replace").strip().splitlines()
         raise ToolFailed(f"{argv[0]}: {lines[0] if lines else f'exit status {done.returncode}'}")
     return bytes(done.stdout)
-
-
-async def until(reached: Callable[[], Awaitable[object]], limit_s: float) -> bool:
-    """Waits until a condition is true. Returns whether this happened in time."""
-    deadline = time.monotonic() + limit_s
-    while not await reached():
-        if time.monotonic() > deadline:
-            return False
-        await asyncio.sleep(0.02)
-    return True
 
 
 def as_login_user() -> dict[str, Any]:

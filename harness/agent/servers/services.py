@@ -28,9 +28,9 @@ from harness.agent.servers.service import (
     descendants,
     login_environment,
     run,
-    until,
 )
 from harness.agent.servers.units import Unit
+from harness.agent.servers.waiting import until
 from harness.agent.tools import ENVIRONMENT, Refused, ToolFailed
 
 _PID_FILE_SLACK_S = 5.0

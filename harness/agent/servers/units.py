@@ -13,7 +13,8 @@ from pathlib import Path
 from harness.agent import linux
 from harness.agent.machines import Process, find_processes
 from harness.agent.servers import processes
-from harness.agent.servers.service import LOG_LINES, START_S, Service, cannot_restart, run, until
+from harness.agent.servers.service import LOG_LINES, START_S, Service, cannot_restart, run
+from harness.agent.servers.waiting import until
 from harness.agent.tools import Refused, ToolFailed
 
 _STOP_COMMANDS_S = 2.0

@@ -7,7 +7,7 @@ import sys
 from pathlib import Path
 
 from harness.agent.servers.commands import Command
-from harness.agent.servers.service import until
+from harness.agent.servers.waiting import until
 
 # While a process with threads dies, its first thread is a zombie, and its children still have it as
 # their parent. This server stays in that state until its child has ended.
