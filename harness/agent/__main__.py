@@ -25,6 +25,7 @@ import sys
 
 from harness.agent import abilities, namespaces
 from harness.agent.disk import temporary
+from harness.agent.memory import Budget
 from harness.agent.network.bridge import Bridge
 from harness.agent.server import Agent
 from harness.agent.tools import log
@@ -40,11 +41,12 @@ def main(arguments: list[str]) -> int:
         if not arguments:
             asyncio.run(Agent().serve())
         elif arguments[0] == "cluster":
+            budget = Budget.of_this_machine()
             namespaces.enter()
             if arguments[2:]:
                 temporary.show_homes(arguments[2])
             passing = socket.socket(fileno=int(arguments[1])) if arguments[1:] else None
-            asyncio.run(Agent(Bridge(), passing).serve())
+            asyncio.run(Agent(Bridge(), passing, budget).serve())
         elif arguments[:-1] == ["exported"]:
             from harness.agent.exported import Exported
 

@@ -50,9 +50,12 @@ class Budget:
 
     @classmethod
     def of_this_machine(cls) -> Budget:
-        """Raises OSError on a system without Linux's ``/proc``."""
+        """Call it before the run mounts anything. Raises OSError without Linux's ``/proc``."""
         reserve = min(int(RESERVE_SHARE * Memory().total), LARGEST_RESERVE)
-        return cls(reserve, reserve // 2, sorted(_in_memory("self")))
+        foreign = {*_in_memory("self")}
+        with suppress(OSError):  # An agent in a container sees the machine's mounts only here.
+            foreign.update(_in_memory(1))
+        return cls(reserve, reserve // 2, foreign)
 
 
 class _Limit(NamedTuple):

@@ -62,13 +62,19 @@ class Agent:
     ``[from, to]``. A node's *server* is every process in its network and container except ``init``.
     """
 
-    def __init__(self, bridge: Bridge | None = None, channel: socket.socket | None = None) -> None:
+    def __init__(
+        self,
+        bridge: Bridge | None = None,
+        channel: socket.socket | None = None,
+        budget: memory.Budget | None = None,
+    ) -> None:
         """Creates the agent, which changes nothing on the host before the first request.
 
         Args:
             bridge: the bridge of a netns cluster, whose nodes the agent builds. None if the nodes
                 are containers.
             channel: the unix socket over which the agent passes TCP sockets.
+            budget: the memory of the run, if it was measured before the agent mounted something.
         """
         self._bridge = bridge
         self._channel = channel
@@ -93,6 +99,7 @@ class Agent:
         self._meetings: Meetings | None = None
         self._old_files: dict[str, list[str]] = {}
         self._report_paths: set[str] = set()
+        self._budget = budget or memory.Budget.of_this_machine()
 
     async def serve(self) -> None:
         """Serves until standard input ends or a signal comes, then cleans up."""
@@ -819,13 +826,13 @@ class Agent:
             self._limits = limits.Limits(name)
         self._limits.limit(self._machine(node), cpu, memory, files=files)
 
-    async def _do_guard_memory(self, **budget: Any) -> None:
+    async def _do_guard_memory(self) -> None:
         """Answers only if the run exceeds its :class:`~harness.agent.memory.Budget`.
 
         The agent has then stopped the servers, and ends.
         """
         try:
-            await memory.guard(memory.Budget(**budget), self._own_pids)
+            await memory.guard(self._budget, self._own_pids)
         except memory.OverBudget:
             # After a kill, Docker could restart an external container.
             for node in self._machines:

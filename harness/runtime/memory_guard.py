@@ -5,7 +5,6 @@ from __future__ import annotations
 import math
 from collections.abc import Callable, Collection
 from contextlib import suppress
-from dataclasses import asdict
 
 from harness.agent.memory import Budget, OverBudget, guard
 from harness.core.errors import EnvironmentFailure
@@ -15,17 +14,18 @@ from harness.runtime.transport import Agent, RequestFailed
 async def guard_nodes(agent: Agent) -> None:
     """Lets the agent watch its nodes, because it can stop them while the harness is busy.
 
+    The agent also measures the memory, because Docker's machine may not be the harness's.
+
     Raises:
         EnvironmentFailure: the agent has stopped the servers, and has ended.
     """
     try:
-        budget = Budget.of_this_machine()
-        await agent.request("guard_memory", math.inf, **asdict(budget))
+        await agent.request("guard_memory", math.inf)
     except RequestFailed as error:
         if error.code == OverBudget.code:
             raise EnvironmentFailure(error.reason) from None
     except (EnvironmentFailure, OSError):
-        pass  # The next request reports a lost agent. Other systems than Linux have no budget.
+        pass  # The next request reports a lost agent.
 
 
 async def guard_processes(find: Callable[[], Collection[int]], kill: Callable[[], None]) -> None:

@@ -2,16 +2,15 @@
 
 import asyncio
 import secrets
-from dataclasses import replace
 from types import SimpleNamespace
 
 import pytest
 
-from harness.agent.memory import Budget
 from harness.core.cluster import Provision, ServerSpec
 from harness.core.errors import EnvironmentFailure
 from harness.core.protocols import Containers
 from harness.engine.set_up import in_control
+from harness.runtime import transport
 from harness.runtime.docker.runtime import DockerRuntime
 from harness.runtime.netns import NetnsRuntime
 from tests.cli.commands import need
@@ -24,14 +23,19 @@ WAYS = {
     "temporary": f"for _ in range(160): file(os.environ['TMPDIR']).write(bytes({1 << 20}))",
 }
 PROGRAM = "import os, signal\nfile = lambda at: open(at + '/f', 'ab', 0)\n{}\nsignal.pause()"
+TINY = (
+    "from harness.agent.memory import Budget; measure = Budget.of_this_machine; "
+    f"Budget.of_this_machine = lambda: Budget(1 << 60, {TAKEN - (10 << 20)}, measure().foreign); "
+)
 ENDED = r"^The run was ended .* used [12]\d\d MiB"
 
 
 @pytest.fixture(autouse=True)
 def _tiny_budget(monkeypatch):
-    """The machine counts as full, although the servers take little."""
-    tiny = replace(Budget.of_this_machine(), reserve=1 << 60, granted=TAKEN - (10 << 20))
-    monkeypatch.setattr(Budget, "of_this_machine", lambda: tiny)
+    """The agent's machine counts as full, although the servers take little."""
+    monkeypatch.setattr(
+        transport, "_BOOT", transport._BOOT.replace("sys.exit(", TINY + "sys.exit(")
+    )
 
 
 @pytest.mark.parametrize(
