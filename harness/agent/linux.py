@@ -30,6 +30,7 @@ MS_SLAVE = 0x80000
 MS_NOSUID_NODEV = 2 | 4
 MS_NOEXEC = 8
 
+_MNT_DETACH = 2
 _PR_SET_PDEATHSIG = 1
 _PR_CAPBSET_DROP = 24
 _PTRACE_SEIZE = 0x4206
@@ -63,13 +64,18 @@ def mount(source: str, target: str, kind: str, flags: int, data: str = "") -> No
     _check(
         f"mount {target}",
         _libc.mount(
-            source.encode(),
-            target.encode(),
+            os.fsencode(source),
+            os.fsencode(target),
             kind.encode(),
             ctypes.c_ulong(flags),
             data.encode() if data else None,
         ),
     )
+
+
+def unmount(target: str) -> None:
+    """umount2(2): removes a mount at once, even if files in it are open."""
+    _check(f"unmount {target}", _libc.umount2(os.fsencode(target), _MNT_DETACH))
 
 
 def new_socket(family: int, kind: int, protocol: int) -> int:

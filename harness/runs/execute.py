@@ -55,6 +55,7 @@ from harness.runs.judge.live_check import InlineLiveChecker, live_checker
 from harness.runs.judge.quorums import with_unread_nodes
 from harness.runs.judge.run_checks import run_checks
 from harness.runs.judge.verdict import ending, with_doubt
+from harness.runs.local_homes import local_homes
 from harness.runs.permission import confirm_run
 from harness.runs.plan import plugins
 from harness.runs.plan.all_faults import loses_unsynced
@@ -161,7 +162,7 @@ def run_quietly(
             conducted = conduct_in_vm(run, folder, observer, stop)
         else:
             folder.reserve_space()
-            with Alarm() as alarm:
+            with Alarm() as alarm, local_homes(folder.nodes, plan.runtime, folder.copy_homes):
                 conducted = (_search if plan.searches_crashes else _conduct)(
                     run, folder, setup, observer, Interruptible(alarm, stop)
                 )

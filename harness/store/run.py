@@ -32,7 +32,7 @@ from harness.core.plan import Plan, RunSpec
 from harness.core.results.stored_formats import STORED
 from harness.core.run import Ending
 from harness.core.util.clock import HOST, here
-from harness.core.util.files import replace_file
+from harness.core.util.files import copy_files, replace_file
 from harness.core.verdict import CheckResult
 from harness.histories.jsonl import Header, HistoryWriter
 from harness.privacy.public import has_secret
@@ -224,6 +224,11 @@ class RunFolder:
         with self.until_full():  # While the space is reserved, this shows if the servers had room.
             self._update(duration_ns=duration_ns)
         self.close()
+
+    def copy_homes(self, source: Path) -> None:
+        """Copies the files of homes that were somewhere else, unless the disk is full."""
+        with self.until_full():
+            copy_files(source, self.nodes)
 
     def close(self) -> None:
         """Closes the ``.jsonl`` files. It may be called several times."""

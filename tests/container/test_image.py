@@ -84,6 +84,17 @@ def test_the_library_tutorial_finds_its_bug(folder):
 
 
 @on_both
+def test_live_homes_are_in_the_container_and_their_logs_are_kept(folder):
+    (folder / "server.sh").write_text('stat --format "device %d" . "$1"')
+    (folder / "client.py").write_text((ROOT / "examples/store/minimal.py").read_text())
+    run = "harness run --nemesis none --client client.py --server \"sh '$PWD/server.sh' {data}\""
+    output = inside(f"{run}; stat --format 'container %d' /var/tmp", exit_code=0)
+    log = (folder / "runs/latest/nodes/n1/log.txt").read_text()
+    assert {*log.splitlines()} == {f"device {output.rpartition('container ')[2]}"}
+    assert f"device {folder.stat().st_dev}" not in log
+
+
+@on_both
 def test_ctrl_c_in_a_partition_saves_the_history(folder):
     command = [RUN, "harness", "run", "--nemesis=partition", "--nodes=3", "--rate=10", SLOW_START]
     pipes = {"stdin": subprocess.DEVNULL, "stdout": subprocess.PIPE, "stderr": subprocess.STDOUT}

@@ -50,6 +50,7 @@ from harness.runs.crashes.start_script import start_script
 from harness.runs.crashes.tally import Tally
 from harness.runs.crashes.timeline import START, TOUR, Life, Output, Timeline
 from harness.runs.deadline import Deadline
+from harness.runs.local_homes import local_homes
 from harness.runs.plan.prepare import prepare_again
 from harness.runs.sharing import shared_at_work, shared_by_options
 from harness.runs.workers import Workers, result_of
@@ -280,7 +281,8 @@ def _search_in_worker(order: tuple[Plan, Path, tuple[int, int], float, Connectio
             parent.send(Tally(tally.states, tally.tried, failed=tally.failed))
 
         try:
-            Interruptible(alarm, Deadline(parent=parent)).run(lambda: runner.conduct(report))
+            with local_homes(runner.folder, plan.runtime):
+                Interruptible(alarm, Deadline(parent=parent)).run(lambda: runner.conduct(report))
         except asyncio.CancelledError:
             pass
         except HarnessError:

@@ -32,6 +32,7 @@ from harness.engine.set_up import in_control, releasing, start
 from harness.reports.isolation import Proof, isolation_of
 from harness.reports.sql.script import playable
 from harness.reports.sql.statements import bystanders, what_ran
+from harness.runs.local_homes import local_homes
 from harness.runs.plan.prepare import SystemRun
 from harness.runs.plan.system import System
 from harness.sql.script import Script
@@ -121,7 +122,10 @@ async def _database(run: PreparedRun, folder: Path) -> AsyncIterator[tuple[SqlTa
     is_new = not run.system.servers.outlive_run
     target = System(spec).target if is_new else run.target
     assert isinstance(target, SqlTarget)
-    with TemporaryDirectory(prefix=".scripts-", dir=folder, ignore_cleanup_errors=True) as homes:
+    with (
+        TemporaryDirectory(prefix=".scripts-", dir=folder, ignore_cleanup_errors=True) as homes,
+        local_homes(Path(homes), run.plan.runtime),
+    ):
         request = Provision(
             secrets.token_hex(4),
             run.plan.nodes,
