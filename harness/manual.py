@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import secrets
-import tempfile
 import warnings
 from collections.abc import (
     AsyncIterator,
@@ -15,7 +14,7 @@ from collections.abc import (
     Mapping,
     Sequence,
 )
-from contextlib import asynccontextmanager, suppress
+from contextlib import ExitStack, asynccontextmanager, suppress
 from dataclasses import replace
 from pathlib import Path
 from typing import Any, TypeVar
@@ -37,6 +36,7 @@ from harness.runs.plan import plugins
 from harness.runs.plan.system import System
 from harness.runs.scripted.calls import CheckedCalls
 from harness.runs.scripted.faults import InjectedFault, ScriptedFaults
+from harness.store.scratch import scratch_in
 from harness.target.adapters.custom.client_node import Node
 from harness.target.adapters.custom.user_client import (
     MISTAKES,
@@ -323,7 +323,7 @@ async def started(spec: RunSpec, *, disks: bool = False) -> AsyncIterator[Cluste
     if spec.client and not _runs_workload(spec):
         spec = replace(spec, workload="")
     spec = replace(spec, plain_keys=bool(spec.workload))  # Its own clients may read these keys.
-    with Alarm() as alarm, tempfile.TemporaryDirectory(prefix="harness-") as folder:
+    with Alarm() as alarm, ExitStack() as stack:
         alarm.cancels_this_task()
         system = await asyncio.to_thread(System, spec)
         spec, target = await asyncio.to_thread(system.with_nodes), system.target
@@ -335,7 +335,8 @@ async def started(spec: RunSpec, *, disks: bool = False) -> AsyncIterator[Cluste
         await asyncio.to_thread(confirm, spec, system.runtime, ["those that the test injects"])
         if system.remote:  # The first question starts agents, which cannot share a machine.
             await asyncio.to_thread(system.runtime.lacks, "pause")
-        homes = Path(folder, "nodes")
+        parent = Path("runs") if system.runtime.name == "docker" else None
+        homes = stack.enter_context(scratch_in(parent)) / "nodes"
         request = Provision(secrets.token_hex(4), spec.node_names, homes, spec.firewall, target)
         request = replace(request, disks=disks, shaper=spec.shaper, localhost=spec.localhost_ports)
         async with system.runtime.provision(request) as nodes, releasing(nodes, target):

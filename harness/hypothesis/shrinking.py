@@ -13,7 +13,6 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
-from tempfile import TemporaryDirectory
 from typing import TypeAlias
 
 from harness.analysis.delta_debugging import try_parts
@@ -27,6 +26,7 @@ from harness.reports.words import path_words
 from harness.runs.execute import completed, run_blocking
 from harness.runs.plan.prepare import prepare_again
 from harness.store.run import RunFolder
+from harness.store.scratch import scratch_in
 
 Fails: TypeAlias = Callable[[Scenario], bool]
 
@@ -100,9 +100,9 @@ class Shrinker:
         def fails(smaller: Scenario) -> bool:
             if time.monotonic() >= until:
                 raise SearchEnded
-            return self._fails(smaller, Path(scratch))
+            return self._fails(smaller, scratch)
 
-        with TemporaryDirectory(prefix="harness-") as scratch, suppress(SearchEnded):
+        with scratch_in(self.out) as scratch, suppress(SearchEnded):
             try:
                 shrink(scenario, self._suspects(scenario), fails)
             finally:

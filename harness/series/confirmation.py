@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 from pathlib import Path
-from tempfile import TemporaryDirectory
 
 from harness import reports
 from harness.core.errors import EnvironmentFailure, UsageError
@@ -29,6 +28,7 @@ from harness.runs.plan.prepare import plan_of, prepare_again
 from harness.runs.triage.steps import SERIES, triage
 from harness.series.trials import run_once_only, run_trials
 from harness.store.accepted import accepted_for
+from harness.store.scratch import scratch_in
 from harness.suite_results.accepted import Accepted
 from harness.suite_results.campaign import RunSummary
 
@@ -179,8 +179,8 @@ def confirm(
         if is_vague(rate):
             say("Fewer may be enough if you first run this command without the fix.")
     runs, failed = Repetitions(original, wanted, plan, tally, say, not has_changed), None
-    with TemporaryDirectory(prefix="harness-") as scratch:
-        runs.run(Path(scratch), accepted, jobs)
+    with scratch_in(out) as scratch:
+        runs.run(scratch, accepted, jobs)
         if (example := runs.example or runs.other) and example.plan:
             failed = triage(copy_run(example.folder, example.plan, out), accepted, SERIES)
             reports.write_if_possible(failed)
@@ -202,8 +202,8 @@ def measure(
     plan = plan_of(small, yes=yes)
     runs = Repetitions(small, wanted.as_in(small), plan, Tally(None, measuring=count), say)
     accepted = _of_other_findings(small, accepted_for(plan.spec.config))
-    with TemporaryDirectory(prefix="harness-") as scratch:
-        runs.run(Path(scratch), accepted, jobs)
+    with scratch_in(small.folder.parent) as scratch:
+        runs.run(scratch, accepted, jobs)
     return runs
 
 

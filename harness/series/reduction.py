@@ -6,7 +6,6 @@ import time
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, replace
 from pathlib import Path
-from tempfile import TemporaryDirectory
 
 from harness.checker.causes.likely import known_facts, shared_guess
 from harness.core.findings import Family, family_of
@@ -37,6 +36,7 @@ from harness.series.driver import Budget
 from harness.series.reducer import TESTS_SHARE, Effort, Order, Reducer
 from harness.series.trials import run_trials
 from harness.store.run import save_judgement
+from harness.store.scratch import scratch_in
 from harness.store.setup import save
 from harness.suite_results.accepted import Accepted
 
@@ -87,10 +87,10 @@ def reduce_walk(
     reducer = Reducer(first, order, effort, observer)
     budget, is_interrupted = Budget(time.time() + (1 + TESTS_SHARE) * effort.limit_s), False
     damage = ""
-    with TemporaryDirectory(prefix="harness-") as scratch:
+    with scratch_in(out) as scratch:
         try:
             damage = run_trials(
-                reducer, first.plan, Path(scratch), accepted, jobs=effort.jobs, budget=budget
+                reducer, first.plan, scratch, accepted, jobs=effort.jobs, budget=budget
             )
         except KeyboardInterrupt:
             is_interrupted = True

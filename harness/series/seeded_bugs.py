@@ -10,7 +10,6 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
-from tempfile import TemporaryDirectory
 
 from harness.core.errors import UsageError
 from harness.core.plan import RunSpec
@@ -22,6 +21,7 @@ from harness.series.executors.side_by_side import on_real_nodes
 from harness.series.executors.worker_pool import on_all_cores
 from harness.series.job import Job
 from harness.series.suite_log import Progress
+from harness.store.scratch import scratch_in
 from harness.suite_results.campaign import RunSummary, Score
 from harness.target.bugs import BUGS, UnknownBug, resolve
 
@@ -108,12 +108,12 @@ class Zoo(Listed):
         self._todo, self._progress, self._scored = [*todo], progress, scored
         self._runs: list[RunSummary] = []
 
-    def run(self, jobs: int) -> None:
-        """Checks all options, and then makes the runs."""
+    def run(self, out: Path, jobs: int) -> None:
+        """Checks all options, and then makes the runs below ``out``."""
         specs, say = [cell.specs[0] for cell in self._todo], self._progress.line
         real = [spec for spec in specs if not prepare(spec).simulated]
-        with TemporaryDirectory(prefix="harness-") as scratch:
-            job = Job(Path(scratch))
+        with scratch_in(out) as scratch:
+            job = Job(scratch)
             if real:
                 run_series(self, on_real_nodes(real, job, jobs, say, ordered=True))
             else:

@@ -141,11 +141,11 @@ def _repeats_beside(folder: Path) -> dict[str, Repeats]:
 
 def list_runs(out: Path, most: int | None = None) -> Iterator[Listed]:
     """The runs in a folder, newest first. This is fast, because their histories are not read."""
-    found = {path.parent for name in (META, PLAN) for path in out.glob(f"*/*/{name}")}
+    # Hidden folders have trials, and runs that are being written.
+    found = {path.parent for name in (META, PLAN) for path in out.glob(f"[!.]*/[!.]*/{name}")}
     newest = sorted(found, key=lambda path: (path.name, path.parent.name), reverse=True)
     for folder in newest[:most]:
-        # Skip what the link `latest` leads to, and folders that are being written.
-        if not folder.parent.is_symlink() and not folder.name.startswith("."):
+        if not folder.parent.is_symlink():  # Skip what the link `latest` leads to.
             yield list_run(folder)
 
 

@@ -13,10 +13,10 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
-from tempfile import TemporaryDirectory
 from typing import Literal, TypeAlias
 
 from harness.core.errors import EnvironmentFailure, UsageError
+from harness.store.scratch import scratch_in
 
 Mark: TypeAlias = Literal["good", "bad", "skip"]
 """The result for one commit, as a subcommand of ``git bisect``."""
@@ -88,11 +88,14 @@ class Checkout:
         return self._git("log", "-1", "--no-show-signature", "--format=%h %s", commit, "--")
 
     @contextmanager
-    def temporary(self, commit: str) -> Iterator[Checkout]:
-        """Another working tree of this repository. It is empty until :meth:`switch` is called."""
-        with TemporaryDirectory(prefix="harness-bisect-") as folder:
+    def temporary(self, commit: str, parent: Path | None) -> Iterator[Checkout]:
+        """Another working tree of this repository, below ``parent`` or else in TMPDIR.
+
+        It is empty until :meth:`switch` is called.
+        """
+        with scratch_in(parent) as folder:
             # A Compose file may name a built image, whose name comes from that of the folder.
-            root = Path(folder).resolve() / self.root.name
+            root = folder.resolve() / self.root.name
             try:
                 self._git("worktree", "add", "--detach", "--no-checkout", str(root), commit)
                 yield Checkout(root)

@@ -156,7 +156,9 @@ class Bisection:
             UsageError: a commit is unknown, or ``good`` does not come before ``bad``.
         """
         good, bad = self.home.ends(good, bad)
-        with self.home.temporary(bad) as checkout:
+        # Docker mounts its files. Without Docker, no build should find the user's project above it.
+        parent = self.out if self.plan.runtime == "docker" else None
+        with self.home.temporary(bad, parent) as checkout:
             most = max(MEASURED_RUNS, passes or 0)
             newest = self._test(checkout, bad, most, min(REPEATS, passes or REPEATS))
             if problem := _unfit(newest, measured=passes is None):

@@ -106,7 +106,8 @@ class Inquiry:
             steps = tuple(it for it in plan.schedule if it.id in began and it.at_ns <= found_ns)
             timeline = Timeline(record, anomaly, {it.id: it.at_ns for it in steps})
             marks = sorted({0, *(it + 1 for it in timeline.started.values())})
-            prefixes = Prefixes(replace(plan, schedule=steps), wanted, found_ns, until)
+            plan = replace(plan, schedule=steps)
+            prefixes = Prefixes(plan, wanted, found_ns, until, record.folder.parent)
             search = Search(prefixes, marks, marks[-1], moments, count or REAL_COUNT, True)
         return cls(wanted, timeline, search)
 

@@ -9,7 +9,6 @@ from __future__ import annotations
 from collections.abc import Generator
 from dataclasses import dataclass, replace
 from pathlib import Path
-from tempfile import TemporaryDirectory
 from time import monotonic
 
 from harness.core.errors import EnvironmentFailure
@@ -20,6 +19,7 @@ from harness.debug.shrink.shrink import SearchEnded
 from harness.debug.wanted import Wanted
 from harness.runs.execute import completed, run_quietly
 from harness.runs.plan.prepare import prepare_again
+from harness.store.scratch import scratch_in
 
 MARGIN_NS = 3 * SECOND
 """How long the load continues after the original violation and the last fault."""
@@ -29,13 +29,15 @@ MARGIN_NS = 3 * SECOND
 class Prefixes:
     """Implements :data:`~harness.debug.explain.moments.Sampler` for runs on real nodes.
 
-    The attributes are those of :class:`~harness.debug.explain.continuations.Continuations`.
+    The attributes are those of :class:`~harness.debug.explain.continuations.Continuations`. The
+    runs take place below ``folder``.
     """
 
     plan: Plan
     wanted: Wanted
     found_ns: int
     until: float
+    folder: Path
     _took_s: float = 0.0
     _has_result: bool = False
 
@@ -64,9 +66,9 @@ class Prefixes:
             self._took_s = monotonic() - began
 
     def _once(self, plan: Plan) -> bool | None:
-        with TemporaryDirectory(prefix="harness-") as scratch:
+        with scratch_in(self.folder) as scratch:
             run = prepare_again(plan)
-            record = run_quietly(run, Path(scratch), checkers=[self.wanted.checker])
+            record = run_quietly(run, scratch, checkers=[self.wanted.checker])
         result = result_of(completed(record), self.wanted)
         if result is None and not self._has_result:
             raise EnvironmentFailure(f"The plan cannot run here: {record.ending.sentence}")
