@@ -96,3 +96,10 @@ def test_the_findings_do_not_wait_for_the_removal_of_nodes(summary, monkeypatch)
     monkeypatch.setattr(InProcess, "close", close)
     assert_finding_is_kept(summary)
     assert summary.read_text().count("\n### ") == 1
+
+
+def test_a_second_signal_costs_no_finding(summary, monkeypatch) -> None:
+    monkeypatch.setattr(InProcess, "close", cancelled(InProcess.close))
+    monkeypatch.setattr(SmallRuns, "make", cancelled(SmallRuns.make))
+    monkeypatch.setattr(suite, "note_suite", cancelled(suite.note_suite))
+    assert_finding_is_kept(summary)
