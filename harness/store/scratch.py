@@ -33,10 +33,18 @@ def scratch_in(folder: Path | None) -> Iterator[Path]:
         scratch = None
         if folder:
             with suppress(OSError), reporting_full_disk(folder):
-                folder.mkdir(parents=True, exist_ok=True)
+                for parent in reversed((folder, *folder.parents)):
+                    if not parent.exists():
+                        parent.mkdir(exist_ok=True)
+                        stack.callback(_remove_if_empty, parent.resolve())
                 stack.enter_context(_in_use(folder))
                 scratch = TemporaryDirectory(prefix=PREFIX, dir=folder.resolve())
         yield Path(stack.enter_context(scratch or TemporaryDirectory(prefix="harness-")))
+
+
+def _remove_if_empty(folder: Path) -> None:
+    with suppress(OSError):
+        folder.rmdir()
 
 
 @contextmanager

@@ -9,7 +9,7 @@ from tests.unit.store.folders import run_folder
 
 
 def test_a_trial_is_below_the_folder_of_runs_but_is_none_of_them(tmp_path: Path) -> None:
-    out = tmp_path / "runs"
+    (out := tmp_path / "runs").mkdir()
     with scratch_in(out) as scratch:
         assert scratch.parent == out
         trial = run_folder(scratch).rename(scratch / "smallest")
@@ -23,6 +23,16 @@ def test_the_trials_of_a_killed_harness_are_removed_but_no_live_ones(tmp_path: P
     with scratch_in(tmp_path) as first, scratch_in(tmp_path) as second:
         assert not leftover.parent.exists()
         assert first.is_dir() and second.is_dir()
+
+
+def test_a_new_folder_of_runs_stays_only_if_it_has_a_result(tmp_path: Path) -> None:
+    out = tmp_path / "new/runs"
+    with scratch_in(out) as scratch:
+        assert scratch.parent == out
+    assert not [*tmp_path.iterdir()]
+    with scratch_in(out):
+        (out / "result").touch()
+    assert [*out.iterdir()] == [out / "result"]
 
 
 def test_trials_need_no_writable_folder(tmp_path: Path) -> None:
