@@ -19,7 +19,9 @@ from tempfile import mkdtemp
 
 import measurement
 from harness.core.errors import HarnessError
+from harness.core.programs import kept
 from harness.core.units import parse_time
+from harness.runs.permission import confirm_installation
 from measurement import Case
 from published.catalogue import Bug, Version, counted_bugs, known_bugs
 from published.judge import Judge
@@ -55,6 +57,16 @@ def count(bugs: Sequence[Bug], out: Path, budget_s: float, pool: Executor, seed:
     return [judge.case(bug, seed) for bug in bugs]
 
 
+def _ask_before_installing(bugs: Sequence[Bug]) -> None:
+    """Asks at the start, because nobody watches a long count."""
+    origins = {version.origin for bug in bugs for version in (bug.affected, bug.fixed) if version}
+    missing = [it for it in sorted(origins) if it.startswith("pypi:") and not kept(it).is_dir()]
+    try:
+        confirm_installation(missing)
+    except HarnessError as error:
+        raise SystemExit(str(error)) from None
+
+
 def main() -> None:
     lists = counted_bugs()
     parser = argparse.ArgumentParser(
@@ -66,6 +78,7 @@ def main() -> None:
     parser.add_argument("--seed", type=int, nargs="+", default=[1])
     parser.add_argument("--jobs", type=int, default=2, help="How many suites run at a time.")
     parser.add_argument("--out", type=Path, default=Path("runs/published"))
+    parser.add_argument("--yes", action="store_true", help="Install from PyPI without asking.")
     given = parser.parse_args()
     bugs = [
         bug
@@ -75,6 +88,8 @@ def main() -> None:
     if not bugs:
         names = ", ".join(dict.fromkeys(bug.affected.name for bug in lists[given.list]))
         parser.error(f"There is no such version. Name {names}.")
+    if not given.yes:
+        _ask_before_installing(bugs)
     seeds = " ".join(map(str, given.seed))
     options = f"--list {given.list} --budget {given.budget:g}s --jobs {given.jobs} --seed {seeds}"
     begun = measurement.begin(__file__, options)
