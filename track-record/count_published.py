@@ -58,7 +58,7 @@ def count(bugs: Sequence[Bug], out: Path, budget_s: float, pool: Executor, seed:
 
 
 def _ask_before_installing(bugs: Sequence[Bug]) -> None:
-    """Asks at the start, because nobody watches a long count."""
+    """Asks at the start, because a count runs for hours."""
     origins = {version.origin for bug in bugs for version in (bug.affected, bug.fixed) if version}
     missing = [it for it in sorted(origins) if it.startswith("pypi:") and not kept(it).is_dir()]
     try:
