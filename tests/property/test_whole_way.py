@@ -34,6 +34,7 @@ from harness.core.isolation import ISOLATION_LEVELS
 from harness.core.operations import History
 from harness.core.protocols import Evidence, Limits
 from harness.core.results.outcome import RunOutcome
+from harness.core.results.seals import SQL_COMMENT, sealed
 from harness.core.run import RunRecord
 from harness.core.transactions import TRANSACTION_MODELS
 from harness.core.verdict import LINEARIZABLE, CheckResult, Verdict
@@ -177,4 +178,5 @@ def _assert_views(record: RunRecord, folder: Path) -> None:
     assert "failure" in problems or outcome is not RunOutcome.BROKEN
     if script.exists():
         anomalies = (it for check in data["checkers"].values() for it in check["anomalies"])
-        assert script.read_text() in [it.get("script") for it in anomalies]
+        scripts = [sealed(it["script"], SQL_COMMENT) for it in anomalies if it.get("script")]
+        assert script.read_bytes() in scripts
