@@ -37,8 +37,11 @@ def test_a_wrong_port_is_told_from_a_broken_replication(tmp_path, port):
 @pytest.mark.parametrize("workload", ["append", "counter"])
 def test_data_outside_the_nodes_folder_is_named(tmp_path, workload):
     options = f"--nodes 1 --nemesis none --time-limit 2 --workload {workload}"
-    assert causes_of(tmp_path, tmp_path / "rows", options) == set()
-    assert causes_of(tmp_path, tmp_path / "rows", options) == {causes.LEFTOVER_DATA}
+    rows = tmp_path / "rows"
+    assert causes_of(tmp_path, rows, f"{options} --seed 1") == set()
+    # Only a run with the same seed has the same keys.
+    assert causes_of(tmp_path, rows, f"{options} --seed 2") == set()
+    assert causes_of(tmp_path, rows, f"{options} --seed 2") == {causes.LEFTOVER_DATA}
 
 
 @pytest.mark.parametrize("workload", ["append", "counter"])
