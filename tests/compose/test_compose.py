@@ -66,11 +66,8 @@ def make_huge(folder):
 def test_a_folder_that_is_too_large_for_a_copy_is_refused(image, tmp_path):
     make_huge(tmp_path / "huge")
     file = write(tmp_path, {"b": node(image, "b", volumes=["./huge:/data"])})
-    done = run_command(
-        *("run", "--compose", file, "--client", "tests.programs.redirected_store:Store"),
-        *("--nemesis", "none"),
-        cwd=tmp_path,
-    )
+    options = "--client tests.programs.redirected_store:Store --nemesis none"
+    done = run_command("run", "--compose", file, *options.split(), cwd=tmp_path)
     output = " ".join((done.stdout + done.stderr).split())
     assert done.returncode == 2 and "./huge is too large to copy" in output, output
     assert not left_over()

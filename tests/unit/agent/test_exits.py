@@ -61,6 +61,7 @@ def test_the_port_of_a_server_with_io_uring_can_be_bound_at_once(end, options):
     with subprocess.Popen(command, stdout=subprocess.PIPE) as server:
         try:
             if not (port := server.stdout.readline()):
+                assert server.wait() == 0
                 pytest.skip("This machine forbids io_uring.")
             asyncio.run(end_and_bind(server.pid, int(port)))
         finally:
