@@ -7,7 +7,7 @@ inputs:
   budget:
     description: "Time for all runs together. Default: the budget in the file, or else 10m."
   fail-on:
-    description: "Outcomes that also fail the job (inconclusive,undecided). Default: those in the file."
+    description: "With `inconclusive`, a single inconclusive run fails the job. Default: as in the file."
   artifact:
     description: "The name of the artifact with the summary and the failed runs. Default: harness-runs, with a suffix in a matrix or a re-run."
   packages:

@@ -13,6 +13,7 @@ from harness.core.modes import mode_of_run
 from harness.core.operations import Outcome
 from harness.core.plan import VM, Plan, RunSpec
 from harness.core.results.crash_findings import START_FILE
+from harness.core.results.defects import doubt_as_finding
 from harness.core.results.outcome import RunOutcome
 from harness.core.results.setup import REPLAYS
 from harness.core.run import RunRecord
@@ -48,6 +49,7 @@ def commands_for(record: RunRecord, *, has_cause: bool) -> tuple[Command, ...]:
     plan = record.plan
     how = record.ending
     new = findings.first_new(one for one in how.defects if one is how.own or not how.focus)
+    new = new or findings.first_new(doubt_as_finding(one) for one in how.doubts if one.id)
     if plan and not record.check_options and new:
         command = findings.accept_command(new, findings.out_of(record.folder))
         found["accept"] = Command(

@@ -6,8 +6,8 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from harness.analysis.operation_context import culprit_of, end_of, write_of
+from harness.core.copies import TRACES, Copies, Copy, WriteCopies
 from harness.core.operations import Operation
-from harness.core.results.copies import TRACES, Copies, Copy, WriteCopies
 from harness.core.run import RunRecord
 from harness.core.verdict import Anomaly
 from harness.reports.words import clean, counted, instant, joined, numeral

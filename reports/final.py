@@ -221,7 +221,9 @@ def _next_steps(report: Report, path: Path | None) -> tuple[list[Row], list[Row]
     last = [] if path is None else [(REPORT, clean(path_words(path)))]
     if path is not None and record.folder.is_dir() and not path.exists():
         last = [("Write the report", folder_command("report", record.folder))]
-    label = findings.accept_label(sum(not one.accepted for one in record.ending.defects))
+    label = findings.accept_label(
+        sum(not one.accepted for one in record.ending.defects) or len(record.ending.open_doubts)
+    )
     accept = [(label, one.text) for one in report.commands if one.label == findings.ACCEPT]
     return files, accept + last + ([(f"Next: {best.label}", best.text)] if best else [])
 

@@ -6,9 +6,11 @@ import shlex
 from collections.abc import Iterable
 from pathlib import Path
 
-from harness.core.results.defects import Absent, Defect
+from harness.core.results.defects import Absent, Defect, doubt_as_finding
 from harness.core.results.finding_files import file_of
+from harness.core.results.outcome import RunOutcome
 from harness.core.run import Ending
+from harness.core.verdict import ExitCode
 from harness.reports.words import clean, path_words, shorten
 from harness.suite_results.accepted import FILE
 
@@ -72,7 +74,19 @@ def obstacle(ending: Ending) -> str:
     """Why a run does not pass although all its findings are accepted. Empty for other runs."""
     if not (ending.is_accepted and ending.command_exit_code):
         return ""
-    return f"This is accepted. {ending.otherwise_sentence or 'Check the run again.'}"
+    return f"This is accepted. {ending.obstacle or 'Check the run again.'}"
+
+
+def doubt_words(ending: Ending) -> list[str]:
+    """A text for each doubt, except the open one that the headline states."""
+    stated = ending.open_doubts[:1] if ending.command_exit_code is ExitCode.UNKNOWN else ()
+    if ending.outcome is RunOutcome.UNDECIDED:
+        stated = ending.doubts[:1]
+    return [
+        accepted_words(doubt_as_finding(doubt)) if doubt.accepted else f"Also in doubt: {doubt}"
+        for doubt in ending.doubts
+        if doubt.accepted or doubt not in stated
+    ]
 
 
 def first_new(defects: Iterable[Defect]) -> Defect | None:

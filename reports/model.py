@@ -567,11 +567,11 @@ def _notes(
             notes += unread
         case RunOutcome.PASSED:
             more = "One run cannot prove correctness. Try other faults, rates and seeds."
-            notes = [*strengths(record), *unread, *_left_out(record), *([more] if plan else [])]
+            notes = [*strengths(record), *_left_out(record), *([more] if plan else [])]
         case RunOutcome.INCONCLUSIVE:
             sentence, reasons = record.ending.sentence, record.ending.adequacy.reasons
             more = "This run does not show whether the system is correct."
             notes = [f"Also, {clean(reason)}." for reason in reasons if reason not in sentence]
             notes += [more] if plan else []
-    remarks = map(clean, short_remarks(record))
+    remarks = map(clean, (*findings.doubt_words(record.ending), *short_remarks(record)))
     return (*(it for it in remarks if it not in " ".join(found_causes)), *notes)

@@ -7,10 +7,10 @@ from collections.abc import Sequence
 from itertools import pairwise
 
 from harness.analysis.operation_context import how_ended, leaders_at
+from harness.core.copies import TRACES
 from harness.core.effects import DATA_LOSS, Effect
 from harness.core.faults import FaultRecord
 from harness.core.nemeses.names import fault_name
-from harness.core.results.copies import TRACES
 from harness.core.results.outcome import RunOutcome
 from harness.core.run import RunRecord
 from harness.core.walks import tallies_of, walks_of

@@ -13,8 +13,8 @@ from functools import cache
 from typing import Any, TypeVar
 
 from harness.core.cluster.node_logs import NodeLog
+from harness.core.copies import Copies, WriteCopies
 from harness.core.faults import FaultRecord
-from harness.core.results.copies import Copies, WriteCopies
 from harness.core.run import RunRecord
 from harness.core.units import MILLISECOND, SECOND, show_ms
 from harness.core.verdict import Anomaly

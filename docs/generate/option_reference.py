@@ -55,12 +55,13 @@ With `--json`, the last line of `harness run` is an object with these fields:
 | `seed`, `digest` | the seed, and a hash of the recorded data |
 | `checkers` | each check's `verdict`, `reason`, `anomalies` and `strength` (levels kept) |
 | `findings` | each finding with its `id`, `cause` and `report`, and your reason in `accepted` |
+| `doubts` | each [doubt](verdicts.md#doubts) with its `id`, `key`, `nodes` and `next_step` |
 | `absent` | the ids of [accepted findings](ci.md#accept-a-finding) that did not occur |
 | `stats` | the numbers of operations, faults and final reads |
 | `walk` | after a [walk](walk.md): its `steps`, and in `situations` the number of \
 different kinds of steps |
 | `noticed` | a violation that was found while the clients were still running, or null |
-| `remarks` | sentences about outages, panics in the logs, and replicas that differ |
+| `remarks` | sentences about outages, late recoveries, and replicas that differ |
 | `settings`, `settings_error` | the client's [settings](client-reference.md#settings), or its \
 error |
 | `explanation` | [the result](../harness/core/results/explanation.py) of `explain`, or null |

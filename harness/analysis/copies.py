@@ -25,9 +25,9 @@ from math import inf
 
 from harness.core.capabilities.marks import STORING, SeenMarks, Sighting, label_of
 from harness.core.cluster.services import Service
+from harness.core.copies import DISKS, Copies, Copy, WriteCopies
 from harness.core.faults import Effect, EffectSpan, FaultRecord
 from harness.core.operations import Operation, Outcome
-from harness.core.results.copies import DISKS, Copies, Copy, WriteCopies
 
 NOISE = 0.1
 """An encoding with less than this share of the best one's marks has matched by chance."""

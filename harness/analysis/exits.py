@@ -7,10 +7,11 @@ The page leaves out these cases:
   counts as a reason only if that is its whole message, as in ``panic: lost leadership``.
 - The loss of another service excuses an exit for 30 s, or for 5 s if that service has replicas.
 - A crash with a signal stays a violation then, and also if a fault only made disk writes fail.
-- An exit is unexplained if the server may be a finished job, or a supervisor may have stopped it.
+- An exit is only a doubt if the server may be a finished job, or a supervisor may have stopped it.
 
-To forbid unexplained exits, declare ``stays_up = True`` in your own target. On other machines, and
-if a supervisor restarts the server, the harness sees a fatal signal only if the log mentions it.
+To make each such exit a violation, declare ``stays_up = True`` in your own target. On other
+machines, and if a supervisor restarts the server, the harness sees a fatal signal only if the log
+mentions it.
 
 A start script can hide a crash in the server's first 20 ms. Before Linux 6.15, it can also hide the
 exit code, so that only the log shows the crash. If the script does not restart the server, the
@@ -24,8 +25,10 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 
 from harness.analysis.crash_log import (
+    NEAR_ERROR,
     crash_line,
     exit_line,
+    fatal_line,
     is_by_design,
     is_crash_by_design,
     message_at,
@@ -39,6 +42,8 @@ from harness.analysis.report_places import place_of
 from harness.analysis.signals import fatal_signal, is_deliberate, may_be_on_purpose
 from harness.core.cluster import Cluster
 from harness.core.cluster.node_logs import ESCAPE, lines_since
+from harness.core.service_events import Ended, ServerExit, Setting
+from harness.core.units import show_ms
 from harness.core.verdict import Anomaly
 
 CRASH = "crash"
@@ -46,6 +51,9 @@ CRASH = "crash"
 EXPECTED = "expected"
 """An exit with a known, harmless reason."""
 UNEXPLAINED = "unexplained"
+"""An exit that is a doubt."""
+STOPPED = (0, -1, -2, -9, -15, 130, 137, 143)
+"""The exit codes of a server that another process has stopped."""
 HALTED = (1, 66, 77)
 """The exit codes with which sanitizers and race detectors end a program."""
 LONGEST_MESSAGE = 2000
@@ -64,6 +72,22 @@ class Exited:
     ) -> Exited:
         """The exit of a server whose output begins at ``log_offset`` in the log of its node."""
         return cls(lines_since(cluster.home(node) / "log.txt", log_offset), exit_code)
+
+    @classmethod
+    def of(cls, ended: Ended) -> Exited:
+        """A recorded exit."""
+        return cls(ended.lines, ended.exit_code)
+
+    def recorded(self, node: str, at_ns: int) -> Ended:
+        """The exit as a run stores it."""
+        return Ended(node, at_ns, tuple(self.lines), self.exit_code)
+
+    @property
+    def has_failed(self) -> bool:
+        """Whether the exit code says so. Without a known code, the last lines must."""
+        if self.exit_code is None:
+            return fatal_line(self.lines[-NEAR_ERROR:]) is not None
+        return self.exit_code not in STOPPED
 
     @property
     def signal(self) -> str:
@@ -101,6 +125,14 @@ class Exited:
         return f"with “{self.line}”" if self.lines else "without a message"
 
     @property
+    def last_words(self) -> str:
+        """A clause for error messages that quotes the most telling line."""
+        if not self.lines:
+            return "its log is empty"
+        is_last = self.line.endswith(quoted(self.lines[-1]))
+        return f"its log {'ends with' if is_last else 'has'} “{self.line}”"
+
+    @property
     def was_halted(self) -> bool:
         """Whether a sanitizer or a race detector has ended the server."""
         if ends_with_halt(self.lines):
@@ -135,31 +167,6 @@ class Exited:
         return is_by_design(f"{reason} {self.lines[-1]}")
 
 
-@dataclass(frozen=True, slots=True)
-class Setting:
-    """What is known about a server at the time of its exit.
-
-    Attributes:
-        was_hit: whether a fault has given it a reason to exit.
-        only_refused_writes: whether these faults have only made writes fail, and changed no data.
-        lost_service: whether a fault has disturbed another service in the last 30 s, or 5 s if
-            the server has replicas.
-        stays_up: whether the target promises that its servers never exit.
-        may_be_job: whether it may be a program that ends when its work is done.
-        was_disturbed: whether any fault was in force in the last 30 s.
-        is_doubtful: whether a supervisor may have ended it, or it has served nothing since its
-            last unexplained exit.
-    """
-
-    was_hit: bool = False
-    only_refused_writes: bool = False
-    lost_service: bool = False
-    stays_up: bool = False
-    may_be_job: bool = False
-    was_disturbed: bool = False
-    is_doubtful: bool = False
-
-
 RULES: Sequence[tuple[Callable[[Exited, Setting], bool], str]] = (
     (lambda exited, setting: setting.only_refused_writes and exited.is_bug, CRASH),
     (lambda _, setting: setting.was_hit, EXPECTED),
@@ -169,7 +176,8 @@ RULES: Sequence[tuple[Callable[[Exited, Setting], bool], str]] = (
     (lambda exited, _: exited.gave_up, UNEXPLAINED),
     (lambda exited, setting: setting.may_be_job and exited.exit_code == 0, UNEXPLAINED),
     (lambda exited, _: exited.has_crashed, CRASH),
-    (lambda _, setting: setting.was_disturbed or setting.is_doubtful, UNEXPLAINED),
+    (lambda _, setting: setting.may_be_cut_off or setting.is_doubtful, UNEXPLAINED),
+    (lambda exited, setting: setting.was_disturbed and not exited.has_failed, UNEXPLAINED),
 )
 """The first rule that applies decides. Any other exit is a crash."""
 
@@ -177,3 +185,20 @@ RULES: Sequence[tuple[Callable[[Exited, Setting], bool], str]] = (
 def kind_of(exited: Exited, setting: Setting) -> str:
     """:data:`CRASH`, :data:`EXPECTED` or :data:`UNEXPLAINED`."""
     return next((kind for applies, kind in RULES if applies(exited, setting)), CRASH)
+
+
+def kind_of_exit(event: ServerExit) -> str:
+    """The same for a recorded exit."""
+    return kind_of(Exited.of(event.ended), event.setting)
+
+
+def exit_words(event: ServerExit) -> str:
+    """A clause such as ``n1 crashed 3 s into the run with “…”``."""
+    exited, is_crash = Exited.of(event.ended), kind_of_exit(event) == CRASH
+    said = exited.message
+    if exited.is_wordless and exited.lines:
+        said = f"after it had logged “{exited.line}”"
+    if event.reason:  # The last line of a server that was killed explains nothing.
+        said = f"{said} ({event.reason})" if is_crash and exited.lines else f"({event.reason})"
+    did = "crashed" if is_crash else "exited"
+    return f"{event.ended.node} {did} {show_ms(event.ended.at_ns)} into the run {said}"

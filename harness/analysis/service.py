@@ -3,30 +3,22 @@
 from __future__ import annotations
 
 from bisect import bisect_right
-from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from itertools import pairwise
 
 from harness.core.faults import FaultRecord
 from harness.core.history.columns import FOREVER
-from harness.core.history.payloads import LARGE
 from harness.core.history.steps import only_reads
 from harness.core.operations import (
-    CHANGES,
     MISMATCH,
     OR_PEER,
-    PLAIN_READS,
     Call,
     Operation,
     Outcome,
-    written,
 )
-from harness.core.plan import RunSpec
 from harness.core.transactions import TXN
 from harness.core.units import SECOND, show_ms
-from harness.core.values import Value
-from harness.core.verdict import LINEARIZABLE
 
 READ, WRITE = "read", "write"
 
@@ -39,7 +31,8 @@ FIRST_CALLS, STEADY_SHARE = 30, 0.9
 PAUSE_NS = 2 * SECOND
 """If clients make no call for longer, the system may have served meanwhile."""
 
-_OVERWRITES = frozenset({"write", "put", "cas"})
+AFTERMATH_NS = 10 * SECOND
+"""An outage that begins this soon after a fault is part of the recovery from it."""
 
 
 def kind_of(call: Call) -> str | None:
@@ -181,39 +174,3 @@ def longest_wait(
         for since, until in pairwise(answers)
     )
     return max(periods, key=lambda period: period[1] - period[0], default=(0, 0))
-
-
-def owed_reads(operations: Sequence[Operation], spec: RunSpec) -> list[Operation]:
-    """The first final read of each key that no node returned, although its data was readable.
-
-    A read may fail because its key is absent, or because the answer exceeds a limit. So the key
-    must have returned data, and no change may have deleted or enlarged the data since.
-    """
-    final = [call for call in operations if call.final and call.call.f in PLAIN_READS]
-    answered = {read.call.key for read in final if read.outcome is Outcome.OK}
-    unread = {read.call.key: read for read in reversed(final) if read.call.key not in answered}
-    read_ns: dict[Value, int] = {}
-    changes = defaultdict[Value, list[Operation]](list)
-    for done in operations if unread else ():
-        key, f = done.call.key, done.call.f
-        if f in PLAIN_READS:
-            if done.outcome is Outcome.OK and done.result:
-                read_ns[key] = max(done.start, read_ns.get(key, 0))
-        elif f not in CHANGES:
-            return []  # Other functions may affect any key.
-        elif done.outcome is not Outcome.FAIL:
-            changes[key].append(done)
-    return [
-        read
-        for key, read in reversed(unread.items())
-        if key in read_ns
-        and any(change.outcome is Outcome.OK for change in changes[key])
-        and all(_keeps_readable(change, read_ns[key], spec) for change in changes[key])
-    ]
-
-
-def _keeps_readable(change: Operation, read_ns: int, spec: RunSpec) -> bool:
-    """Whether a change only replaces a number, or a read from ``read_ns`` must have seen it."""
-    if change.call.f in _OVERWRITES and isinstance(written(change), int) and spec.dataset != LARGE:
-        return True
-    return spec.promise == LINEARIZABLE and (change.end or FOREVER) < read_ns

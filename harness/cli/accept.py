@@ -51,7 +51,7 @@ from harness.suite_results.accepted import ANY, FILE, Entry, entries_for, is_spe
 def accept_command(
     finding: str, reason: str, faults: tuple[str, ...], out: Path, as_json: bool
 ) -> None:
-    """Accept the finding ID of a stored run or suite, so that it no longer fails them.
+    """Accept the finding or doubt ID of a stored run or suite, so that it no longer fails them.
 
     Takes the finding from the last suite or run in --out that has failed with it, and adds it to
     harness-accepted.toml in the current folder. Commit this file. To stop accepting a finding,
@@ -67,8 +67,10 @@ def accept_command(
     if not (reason := reason.strip() or next(earlier, "")):
         raise UsageError(f'Say why {defect.id} is accepted. Pass --reason "TEXT".')
     runs = shown.runs
-    if not any(run.sightings for run in runs):
+    if not (defect.is_doubt or any(run.sightings for run in runs)):
         raise UsageError(f"An older version has stored {defect.id}. Make a new run.")
+    if faults and defect.is_doubt:
+        raise UsageError("A doubt is accepted in all runs of its system. Remove --faults.")
     faults = _checked(faults, shown)
     missing = [run for run in runs if faults or not accepted.judge(run).accepted]
     made = entries_for(system, defect, missing, reason, faults)

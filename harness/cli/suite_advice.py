@@ -9,7 +9,7 @@ from harness.core.plan import RunSpec
 from harness.core.verdict import ExitCode
 from harness.reports.exports import suites
 from harness.reports.words import budget_words
-from harness.series.choice.explorer import FULL_BUDGET_S, USUAL_BUDGET_S, Explorer
+from harness.series.choice.explorer import FULL_BUDGET_S, Explorer
 from harness.series.choice.pace import OVERHEAD_S
 from harness.store.full_disk import full_disk_line
 from harness.suite_results.campaign import Suite
@@ -18,17 +18,14 @@ SPARE = 1.1
 """The factor by which an advised budget exceeds the estimate."""
 
 
-def only_partitions(specs: Sequence[RunSpec], explorer: Explorer | None, *, is_listed: bool) -> str:
+def only_partitions(specs: Sequence[RunSpec], explorer: Explorer | None) -> str:
     """Says how to get more faults, if the default leaves a suite only partitions. Else empty."""
     has_default = all("nemeses" not in one.given and one.nemeses == ("partition",) for one in specs)
     if not (specs and has_default) or (explorer and explorer.chooses_faults):
         return ""
-    options = [] if explorer or is_listed else [f"--budget {budget_words(USUAL_BUDGET_S)}"]
-    if not options or any(one.is_remote or one.containers for one in specs):
-        options.append("--nemesis all")
     return (
         "This suite injects only partitions. For kills, pauses and the other faults, pass "
-        f"{' '.join(options)}."
+        "--nemesis all."
     )
 
 

@@ -57,6 +57,8 @@ def is_full_disk(error: BaseException) -> bool:
 class NodeFailure(EnvironmentFailure):
     """A node did not start, or ended unexpectedly. The message includes the end of its log."""
 
+    nodes: tuple[str, ...] = ()
+    """The nodes that have failed, if they are known."""
     unserved = ""
     """``read`` if the nodes run and have a leader, but some of them serve no reads."""
 

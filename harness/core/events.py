@@ -13,6 +13,7 @@ from harness.core.plan import Plan
 from harness.core.protocols import NodeStatus
 from harness.core.results.settings import Settings
 from harness.core.run import Noticed
+from harness.core.service_events import ServiceEvent
 from harness.core.util.record import record
 from harness.core.verdict import CheckResult, Verdict
 from harness.core.walks import Scene
@@ -148,5 +149,6 @@ RunEvent: TypeAlias = (
     | ViolationNoticed
     | Checked
     | RunEnded
+    | ServiceEvent
 )
 Subscriber: TypeAlias = Callable[[RunEvent], None]

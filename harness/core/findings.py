@@ -306,6 +306,12 @@ STALE_READ, COUNTER_GOING_BACK, MISSED_ELEMENT = _group(
     "broke its own assertion",
     ("failed assertion", "A server reported a false invariant, or reached unreachable code."),
 )
+(DETECTED_BUG,) = _group(
+    Severity.OTHER,
+    _ALONE,
+    "has a bug that a detector reported",
+    ("detected bug", "A race detector, a sanitizer or Valgrind reported a bug in a server."),
+)
 NO_SERVICE, NO_SERVICE_AT_A_NODE = _group(
     Severity.OTHER,
     Family.OUTAGE,

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 from random import Random
+from string import digits
 
 from harness.core.history.steps import as_steps
 from harness.core.operations import Call, Completion
@@ -16,28 +17,41 @@ STRIDE = 10**8
 
 @dataclass(frozen=True, slots=True)
 class FreshNames:
-    """Adds ``ending`` to each key: ``k1`` becomes ``k1-5f0a91c2``. The history keeps ``k1``.
+    """Puts ``mark`` before the number of each key: ``k1`` becomes ``k5839201740001``.
+
+    So a server can still parse the number, and find the key's shard. The history keeps ``k1``.
 
     The keys of transactions are numbers, so they get ``offset``. So do the values of their
     registers, because otherwise a predicate would match other rows.
     """
 
-    ending: str = ""
+    mark: str = ""
     offset: int = 0
 
     @classmethod
     def draw(cls, seed: int | None = None) -> FreshNames:
         """Random names. ``seed`` decides them, if given."""
         rng = Random(seed)
-        return cls(f"-{rng.randbytes(4).hex()}", STRIDE * (1 + rng.randrange(EXACT // STRIDE - 1)))
+        mark = f"{rng.randrange(10**8, 10**9)}000"
+        return cls(mark, STRIDE * (1 + rng.randrange(EXACT // STRIDE - 1)))
+
+    @classmethod
+    def between(cls, plain: str, sent: str) -> FreshNames:
+        """The names that have changed a key in this way."""
+        return cls(sent[len(plain.rstrip(digits)) :][: len(sent) - len(plain)])
 
     def sent(self, call: Call) -> Call:
         """A call as the system gets it."""
         if call.f == TXN:
             return Call(TXN, call.key, _moved_steps(call.value, self.offset))
-        if call.key is None or not self.ending:
+        if call.key is None or not self.mark:
             return call
-        return Call(call.f, f"{call.key}{self.ending}", call.value)
+        return Call(call.f, self.key(str(call.key)), call.value)
+
+    def key(self, plain: str) -> str:
+        """A key as the system gets it."""
+        name = plain.rstrip(digits)
+        return name + self.mark + plain[len(name) :]
 
     def received(self, call: Call, done: Completion) -> Completion:
         """The system's answer to a call, as the history gets it."""

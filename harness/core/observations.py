@@ -83,6 +83,8 @@ class Observations:
         entries: for each node that clients do not call, the nodes through which they use it.
         has_added: whether a removed node is known to have become a member again.
         repairs: a sentence for each try to repair a server that did not start. It grows.
+        last_refusal: the error of the latest request that a fault has made in vain.
+        longest_recovery_s: how long servers that run may take before they are blamed.
     """
 
     operations: Sequence[Operation] = ()
@@ -104,6 +106,8 @@ class Observations:
     own_calls: OwnCalls | None = None
     has_added: bool = field(default=False, kw_only=True)
     repairs: Sequence[str] = field(default=(), kw_only=True)
+    last_refusal: str = field(default="", kw_only=True)
+    longest_recovery_s: float = field(default=0.0, kw_only=True)
 
     def called_for(self, nodes: Collection[str]) -> list[str]:
         """The nodes that clients call in order to use these nodes."""

@@ -181,6 +181,9 @@ def is_answer(outcome: Outcome, error: str | None) -> bool:
     return outcome is Outcome.OK or error == MISMATCH
 
 
+NOT_SENT = "not sent, because no node had answered the calls before"
+"""The error of a final read that was not sent."""
+
 FIRST_FINAL = 1_000_000
 """The lowest process number of the final reads. Clients of the load have lower numbers."""
 

@@ -1,8 +1,8 @@
 """What faults need to know about an operator's actions on a third-party system.
 
 A walk demands that a request works again. Except for ``add_member``, it must have worked for the
-same node, as the leader or as a follower, so this needs ``leader()``. A single call has 20 s. If an
-action or a compaction exceeds them, the run ends with exit code 5.
+same node, as the leader or as a follower, so this needs ``leader()``. A single call has as long as
+a recovery, and at least 20 s. If an action or a compaction takes longer, the exit code is 5.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ NEEDS: Mapping[type, tuple[str, ...]] = {
 """The actions with which a target implements each protocol."""
 
 ACTION_S = 20.0
-"""The time limit for one call of an action."""
+"""How long a fault waits for one call of an action. The call then continues without it."""
 
 NO_INDEX = -1
 """What ``compact`` returns if the system does not report how far it has compacted."""

@@ -359,7 +359,8 @@ class RunSpec:
     recovery_timeout_s: float = _field(
         30.0,
         "--recovery-timeout",
-        "How long the cluster may take to serve again after the last fault, in seconds.",
+        "How long the cluster may take to serve again after the last fault, in seconds. Without "
+        "this option, servers that still run get four times the default.",
     )
     max_outage_s: float = _named(
         10.0,
@@ -475,6 +476,11 @@ class RunSpec:
     def is_remote(self) -> bool:
         """Whether the nodes are on other machines."""
         return bool(self.hosts or self.kubernetes)
+
+    @property
+    def patience(self) -> int:
+        """See :attr:`Plan.patience`. A user who sets no limit has promised no fast recovery."""
+        return 4 if self.promised_recovery_s is None else 1
 
     @property
     def promised_recovery_s(self) -> float | None:
@@ -594,6 +600,9 @@ class Plan:
         lasting: the delays that are in force beneath the faults of ``schedule``.
         added_syncs: the disks make these syncs, to simulate the fix of known defects. A search of
             all crash states runs without them, but tries them on each failure.
+        patience: a server that still runs gets this many times ``--recovery-timeout``.
+        repeats_requests: whether an operator's request that has failed is repeated at the end.
+            A simulation of an earlier version would not repeat exactly with this.
     """
 
     spec: RunSpec
@@ -612,6 +621,8 @@ class Plan:
     counts_copies: bool = field(default=False, kw_only=True)
     lasting: Lasting = field(default=Lasting(), kw_only=True, repr=False)
     added_syncs: tuple[str, ...] = field(default=(), kw_only=True, repr=False)
+    patience: int = field(default=1, kw_only=True, repr=False)
+    repeats_requests: bool = field(default=False, kw_only=True, repr=False)
 
     def __post_init__(self) -> None:
         if self.runtime == "sim":  # Plans of older versions have only the runtime's name.
@@ -621,6 +632,11 @@ class Plan:
     def called_nodes(self) -> tuple[str, ...]:
         """The nodes that clients call."""
         return entry_nodes(self.spec.services) or self.nodes
+
+    @property
+    def longest_recovery_s(self) -> float:
+        """How long servers that run may take to serve, before this is a violation."""
+        return self.patience * self.spec.recovery_timeout_s
 
     @property
     def clients(self) -> tuple[str, ...]:

@@ -8,22 +8,22 @@ from pathlib import Path
 
 from harness.core.cluster.machine_clocks import MachineClock, uncertainty_ns
 from harness.core.cluster.node_logs import NodeLog
+from harness.core.copies import Copies
 from harness.core.faults import FaultRecord
 from harness.core.operations import History
 from harness.core.plan import Plan
 from harness.core.protocols import Limits
 from harness.core.results.causes import Account, Cause
-from harness.core.results.copies import Copies
 from harness.core.results.crash_findings import CrashFinding
 from harness.core.results.defects import Absent, Defect
 from harness.core.results.explanation import Explanation
 from harness.core.results.extras import NOT_SHOWN, Extras
-from harness.core.results.outcome import ACCEPTED, RunOutcome
+from harness.core.results.outcome import ACCEPTED, RunOutcome, decide
 from harness.core.results.settings import Settings
 from harness.core.results.setup import Repeats, Setup
 from harness.core.transcripts import Transcripts
 from harness.core.values import Value
-from harness.core.verdict import CheckResult, ExitCode
+from harness.core.verdict import CheckResult, Doubt, ExitCode
 from harness.core.walks import ordinary_faults
 
 LogReader = Callable[[int], Mapping[str, NodeLog]]
@@ -99,8 +99,9 @@ class Ending:
         nodes: the nodes whose failure ended the run early.
         defects: the findings, the worst first and accepted ones last. They come with ``cause``.
         absent: the accepted findings that runs like this one have had, but not this one.
-        otherwise: how a run with a violation would have ended without it. Older versions did not
-            store it.
+        doubts: the signs of defects that are not proven. The triage gives them their ids.
+        otherwise: how a run with violations or doubts would have ended without them. Older versions
+            did not store it.
         otherwise_sentence: the reason, unless the run would have passed.
         focus: the id of the finding that :meth:`about` has chosen. It is empty in a stored run.
     """
@@ -119,6 +120,7 @@ class Ending:
     otherwise: ExitCode | None = None
     otherwise_sentence: str = ""
     focus: str = ""
+    doubts: tuple[Doubt, ...] = ()
 
     @classmethod
     def of(cls, outcome: RunOutcome, words: str, adequacy: Adequacy | None = None) -> Ending:
@@ -164,16 +166,29 @@ class Ending:
         return replace(self.led_by(defect), focus=defect.id)
 
     @property
+    def open_doubts(self) -> tuple[Doubt, ...]:
+        """The doubts that the user has not accepted."""
+        return tuple(doubt for doubt in self.doubts if not doubt.accepted)
+
+    @property
     def is_accepted(self) -> bool:
-        """Whether the run has findings, and the user has accepted all of them."""
-        return bool(self.defects) and all(defect.accepted for defect in self.defects)
+        """Whether the user has accepted all that has decided the outcome."""
+        deciding = self.doubts if self.outcome is RunOutcome.UNDECIDED else self.defects
+        return bool(deciding) and all(one.accepted for one in deciding)
 
     @property
     def command_exit_code(self) -> ExitCode:
-        """The exit code of ``harness run``. Accepted findings do not count."""
+        """The exit code of ``harness run``. Accepted findings and doubts do not count."""
         if not self.is_accepted:
             return self.exit_code
-        return ExitCode.UNKNOWN if self.otherwise is None else self.otherwise
+        if self.otherwise not in (ExitCode.VALID, ExitCode.INADEQUATE):
+            return self.otherwise or ExitCode.UNKNOWN
+        return decide(violations=(), doubts=self.open_doubts, gaps=self.otherwise).exit_code
+
+    @property
+    def obstacle(self) -> str:
+        """Why a run would not pass although :attr:`is_accepted`. Empty if it would."""
+        return " ".join(map(str, self.open_doubts[:1])) or self.otherwise_sentence
 
     @property
     def shown_word(self) -> str:

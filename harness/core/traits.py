@@ -170,6 +170,10 @@ class FaultTraits(_Traits):
 
     proof_s = 0.0
     """The time that ``prove`` takes. With ``for=``, the proof begins this much earlier."""
+    method = ""
+    """The operator's method that the fault calls. If it has worked, it must work at the end."""
+    again: Callable[[tuple[str, ...]], Any] | None = None
+    """Makes a plain fault with this method, given an order of the nodes."""
 
 
 class TargetTraits(_Traits):

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, fields
-from enum import Enum
+from enum import Enum, StrEnum
 from functools import total_ordering
 
 from harness.core.findings import finding
@@ -140,6 +140,47 @@ class Anomaly:
     place: str = ""
 
 
+class Sign(StrEnum):
+    """The kinds of doubts. Ids contain the values, so they must never change."""
+
+    UNREAD_KEY = "a key cannot be read"
+    REFUSED_KEY = "a key takes no write"
+    NO_WRITE = "no write succeeded"
+    OUTAGE = "an outage may have another reason"
+    EXIT = "a server exited"
+    PANIC = "a server logged a panic"
+    CRASH_STATE = "a crash state has no verdict"
+    NO_VERDICT = "a check has no verdict"
+    FEW_COPIES = "a write had too few synced copies"
+
+
+@dataclass(frozen=True, slots=True)
+class Doubt:
+    """A sign of a defect that falls short of a proof. A run with an open one does not pass.
+
+    Attributes:
+        sentence: what was seen.
+        next_step: a sentence that says how to settle it.
+        key, operation, nodes: what it is about. ``operation`` is an event index.
+        detail: what tells it from other doubts of its kind, such as a server's message.
+        id: the same for other seeds. The triage sets it.
+        accepted: the user's reason, if the doubt is accepted.
+    """
+
+    kind: Sign
+    sentence: str
+    next_step: str
+    key: Value = None
+    operation: int | None = None
+    nodes: tuple[str, ...] = ()
+    detail: str = ""
+    id: str = ""
+    accepted: str = ""
+
+    def __str__(self) -> str:
+        return f"{self.sentence} {self.next_step}".rstrip()
+
+
 LINEARIZABLE = "linearizable"
 
 LEVELS: Mapping[str, str] = {
@@ -172,7 +213,10 @@ FRESH_READS = LINEARIZABLE, READ_AFTER_WRITE
 IDLE = "idle"
 """A figure that is true if a check had nothing to judge."""
 UNJUDGED = "unjudged"
-"""A figure that says what a check saw but could not judge. It makes the run inconclusive."""
+"""A figure that says why a check could not judge, for a reason outside the system.
+
+It makes the run inconclusive.
+"""
 REMARK = "remark"
 """A figure with a sentence that the verdict shows, although it is about no violation."""
 TAKEN_OVER = "taken_over_ns"
@@ -210,6 +254,7 @@ class CheckResult:
         strength: the weaker consistency levels that the history satisfies. Set only if the history
             is not linearizable, or consists of transactions.
         description: what the check expects of the system.
+        doubts: the signs of a defect that the check could not prove.
     """
 
     checker: str
@@ -220,6 +265,7 @@ class CheckResult:
     limit: str | None = None
     strength: Strength | None = None
     description: str = field(default="", kw_only=True)
+    doubts: tuple[Doubt, ...] = field(default=(), kw_only=True)
 
     @property
     def word(self) -> str:
@@ -237,8 +283,7 @@ REPAIRS = "repairs"
 """The check that has the failed starts after which the run continued, and its figure for them."""
 CRASHES = "crashes"
 """The name of the check for servers that end although the harness did not end them."""
-UNEXPLAINED_EXITS = "unexplained_exits"
-"""The key in its figures for a clause about exits that may or may not be crashes."""
+LIVENESS, OUTAGES = "liveness", "outages"
 
 REPEATED = "repeated"
 """The key in a result's figures for pairs of log positions that contain the same request."""

@@ -5,8 +5,9 @@ immediately (:mod:`harness.core.events`). One subscriber writes the events to th
 that a crash loses nothing. Others show them on the console, or check the history during the run.
 """
 
+from harness.engine.load import Watch
 from harness.engine.prepared import PreparedRun
-from harness.engine.runner import Recording, Watch, run_phases
+from harness.engine.runner import Recording, run_phases
 from harness.engine.set_up import start
 
 __all__ = ["PreparedRun", "Recording", "Watch", "run_phases", "start"]

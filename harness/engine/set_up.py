@@ -54,7 +54,7 @@ class SetUp(NamedTuple):
 
     Attributes:
         run: the run, with what the start has shown about the system.
-        new_plan: the plan, if the start of the services has changed it.
+        new_plan: the plan, if the start has changed it.
         rehearsal: the calls of ``single_client``, or those of an earlier run.
     """
 
@@ -87,7 +87,8 @@ async def set_up(run: PreparedRun, cluster: Cluster, journal: Journal) -> SetUp:
     settings = await ask_settings(target, cluster, simulated=not run.style.real_time)
     if run.when_ready is not None:
         run = run.when_ready()
-    run = with_time_to_recover(run, start_s, journal.note)
+    planned, run = run.plan, with_time_to_recover(run, start_s, journal.note)
+    new_plan = new_plan if run.plan is planned else run.plan
     return SetUp(run, new_plan, single_client, rehearsal, settings)
 
 

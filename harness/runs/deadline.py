@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 from harness.core.events import LOAD, PhaseBegan, RunEvent, RunStarted
 from harness.core.plan import VM
 from harness.core.protocols import Limits
+from harness.core.util.reference_counts import DEMANDED
 from harness.engine.prepared import Load
 
 if TYPE_CHECKING:
@@ -19,6 +20,7 @@ if TYPE_CHECKING:
 
 AFTER_LOAD_S = 3.0
 """A load that is late ends this long before the budget, so that the run still gets its verdict."""
+POLL_S = 0.1
 CHECKS_S = 2.0
 """The least time for the checks, even after the end of the budget."""
 
@@ -27,7 +29,8 @@ class Deadline(threading.Event):
     """Is set at the time ``until``, or by any message from ``parent``. The run is still checked.
 
     A run whose load has begun finishes its recovery and its final reads, which have their own time
-    limits. Otherwise the budget would drop just those runs in which a server hangs.
+    limits. So does a write that a walk demands. Otherwise the budget would drop just those runs in
+    which a server hangs.
 
     Attributes:
         phase: the phase in which the run was cut short. Otherwise its current phase.
@@ -69,6 +72,9 @@ class Deadline(threading.Event):
         """Sends this process's id to the parent, and sets the latest end of the load."""
 
         def end() -> None:
+            if load.injector.claims.of(DEMANDED).by_fault:
+                asyncio.get_running_loop().call_later(POLL_S, end)
+                return
             self._has_cut_load = self.phase in LOAD
             if self._has_cut_load:
                 load.end()

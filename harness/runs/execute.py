@@ -17,7 +17,9 @@ from pathlib import Path
 from typing import TypeVar
 
 from harness import reports
+from harness.analysis.overload import unless_unfinished
 from harness.checker.raft.invariants.checks import unplanned
+from harness.checker.service.checks import service_results
 from harness.core.application import Application
 from harness.core.clients.user_code import blamed, save_details
 from harness.core.errors import UsageError
@@ -42,7 +44,6 @@ from harness.core.util.tasks import running_loop
 from harness.core.verdict import CheckResult, Verdict
 from harness.engine import PreparedRun, Recording, run_phases
 from harness.engine.journal import Journal
-from harness.engine.liveness.overload import unless_unfinished
 from harness.histories.source import LATEST
 from harness.reports.terminal.console import Console
 from harness.reports.words import folder_command
@@ -54,6 +55,7 @@ from harness.runs.judge.full_disk import keep_sound, with_full_disk
 from harness.runs.judge.live_check import InlineLiveChecker, live_checker
 from harness.runs.judge.quorums import with_unread_nodes
 from harness.runs.judge.run_checks import run_checks
+from harness.runs.judge.set_up_mistakes import unless_set_up_is_wrong
 from harness.runs.judge.verdict import ending, with_doubt
 from harness.runs.local_homes import local_homes
 from harness.runs.permission import confirm_run
@@ -99,7 +101,8 @@ def run_once(
             record = replace(record, ending=with_doubt(record, reason))
             save_judgement(record.folder, record.ending, record.results, record.digest)
         console(RunEnded())
-        is_due = record.ending.outcome is RunOutcome.BROKEN and accepted.concerns(run.plan.spec)
+        has_signs = record.ending.outcome is RunOutcome.BROKEN or bool(record.ending.doubts)
+        is_due = has_signs and accepted.concerns(run.plan.spec)
         if not is_due:
             console.verdict(record)
         try:
@@ -315,28 +318,29 @@ def _judge(
 ) -> RunRecord:
     """Runs the checks on the data in the run's folder, and adds their results to the record."""
     observer(PhaseBegan(now_ns := done.searched_ns or done.duration_ns, "check"))
+    folder.seal()
     record = load_run(folder.path)
+    evidence = replace(load_evidence(folder.path, record), application=application)
+    of_servers = service_results(replace(evidence, events=[*evidence.events, *folder.measured]))
     results: list[CheckResult] = []
     unexplained: dict[str, CheckResult] = {}
 
     def store(result: CheckResult) -> None:
         unexplained[result.checker] = result
-        known = [*results, result, *done.results]
+        known = [*results, result, *of_servers]
         folder.save_judgement(ending(record, known, done.error), known)
 
     def keep(result: CheckResult) -> None:
         # A check that fails in its explanation has still proven the violation.
         proven = unexplained.pop(result.checker, result)
         result = result if result.verdict is Verdict.INVALID else proven
-        result = result if record.noticed else unless_unfinished(result, done.results)
-        result = with_unread_nodes(result, record, done.results)
+        result = result if record.noticed else unless_unfinished(result, of_servers)
+        result = with_unread_nodes(result, record, of_servers)
         results.append(result)
         observer(Checked(now_ns, result))
 
     if done.origin_ns is not None:
-        evidence = replace(
-            load_evidence(folder.path, record), on_violation=store, application=application
-        )
+        evidence = replace(evidence, on_violation=store)
         try:
             further = unplanned(folder.meta.checkers, evidence)
             run_checks([*map(plugins.checker, checkers), *further], evidence, limits, keep)
@@ -348,11 +352,10 @@ def _judge(
             if done.error is None or not isinstance(failure, UsageError):
                 done.error = failure
                 save_details(failure, folder.path)
-    results += [*unexplained.values(), *done.results]
+    results += [*unexplained.values(), *of_servers]
+    record = replace(record, results=described(results), ending=ending(record, results, done.error))
     return replace(
-        record,
-        results=described(results),
-        ending=ending(record, results, done.error),
+        unless_set_up_is_wrong(record),
         digest=digest(folder.path),
         interrupted=done.interrupted,
         unused_disks=done.unused_disks,

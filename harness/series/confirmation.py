@@ -7,6 +7,7 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from harness import reports
+from harness.analysis.overload import was_overloaded
 from harness.core.errors import EnvironmentFailure, UsageError
 from harness.core.modes import mode_of_run
 from harness.core.plan import VM, Plan
@@ -21,7 +22,6 @@ from harness.debug.repeats import add_replays, is_same_system
 from harness.debug.shrink.smallest import copy_run
 from harness.debug.todays_plan import todays_plan
 from harness.debug.wanted import Shown, Wanted, wanted_of
-from harness.engine.liveness.overload import was_overloaded
 from harness.reports.words import counted
 from harness.runs.permission import confirm_run
 from harness.runs.plan.prepare import plan_of, prepare_again
@@ -113,7 +113,12 @@ class Repetitions:
             raise UsageError(run.sentence)
         if run.exit_code is ExitCode.ENVIRONMENT and tally.rate.unclear and not tally.rate.tried:
             raise EnvironmentFailure(run.sentence)
-        if judged.shown is Shown.UNCLEAR and at_once > 1 and record and was_overloaded(record):
+        if (
+            judged.shown is Shown.UNCLEAR
+            and at_once > 1
+            and record
+            and was_overloaded(record.results)
+        ):
             self._make_room(at_once // 2)
             return False
         tally.add(judged)

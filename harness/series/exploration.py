@@ -15,7 +15,8 @@ A suite chooses among these options:
 
 A cluster's suite begins with ``crash:copies`` and walks. A search of crash states follows after
 about four walks, and other faults come later. If ``crash:copies`` would need more than two thirds
-of the budget, one run with ``power:all`` replaces it.
+of the budget, one run with ``power:all`` replaces it. It is repeated with the size and the workload
+of each later run that has seen a write with too few copies.
 """
 
 from __future__ import annotations
@@ -69,6 +70,7 @@ class Exploration:
         self._seeds = count(log.results.next_seed(log.number))
         self._chosen: dict[int, Choice] = {}
         self._repeats: list[Choice] = []
+        self._aimed: set[tuple[int, str]] = set()
         self._skipped = 0
 
     def next(self) -> RunSpec | None:
@@ -85,6 +87,11 @@ class Exploration:
 
     def _choose(self) -> Choice | None:
         """While repeats are due, another run must end before their part of the budget."""
+        for run in self._log.short_runs:
+            if (run.spec.nodes, run.spec.workload) not in self._aimed:
+                self._aimed.add((run.spec.nodes, run.spec.workload))
+                if choice := self._explorer.aim_at_copies(run.spec):
+                    return choice
         left_s = (self._before_repeats if self._repeats else self._budget).left_s()
         choice = self._explorer.choose(left_s if self._is_real else inf) if left_s >= 0 else None
         return choice or (self._repeats.pop(0) if self._repeats else None)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import sys
 import time
 from collections import Counter
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import redirect_stdout
 from dataclasses import dataclass, field, replace
 from functools import partial
@@ -14,17 +14,17 @@ from multiprocessing.connection import Connection
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from harness.analysis.detectors import reports
+from harness.analysis.overload import was_overloaded
 from harness.checker.checks.registry import TRACED
 from harness.checker.explain.headline import NO_LOSS
-from harness.core.checklist import ALARM, ASSERTION, CHECKLIST
+from harness.core.checklist import ASSERTION, CHECKLIST
 from harness.core.clients.user_code import blamed
 from harness.core.errors import DiskFull, HarnessError
 from harness.core.faults import FaultRecord
 from harness.core.history.steps import only_reads
 from harness.core.isolation import ISOLATION_LEVELS, describe_level
 from harness.core.modes import mode_of
-from harness.core.operations import Outcome
+from harness.core.operations import Outcome, is_answer
 from harness.core.plan import RunSpec
 from harness.core.points import CRASH_POINT, visits_of
 from harness.core.protocols import HasLimits, HasTrace
@@ -32,31 +32,32 @@ from harness.core.results.causes import Cause
 from harness.core.results.crash_findings import listed_findings
 from harness.core.results.defects import leading_violation
 from harness.core.results.extras import FULL_DISK
+from harness.core.results.outcome import RunOutcome
 from harness.core.run import RunRecord
 from harness.core.server_assertions import satisfied
 from harness.core.traits import WorkloadTraits
-from harness.core.verdict import REPAIRS, ExitCode, Verdict, gravest
+from harness.core.verdict import REPAIRS, Doubt, ExitCode, Sign, Verdict, gravest
 from harness.core.walks import LIKE, STORY, tallies_of
 from harness.debug.shrink.shrink import Trials, first_failure, search
 from harness.debug.wanted import first_violation, violations, worst_violation
 from harness.engine import PreparedRun
-from harness.engine.liveness.overload import was_overloaded
 from harness.privacy.public import public, redactor_for
 from harness.reports import json_line
 from harness.runs.deadline import Deadline
 from harness.runs.execute import going_on, run_once, run_quietly, with_known_syncs
+from harness.runs.judge.adequacy import MIN_WRITES
 from harness.runs.plan.prepare import prepare
 from harness.runs.plan.workload import workload_kind
 from harness.runs.triage.steps import SERIES, triage
 from harness.series.starts import Start, ignores_time_limit
 from harness.store import load_run
 from harness.store.full_disk import reporting_full_disk
-from harness.store.layout import LOG, NODES
 from harness.store.results import pack
-from harness.suite_results.accepted import NOTHING, Accepted
+from harness.suite_results.accepted import NOTHING, Accepted, with_id
 from harness.suite_results.campaign import RunSummary
 from harness.suite_results.checklist import counts_of, learnt_in
 
+_WITHOUT_VERDICT = ExitCode.INTERRUPTED, ExitCode.INADEQUATE, ExitCode.UNKNOWN
 STOP_S = 0.3
 """How long servers without traces may take to stop at the end. No check depends on it."""
 
@@ -83,6 +84,8 @@ def summary_of(record: RunRecord, spec: RunSpec, wall_s: float) -> RunSummary:
     """Converts the record of a run to its summary."""
     how, worst = record.ending, leading_violation(record.ending.own, record.results)
     judges = record.plan.checkers if record.plan else ()
+    kinds = {doubt.kind for doubt in how.doubts}
+    has_only_signs = how.exit_code is ExitCode.UNKNOWN and Sign.NO_VERDICT not in kinds
     return RunSummary(
         spec=spec,
         word=how.word,
@@ -97,7 +100,9 @@ def summary_of(record: RunRecord, spec: RunSpec, wall_s: float) -> RunSummary:
         interrupted=record.interrupted,
         kind=_kind(record),
         symptom=worst[1].kind if worst else "",
-        overloaded=was_overloaded(record),
+        doubt=next(iter(how.open_doubts), None),
+        otherwise=how.otherwise if has_only_signs else None,
+        overloaded=was_overloaded(record.results),
         full_disk=str(record.folder) if FULL_DISK in record.missing else "",
     )
 
@@ -155,9 +160,7 @@ def _visits(record: RunRecord) -> dict[str, Counter[str]]:
     unrepaired = tuple(result for result in record.results if result.checker != REPAIRS)
     failed_ns = found_ns(replace(record, results=unrepaired))
     visits[CHECKLIST] = counts_of(record, failed_ns, overwrites=overwrites)
-    visits[ASSERTION], visits[ALARM] = Counter(satisfied(record.results)), Counter()
-    for node in record.logs:
-        visits[ALARM].update(reports(record.folder / NODES / node / LOG))
+    visits[ASSERTION] = Counter(satisfied(record.results))
     return {kind: counts for kind, counts in visits.items() if counts}
 
 
@@ -194,6 +197,8 @@ class Job:
         visits: those of earlier runs to fault points, by :func:`scope_of`. The caller updates them.
         accepted: the user's accepted findings. Other machines do not have the file.
         syncs: the missing syncs that earlier runs have found, by system. The caller updates them.
+        stuck: the systems that have once used up the longest time for a recovery. The caller
+            updates them.
         on_start: hears at once how long the servers took. In a worker, ``parent`` does.
         longest_search_s: the limit for a chosen search whose time limit does not end it.
     """
@@ -205,6 +210,7 @@ class Job:
     visits: Mapping[object, Mapping[str, int]] = field(default_factory=dict, kw_only=True)
     accepted: Accepted = field(default=NOTHING, kw_only=True)
     syncs: Mapping[str, frozenset[str]] = field(default_factory=dict, kw_only=True)
+    stuck: Collection[str] = field(default=(), kw_only=True)
     on_start: Callable[[Start], None] | None = field(default=None, kw_only=True)
     longest_search_s: float = field(default=float("inf"), kw_only=True)
 
@@ -228,6 +234,8 @@ class Job:
             if run.simulated:
                 record = run_quietly(run, out)
             else:
+                if spec.target in self.stuck:
+                    run = replace(run, plan=replace(run.plan, patience=1))
                 run = replace(run, visits=self.visits.get(scope_of(spec), {}))
                 run = replace(run, on_start=partial(self._started, spec, deadline, time.time()))
                 record = self.make(replace(run, on_load=deadline.on_load), out, deadline)
@@ -236,17 +244,19 @@ class Job:
                 raise
             return without_run(spec, error)
         wall_s = clock() - began
-        if self.accepted.concerns(run.plan.spec) and not record.ending.defects:
+        is_due = self.accepted.concerns(run.plan.spec) or record.ending.doubts
+        if is_due and not record.ending.defects:
             record = triage(record, self.accepted, SERIES)
-        tried = summary_of(record, spec, wall_s)
+        tried, how = summary_of(record, spec, wall_s), record.ending
         if run.simulated and isinstance(run.target, HasLimits):
             tried = replace(tried, limits=run.target.limits)
-        if any(defect.accepted for defect in record.ending.defects):
-            tried = replace(tried, judged=record.ending)
+        if any(one.accepted for one in (*how.defects, *how.doubts)):  # type: ignore[attr-defined]
+            tried = replace(tried, judged=how)
         if deadline.has_cut() and not run.simulated:
             tried = replace(tried, interrupted=tried.interrupted and not deadline.is_over())
-            code = record.ending.command_exit_code
-            if code in (ExitCode.INTERRUPTED, ExitCode.INADEQUATE, ExitCode.UNKNOWN):
+            # A check may only have lacked its time. Any other doubt is a sign of a defect.
+            has_sign = any(doubt.kind is not Sign.NO_VERDICT for doubt in how.open_doubts)
+            if how.command_exit_code in _WITHOUT_VERDICT and not has_sign:
                 return replace(tried, cut=deadline.phase)
         return self.complete(record, tried)
 
@@ -297,7 +307,7 @@ TRIALS = 60
 
 @dataclass(frozen=True, slots=True)
 class SuiteJob(Job):
-    """Makes a run of a suite. If this machine had a problem, the run is repeated once.
+    """Makes a run of a suite. It is repeated once if it could not run, or a check has no verdict.
 
     If a simulated run has a violation, the run is shrunk to find the faults that cause the
     violation. The summary of a failed run includes the run's folder.
@@ -310,12 +320,34 @@ class SuiteJob(Job):
     known: Counter[str] = field(default_factory=Counter)
 
     def __call__(self, spec: RunSpec) -> RunSummary:
-        """Makes the run, and repeats it if this machine had a problem. Returns its summary."""
+        """Makes the run, and repeats it once if that can settle it. Returns its summary."""
         tried = Job.__call__(self, spec)
-        if tried.exit_code is ExitCode.ENVIRONMENT and not (tried.interrupted or tried.full_disk):
+        if tried.interrupted or tried.full_disk or tried.cut:
+            return tried
+        code = tried.without_accepted().exit_code
+        lacks_verdict = tried.doubt and tried.doubt.kind is Sign.NO_VERDICT
+        if code is ExitCode.ENVIRONMENT or (code is ExitCode.UNKNOWN and lacks_verdict):
             again = Job.__call__(self, spec)
-            tried = tried if again.cut else replace(again, before=tried.sentence)
+            # A repeat that has tested too little settles nothing.
+            is_useless = again.cut or (lacks_verdict and again.exit_code is ExitCode.INADEQUATE)
+            return tried if is_useless else replace(again, before=tried.sentence)
+        if code is ExitCode.INADEQUATE and tried.lacks_writes:
+            return self._without_writes(tried)
         return tried
+
+    def _without_writes(self, tried: RunSummary) -> RunSummary:
+        """The options may not fit the system. But if a repeat has writes, the system has failed."""
+        again = tried if tried.overloaded else Job.__call__(self, tried.spec)
+        if again.exit_code is ExitCode.VIOLATION:
+            return replace(again, before=tried.sentence)
+        if again.only_read or not again.operations:
+            return tried
+        sentence = f"{tried.sentence} A second run with the same options took writes."
+        doubt = with_id(Doubt(Sign.NO_WRITE, sentence, "Read the servers' logs."), tried.spec)
+        if self.accepted.reason_for(doubt, tried.spec):
+            return replace(again, before=tried.sentence)
+        word = RunOutcome.UNDECIDED.word
+        return replace(tried, word=word, kind=word, exit_code=ExitCode.UNKNOWN, doubt=doubt)
 
     def complete(self, record: RunRecord, tried: RunSummary) -> RunSummary:
         """Adds the run's folder, its cause and its necessary faults, if the run failed.
@@ -328,6 +360,10 @@ class SuiteJob(Job):
         successful = [op.call for op in record.history.operations if op.outcome is Outcome.OK]
         only_read = all(map(only_reads, successful))
         tried = replace(tried, faults=faults, operations=len(successful), only_read=only_read)
+        if successful and only_read:
+            failed = (op for op in record.history.operations if not is_answer(op.outcome, op.error))
+            writes = sum(not only_reads(op.call) for op in failed)
+            tried = replace(tried, lacks_writes=writes >= MIN_WRITES)
         diskless = any(fault.only_killed for fault in record.faults)
         if tried.spec.services:  # There, a fault sees only the disks of one service.
             diskless = record.unused_disks and not only_read
@@ -337,7 +373,7 @@ class SuiteJob(Job):
         )
         tally = next(iter(tallies_of(record.faults)), None)
         tried = replace(tried, diskless=diskless, checks=checks, tally=tally)
-        if tried.exit_code in (ExitCode.VALID, ExitCode.VIOLATION):
+        if {tried.exit_code, tried.otherwise} & {ExitCode.VALID, ExitCode.VIOLATION}:
             tried = replace(tried, points=_visits(record))
         elif learnt := learnt_in(record):
             tried = replace(tried, points={CHECKLIST: learnt})
@@ -346,7 +382,7 @@ class SuiteJob(Job):
             levels = (f" Isolation: {it}." for it in kept)
             return replace(tried, sentence=tried.sentence + "".join(levels))
         shape = "" if tried.is_accepted else self._needed_faults(record, tried)
-        if not record.ending.defects:
+        if not (record.ending.defects or record.ending.doubts):
             record = triage(record, NOTHING, SERIES)
         cause = (record.ending.cause or Cause()).id
         own = record.ending.own

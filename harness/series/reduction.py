@@ -198,7 +198,7 @@ def _patience_s(original: RunRecord, wanted: Wanted) -> float:
 
 
 def _waiting(plan: Plan, recovery_s: float) -> Plan:
-    return replace(plan, spec=replace(plan.spec, recovery_timeout_s=recovery_s))
+    return replace(plan, spec=replace(plan.spec, recovery_timeout_s=recovery_s), patience=1)
 
 
 def _repeating(failure: Failure) -> Plan:

@@ -170,6 +170,7 @@ def run_suite(
             visits=log.visits,
             accepted=log.accepted,
             syncs=log.syncs,
+            stuck=log.stuck,
         )
         runs: Matrix | Exploration
         on_start = None

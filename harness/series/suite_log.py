@@ -11,12 +11,15 @@ from statistics import median
 from typing import Protocol
 
 from harness import reports
-from harness.core.checklist import OF_SERVERS
+from harness.core.checklist import OF_SERVERS, SURVIVED_SHORT
 from harness.core.errors import DiskFull
+from harness.core.findings import Family, family_of
+from harness.core.modes import COPY_SEARCH
 from harness.core.plan import RunSpec
 from harness.core.results.defects import Defect
 from harness.core.results.extras import FULL_DISK
-from harness.core.verdict import ExitCode, worst_exit
+from harness.core.results.outcome import RunOutcome
+from harness.core.verdict import ExitCode, Sign, worst_exit
 from harness.core.walks import load_s
 from harness.privacy.public import public, redactor_for
 from harness.reports.exports.suites import label, title
@@ -59,6 +62,7 @@ class SuiteLog:
         accepted: the user's accepted findings.
         code: VALID, or the exit code of a run that has ruled out further runs.
         syncs: the missing syncs that were found, by system. Later runs simulate their fixes.
+        stuck: the systems that have stopped serving. Later runs wait for them only the usual time.
     """
 
     results: Results
@@ -73,6 +77,9 @@ class SuiteLog:
     code: ExitCode = ExitCode.VALID
     visits: dict[object, Counter[str]] = field(default_factory=dict)
     syncs: dict[str, frozenset[str]] = field(default_factory=dict)
+    stuck: list[str] = field(default_factory=list)
+    _short: list[tuple[int, RunSummary]] = field(default_factory=list)
+    """The runs whose only doubt is a write with too few copies, with their combinations."""
     _full_disk: str = ""
     _waiting: list[tuple[RunSummary, int]] = field(default_factory=list)
     """The runs whose folders did not fit on the disk, each with the number of its combination."""
@@ -155,6 +162,8 @@ class SuiteLog:
             self._waiting.append((run, number))
         for kind in run.points.keys() - {*OF_SERVERS}:
             self._count(run.spec, run.points[kind])
+        if family_of(whole.symptom) == Family.OUTAGE:
+            self.stuck.append(run.spec.target)
         self.shrunk[run.kind] += bool(run.shape)
         is_new = False
         if run.exit_code is ExitCode.VIOLATION:
@@ -174,8 +183,28 @@ class SuiteLog:
             self.code = worst_exit([self.code, run.exit_code])
             self.say(f"{label(combination)} gets no more runs. {run.sentence}", run)
         self._words[run.word] += 1
+        if run.doubt and run.doubt.kind is Sign.FEW_COPIES and run.otherwise is not None:
+            self._short.append((number, run))
+        self._settle_copies()
         self.progress.step(outcomes(self._words), f"{outcome(run.word):<6}  {label(combination)}")
         return is_new
+
+    def _settle_copies(self) -> None:
+        """If a power loss at a write with too few copies has lost nothing, the count is wrong."""
+        for number, run in [*self._short]:
+            scope = scope_of(replace(run.spec, nemeses=(COPY_SEARCH,)))
+            if self.visits.get(scope, Counter())[SURVIVED_SHORT]:
+                assert run.otherwise is not None
+                word = RunOutcome.of(run.otherwise).word
+                self.results.settle(number, run.spec.seed, word)
+                self._short.remove((number, run))
+                self._words += Counter([word])
+                self._words -= Counter([run.word])
+
+    @property
+    def short_runs(self) -> list[RunSummary]:
+        """The runs that a power loss at a write with too few copies can settle."""
+        return [run for _, run in self._short]
 
     def _without_accepted(self, run: RunSummary) -> RunSummary:
         """One folder is enough for an accepted finding."""

@@ -11,8 +11,8 @@ import msgspec
 
 from harness.analysis.copies import copies_on_disks
 from harness.core.capabilities.marks import MARKS_FILE, SeenMarks
+from harness.core.copies import DISKS, Copies
 from harness.core.errors import FormatError
-from harness.core.results.copies import DISKS, Copies
 from harness.core.run import RunRecord
 from harness.core.util.files import replace_file
 from harness.store.codec import parse
@@ -20,7 +20,7 @@ from harness.traces.copies import copies_in_traces
 
 
 def save_marks(folder: Path, seen: SeenMarks) -> None:
-    """Writes marks.json if there is space. No verdict depends on it."""
+    """Writes marks.json if there is space."""
     with suppress(OSError):
         replace_file(folder / MARKS_FILE, msgspec.json.encode(seen) + b"\n")
 

@@ -10,8 +10,9 @@ from pathlib import Path
 from harness.core.cluster.machine_clocks import READINGS
 from harness.core.errors import FormatError
 from harness.core.walks import LESSONS
-from harness.store.layout import FAULTS, HISTORY, NODES, SAMPLES
-from harness.store.load import find_traces, load_judgement
+from harness.store.damage import damaged, require_sizes
+from harness.store.layout import FAULTS, HISTORY, META, NODES, PLAN, SAMPLES
+from harness.store.load import find_traces, load_judgement, load_meta
 from harness.traces.reader import without_messages
 
 _SENTENCE = re.compile(rb'"words":"(?:[^"\\]|\\.)*"')
@@ -64,3 +65,14 @@ def _hash(folder: Path, *, every_byte: bool) -> str:
         whole.update(f"{name} {len(content)}\n".encode())
         whole.update(content)
     return whole.hexdigest()
+
+
+def require_whole(folder: Path) -> None:
+    """Raises FormatError if a run that has a verdict has lost a part of its files."""
+    meta, stored = load_meta(folder), load_judgement(folder)
+    require_sizes(folder, meta)
+    for name in (name for name in (META, PLAN) if stored and not (folder / name).exists()):
+        raise damaged(folder, f"{name} is missing")
+    # Earlier versions stored no sizes.
+    if stored and stored.digest and meta.sizes is None and stored.digest != digest(folder):
+        raise damaged(folder, "its recorded data has changed since its verdict")

@@ -17,6 +17,7 @@ META = "meta.json"
 HISTORY = "history.jsonl"
 FAULTS = "faults.jsonl"
 SAMPLES = "samples.jsonl"
+EVENTS = "events.jsonl"
 VERDICT = "verdict.json"
 EXPLANATION = "explanation.json"
 REHEARSAL = "rehearsal.json"
@@ -51,6 +52,8 @@ class Meta:
         settings: what the clients asked of the system. None before the load began.
         functions: the functions that the workload defines, so that reports need no plug-in.
         addresses: those at which the nodes reach each other, by their names.
+        sizes: the size of each file that the verdict follows from, when the run had ended. None
+            if it has not ended, or is of a version whose engine judged the servers itself.
     """
 
     version: int
@@ -65,6 +68,7 @@ class Meta:
     settings: Settings | None = None
     functions: tuple[Function, ...] = ()
     addresses: Mapping[str, str] = field(default_factory=dict)
+    sizes: Mapping[str, int] | None = None
 
 
 @dataclass(frozen=True, slots=True)

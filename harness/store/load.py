@@ -31,10 +31,14 @@ from harness.histories.jsonl_reader import read_jsonl
 from harness.histories.source import opened
 from harness.store.codec import decode, parse
 from harness.store.copies import StoredCopies
+from harness.store.damage import require_sizes
+from harness.store.events import event_of
 from harness.store.layout import (
+    EVENTS,
     EXPLANATION,
     FAULTS,
     HISTORY,
+    LOG,
     META,
     NODES,
     PLAN,
@@ -153,8 +157,8 @@ def list_run(folder: Path) -> Listed:
     """A short summary of a run. If the run's files are damaged, the summary says how."""
     try:
         judgement = load_judgement(folder) if is_run_folder(folder) else None
+        require_sizes(folder, meta := load_meta(folder))
         if judgement is None:
-            meta = load_meta(folder)
             phase = meta.phases[-1].name if meta.phases else "set-up"
             newest = max(path.stat().st_mtime for path in folder.iterdir())
             if time.time() - newest < SILENT_S:
@@ -201,6 +205,10 @@ def load_evidence(folder: Path, record: RunRecord | None = None) -> Evidence:
         clocks=record.machine_clocks,
         promised_recovery_s=plan.spec.promised_recovery_s if plan else None,
         rehearsal=load_rehearsal(folder),
+        plan=plan,
+        events=[event_of(line, str(folder / EVENTS)) for line in _lines(folder / EVENTS, dict)],
+        logs={node: folder / NODES / node / LOG for node in record.logs},
+        copies=record.copies if plan and plan.counts_copies else None,
     )
 
 

@@ -190,6 +190,8 @@ class Results:
             except FormatError as error:
                 raise EnvironmentFailure(str(error)) from None
             except (sqlite3.Error, OSError) as error:
+                if getattr(error, "sqlite_errorcode", 0) & 0xFF == sqlite3.SQLITE_CORRUPT:
+                    raise _damaged(path) from error
                 raise EnvironmentFailure(f"{path}: {error}") from error
             self._opened = self._opened.pop_all()
 
@@ -225,6 +227,8 @@ class Results:
         # Files of harness 0.1 have no number, which SQLite reports as 0.
         version = version or (STORED[FILE].version if empty else 1)
         STORED[FILE].check(version, str(path))
+        if self._db.execute("pragma integrity_check(1)").fetchone() != ("ok",):
+            raise _damaged(path)
         if make:
             # Readers do not wait for the writer, and a run does not wait for the disk.
             self._db.execute("pragma journal_mode=wal")
@@ -471,6 +475,14 @@ class Results:
         if tried.points or tried.further:
             self._add_details(combination, tried, str(row["folder"]))
 
+    @_transaction
+    def settle(self, combination: int, seed: int, word: str) -> None:
+        """Gives an undecided run the outcome that it has without its doubt."""
+        kind, run = "" if word == RunOutcome.PASSED.word else word, "(combination, seed) = (?, ?)"
+        query = f"update runs set word = ?, kind = ?, cause = '' where {run}"
+        self._db.execute(query, (word, kind, combination, seed))
+        self._db.execute(f"delete from defects where {run}", (combination, seed))
+
     def _add_details(self, combination: int, run: RunSummary, folder: str) -> None:
         redactor = redactor_for(run.spec)
         query = "insert into further_findings values (?, ?, ?, ?, ?, ?, ?)"
@@ -542,6 +554,13 @@ class Results:
         rows = self._db.execute(query, (suite, "valid", "invalid", ACCEPTED)).fetchall()
         faults = Counter(it for names, _ in rows for it in names.split())
         return Covered(dict(faults.most_common()), sum(it for _, it in rows), hints.splitlines())
+
+
+def _damaged(path: Path) -> EnvironmentFailure:
+    return EnvironmentFailure(
+        f"{path} is damaged. Delete it and start a new suite. The folders of the runs stay, but "
+        "their findings then count as new."
+    )
 
 
 def _convert(db: sqlite3.Connection, version: int) -> None:

@@ -1,6 +1,7 @@
 """Writes the folder of a run during the run, so that a crash loses no recorded event.
 
-    plan.json  meta.json  history.jsonl  faults.jsonl  samples.jsonl  nodes/<n>/  verdict.json
+    plan.json  meta.json  history.jsonl  faults.jsonl  samples.jsonl  events.jsonl
+    nodes/<n>/  verdict.json
 
 The ``.jsonl`` files only grow. ``meta.json`` holds facts that become known during the run, such as
 the clock's origin and the start of each phase. It is replaced as a whole each time.
@@ -8,8 +9,9 @@ the clock's origin and the start of each phase. It is replaced as a whole each t
 
 from __future__ import annotations
 
+import os
 from collections.abc import Iterator, Sequence
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
 from math import inf
@@ -31,15 +33,19 @@ from harness.core.operations import Complete, Function, Invoke
 from harness.core.plan import Plan, RunSpec
 from harness.core.results.stored_formats import STORED
 from harness.core.run import Ending
+from harness.core.service_events import Measured, ServiceEvent
 from harness.core.util.clock import HOST, here
 from harness.core.util.files import copy_files, replace_file
 from harness.core.verdict import CheckResult
 from harness.histories.jsonl import Header, HistoryWriter
 from harness.privacy.public import has_secret
 from harness.store.codec import to_json
+from harness.store.damage import sizes_in
+from harness.store.events import event_line
 from harness.store.full_disk import reporting_full_disk, reserve
 from harness.store.latest import point_to_latest, require_own_latest
 from harness.store.layout import (
+    EVENTS,
     FAULTS,
     HISTORY,
     META,
@@ -67,6 +73,7 @@ class RunFolder:
     Attributes:
         full: the first error that a full disk has caused.
         had_room_ns: the last moment of the run at which the disk was known to have free space.
+        measured: the results among the events, which also count if they did not fit on the disk.
     """
 
     path: Path
@@ -75,6 +82,9 @@ class RunFolder:
     _faults: BinaryIO | None = None
     _samples: BinaryIO | None = None
     _statements: BinaryIO | None = field(default=None, kw_only=True)
+    _events: BinaryIO | None = field(default=None, kw_only=True)
+    _sound_bytes: int = field(default=0, kw_only=True)
+    measured: list[Measured] = field(default_factory=list, kw_only=True)
     full: DiskFull | None = field(default=None, kw_only=True)
     had_room_ns: float = field(default=-inf, kw_only=True)
     _reserved: ExitStack = field(default_factory=ExitStack, kw_only=True)
@@ -169,6 +179,8 @@ class RunFolder:
             DiskFull: the load or a call cannot begin. Other events never raise it, so that nothing
                 keeps the engine from undoing its faults.
         """
+        if type(event) is Measured:
+            self.measured.append(event)
         if self.full is None:
             try:
                 self._record(event)
@@ -208,11 +220,25 @@ class RunFolder:
                 self._had_room(at_ns)
             case ViolationNoticed(_, noticed):
                 self._update(noticed=noticed)
+            case _ if isinstance(event, ServiceEvent):
+                self._events = self._events or (self.path / EVENTS).open("ab")
+                _append(self._events, event_line(event))
 
     def _had_room(self, at_ns: int) -> None:
         """A new meta.json proves that there was space. An append may fit into the last block."""
         if self.meta.origin_monotonic_ns is not None:
             self.had_room_ns = at_ns
+            self._sound_bytes = self._events.tell() if self._events else 0
+
+    def drop_late_events(self) -> None:
+        """Removes those since the disk last had space, because the servers write to it too."""
+        with suppress(OSError):
+            os.truncate(self.path / EVENTS, self._sound_bytes)
+
+    def seal(self) -> None:
+        """Stores the sizes of the files, when they are complete."""
+        with self.until_full():
+            self._update(sizes=sizes_in(self.path))
 
     def _opened(self, file: T | None) -> T:
         if file is None:
@@ -233,7 +259,7 @@ class RunFolder:
     def close(self) -> None:
         """Closes the ``.jsonl`` files. It may be called several times."""
         self._reserved.close()
-        for file in (self._history, self._faults, self._samples, self._statements):
+        for file in (self._history, self._faults, self._samples, self._statements, self._events):
             if file is not None:
                 with self.until_full():
                     file.close()

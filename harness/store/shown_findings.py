@@ -10,7 +10,7 @@ from pathlib import Path
 
 from harness.core.errors import UsageError
 from harness.core.plan import Plan, RunSpec
-from harness.core.results.defects import Defect
+from harness.core.results.defects import Defect, doubt_as_finding
 from harness.store.codec import parse
 from harness.store.layout import PLAN
 from harness.store.load import is_run_folder, list_runs, load_judgement
@@ -49,13 +49,17 @@ def shown_findings(out: Path) -> list[Shown]:
             suite = results.suite(number)
             began = re.sub(r"\W", "", suite.began)[:STAMP]
             found += [(began, _in_suite(suite, one)) for one in suite.failures if one.defect]
+            for failure in suite.failures:
+                if doubt := failure.doubt:
+                    found.append((began, Shown(system_of(failure.first.spec), doubt, (doubt,))))
     for folder in [out] if is_run_folder(out) else (run.folder for run in list_runs(out, NEWEST)):
         with suppress(UsageError, OSError):  # A damaged run must not hide the others.
-            if (judgement := load_judgement(folder)) and judgement.ending.defects:
+            how = judgement.ending if (judgement := load_judgement(folder)) else None
+            if how and (how.defects or how.doubts):
                 system = system_of(
                     parse((folder / PLAN).read_bytes(), Plan, PLAN, format=PLAN).spec
                 )
-                for one in judgement.ending.defects:
+                for one in (*how.defects, *map(doubt_as_finding, how.doubts)):
                     found.append((folder.name[:STAMP], Shown(system, one, (one,))))
     # The folders of a suite's runs have its time, and the suite stays before them.
     return [shown for _, shown in sorted(found, key=itemgetter(0), reverse=True)]

@@ -37,6 +37,7 @@ from harness.core.results.causes import RACE
 from harness.core.results.defects import Absent, Defect, Harm, Sighting, id_of
 from harness.core.results.likeness import Likeness, is_milder, likeness
 from harness.core.util.chances import chance_of_none
+from harness.core.verdict import Doubt, Sign
 
 FILE = "harness-accepted.toml"
 ANY = "any"
@@ -202,6 +203,13 @@ class Accepted:
         title = first.title if first.guess and first.title else defect.title
         return replace(defect, id=first.id, title=title, accepted=first.reason)
 
+    def reason_for(self, doubt: Doubt, spec: RunSpec) -> str:
+        """Why a doubt is accepted. Empty if it is not. An accepted loss explains missing copies."""
+        entries = [entry for entry in self.entries if entry.id == doubt.id]
+        if doubt.kind is Sign.FEW_COPIES:
+            entries += (entry for entry in self.of_system(spec) if entry.harm == Harm.LOST.value)
+        return entries[0].reason if entries else ""
+
     def absent(self, shown: Iterable[Defect], tested: Sequence[RunSpec]) -> list[Absent]:
         """The accepted findings that some conclusive runs have not shown."""
         ids = {defect.id for defect in shown}
@@ -280,6 +288,8 @@ def entries_for(
 
     ``faults`` is the user's scope for the runs without a tested cause.
     """
+    if finding.is_doubt:
+        return [Entry(finding.id, system, finding.title, reason)]
     merged: dict[Entry, Entry] = {}
     for defect in sorted(shown, key=lambda defect: (not defect.is_tested, defect.id != finding.id)):
         guess = "" if defect.id == finding.id else defect.id
@@ -350,3 +360,8 @@ def _escaped(text: str) -> Iterator[str]:
             yield json.dumps(letter)[1:-1]
         else:
             yield letter if letter.isprintable() else f"\\U{ord(letter):08x}"
+
+
+def with_id(doubt: Doubt, spec: RunSpec) -> Doubt:
+    """Users commit this id, so its key must never change."""
+    return replace(doubt, id=id_of(system_of(spec), f"doubt: {doubt.kind}: {doubt.detail}"))

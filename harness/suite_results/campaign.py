@@ -10,11 +10,11 @@ from pathlib import Path
 from statistics import median
 
 from harness.core.plan import RunSpec
-from harness.core.results.defects import Absent, Defect
+from harness.core.results.defects import Absent, Defect, doubt_as_finding
 from harness.core.results.outcome import ACCEPTED
 from harness.core.results.reduction import Reduction
 from harness.core.run import Ending
-from harness.core.verdict import ExitCode
+from harness.core.verdict import Doubt, ExitCode
 from harness.core.walks import Tally
 from harness.suite_results.checklist import Checklist
 from harness.suite_results.novelty import Novelty, Origin, Tested
@@ -66,7 +66,10 @@ class RunSummary:
         checks: the name, the promise and the result of each check. Only suites determine them.
         defect: the run's own finding. Only suites determine it.
         further: its other findings, by :attr:`~harness.core.results.defects.Defect.place`.
-        judged: the run's ending, if the user's file has accepted some of its findings.
+        judged: the run's ending, if the user's file has accepted some of its findings or doubts.
+        doubt: its first open doubt, unless a violation decides. Only suites determine it.
+        lacks_writes: whether reads were served, and many writes have all failed.
+        otherwise: the exit code of an undecided run without its doubts, if each check has run.
     """
 
     spec: RunSpec
@@ -103,11 +106,17 @@ class RunSummary:
     defect: Defect | None = field(default=None, kw_only=True)
     further: Mapping[str, RunSummary] = field(default_factory=dict, kw_only=True)
     judged: Ending | None = field(default=None, kw_only=True)
+    doubt: Doubt | None = field(default=None, kw_only=True)
+    lacks_writes: bool = field(default=False, kw_only=True)
+    otherwise: ExitCode | None = field(default=None, kw_only=True)
 
     @property
     def accepted(self) -> tuple[Defect, ...]:
         """The findings that the user has accepted."""
-        return tuple(one for one in self.judged.defects if one.accepted) if self.judged else ()
+        if self.judged is None:
+            return ()
+        every = *self.judged.defects, *map(doubt_as_finding, self.judged.doubts)
+        return tuple(one for one in every if one.accepted)
 
     @property
     def is_accepted(self) -> bool:
@@ -126,16 +135,23 @@ class RunSummary:
 
     def without_accepted(self) -> RunSummary:
         """The run as it counts for a series. An empty ``kind`` means that it has no own failure."""
-        if (how := self.judged) is None:
-            return self
+        if (how := self.judged) is None or not (how.defects or how.is_accepted):
+            return self._showing_doubt()
         blank = replace(self, kind="", symptom="", cause="", shape="", defect=None, further={})
         if how.is_accepted:
             code, word = how.command_exit_code, how.shown_word
-            sentence = how.otherwise_sentence or self.sentence
+            sentence = how.obstacle or self.sentence
             blank = replace(blank, word=word, exit_code=code, sentence=sentence, found_by=())
-            return replace(blank, kind=word if code else "", found_ns=None)
+            return replace(blank, kind=word if code else "", found_ns=None)._showing_doubt()
         new = {one.place: self.showing(one) for one in how.defects if not one.accepted}
         return replace(new.pop("", blank), further=new)
+
+    def _showing_doubt(self) -> RunSummary:
+        """Runs with the same doubt are one failure of a suite."""
+        if self.doubt is None or self.exit_code is not ExitCode.UNKNOWN:
+            return self
+        defect = doubt_as_finding(self.doubt)
+        return replace(self, sentence=str(self.doubt), cause=defect.title, defect=defect)
 
     @property
     def is_lost(self) -> bool:
@@ -361,6 +377,11 @@ class Failure:
     folders: tuple[str, ...] = ()
 
     @property
+    def doubt(self) -> Defect | None:
+        """The open doubt of undecided runs. Earlier versions did not store it."""
+        return next((one for one in self.shown if one.is_doubt), None)
+
+    @property
     def new(self) -> bool:
         """Whether a change of the code or of the options is the likely reason."""
         return self.origin.novelty in (Novelty.CHANGED, Novelty.UNCOMPARED)
@@ -454,12 +475,8 @@ class Suite:
 
     @property
     def is_conclusive(self) -> bool:
-        """Whether it has enough verdicts, and the needed rows of its checklist.
-
-        An accepted finding may be the reason for missing copies.
-        """
-        lacks_copies = self.checklist.lacks_copies and not self.accepted
-        return self.has_verdicts and not (self.checklist.lacking or lacks_copies)
+        """Whether it has enough verdicts, and the needed rows of its checklist."""
+        return self.has_verdicts and not self.checklist.lacking
 
     @property
     def has_verdicts(self) -> bool:

@@ -1,7 +1,6 @@
 """How far a suite has got with its checklist, and what each run adds to it.
 
-A suite is not inconclusive for unsynced copies if an accepted finding has shown. The needed rows
-have these exceptions:
+The needed rows have these exceptions:
 
 - A majority without the leader need not take a write if the cluster did not fail over within
   ``--recovery-timeout``.
@@ -20,13 +19,11 @@ from harness.core import checklist as rows
 from harness.core.modes import COPY_PROOF, mode_of_run
 from harness.core.results.crash_findings import CRASH_STATES
 from harness.core.run import RunRecord
-from harness.core.verdict import REPAIRS
+from harness.core.verdict import REPAIRS, ExitCode
 from harness.core.walks import Tally, tallies_of, unmet_of
 
 WITH_OVERWRITES = " with overwrites"
 """After the id of a row, it counts only the runs that overwrite and delete keys."""
-MOSTLY_SHORT = 0.9
-"""If this share of the writes had too few copies, hidden copies cannot be the reason."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,7 +34,7 @@ class Checklist:
         allowed: the rows that the runtime, the client and the options allow. Empty unless the suite
             chooses the runs of a cluster.
         assertions: how often the servers have satisfied each of their own goals.
-        alarms: the reports of race detectors and sanitizers. A run that passed keeps no logs.
+        alarms: the reports of race detectors and sanitizers, if a version up to 0.8.0 counted them.
         needed_budget_s: a budget for the needed rows. 0 if more time is not known to help.
     """
 
@@ -52,13 +49,6 @@ class Checklist:
         """The needed rows that no run has reached."""
         needed = rows.needed_rows(self.allowed)
         return [row for row in needed if not rows.is_settled(row, self.counts)]
-
-    @property
-    def lacks_copies(self) -> bool:
-        """Whether a cluster that fails over has acknowledged nearly all its writes too early."""
-        counts = Counter(self.counts)
-        is_short = counts[rows.SHORT_WRITES] > MOSTLY_SHORT * counts[rows.COUNTED_WRITES]
-        return bool(self.allowed and is_short and counts[rows.FAILOVER])
 
 
 def counts_of(record: RunRecord, failed_ns: int | None, *, overwrites: bool) -> Counter[str]:
@@ -84,6 +74,8 @@ def counts_of(record: RunRecord, failed_ns: int | None, *, overwrites: bool) -> 
     if record.plan.counts_copies and len(record.plan.nodes) > 1 and (copies := record.copies):
         counts[rows.COUNTED_WRITES] = len(copies.writes)
         counts[rows.SHORT_WRITES] = len(copies.short)
+        if mode_of_run(record) is COPY_PROOF and record.ending.exit_code is ExitCode.VALID:
+            counts[rows.SURVIVED_SHORT] = int(bool(copies.short))
         counts[rows.UNSEEN_COPIES] = int(bool(copies.unseen))
     return +counts
 

@@ -95,7 +95,7 @@ class Group:
 
     def takes(self, signs: Signs) -> bool:
         """Whether a run can belong to this failure, if its own guess is left aside."""
-        if signs.system != self.system or self._has_other_message(signs):
+        if signs.system != self.system or self._has_other_message(signs) or self.doubt:
             return False
         if self.cause == causes.UNPROTECTED_UPSERT:  # Its rule names it in each run that it fits.
             return False
@@ -107,6 +107,12 @@ class Group:
             # Chance decides whether a server refuses damaged files, or serves the rest.
             return not self._is_ruled_out(signs)
         return self.likeness_of(signs) >= Likeness.FOLLOWS
+
+    @property
+    def doubt(self) -> Defect | None:
+        """The doubt of its runs, if they are undecided."""
+        defects = (signs.defect for signs in self.signs)
+        return next((defect for defect in defects if defect and defect.is_doubt), None)
 
     def _has_other_message(self, signs: Signs) -> bool:
         """Whether the servers of this failure have died, and none as that of a run."""

@@ -43,6 +43,8 @@ class Turn:
     @classmethod
     def of(cls, group: str, theme: str, run: RunSummary) -> Turn:
         """The turn in which this run took place. A repaired failure has hidden nothing."""
+        if run.exit_code is ExitCode.UNKNOWN and run.otherwise is not None:
+            run = replace(run, exit_code=run.otherwise, judged=None)  # Nor has a doubt.
         if run.is_accepted and run.found_by == (REPAIRS,):
             run = replace(run.without_accepted(), judged=None)
         return cls(

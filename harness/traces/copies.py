@@ -7,9 +7,9 @@ from collections.abc import Iterable
 from dataclasses import replace
 from typing import NamedTuple
 
+from harness.core.copies import TRACES, Copies, Copy, WriteCopies
 from harness.core.history.steps import only_reads
 from harness.core.operations import Operation, Outcome
-from harness.core.results.copies import TRACES, Copies, Copy, WriteCopies
 from harness.core.run import RunRecord
 from harness.traces.node import NodeView, quorums
 from harness.traces.reader import TraceDamage, merged

@@ -46,6 +46,13 @@ class ActionFault:
         self.tasks: list[asyncio.Task[None]] = []
         self.proof = Proof(False, f"{self.action}() has not returned")
 
+    @property
+    def method(self) -> str:
+        return self.action
+
+    def again(self, order: tuple[str, ...]) -> ActionFault:
+        return ActionFault(action=self.action, order=order, at_leader=False)
+
     async def begin(self, context: FaultContext) -> Resolved:
         """Starts the calls in the background."""
         if (operator := operator_of(context.target)) is None:

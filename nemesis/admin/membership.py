@@ -67,7 +67,7 @@ from harness.nemesis.selectors import DOWN, ServerFault, count_of, few
 BEGIN_LIMIT_S = 20.0
 ASK_LIMIT_S = 6.0
 UNDO_LIMIT_S = 50.0
-"""How long a fault tries to make all nodes voting members again.
+"""How long a fault tries to make all nodes voting members again, at least.
 
 Members can change only with a majority, and other faults of the run may have taken it away.
 """
@@ -153,6 +153,13 @@ class MembersFault(ServerFault):
         """Whether another fault keeps the node away. It keeps its data until it is added again."""
         self.is_disturbed = False
         """Whether other faults may keep a removal from returning. The system is then not blamed."""
+
+    @property
+    def method(self) -> str:
+        return "" if self.how == "wipe" else REMOVE
+
+    def again(self, order: tuple[str, ...]) -> MembersFault:
+        return MembersFault(how=self.how, who="one", order=order)
 
     def is_safe(self, context: FaultContext, nodes: Collection[str]) -> bool:
         if self.how in ALONE:
@@ -436,7 +443,8 @@ async def all_vote(context: FaultContext) -> Proof:
         return done or context.is_late()
 
     try:
-        await until(over, UNDO_LIMIT_S, OPERATOR_POLL_S if operator else POLL_S)
+        limit_s = max(UNDO_LIMIT_S, context.seen.longest_recovery_s)
+        await until(over, limit_s, OPERATOR_POLL_S if operator else POLL_S)
     finally:
         context.release(CHANGING)
     if operator and (late := await operator.unfinished(REMOVE)) and done:
@@ -523,7 +531,7 @@ async def _insist(
         try:
             return await change(context.cluster, node, ask_s)
         except REFUSED as error:
-            why = str(error) or "no answer"
+            why = context.seen.last_refusal = str(error) or "no answer"
             if errors is not None:
                 errors[:] = [why]
             if deadline < math.inf:

@@ -23,11 +23,16 @@ BEGIN_LIMIT_S = 50.0
 class SnapshotFault(ServerFault):
     """Asks nodes to compact their logs when the fault begins, and again when it ends."""
 
+    method = COMPACT
+
     def __post_init__(self) -> None:
         super().__post_init__()
         self.indices: dict[str, list[int]] = {}
         """Node → the last index of its snapshot after each compaction."""
         self.refusal = ""
+
+    def again(self, order: tuple[str, ...]) -> SnapshotFault:
+        return SnapshotFault(who="one", order=order)
 
     async def begin(self, context: FaultContext) -> Resolved:
         """Asks the selected nodes to compact their logs, until at least one has done it.
@@ -68,6 +73,7 @@ class SnapshotFault(ServerFault):
             )
 
         for error in (await on_all(compact, nodes)).values():
+            context.seen.last_refusal = str(error)
             self.refusal = f": {error}" if operator else ""
         for node in nodes:
             if found.get(node):  # 0 if the log is empty

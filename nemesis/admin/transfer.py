@@ -8,7 +8,7 @@ from dataclasses import dataclass
 
 from harness.core.errors import EnvironmentFailure
 from harness.core.faults import Effect, Proof
-from harness.core.operators import ACTION_S, OutcomeUnknown, leader_of, operator_of
+from harness.core.operators import ACTION_S, TRANSFER, OutcomeUnknown, leader_of, operator_of
 from harness.core.protocols import (
     FaultContext,
     HasLeader,
@@ -40,12 +40,16 @@ class TransferFault:
 
     order: tuple[str, ...]
     moves: int
+    method = TRANSFER
 
     def __post_init__(self) -> None:
         self.leaders: list[NodeStatus] = []
         """All leaders, including the first one."""
         self.factor = 1
         self.refusal = ""
+
+    def again(self, order: tuple[str, ...]) -> TransferFault:
+        return TransferFault(order=order, moves=1)
 
     async def begin(self, context: FaultContext) -> Resolved:
         """Asks for transfers until all have succeeded or the time is over.
@@ -73,6 +77,7 @@ class TransferFault:
                     await self._await_move(context, leader)
                     continue
                 except REFUSED as error:
+                    context.seen.last_refusal = str(error)
                     self.refusal = f": {error}" if operator else ""
                     if isinstance(error, OutcomeUnknown):
                         # Some leaders close their connections when they step down.

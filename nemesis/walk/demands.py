@@ -14,6 +14,7 @@ from harness.analysis.service import called_node
 from harness.core.operators import operator_of
 from harness.core.protocols.nemeses import WritesAfresh
 from harness.core.units import SECOND
+from harness.core.util.reference_counts import DEMANDED
 from harness.core.walks import Unmet
 from harness.nemesis.admin.rejoin import changed_nodes
 from harness.nemesis.faults import in_state
@@ -86,8 +87,12 @@ async def require_write(
     ``reason`` says why the write is owed, if the cluster was healed just before.
     """
     since_ns, seen = walker.now(), walker.context.seen
-    limit_s = max(walker.parts.recovery_s, PATIENCE * max(walker.waits_s, default=0))
-    writer = await try_write(walker, nodes, way, first, limit_s)
+    limit_s = max(walker.longest_s, PATIENCE * max(walker.waits_s, default=0))
+    walker.context.take(DEMANDED, nodes)
+    try:
+        writer = await try_write(walker, nodes, way, first, limit_s)
+    finally:
+        walker.context.release(DEMANDED)
     if writer or walker.is_over:
         return writer
     claims = await _claims(walker, nodes)
@@ -190,7 +195,7 @@ async def _insist(
 ) -> bool:
     await walker.heal()
     since_ns = walker.now()
-    while (waited_s := (walker.now() - since_ns) / SECOND) < walker.parts.recovery_s:
+    while (waited_s := (walker.now() - since_ns) / SECOND) < walker.longest_s:
         await asyncio.sleep(WAITING_S)
         walker.conditions.write(walker.writer)  # There may have been nothing to do.
         # An action that has used up its own time limit is an obstacle. It may only be slow.

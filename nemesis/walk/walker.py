@@ -176,6 +176,11 @@ class Walker:
         return self.leader or self.majority[0]
 
     @property
+    def longest_s(self) -> float:
+        """How long the walk waits for what the system owes."""
+        return max(self.parts.recovery_s, self.context.seen.longest_recovery_s)
+
+    @property
     def is_over(self) -> bool:
         return bool(self.obstacle) or self.parts.is_stopped()
 
@@ -450,7 +455,7 @@ class Walker:
         conditions, since_ns = self.conditions, self.now()
         if self.is_over:
             return
-        if not await conditions.await_recovery(self.order, self.parts.recovery_s, self.leader):
+        if not await conditions.await_recovery(self.order, self.longest_s, self.leader):
             exited = listed(conditions.exited) if conditions.exited else ""
             self.tally.stalled_ns = 0 if exited else since_ns
             self.obstacle = (

@@ -62,11 +62,11 @@ def emit(
 def commands(reports: Sequence[Report], notices: Sequence[str] = ()) -> tuple[str, ...]:
     """Workflow commands that show an annotation for each run that did not pass.
 
-    The most severe outcome comes first. Undecided and inconclusive runs are warnings, all others
-    are errors. GitHub shows only the first ten errors and the first ten warnings. If there are
-    more, the tenth one says how many are not shown. Accepted findings are notices.
+    The most severe outcome comes first. Inconclusive runs are warnings, all others are errors.
+    GitHub shows only the first ten errors and the first ten warnings. If there are more, the
+    tenth one says how many are not shown. Accepted findings are notices.
     """
-    soft = (RunOutcome.UNDECIDED, RunOutcome.INCONCLUSIVE)
+    soft = (RunOutcome.INCONCLUSIVE,)
     ordered = sorted(reports, key=_worst_first)
     errors = [it for it in ordered if _outcome(it) not in (RunOutcome.PASSED, *soft)]
     warnings = [it for it in ordered if _outcome(it) in soft]

@@ -67,9 +67,12 @@ def copies_words(suite: Suite) -> str:
     counts = Counter(suite.checklist.counts)
     writes = counted(counts[rows.COUNTED_WRITES], "counted write")
     if short := counts[rows.SHORT_WRITES]:
+        survived = (
+            " A power loss at such a write lost nothing." if counts[rows.SURVIVED_SHORT] else ""
+        )
         return (
             f"For {count(short)} of {writes}, no synced copy was seen on a majority before the "
-            "acknowledgement."
+            f"acknowledgement.{survived}"
         )
     if counts[rows.COUNTED_WRITES]:
         return (
@@ -116,7 +119,7 @@ def left_out(suite: Suite) -> str:
         words += f" It leaves out {', and '.join(missing)}."
     if suite.covered:
         return words
-    return f"{words} For the checklist, pass --budget without lists, --test-count or a nemesis."
+    return f"{words} For the checklist, leave out lists, --test-count and --nemesis."
 
 
 def shortfall(suite: Suite) -> str:
@@ -125,11 +128,6 @@ def shortfall(suite: Suite) -> str:
     if checklist.lacking:
         names = ", ".join(f"“{rows.ROWS[row].words}”" for row in checklist.lacking)
         return f"no conclusive run has reached {names}"
-    if checklist.lacks_copies and not suite.accepted:
-        return (
-            "nearly all writes had too few synced copies, although no crash has proven a loss. If "
-            'your system needs no majority, set copies = "off" under [run]'
-        )
     return ""
 
 

@@ -83,11 +83,13 @@ def _planned(record: RunRecord) -> int:
 def context_data(record: RunRecord) -> dict[str, object]:
     """The keys ``settings``, ``settings_error`` and ``explanation`` (or null), and ``remarks``.
 
-    ``findings`` has the defects, and ``absent`` the ids of the accepted ones that did not show.
+    ``findings`` has the defects, ``doubts`` the unproven signs of defects, and ``absent`` the ids
+    of the accepted ones that did not show.
     """
     settings = record.settings
     return {
         "findings": [_finding_data(record, defect) for defect in record.ending.defects],
+        "doubts": [{**asdict(one), "key": _key(one.key)} for one in record.ending.doubts],
         "absent": [one.id for one in record.ending.absent],
         "remarks": record.ending.own_remarks,
         "settings": dict(settings.values) if settings and settings.values else None,

@@ -46,7 +46,7 @@ def render(report: Report) -> str:
         if result.verdict is Verdict.INVALID and record.ending.is_accepted:
             words = " ".join(map(findings.accepted_words, record.ending.defects))
             _problem(case, "skipped", ACCEPTED, words, report)
-        elif result.verdict is Verdict.UNKNOWN and record.ending.shown_word == ACCEPTED:
+        elif result.verdict is Verdict.UNKNOWN and outcome is RunOutcome.PASSED:
             ET.SubElement(case, "skipped", message=clean(result.reason))
         elif result.verdict is Verdict.INVALID:
             first = result is report.failed_check

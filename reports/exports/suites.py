@@ -70,8 +70,8 @@ def left(suite: Suite) -> list[Combination]:
 
 
 def title(failure: Failure) -> str:
-    """The name of a failure: its harm, or else its outcome."""
-    return clean(failure.title or outcome(failure.word))
+    """The name of a failure: its harm or its doubt, or else its outcome."""
+    return clean(failure.doubt.title if failure.doubt else failure.title or outcome(failure.word))
 
 
 def violations(suite: Suite) -> list[Failure]:
@@ -164,6 +164,11 @@ def why_inconclusive(suite: Suite) -> str:
     return ". ".join(filter(None, parts))
 
 
+def doubts(suite: Suite) -> list[Failure]:
+    """The failures whose runs are undecided."""
+    return [failure for failure in suite.failures if failure.word == RunOutcome.UNDECIDED.word]
+
+
 def has_violation(suite: Suite) -> bool:
     """Whether the suite is broken. It is then never called inconclusive."""
     return bool(violations(suite))
@@ -248,14 +253,16 @@ def outside(failure: Failure) -> str:
 
 
 def accept_command(failure: Failure, out: Path) -> str:
-    """The command that accepts a failure. Empty if it is no violation."""
-    return findings.accept_command(failure.defect, out) if failure.defect and failure.shown else ""
+    """The command that accepts a failure. Empty if it is no violation and no doubt."""
+    defect = failure.defect or failure.doubt
+    return findings.accept_command(defect, out) if defect and failure.shown else ""
 
 
 def entries(failure: Failure) -> str:
     """What :func:`accept_command` would write, for a reader who does not have the runs."""
     system = system_of(failure.first.spec)
-    made = entries_for(system, failure.defect, failure.shown, "TEXT") if failure.defect else ()
+    defect = failure.defect or failure.doubt
+    made = entries_for(system, defect, failure.shown, "TEXT") if defect else ()
     return "\n".join(entry.text() for entry in made)
 
 
@@ -466,9 +473,10 @@ def to_data(suite: Suite, exit_code: int, out: Path | None = None) -> dict[str, 
             {
                 "system": it.system,
                 "finding": it.defect and findings.to_data(it.defect),
+                "doubt": it.doubt and {"id": it.doubt.id, "title": it.doubt.title},
                 "verdict": it.word,
                 "title": title(it),
-                "cause": it.cause or None,
+                "cause": None if it.doubt else it.cause or None,
                 "symptoms": dict(it.symptoms),
                 "kind": it.kind,
                 "enough": it.shape or None,

@@ -135,6 +135,8 @@ def _headline(
         return f"{', '.join(systems)}: {counted(len(failures), 'finding')}, in {failed} of {done}"
     if broken:
         return f"{counted(broken, 'run')}{' after the suite' if suite else ''} found a violation"
+    if suite and suites.doubts(suite):
+        return f"The suite is undecided: {counted(len(suites.doubts(suite)), 'open doubt')}"
     if suite and suite.ended and not suite.is_conclusive:
         return "The suite is inconclusive"
     if suite.accepted if suite else any(run.word == ACCEPTED for run in runs):

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 
 from markupsafe import Markup
 
-from harness.core.results.copies import Copies
+from harness.core.copies import Copies
 from harness.core.units import MILLISECOND, show_ms
 from harness.reports.copies import copies_of, count_words, dots
 from harness.reports.figures import Figures

@@ -11,7 +11,7 @@ from itertools import groupby, pairwise
 from markupsafe import Markup
 
 from harness.analysis.operation_context import end_of
-from harness.core.results.copies import Copy
+from harness.core.copies import Copy
 from harness.core.run import RoleSpan, RunRecord
 from harness.core.walks import LEADER
 from harness.reports.copies import FollowedWrite

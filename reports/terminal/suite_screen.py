@@ -180,7 +180,8 @@ class Summary:
         if detail > Detail.CAUSE:
             yield ""
             head += f"  ({suites.status(failure)})" if suites.is_failure(failure) else ""
-        yield from self._wrapped(f"{head}  [{failure.defect.id}]" if failure.defect else head)
+        named = failure.defect or failure.doubt
+        yield from self._wrapped(f"{head}  [{named.id}]" if named else head)
         if detail > Detail.TITLE and suites.small_run(failure):
             yield from self._small_run(failure, detail)
         elif detail is Detail.CAUSE:
@@ -219,18 +220,20 @@ class Summary:
         runs = counted(sum(made.done for made in suite.combinations), "run")
         words = f"{counted(len(suite.combinations), 'combination')}, {runs}"
         words = f"  {words}: {suites.totals(suite) or 'no results'}"
-        numbers = {"finding": len(self._violations), "accepted finding": len(suite.accepted)}
+        numbers = {"finding": len(self._violations), "open doubt": len(suites.doubts(suite))}
+        numbers["accepted finding"] = len(suite.accepted)
         found = ", ".join(counted(number, noun) for noun, number in numbers.items() if number)
         yield from self._wrapped(f"{words}. {found}." if found else words)
-        if suite.covered and not (suite.is_conclusive or self._violations):
+        if suite.covered and not (suite.is_conclusive or self._violations or suites.doubts(suite)):
             why = suites.why_inconclusive(suite)
             yield from self._wrapped(f"  The suite is inconclusive, because {why}.")
         if self.obstacle:
             yield from self._wrapped(f"  {self.obstacle}")
         page = self.out / "index.html"
         rows = [("Report", clean(path_words(page)))] if page.is_file() else []
-        if self._violations and (command := suites.accept_command(self._violations[0], self.out)):
-            rows.insert(0, (findings.accept_label(len(self._violations)), command))
+        deciding = self._violations or suites.doubts(suite)
+        if deciding and (command := suites.accept_command(deciding[0], self.out)):
+            rows.insert(0, (findings.accept_label(len(deciding)), command))
         yield from columns([*rows, *self._next_step()])
 
     def _next_step(self) -> Iterator[tuple[str, str]]:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable, Mapping
+from itertools import compress
 from typing import TypeAlias
 
 from harness.core.cluster import Cluster, last_lines
@@ -49,26 +50,29 @@ async def await_leader(
     Raises:
         NodeFailure: this did not happen in time. The message has the last problem.
     """
-    unserved = ""
+    unserved, nodes = "", list[str]()
 
     async def problem() -> str:
-        nonlocal unserved
+        nonlocal unserved, nodes
         running = await running_nodes(cluster)
         statuses = await target.statuses(cluster, STATUS_S)
-        unserved = ""
+        unserved, nodes = "", [*statuses]
         for node in running:
             if node not in statuses:
+                nodes = [node]
                 return f"{node} does not answer{log_tail(cluster, node)}"
         leaders = {status.leader for status in statuses.values()}
         if len(leaders) != 1 or None in leaders:
             return no_common_leader(statuses, "no node runs")
         unserved = "read"
-        return "; ".join(filter(None, await asyncio.gather(*map(serves, running))))
+        problems = await asyncio.gather(*map(serves, running))
+        nodes = [*compress(running, problems)]
+        return "; ".join(filter(None, problems))
 
     try:
         await await_ready(problem, timeout_s)
     except NodeFailure as failure:
-        failure.unserved = unserved
+        failure.unserved, failure.nodes = unserved, tuple(nodes)
         raise
 
 

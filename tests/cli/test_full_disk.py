@@ -23,13 +23,15 @@ from harness.core.events import LoadBegan, Noted
 from harness.core.operations import Invoke
 from harness.core.plan import RunSpec
 from harness.core.results.seals import sealed
-from harness.core.verdict import Anomaly, CheckResult, ExitCode, Verdict
+from harness.core.service_events import Ended, Recovery, ServerExit, Setting
+from harness.core.verdict import ExitCode
 from harness.debug.shrink import shrink
 from harness.engine import Recording
 from harness.histories.jsonl import HistoryWriter
 from harness.runs.judge.full_disk import keep_sound
 from harness.series import job, suite_log
 from harness.store import RunFolder, load_run
+from harness.store.load import load_evidence
 from harness.store.results import Results
 from harness.suite_results.campaign import Combination, RunSummary
 from tests.cli.commands import command, environment, harness, last_json, need
@@ -241,15 +243,17 @@ def test_a_crash_counts_only_if_the_disk_had_room_after_it(crash_ns, counts, tmp
     (folder.nodes / "n1").mkdir()
     (folder.nodes / "n1/trace.jsonl").write_text("with gaps")
     folder(LoadBegan(0, "register", ("linearizable",)))
-    folder(Noted(10, "Written."))
-    fill_at_file(monkeypatch, "meta.json")
-    folder(Noted(20, "Lost."))
+    events = [Noted(10, "Written."), Noted(20, "Lost.")]
+    events.insert(crash_ns // 7, ServerExit(0, Ended("n1", crash_ns), Setting()))
+    for event in events:
+        if event == Noted(20, "Lost."):
+            fill_at_file(monkeypatch, "meta.json")
+        folder(event)
+    folder(Recovery(25, 30, 1, error="n1 does not start"))
     folder.finish(30)
-    crash = Anomaly("crash", "n1 exited.", at_ns=crash_ns)
-    done = Recording(0, 30, CheckResult("liveness", Verdict.INVALID, "n1 does not start."))
-    done.crashes = CheckResult("crashes", Verdict.INVALID, "n1 exited.", anomalies=(crash,))
-    assert keep_sound(folder, done, ["linearizable", "availability"]) == ["linearizable"]
-    assert [result.checker for result in done.results] == (["crashes"] if counts else [])
+    checks = ["linearizable", "availability"]
+    assert keep_sound(folder, Recording(0, 30), checks) == ["linearizable"]
+    assert [*map(type, load_evidence(folder.path).events)] == ([ServerExit] if counts else [])
     assert [path.name for path in folder.nodes.glob("n1/*")] == ["trace-incomplete.jsonl"]
 
 

@@ -222,7 +222,7 @@ def test_swarm_and_guided_choose_runs_that_can_start(options: dict[str, str]) ->
 
 def test_no_time_to_recover_is_not_blamed_on_the_system(tmp_path: Path) -> None:
     result = run(out=tmp_path, runtime="sim", nemesis="none", time_limit=1, recovery_timeout=0)
-    assert result.ending.exit_code is ExitCode.UNKNOWN
+    assert result.ending.exit_code is ExitCode.INADEQUATE
 
 
 def test_the_path_of_a_client_may_have_spaces(tmp_path: Path) -> None:

@@ -360,7 +360,7 @@ RULE = """
 @pytest.mark.parametrize("kind", ["class", "async", "program"])
 def test_an_eventual_rule_is_stored_for_the_check(tmp_path, server, kind) -> None:
     (file := tmp_path / "wallet.py").write_text(file.read_text() + RULE)
-    edit(file, "10 - spent", "(-1 if key.startswith('k1-') else 10 - spent)")
+    edit(file, "10 - spent", "(-1 if key[0] + key[13:] == 'k1' else 10 - spent)")
     if kind == "async":
         edit(file, "def all_is", "async def all_is")
     client = ("--client", f"{SERVER} call 127.0.0.1:{server.server_address[1]}")

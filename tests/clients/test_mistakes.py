@@ -124,7 +124,7 @@ def test_a_suite_stops_if_its_client_never_succeeds(tmp_path, capsys, size, read
     (tmp_path / "suite.toml").write_text('[run]\ntime-limit = 0.5\nworkload = "register"\n')
     with patch.object(job, "run_quietly", wraps=run_quietly) as runs:
         assert main(["suite", "suite.toml", *WITH_CLIENT, *size]) == code
-    assert 1 <= runs.call_count <= 2
+    assert 1 <= runs.call_count <= 4  # A run without a write is repeated once.
     assert error in capsys.readouterr().out
 
 

@@ -10,7 +10,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from harness.analysis.exits import CRASH
+from harness.analysis.exits import CRASH, kind_of_exit
 from harness.core.cluster import Provision, ServerSpec
 from harness.core.protocols import Containers
 from harness.core.util.reference_counts import ReferenceCounts
@@ -70,7 +70,7 @@ async def watched(runtime, folder, script, target=None):
 
         async def crashes():
             await is_gone()
-            return [ended.reason for ended in exits.found if ended.kind == CRASH]
+            return [ended.reason for ended in exits.found if kind_of_exit(ended) == CRASH]
 
         yield SimpleNamespace(processes=processes, run=run, is_gone=is_gone, crashes=crashes)
 

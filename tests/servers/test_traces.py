@@ -54,7 +54,7 @@ def test_traces_are_checked_or_the_verdict_says_why_not(tmp_path):
         assert {it.checker: it.word for it in results}["majority-commit"] == "invalid"
 
     for trace in folder.glob("nodes/*/trace.jsonl"):
-        trace.write_text('{"span": "of another tool"}\n')
+        trace.write_text('{"span": "of another tool"}\n' * trace.stat().st_size)
     record = judge(folder, Choices()).record
     assert {it.checker: it.word for it in record.results}["majority-commit"] == IDLE
     assert any("not checked" in it for it in record.ending.remarks)

@@ -22,7 +22,7 @@ from harness.core.protocols import TargetOptions
 from harness.core.run import RunRecord
 from harness.core.simulation import Host, SimulatedServer
 from harness.core.units import SECOND
-from harness.core.verdict import CRASHES, UNEXPLAINED_EXITS, CheckResult, ExitCode, Verdict
+from harness.core.verdict import CRASHES, CheckResult, ExitCode, Verdict
 from harness.engine import PreparedRun
 from harness.engine.prepared import Load
 from harness.runs.execute import run_quietly
@@ -41,7 +41,7 @@ CUT = step("P1", 1.0, 0.4, "partition", shape="one")
 
 
 def hide_reports(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(sys.modules["harness.engine.runner"], "ReportsExits", type(None))
+    monkeypatch.setattr(sys.modules["harness.engine.phases"], "ReportsExits", type(None))
 
 
 @pytest.fixture(params=[False, True], ids=["reported", "polled"])
@@ -159,7 +159,7 @@ def test_a_disk_fault_does_not_excuse_every_crash(disk: FaultStep, tmp_path: Pat
     [
         (["panic: index out of range", "goroutine 1:"], [CUT, RESTART], ExitCode.VIOLATION, False),
         (["bye"], [replace(RESTART, at_ns=3 * SECOND)], ExitCode.VIOLATION, False),
-        (["bye"], [CUT, replace(RESTART, at_ns=3 * SECOND)], ExitCode.VALID, True),
+        (["bye"], [CUT, replace(RESTART, at_ns=3 * SECOND)], ExitCode.UNKNOWN, True),
         (["bye"], [CUT], ExitCode.VIOLATION, True),
         (["panic: leaderelection lost", "goroutine 1:"], [CUT], ExitCode.VALID, False),
     ],
@@ -179,14 +179,13 @@ def test_exits_of_other_systems(
     target.stays_up = False
     record, result = run(tmp_path, target, *steps)
     assert record.ending.exit_code is code
-    assert result is not None and (UNEXPLAINED_EXITS in result.figures) is doubt
-    if code is ExitCode.VALID:
-        assert ("bye" in record.ending.sentence) is doubt
+    assert result is not None
+    assert [one.detail for one in result.doubts] == (["bye"] if code is ExitCode.UNKNOWN else [])
     assert ("in a loop" in record.ending.sentence) is (doubt and code is ExitCode.VIOLATION)
 
 
 @pytest.mark.parametrize(
-    ("line", "code"), [("panic: nil map", ExitCode.VIOLATION), ("bye", ExitCode.VALID)]
+    ("line", "code"), [("panic: nil map", ExitCode.VIOLATION), ("bye", ExitCode.UNKNOWN)]
 )
 def test_a_supervisor_restarts_a_server_at_once(
     line: str, code: ExitCode, tmp_path: Path, monkeypatch: pytest.MonkeyPatch

@@ -9,12 +9,11 @@ import pytest
 
 from harness.core import checklist as rows
 from harness.core import findings
-from harness.core.verdict import CheckResult, ExitCode, Verdict, gravest
+from harness.core.service_events import Overload, Recovery
+from harness.core.verdict import ExitCode, Verdict, gravest
 from harness.core.walks import story_of, tallies_of, unmet_of
 from harness.debug.walk_plans import steps_in
 from harness.engine.faults.parts import InjectedParts
-from harness.engine.liveness.overload import Starvation
-from harness.engine.liveness.unmet_demands import with_unmet_demand
 from harness.nemesis.walk.steps import Add, Compact, Ending, Heal, Remove, Stop, Transfer
 from harness.nemesis.walk.walker import REPAIRED
 from harness.runs.execute import run_quietly
@@ -24,6 +23,7 @@ from harness.target.adapters.raft import RaftTarget
 from harness.target.raft.core import Raft
 from tests.support import walks
 from tests.support.walks import hop
+from tests.unit.checker.service_evidence import judged
 
 OPTIONS = {"rate": 30, "recovery_timeout": 3, "min_operations": 1}
 walked = partial(walks.walked, **OPTIONS)
@@ -91,7 +91,7 @@ class TestStuckMajority:
         assert last.words.endswith("Repaired.")
         assert [last.step, REPAIRED] in map(list, tallies_of(faults)[0].misses)
 
-    def test_stuck_clients_leave_it_undecided(self, tmp_path, monkeypatch):
+    def test_stuck_clients_leave_it_inconclusive(self, tmp_path, monkeypatch):
         async def stuck(_nodes):
             return "the driver hangs"
 
@@ -100,7 +100,7 @@ class TestStuckMajority:
 
         monkeypatch.setattr("harness.engine.faults.injection.InjectedParts", parts)
         record = walked(tmp_path, [*CIRCLE, *STALEMATE])
-        assert record.ending.exit_code is ExitCode.UNKNOWN
+        assert record.ending.exit_code is ExitCode.INADEQUATE
         assert "the driver hangs" in record.ending.sentence
 
     def test_a_store_that_drops_a_voter_is_not_blamed(self, tmp_path, monkeypatch):
@@ -109,16 +109,20 @@ class TestStuckMajority:
 
         monkeypatch.setattr("harness.nemesis.walk.fault.ask_voters", two_voters)
         record = walked(tmp_path, [*CIRCLE, *STALEMATE])
-        assert record.ending.exit_code is ExitCode.UNKNOWN
+        assert record.ending.exit_code is ExitCode.INADEQUATE
         assert "taken the vote from n3" in record.ending.sentence
 
     def test_an_overload_or_another_fault_leaves_it_undecided(self, tmp_path):
         faults = walked(tmp_path, [*CIRCLE, *STALEMATE]).faults
-        unmet, recovered = unmet_of(faults), CheckResult("liveness", Verdict.VALID, "")
+        unmet, recovered = unmet_of(faults), Recovery(0, 1, 30)
         other = replace(faults[-1], id="P1", resolved={}, asked_ns=unmet.until_ns - 1)
-        overload = Starvation([(unmet.since_ns, unmet.until_ns)])
-        cases = (faults, Starvation()), (faults, overload), ([*faults, other], Starvation())
-        verdicts = [with_unmet_demand(recovered, *case).verdict for case in cases]
+        overload = Overload(unmet.since_ns, unmet.until_ns)
+        cases = (
+            ([recovered], faults),
+            ([overload, recovered], faults),
+            ([recovered], [*faults, other]),
+        )
+        verdicts = [judged(*case)["liveness"].verdict for case in cases]
         assert verdicts == [Verdict.INVALID, Verdict.UNKNOWN, Verdict.UNKNOWN]
 
     def test_it_must_also_serve_while_the_members_change(self, tmp_path):
@@ -200,10 +204,14 @@ def test_a_request_may_be_refused_for_a_while(tmp_path, monkeypatch):
 
 
 @pytest.mark.parametrize("later", [[Compact(nodes=(0,))], [hop(0, 1), COMPACT]])
-def test_another_node_or_a_cluster_that_is_not_healed_may_refuse(tmp_path, monkeypatch, later):
+def test_another_node_or_a_cluster_that_is_not_healed_may_refuse_until_the_end(
+    tmp_path, monkeypatch, later
+):
     refuse_after(monkeypatch, "compact", 2)
-    record = walked(tmp_path, [COMPACT, *later, Stop(nodes=(2,), way="kill")])
-    assert record.ending.exit_code is ExitCode.VALID, record.ending.sentence
+    steps = [COMPACT, *later, Stop(nodes=(2,), way="kill")]
+    assert not unmet_of((record := walked(tmp_path, steps)).faults)
+    assert "compact() worked for no node (n1: a change is in progress)" in record.ending.sentence
+    assert record.ending.exit_code is ExitCode.VIOLATION
 
 
 def test_a_walk_first_tries_the_methods_that_its_suite_has_not_tried(tmp_path):

@@ -30,6 +30,7 @@ def run(out: Path, *steps: FaultStep, time_limit_s: float = 4, nodes: int = 3) -
         recovery_timeout_s=3,
         rate=20,
         seed=1,
+        given=("recovery_timeout_s",),
     )
     prepared = prepare(spec)
     return run_quietly(replace(prepared, plan=replace(prepared.plan, schedule=steps)), out)

@@ -8,6 +8,7 @@ from unittest.mock import patch
 
 import pytest
 
+from harness.analysis.overload import Starvation
 from harness.core import checklist as rows
 from harness.core.errors import UsageError
 from harness.core.faults import PART_OF, FaultSpec
@@ -17,7 +18,6 @@ from harness.core.verdict import ExitCode
 from harness.core.walks import LIKE, story_of, tallies_of
 from harness.debug.walk_plans import steps_in
 from harness.engine.liveness.earlier_wait import earlier_wait_s
-from harness.engine.liveness.overload import Starvation
 from harness.nemesis.walk import LEFT_OUT, Walk
 from harness.nemesis.walk.episodes import agenda, chances, dealer
 from harness.nemesis.walk.steps import (

@@ -150,6 +150,7 @@ def test_every_value_of_later_formats_is_read(samples, lacked, monkeypatch):
     # Only nodes on other machines have clock readings.
     assert STORED.keys() - {path.name for path in samples.rglob("*")} == {
         "clock-readings.jsonl",
+        "events.jsonl",
         *lacked,
     }
     then = json.loads(Path("later.json").read_text())

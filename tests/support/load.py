@@ -16,12 +16,12 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager
 from unittest.mock import patch
 
+from harness.analysis.overload import Starvation
 from harness.cli import main
 from harness.core.operations import Operation, Outcome
 from harness.core.units import SECOND
 from harness.engine.faults.injection import Injector
 from harness.engine.final_reads.eventual_rules import EventualRules
-from harness.engine.liveness.overload import Starvation
 from harness.runs.judge.adequacy import FEW_OK, MIN_WRITES
 
 LIMIT_NS = 120 * SECOND

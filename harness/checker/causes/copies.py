@@ -21,12 +21,12 @@ from harness.checker.causes.skipped_writes import Aftermath
 from harness.checker.checks.endings import losses_of_run
 from harness.core import findings
 from harness.core.capabilities.marks import STORING, label_of
+from harness.core.copies import DISKS, POWER_LOSS, Copies, Copy, WriteCopies
 from harness.core.effects import DATA_LOSS
 from harness.core.findings import Family, Severity, family_of, finding
 from harness.core.operations import Operation, Outcome
 from harness.core.results import causes
 from harness.core.results.causes import Cause
-from harness.core.results.copies import DISKS, POWER_LOSS, Copies, Copy, WriteCopies
 from harness.core.run import RunRecord
 from harness.core.units import show_ms
 from harness.core.verdict import Anomaly

@@ -14,10 +14,10 @@ from math import inf
 from harness.analysis.operation_context import end_of, has_returned, leaders_at
 from harness.checker.anomalies.results import listed
 from harness.core.capabilities.marks import STORING
+from harness.core.copies import Copies, WriteCopies
 from harness.core.operations import Operation, Outcome, written
 from harness.core.results import causes
 from harness.core.results.causes import Cause
-from harness.core.results.copies import Copies, WriteCopies
 from harness.core.run import RunRecord
 from harness.core.units import SECOND, show_ms
 

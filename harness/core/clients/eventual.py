@@ -94,15 +94,13 @@ async def evaluate(app: Application, rule: Any, key: Value, rows: Any) -> Value:
     try:
         holds = rule(key, Calls(app, rows))
         holds = await holds if inspect.iscoroutinefunction(rule) else holds
-    except (AssertionError, UsageError, *_SUSPECT) as error:
+    except AssertionError as error:
+        return (*await explain(error),)
+    except (UsageError, *_SUSPECT) as error:
         _, *inner = (frame.f_code for frame, _ in traceback.walk_tb(error.__traceback__))
         marked = (getattr(rule.__self__, method.name) for method in (*app.queries, *app.operations))
         if any(inspect.unwrap(method).__code__ in inner for method in marked):
             raise  # The method works during the load, so the system's answer was unusual.
-        if isinstance(error, AssertionError):
-            if inner[-1].co_name != code.co_name:
-                raise  # A helper may assert that its request succeeded.
-            return (*await explain(error),)
         if isinstance(error, UsageError) or not inner or inner[-1].co_filename == code.co_filename:
             raise Failed(MISTAKE + raised(error, inspect.unwrap(rule))) from None
         raise

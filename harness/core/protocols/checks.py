@@ -11,8 +11,11 @@ from typing import Protocol
 
 from harness.core.application import Application
 from harness.core.cluster.machine_clocks import MachineClock
+from harness.core.copies import Copies
 from harness.core.faults import FaultRecord
 from harness.core.operations import History, Operation
+from harness.core.plan import Plan
+from harness.core.service_events import ServiceEvent
 from harness.core.verdict import CheckResult
 
 
@@ -70,10 +73,17 @@ class Evidence:
     """The value of ``--recovery-timeout``, if the user has set it."""
     rehearsal: Sequence[Sequence[Operation]] = ()
     """The calls of each key that a single client made before and after an application's load."""
+    plan: Plan | None = field(default=None, kw_only=True)
+    events: Sequence[ServiceEvent] = field(default=(), kw_only=True)
+    """What the engine has seen besides the history."""
+    logs: Mapping[str, Path] = field(default_factory=dict, kw_only=True)
+    """The log file of each node."""
+    copies: Copies | None = field(default=None, kw_only=True)
+    """The copies of the acknowledged writes, if the disks have counted them."""
 
 
 class Checker(Protocol):
-    """A check. Its result depends only on its arguments and the trace files."""
+    """A check. Its result depends only on its arguments and the files that they name."""
 
     @property
     def name(self) -> str:

@@ -89,6 +89,7 @@ class TargetOptions:
     dataset: str = SMALL
     server_flags: str = ""
     names: FreshNames = UNCHANGED
+    longest_recovery_s: float = 0.0
 
 
 @dataclass(frozen=True, slots=True)

@@ -13,7 +13,7 @@ from hashlib import sha256
 from harness.core import findings
 from harness.core.findings import Family, Severity, family_of, finding
 from harness.core.results.causes import Account
-from harness.core.verdict import Anomaly, CheckResult, gravest
+from harness.core.verdict import Anomaly, CheckResult, Doubt, Sign, gravest
 
 ID_LENGTH = 7
 
@@ -126,6 +126,7 @@ class Defect:
             have kept its server from starting.
         tested_id: the id of its tested cause. It differs from ``id`` if a server has died.
         account: what its own page needs. None if its run has no other finding.
+        is_doubt: whether it stands for a doubt. Its id is enough to accept it.
     """
 
     id: str
@@ -147,6 +148,7 @@ class Defect:
     missing_syncs: tuple[str, ...] = ()
     tested_id: str = ""
     account: Account | None = field(default=None, repr=False)
+    is_doubt: bool = field(default=False, repr=False)
 
     @property
     def cause_id(self) -> str:
@@ -207,3 +209,10 @@ def leading_violation(
 def ordered(defects: Iterable[Defect]) -> tuple[Defect, ...]:
     """The worst harm first, and accepted findings last."""
     return tuple(sorted(defects, key=lambda defect: (bool(defect.accepted), defect.harm.rank)))
+
+
+def doubt_as_finding(doubt: Doubt) -> Defect:
+    """A doubt in the form in which suites and the user's file keep findings. It has no symptom."""
+    title = f"{doubt.kind} ({doubt.detail})" if doubt.detail else str(doubt.kind)
+    harm = Harm.LOST if doubt.kind is Sign.FEW_COPIES else Harm.NO_SERVICE
+    return Defect(doubt.id, title, harm, accepted=doubt.accepted, is_doubt=True)

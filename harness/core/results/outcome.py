@@ -41,3 +41,15 @@ class RunOutcome(Enum):
     def of(cls, code: ExitCode) -> RunOutcome:
         """The outcome with this exit code. No two outcomes have the same exit code."""
         return next(it for it in cls if it.exit_code is code)
+
+
+def decide(*, violations: object, doubts: object, gaps: object) -> RunOutcome:
+    """The outcome of a run or of a suite, from whether it has any of these.
+
+    ``doubts`` are open signs of a defect, and ``gaps`` are what it should have tested, but did not.
+    """
+    if violations:
+        return RunOutcome.BROKEN
+    if doubts:
+        return RunOutcome.UNDECIDED
+    return RunOutcome.INCONCLUSIVE if gaps else RunOutcome.PASSED

@@ -120,6 +120,7 @@ STORED = {
     "history.jsonl": StoredFormat(),
     "faults.jsonl": StoredFormat(),
     "samples.jsonl": StoredFormat(),
+    "events.jsonl": StoredFormat(),
     "statements.jsonl": StoredFormat(),
     "rehearsal.json": StoredFormat(),
     "setup.json": StoredFormat(),

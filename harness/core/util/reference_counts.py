@@ -21,6 +21,8 @@ NO_WRITES = "only reads"
 """The kind for nodes at which clients only repeat their last read."""
 NO_SAMPLES = "no samples"
 """The kind for nodes whose answers may get lost, so that the engine must not ask for the leader."""
+DEMANDED = "demanded"
+"""The kind for nodes that owe a write. The load must not end, because that would heal them."""
 MAY_EXIT = "may exit"
 """The kind for servers that have a reason to exit until the fault ends, such as a full disk.
 

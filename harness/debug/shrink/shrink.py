@@ -159,6 +159,7 @@ def first_failure(record: RunRecord, wanted: Wanted) -> Failure:
     # Another violation must not end a trial before this one.
     has_others = len(record.ending.defects) > 1 or not wanted.is_first(record)
     plan = replace(plan, spec=replace(plan.spec, keep_going=plan.spec.keep_going and has_others))
+    plan = plan if plan.simulated else replace(plan, patience=1)  # The run has used up that time.
     worst = leading_violation(record.ending.own, record.results)
     steps = tuple(freeze(hit.step) for hit, _ in suspects(record, worst[1])) if worst else ()
     held = tuple(suspected_points(record, worst[1])) if worst else ()

@@ -1,19 +1,14 @@
-"""Keeps the signs that clients were stuck, and applies them to the verdict."""
+"""Keeps the signs that clients were stuck, and what fresh clients have shown."""
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 
-from harness.analysis.service import Outage
-from harness.core import findings
 from harness.core.clients.client_watch import Blockage, ClientWatch, Stuck
-from harness.core.units import SECOND, show_ms
-from harness.core.verdict import REMARK, TAKEN_OVER, UNJUDGED, CheckResult, Verdict
+from harness.core.service_events import RECENT_S, ClientSigns, Excuse, StuckClient
+from harness.core.units import SECOND
 from harness.engine.clients.stalls import Scope, Stalls
 from harness.engine.journal import Journal
-
-RECENT_S = 3.0
-"""Stuck clients give a new sign within this time, plus the time limit of a call."""
 
 
 @dataclass(slots=True)
@@ -75,65 +70,24 @@ class ClientEvidence:
                 self._printed.add(blockage.how)
                 self.journal.note(_sentence(blockage))
 
-    def excused_ns(self, outage: Outage, since_ns: int, until_ns: int) -> int:
-        """For how much of a part of an outage the clients are to blame."""
-        return sum(
-            max(0, min(until_ns, end_ns) - max(since_ns, start_ns))
-            for scope, start_ns, end_ns in self._excused
-            if scope == Scope(outage.kind, outage.node)
-        )
-
-    def doubt(self, outage: Outage) -> str:
-        """A sign that stuck clients explain an outage, unless fresh ones were not served either."""
-        if any(outage.since <= at_ns <= outage.until + SECOND for _, at_ns in self._refusals):
-            return ""
-        signs = (
-            str(blockage)
-            for blockage in self._blockages(outage.since)
-            if blockage.how is not Stuck.READS and self._began_ns(blockage) < outage.until
-        )
-        return next(signs, "")
-
-    def unless_stuck(self, liveness: CheckResult) -> CheckResult:
-        """Withdraws a violation if the clients look stuck, and no fresh ones could ask."""
-        # An anomaly has steps if a server has exited.
-        is_only_silent = all(
-            anomaly.kind == findings.NO_PROGRESS_AFTER_THE_HEAL and not anomaly.steps
-            for anomaly in liveness.anomalies
-        )
-        blockage = self.look_stuck()
-        if not (blockage and self.obstacle and is_only_silent):
-            return liveness
-        words = (
-            f"it is unknown whether the system recovered, because {blockage}. "
-            f"No fresh client could ask: {self.obstacle}"
-        )
-        figures = {**liveness.figures, UNJUDGED: words}
-        return CheckResult(liveness.checker, Verdict.UNKNOWN, words, figures=figures)
-
-    def with_remark(self, liveness: CheckResult) -> CheckResult:
-        """Adds what the verdict should say about the clients, if anything."""
+    def signs(self) -> ClientSigns:
+        """Everything so far, for the checks."""
         first_of_kind: dict[Stuck, Blockage] = {}
         for blockage in self._telling():
             first_of_kind.setdefault(blockage.how, blockage)
-        stacks = [*map(_sentence, first_of_kind.values())]
-        if self.taken_over_ns:
-            figures = {**liveness.figures, TAKEN_OVER: self.taken_over_ns[0]}
-            liveness = replace(liveness, figures=figures)
-        if UNJUDGED in liveness.figures:
-            return liveness
-        if liveness.verdict is Verdict.INVALID and self.obstacle:
-            remark = f"No fresh client could confirm this: {self.obstacle}."
-            return replace(liveness, figures={**liveness.figures, REMARK: remark})
-        if not (stacks or self._excused or self.taken_over_ns):
-            return liveness
-        lead = "The client or its driver got stuck"
-        if self._excused or self.taken_over_ns:
-            lead += ": the system served only fresh clients in a new process"
-        if self.taken_over_ns:
-            lead += f", which took over {show_ms(self.taken_over_ns[0])} into the run"
-        remark = " ".join([f"{lead}.", *stacks])
-        return replace(liveness, figures={**liveness.figures, REMARK: remark})
+        stuck = (
+            StuckClient(self._began_ns(one), self.journal.since_origin(one.until_ns), str(one))
+            for one in self._blockages(0)
+            if one.how is not Stuck.READS
+        )
+        return ClientSigns(
+            stuck=tuple(stuck),
+            stacks=tuple(map(_sentence, first_of_kind.values())),
+            excuses=tuple(Excuse(*scope, since, until) for scope, since, until in self._excused),
+            refused_ns=tuple(at_ns for _, at_ns in self._refusals),
+            taken_over_ns=tuple(self.taken_over_ns),
+            obstacle=self.obstacle,
+        )
 
     def _blockages(self, since_ns: float) -> list[Blockage]:
         """The blockages that were seen since a time. The most telling ones are first."""

@@ -16,7 +16,7 @@ from typing import Any
 
 from harness.analysis.reachability import spared_majority
 from harness.core.aims import takes_turns
-from harness.core.faults import FaultRecord, FaultSpec, FaultStep
+from harness.core.faults import WAITED_IN_VAIN, FaultRecord, FaultSpec, FaultStep
 from harness.core.nemeses.names import parse_fault
 from harness.core.nemeses.periods import periods_of, shifted
 from harness.core.observations import Observations, is_acknowledged
@@ -44,8 +44,7 @@ TAIL_NS = SECOND
 FAILOVER, HELD = "failover_ms", "held_ns"
 """Keys in ``FaultRecord.resolved``: the time until a write was acknowledged again, and the time for
 which the fault was held instead of its planned duration."""
-WAITED_IN_VAIN = "no_failover_ms"
-"""The key for the time after which a fault no longer waited for a failover."""
+
 
 Hold = Callable[[FaultRecord], Awaitable[FaultRecord]]
 """Waits until a fault is to end. Returns its record with what was seen meanwhile."""

@@ -57,7 +57,7 @@ from harness.engine.journal import Journal
 BEGIN_LIMIT_S = 60.0
 PROVE_LIMIT_S = 30.0
 END_LIMIT_S = 60.0
-"""The time limit for undoing a fault, in seconds.
+"""The time limit for undoing a fault, in seconds, unless a recovery may take longer.
 
 ``BEGIN_LIMIT_S`` is the limit for beginning a fault, and ``PROVE_LIMIT_S`` the limit for checking
 its effect. Most faults have shorter limits of their own, with error messages that name the cause.
@@ -79,6 +79,20 @@ class _Active:
 
 
 @dataclass(slots=True)
+class Request:
+    """An operator's method that has worked, in ``step`` and among ``nodes``.
+
+    ``again`` makes a plain fault for it, given an order of the nodes.
+    """
+
+    method: str
+    step: FaultStep
+    nodes: tuple[str, ...]
+    again: Callable[[tuple[str, ...]], Fault]
+    has_failed_since: bool = False
+
+
+@dataclass(slots=True)
 class Injector:
     """Injects the faults of a schedule. Only faults of different nemeses may overlap.
 
@@ -94,6 +108,8 @@ class Injector:
         has_load: False in a script. Idle links then do not show which nodes talk to each other.
         is_delayed: whether lasting delays may exceed the time-outs of the system or its client.
         repairs: see :attr:`Observations.repairs`.
+        patience: see :attr:`Plan.patience <harness.core.plan.Plan>`.
+        requests: those that have worked, by their method.
     """
 
     cluster: Cluster
@@ -112,6 +128,8 @@ class Injector:
     has_load: bool = field(default=True, kw_only=True)
     is_delayed: bool = field(default=False, kw_only=True)
     repairs: list[str] = field(default_factory=list, init=False)
+    patience: int = field(default=1, kw_only=True)
+    requests: dict[str, Request] = field(default_factory=dict, init=False)
     _begun: bool = False
     claims: ReferenceCounts = field(default_factory=ReferenceCounts)
     _turns: dict[str, asyncio.Lock] = field(default_factory=lambda: defaultdict(asyncio.Lock))
@@ -177,7 +195,8 @@ class Injector:
             self.aiming = Aiming(self.cluster, self.target, self.nemeses, spec)
             called = spec.called_nodes
             self._seen.entries = dict.fromkeys({*spec.node_names} - {*called}, called)
-            self._time.recovery_ns = spec.recovery_timeout_s * SECOND
+            self._seen.longest_recovery_s = self.patience * spec.recovery_timeout_s
+            self._time.recovery_ns = self._seen.longest_recovery_s * SECOND
             if not adapts:
                 # A plan that was shrunk or written by hand may have faults after its load.
                 ends = [it.at_ns + it.duration_ns for it in schedule]
@@ -216,6 +235,20 @@ class Injector:
         fault = self.nemeses[step.fault.kind].fault(step.fault)
         async with self._injected(step, fault, {}, self._time.left_s) as active:
             yield active.record
+
+    async def repeat(self, step: FaultStep, fault: Fault, limit_s: float) -> FaultRecord:
+        """Begins and ends a fault after the load. The run does not record it.
+
+        The error of the result is the system's, if it has refused a request.
+        """
+        self._seen.last_refusal = ""
+        other = Injector(self.cluster, self.target, self.nemeses, Journal(), claims=self.claims)
+        other._extra, other._seen, other.aiming = NO_CALLS, self._seen, self.aiming
+        other._time.end_ns, other._time.recovery_ns = limit_s * SECOND, self._time.recovery_ns
+        async with other._injected(step, fault, {}, other._time.left_s):
+            pass
+        record = other.records[step.id]
+        return replace(record, error=self._seen.last_refusal or record.error)
 
     def _entry(self, node: str) -> str:
         return self._seen.called_for([node])[0]
@@ -374,6 +407,12 @@ class Injector:
             undoing = replace(context, left_s=self._time.left_to_undo_s)
             # Shielded, because a cancellation must not interrupt the undoing that it causes.
             await shielded(self._end(fault, undoing, active.record))
+        traits = FaultTraits.of(fault)
+        if traits.method and traits.again and active.record.took_effect.holds:
+            nodes = tuple(context.cluster.nodes)
+            self.requests[traits.method] = Request(traits.method, step, nodes, traits.again)
+        elif traits.method in self.requests:
+            self.requests[traits.method].has_failed_since = True
 
     async def _begin(self, fault: Fault, context: FaultContext, record: FaultRecord) -> FaultRecord:
         try:
@@ -412,13 +451,12 @@ class Injector:
 
     async def _end(self, fault: Fault, context: FaultContext, record: FaultRecord) -> None:
         record = replace(record, healing_ns=record.healing_ns or self.journal.now())
+        limit_s = self._limit_s(max(END_LIMIT_S, self._seen.longest_recovery_s + PROVE_LIMIT_S))
         try:
-            async with asyncio.timeout(self._limit_s(END_LIMIT_S)):
+            async with asyncio.timeout(limit_s):
                 healed = returned(await fault.end(context), Proof, fault.end)
         except (HarnessError, OSError, TimeoutError) as error:
-            healed = Proof(
-                False, str(error) or f"no answer within {self._limit_s(END_LIMIT_S):.0f} s"
-            )
+            healed = Proof(False, str(error) or f"no answer within {limit_s:.0f} s")
         trouble = record.error
         if healed.holds:
             self._time.disturb()

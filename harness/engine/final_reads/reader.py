@@ -17,13 +17,14 @@ from functools import partial
 from itertools import count, groupby
 from math import inf
 
+from harness.analysis.keys import final_reads, keys_of, unread
 from harness.analysis.replicas import final_differences
 from harness.analysis.service import LEAST_CALLS
 from harness.core.clients.eventual import WithCalls, calls_by_key
 from harness.core.cluster import Cluster
 from harness.core.errors import NodeFailure
 from harness.core.history.steps import only_reads
-from harness.core.operations import FIRST_FINAL, Call, Completion, Outcome, is_answer
+from harness.core.operations import FIRST_FINAL, NOT_SENT, Call, Completion, Outcome, is_answer
 from harness.core.protocols import Client, FaultContext, Target, Workload
 from harness.core.traits import WorkloadTraits
 from harness.core.units import SECOND
@@ -54,9 +55,6 @@ FIRST_PAUSE_S = 0.5
 SETTLE_S = 1.0
 """Replicas that have the data after this time were only late, and have lost nothing."""
 
-NOT_SENT = "not sent, because no node had answered the calls before"
-"""The error of a final read that was not sent."""
-
 Step = tuple[Call, Sequence[str]]
 """A call, and the nodes that the workload wants to ask."""
 
@@ -77,6 +75,7 @@ class FinalReads:
         agree_s: for how much of this time reads are also repeated if the nodes differ.
         settles: whether a cluster gets such reads a second time, even without ``lag_s``.
         recovery_s: how long a workload's ``catch_up`` or an application's eventual rules may wait.
+        insist_s: for how long a key that no node has returned is asked again.
         quiet_s: the longest wait before eventual rules are confirmed.
         reuse: whether one client makes all calls at a node. A real client may take long to start.
         at_once: whether the nodes get the same read at the same time. A read may take as long as
@@ -103,6 +102,7 @@ class FinalReads:
     agree_s: float = 0.0
     settles: bool = field(default=False, kw_only=True)
     recovery_s: float = 0.0
+    insist_s: float = field(default=0.0, kw_only=True)
     quiet_s: float = field(default=inf, kw_only=True)
     reuse: bool = False
     at_once: bool = field(default=False, kw_only=True)
@@ -154,12 +154,15 @@ class FinalReads:
                     await self._ask(node, call)
             return False
         left = await self._make(steps)
+        until_ns = self.journal.now() + self.insist_s * SECOND
         if left and not self.is_stuck:
             await self._doubt_clients(left[0][0])  # Few keys make too few calls to cause this.
             with suppress(NodeFailure):
                 await self.target.await_ready(self.cluster, READY_S)
                 self.silent.clear()
-                await self._make(left)
+                left = await self._make(left)
+            if self.insist_s:
+                await self._insist(left, until_ns)
         if self.journal.now() >= self.hurry_ns and len(self.nodes) > 1:
             outdated = outdated_reads(self.journal.operations)
             await self._make((call, self._serving()) for call in outdated)
@@ -174,6 +177,32 @@ class FinalReads:
             waited_s += pause_s
             await self._repeat(old, pause_s)
         return waited_s >= self.lag_s > 0
+
+    async def _insist(self, left: Sequence[Step], until_ns: float) -> None:
+        """Asks for each unread key on its own, until one has used up the time.
+
+        The pauses grow, because the calls are recorded, and an unanswered one may take effect.
+        """
+        missing = unread(final_reads(self.journal.operations)).keys()
+        left = [step for step in left if not missing.isdisjoint(keys_of(step[0]))]
+        for place, (call, _) in enumerate(left):
+            rounds, pause_s, is_last = 0, FIRST_PAUSE_S, False
+            while not await self._is_answered_anywhere(call):
+                rounds += 1
+                if is_last:
+                    self.is_stuck = True
+                    await self._make(step for step in left[place:] if step[0] != call)
+                    return
+                left_s = (until_ns - self.journal.now()) / SECOND
+                is_last = rounds >= LEAST_CALLS - 1 and left_s <= pause_s
+                await asyncio.sleep(max(0, min(pause_s, left_s)))
+                pause_s = min(2 * pause_s, READY_S)
+
+    async def _is_answered_anywhere(self, call: Call) -> bool:
+        for node in self.nodes:
+            if await self._ask(node, call):
+                return True
+        return False
 
     async def _repeat(self, reads: Sequence[Call], pause_s: float) -> None:
         await asyncio.sleep(pause_s)

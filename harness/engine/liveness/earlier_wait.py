@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Collection
-from dataclasses import replace
 
+from harness.analysis.overload import Starvation
 from harness.core.faults import FaultRecord
+from harness.core.plan import Plan
 from harness.core.units import SECOND
-from harness.core.verdict import CheckResult, Verdict
 from harness.core.walks import ordinary_faults, tallies_of
-from harness.engine.liveness.overload import Starvation
 
 LAST_CHANCE_S, LAST_CHANCE_SHARE = 10.0, 1 / 3
 """This time and this share of the limit always remain, because new clients must ask too."""
@@ -25,19 +24,8 @@ def earlier_wait_s(faults: Collection[FaultRecord], starvation: Starvation, now_
     return 0.0
 
 
-def time_left_s(limit_s: float, waited_s: float) -> float:
-    """The time that a cluster still gets for its recovery."""
-    last_chance_s = max(LAST_CHANCE_S, round(LAST_CHANCE_SHARE * limit_s))
+def time_left_s(plan: Plan, waited_s: float) -> float:
+    """The time that servers which run still get for their recovery."""
+    limit_s = plan.longest_recovery_s
+    last_chance_s = max(LAST_CHANCE_S, round(LAST_CHANCE_SHARE * plan.spec.recovery_timeout_s))
     return min(limit_s, max(limit_s - waited_s, last_chance_s))
-
-
-def with_earlier_wait(liveness: CheckResult, waited_s: float) -> CheckResult:
-    """Lets a violation explain why the last wait was short."""
-    if not waited_s or liveness.verdict is not Verdict.INVALID:
-        return liveness
-    words = f"Before this, the walk had waited {waited_s:.0f} s for the healed cluster."
-    anomalies = tuple(
-        replace(anomaly, sentence=f"{anomaly.sentence.removesuffix('.')}. {words}")
-        for anomaly in liveness.anomalies
-    )
-    return replace(liveness, anomalies=anomalies)

@@ -19,14 +19,15 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-from harness.analysis.exits import Exited
+from harness.analysis.exits import STOPPED, Exited
 from harness.core.cluster import Cluster, ProcessState, Supervised
 from harness.core.cluster.node_logs import log_size, save_times
 from harness.core.cluster.views import view_of
 from harness.core.errors import HarnessError
 from harness.core.events import RunEvent, StepTaken, Subscriber
+from harness.core.service_events import ServerExit
 from harness.core.util.tasks import shielded
-from harness.engine.liveness.exits import Exit, Exits
+from harness.engine.liveness.exits import Exits
 from harness.engine.liveness.repairs import Repairs
 
 POLL_S = 0.25
@@ -41,9 +42,6 @@ FRESH_S = 0.02
 RESTART_S = 0.2
 """The pause before a program is started again."""
 
-STOPPED = (0, -1, -2, -9, -15, 130, 143)
-"""The exit codes of a server that another process has stopped."""
-
 ENDS = ("kill", "stop", "power_off")
 STARTS = ("start", "change_version")
 
@@ -53,12 +51,13 @@ class _Life:
     """A server that should be running."""
 
     log_offset: int
+    started_ns: int = 0
     pid: int | None = None
     pid_since_s: float = 0.0
     seen_s: float = 0.0
     inner_exits: int = 0
     """How many of the state's ``inner_exits`` were looked at."""
-    recorded: Exit | None = None
+    recorded: ServerExit | None = None
     """The last of them, if it was recorded."""
 
 
@@ -111,7 +110,7 @@ class ProcessWatch:
     async def _restart(self, node: str) -> None:
         self._settled_s = asyncio.get_running_loop().time() + SETTLED_S
         await asyncio.sleep(RESTART_S)
-        life = _Life(self._log_size(node))
+        life = _Life(self._log_size(node), self._now())
         if self._repairs:
             self._repairs.note_start(node)
         await self._real.processes.start(node)
@@ -125,7 +124,9 @@ class ProcessWatch:
                 await self._restart(node)
                 return True
         ended = life.recorded if len(state.inner_exits) <= life.inner_exits else None
-        ended = ended or self._exits.add(node, life.log_offset, exit_code=state.exit_code)
+        ended = ended or self._exits.add(
+            node, life.log_offset, exit_code=state.exit_code, started_ns=life.started_ns
+        )
         if ended.follows and not isinstance(self._real.processes, Supervised):
             await shielded(self._restart(node))
             return True
@@ -145,7 +146,7 @@ class ProcessWatch:
                 return replace(state, state="running", starts=state.starts + 1)
         elif len(state.inner_exits) > life.inner_exits:
             for code in state.inner_exits[life.inner_exits :]:
-                self._record_if_crashed(node, life, code)
+                self._record_if_failed(node, life, code)
             life.inner_exits, life.pid = len(state.inner_exits), state.pid
         elif state.pid != life.pid:
             life.inner_exits, life.recorded = len(state.inner_exits), None
@@ -155,15 +156,20 @@ class ProcessWatch:
             life.pid, life.pid_since_s = state.pid, now_s
         return state
 
-    def _record_if_crashed(self, node: str, life: _Life, exit_code: int | None) -> None:
+    def _record_if_failed(self, node: str, life: _Life, exit_code: int | None) -> None:
         """Looks at the end of a server whose script still runs, and may have stopped it."""
         life.recorded = None
         exited = Exited.at(self._real, node, life.log_offset, exit_code)
-        if exit_code not in STOPPED and exited.has_crashed:
+        has_failed = exited.has_failed or (exit_code not in STOPPED and exited.has_crashed)
+        if has_failed or self._exits.has_lacked_memory():
             life.recorded = self._exits.add(
-                node, life.log_offset, restarted=True, exit_code=exit_code
+                node,
+                life.log_offset,
+                restarted=True,
+                exit_code=exit_code,
+                started_ns=life.started_ns,
             )
-            life.log_offset = self._log_size(node)
+            life.log_offset, life.started_ns = self._log_size(node), self._now()
 
     async def _order(self, name: str, node: str, *arguments: Any, **named: Any) -> Any:
         """Starts or ends a server with the method ``name`` of the real cluster."""
@@ -172,7 +178,7 @@ class ProcessWatch:
             await self._look_at(node)
         async with self._restarts[node]:  # A restart must not undo a kill.
             self._orders[node] += 1
-        number, offset = self._orders[node], self._log_size(node)
+        number, offset, started_ns = self._orders[node], self._log_size(node), self._now()
         life = self._lives.pop(node, None)
         if self._repairs and name in ENDS:
             self._repairs.note_end(node)
@@ -187,9 +193,12 @@ class ProcessWatch:
         # Another fault may have killed the server meanwhile.
         if self._orders[node] == number:
             self._lives[node] = (
-                replace(life, pid=None) if life and name == "start" else _Life(offset)
+                replace(life, pid=None) if life and name == "start" else _Life(offset, started_ns)
             )
         return result
+
+    def _now(self) -> int:
+        return self._exits.injector.journal.now()
 
     def _log_size(self, node: str) -> int:
         return log_size(self._real.home(node) / "log.txt")

@@ -1,28 +1,30 @@
-"""The check ``repairs``: a server that does not start, for an accepted reason, gets other files.
+"""A server that does not start, for an accepted reason, gets other files.
 
 :mod:`harness.agent.disk.repairs` chooses them, and the watch of the processes starts the server
-again. Faults see it as running meanwhile. Each failed start is still a violation, so that the
-accepted finding shows. An exit with any other message ends the tries, and is judged as usual.
+again. Faults see it as running meanwhile. An exit with any other message ends the tries, and is
+judged as usual.
 """
 
 from __future__ import annotations
 
-from collections import Counter, defaultdict
+from collections import defaultdict
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from typing import NamedTuple
 
 from harness.analysis.exits import Exited
+from harness.analysis.failed_starts import failed_start
 from harness.core.capabilities.power import RepairsCrashes
 from harness.core.errors import HarnessError
 from harness.core.faults import FaultRecord
 from harness.core.plan import RunSpec
+from harness.core.service_events import Recovery, Repair
 from harness.core.units import SECOND
 from harness.core.util.reference_counts import MAY_EXIT_LATER
-from harness.core.verdict import REMARK, REPAIRS, Anomaly, CheckResult, Verdict
+from harness.core.verdict import Anomaly
 from harness.engine.liveness.exits import Exits
-from harness.engine.liveness.recovery import failed_start, watch_s
+from harness.engine.liveness.recovery import watch_s
 
 MOST_TRIES = 10
 """After one crash, a server gets at most this many further starts."""
@@ -38,17 +40,6 @@ class KnownFailures(NamedTuple):
 
     symptom_of: Callable[[Anomaly, Sequence[FaultRecord]], str]
     may_lose_writes: bool
-
-
-@dataclass(slots=True)
-class Repair:
-    """A failed start at ``began_ns``, and the last try against it, which ``words`` describe."""
-
-    anomaly: Anomaly
-    symptom: str
-    began_ns: int
-    tried_ns: int
-    words: str
 
 
 @dataclass(slots=True)
@@ -71,7 +62,7 @@ class Repairs:
         self._exits, self._injector, self._disks = exits, exits.injector, disks
         self._known, self._start_s = known, watch_s(recovery_s)
         self._servers = defaultdict[str, _Server](_Server)
-        self.made: list[Repair] = []
+        self._earlier: list[Repair] = []
 
     def note_start(self, node: str) -> None:
         """Notes that a server starts again."""
@@ -79,7 +70,7 @@ class Repairs:
 
     def note_end(self, node: str) -> None:
         """Notes that the harness ends a server, so that its next failure is a new one."""
-        self._servers.pop(node, None)
+        self._earlier += self._servers.pop(node, _Server()).repairs
 
     async def repair(self, node: str, exited: Exited) -> bool:
         """Changes the files of a server that has exited, if it should then start again."""
@@ -102,9 +93,10 @@ class Repairs:
             self._give_up(server)
             return False
         if is_new:
-            server.repairs.append(Repair(anomaly, symptom, server.started_ns, now_ns, words))
-            self.made.append(server.repairs[-1])
-        server.repairs[-1].tried_ns, server.repairs[-1].words = now_ns, words
+            ended = exited.recorded(node, now_ns)
+            server.repairs.append(Repair(ended, symptom, server.started_ns, now_ns, words))
+        else:
+            server.repairs[-1] = replace(server.repairs[-1], tried_ns=now_ns, words=words)
         failed = "did not start, for an accepted reason" if is_new else "still did not start"
         injector.repairs.append(f"{node} {failed}, so the harness {words}.")
         return True
@@ -118,37 +110,13 @@ class Repairs:
 
     def _give_up(self, server: _Server) -> None:
         """The other checks report a server that stays dead. Its tries were no repairs."""
-        self.made = [repair for repair in self.made if repair not in server.repairs]
         server.tries, server.repairs = MOST_TRIES, []
 
     @property
-    def spans(self) -> list[tuple[int, int]]:
-        """When servers were away because of their repairs."""
-        return [(repair.began_ns, repair.tried_ns) for repair in self.made]
-
-    def result(self) -> CheckResult | None:
-        """The result of the check, with the first repair of each symptom. None without a repair."""
-        if not self.made:
-            return None
-        firsts: dict[str, Repair] = {}
-        for repair in self.made:
-            firsts.setdefault(repair.symptom, repair)
-        anomalies = tuple(map(_anomaly, firsts.values()))
-        counts = Counter(repair.anomaly.nodes[0] for repair in self.made)
-        nodes = ", ".join(f"{node}: {count}" for node, count in sorted(counts.items()))
-        starts = "1 failed start" if len(self.made) == 1 else f"{len(self.made)} failed starts"
-        reason = f"repaired {starts} with an accepted reason ({nodes})"
-        remark = f"The harness {reason}, and continued."
-        return CheckResult(
-            REPAIRS, Verdict.INVALID, reason, anomalies, {REPAIRS: len(self.made), REMARK: remark}
-        )
-
-
-def _anomaly(repair: Repair) -> Anomaly:
-    """The last step must stay the server's message, because the likely cause quotes it."""
-    first, *others = repair.anomaly.steps
-    words = f"To repair {repair.anomaly.nodes[0]}, the harness {repair.words}."
-    return replace(repair.anomaly, steps=(first, words, *others))
+    def made(self) -> list[Repair]:
+        """The repairs so far, in order."""
+        latest = (repair for server in self._servers.values() for repair in server.repairs)
+        return sorted([*self._earlier, *latest], key=lambda repair: repair.failed.at_ns)
 
 
 async def repairs_of(exits: Exits, known: KnownFailures | None, spec: RunSpec) -> Repairs | None:
@@ -163,11 +131,11 @@ async def repairs_of(exits: Exits, known: KnownFailures | None, spec: RunSpec) -
 
 
 async def recovered_after_repairs(
-    recover: Callable[[], Awaitable[CheckResult]], repairs: Sequence[str]
-) -> CheckResult:
+    recover: Callable[[], Awaitable[Recovery]], repairs: Sequence[str]
+) -> Recovery:
     """The time for a recovery begins again if one of the ``repairs`` has taken a part of it."""
     while True:
         before = len(repairs)
         result = await recover()
-        if result.verdict is Verdict.VALID or len(repairs) == before:
+        if not result.error or len(repairs) == before:
             return result

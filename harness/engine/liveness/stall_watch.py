@@ -7,7 +7,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import partial
 
-from harness.analysis.service import WRITE, Service
+from harness.analysis.service import AFTERMATH_NS, WRITE, Service
 from harness.core.clients.client_watch import Stuck
 from harness.core.faults import FaultRecord
 from harness.core.history.columns import FOREVER
@@ -24,7 +24,6 @@ from harness.engine.clients.fresh_clients import (
 from harness.engine.clients.scripts import Scripted
 from harness.engine.clients.stalls import Scope
 from harness.engine.clients.worker import GRACE_S, Worker
-from harness.engine.liveness.outages import AFTERMATH_NS
 
 DRAWS = 50
 """How many calls are drawn from the workload to find a write."""

@@ -15,10 +15,11 @@ from copy import copy
 from dataclasses import replace
 from itertools import pairwise
 
+from harness.analysis.overload import unjudged
 from harness.core import findings
 from harness.core.capabilities.crash_states import CrashState
 from harness.core.points import LONG_CATCH_UP
-from harness.core.verdict import Verdict
+from harness.core.verdict import CheckResult, Verdict
 from harness.runs.crashes import cluster_cases, spans
 from harness.runs.crashes.cases import LAST_LIFE, Case, Group
 from harness.runs.crashes.causes import guess, is_violation, phase_of, symptom
@@ -119,10 +120,10 @@ class ClusterSearch(Search):
         if group.is_alone:
             self.tally.alone += self.tally.tried - tried
 
-    async def _investigate(self, case: Case, last: Timeline) -> str:
+    async def _investigate(self, case: Case, last: Timeline) -> CheckResult | None:
         assert last.failure
         if is_violation(last) and not await self._can_return_together(last):
-            return NO_RETURN
+            return unjudged(last.failure.result, NO_RETURN)
         if last.failure.exited and last.parent is case.base and not last.life.is_alone:
             case, last = await self._narrowed(case, last)
         return await super()._investigate(case, last)

@@ -7,12 +7,13 @@ from collections.abc import Collection, Sequence
 from statistics import median
 from typing import NoReturn
 
-from harness.analysis.exits import CRASH, Exited, Setting, kind_of
+from harness.analysis.exits import CRASH, Exited, kind_of
 from harness.analysis.restarts import START_PAUSE_S, STARTS, NotStarted, bring_all_back
 from harness.analysis.service import LEAST_CALLS, called_node
 from harness.core import findings
 from harness.core.errors import NodeFailure
 from harness.core.operations import is_answer
+from harness.core.service_events import Setting
 from harness.core.verdict import CheckResult, gravest
 from harness.engine.clients.worker import FAILURE_PAUSE_S
 from harness.runs.crashes import fault_records
@@ -154,17 +155,19 @@ class ClusterSteps(Steps):
         """With a weaker promise, data that only an absent node has would look lost."""
         return bool(self.away) and (self.may_lag or self.catches_up)
 
-    async def _unserved(self, kind: str, error: str | None, *, is_judged: bool = True) -> NoReturn:
+    async def _unserved(
+        self, kind: str, error: str | None, *, is_judged: bool = True, is_proof: bool = True
+    ) -> NoReturn:
         if self.away:
             await self._blame_crashes()
             raise Stalled
-        await super()._unserved(kind, error, is_judged=is_judged)
+        await super()._unserved(kind, error, is_judged=is_judged, is_proof=is_proof)
 
     async def _blame_crashes(self) -> None:
         """Ends the life if a server that has served has crashed. It may exit in other ways."""
         for node in await self._gone():
             exited = await self._exit_of(node)
-            if kind_of(exited, Setting(was_disturbed=True)) == CRASH:
+            if kind_of(exited, Setting(was_disturbed=True, may_be_cut_off=True)) == CRASH:
                 self._exited(node, exited, findings.SERVER_CRASHED, "exited")
 
     async def _start_alone(self) -> None:

@@ -23,9 +23,9 @@ from typing import cast
 from harness.analysis.copies import copies_on_disks
 from harness.core.capabilities.crash_states import KILL, UNSYNCED, CrashState, FileOperation
 from harness.core.capabilities.marks import DiskMarks, SeenMarks, Sighting
+from harness.core.copies import DISKS, POWER_LOSS, Copies, WriteCopies
 from harness.core.findings import Severity, finding
 from harness.core.results import causes
-from harness.core.results.copies import DISKS, POWER_LOSS, Copies, WriteCopies
 from harness.core.results.crash_findings import Diagnosis
 from harness.core.run import RunRecord
 from harness.core.units import SECOND
@@ -115,7 +115,7 @@ class CopySearch(Search):
             crash = self._crash(suspect, UNSYNCED, (suspect.write.end or 0) + 1)
             last = await self._try(crash, patient=True)
             if last.failure and not _is_broken(last):
-                self.tally.undecided.append(last.failure.result.reason)
+                self.tally.undecided.append(last.failure.result)
             else:
                 self.tally.tried += 1
                 if last.failure:

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 from harness.core.capabilities.crash_states import CrashState
 from harness.core.results.crash_findings import Diagnosis
-from harness.engine.liveness.recovery import LIVENESS
+from harness.core.verdict import LIVENESS
 from harness.runs.crashes import diagnoses
 from harness.runs.crashes.causes import is_violation
 from harness.runs.crashes.lives import carry_out

@@ -7,7 +7,7 @@ from copy import copy
 from dataclasses import replace
 
 from harness.core.capabilities.crash_states import ASSUMPTIONS, KILL, NAMES, UNSYNCED, CrashState
-from harness.engine.liveness.recovery import LIVENESS
+from harness.core.verdict import LIVENESS
 from harness.runs.crashes.cases import LAST_LIFE, Case
 from harness.runs.crashes.causes import is_violation, symptom
 from harness.runs.crashes.servers import Servers

@@ -15,11 +15,20 @@ from harness.core.points import LONE_STARTS
 from harness.core.results.crash_findings import CRASH_FILE, CRASH_STATES, START_FILE
 from harness.core.run import RunRecord
 from harness.core.server_assertions import ASSERTIONS
+from harness.core.service_events import Measured
 from harness.core.util.files import replace_file
 from harness.core.values import Value, freeze
-from harness.core.verdict import REMARK, UNJUDGED, CheckResult, Verdict, gravest
+from harness.core.verdict import (
+    LIVENESS,
+    REMARK,
+    UNJUDGED,
+    CheckResult,
+    Doubt,
+    Sign,
+    Verdict,
+    gravest,
+)
 from harness.engine import Recording
-from harness.engine.liveness.recovery import LIVENESS
 from harness.reports.words import counted
 from harness.runs.crashes.description import Outline
 from harness.runs.crashes.runner import Runner
@@ -36,8 +45,6 @@ ENOUGH_STATES = 100
 about as many kinds of states, and a defect may show in only one of them."""
 ENOUGH_WITH_PEERS = 5
 """On a cluster, each of these states takes seconds. So the points of catch-ups decide instead."""
-MOST_UNDECIDED = 0.1
-"""If a larger share of the states has no verdict, the run is inconclusive."""
 
 
 def store(
@@ -76,15 +83,18 @@ def store(
         )
     with folder.until_full():
         _write(runner, findings[0][0] if findings else runner.recording(), folder, done)
-    if runner.search and done.assertions is None:
-        done.assertions = runner.search.servers.assertions.result(done.origin_ns)
+    has_assertions = any(event.result.checker == ASSERTIONS for event in folder.measured)
+    assertions = runner.search and runner.search.servers.assertions.result(done.origin_ns)
+    if assertions and not has_assertions:
+        folder(Measured(assertions))
     plan = runner.run.plan
-    done.crashes = _summary(
+    summary = _summary(
         tally, freeze(listed), is_named="nemeses" in plan.spec.given, is_cluster=len(plan.nodes) > 1
     )
     if folder.full and listed:  # The checks may find nothing in the incomplete folder.
         reason = f"The search found a violation: {listed[0]['sentence']}"
-        done.crashes = replace(done.crashes, reason=reason)
+        summary = replace(summary, reason=reason)
+    folder(Measured(summary))
 
 
 def _write(runner: Runner, timeline: Outline, folder: RunFolder, done: Recording) -> None:
@@ -105,10 +115,8 @@ def _write(runner: Runner, timeline: Outline, folder: RunFolder, done: Recording
             replace_file(folder.path / START_FILE, runner.script.encode())
     done.origin_ns, done.duration_ns = timeline.origin_ns, timeline.ended_ns
     done.rehearsal = runner.search.servers.rehearsal if runner.search else ()
-    if timeline.failure and timeline.failure.checker == LIVENESS:
-        done.liveness = timeline.failure
-    if timeline.failure and timeline.failure.checker == ASSERTIONS:
-        done.assertions = timeline.failure
+    if timeline.failure and timeline.failure.checker in (LIVENESS, ASSERTIONS):
+        folder(Measured(timeline.failure))
 
 
 def _write_log(home: Path, output: Sequence[Output], origin_ns: int) -> None:
@@ -157,8 +165,9 @@ def _summary(
         remarks.append(f"The search left out {counted(tally.skipped, 'state')} with a known cause.")
     doubt = tally.obstacle
     if undecided:
-        remarks.append(f"{counted(undecided, 'state')} had no verdict: {tally.undecided[0]}.")
-        doubt = doubt or (remarks[-1] if undecided > MOST_UNDECIDED * tally.tried else "")
+        remarks.append(
+            f"{counted(undecided, 'state')} had no verdict: {tally.undecided[0].reason}."
+        )
     if not doubt and tally.tried < min(FEWEST_STATES, tally.states or 1):
         doubt = f"there was time for only {counted(tally.tried, 'crash state')}. Raise --time-limit"
     if not doubt and is_named and (goal := _shortfall(tally, is_cluster=is_cluster)):
@@ -177,6 +186,17 @@ def _summary(
         **({UNJUDGED: doubt} if doubt else {}),
         REMARK: " ".join(remarks),
     }
-    verdict = Verdict.INVALID if tally.findings else Verdict.UNKNOWN if doubt else Verdict.VALID
+    doubts = _doubts(tally.doubtful)
+    verdict = Verdict.UNKNOWN if doubt or doubts else Verdict.VALID
+    verdict = Verdict.INVALID if tally.findings else verdict
     description = "After any crash, the server starts, serves, and has all that it acknowledged."
-    return CheckResult(CRASH_STATES, verdict, reason, figures=figures, description=description)
+    return CheckResult(
+        CRASH_STATES, verdict, reason, figures=figures, description=description, doubts=doubts
+    )
+
+
+def _doubts(doubtful: Sequence[CheckResult]) -> tuple[Doubt, ...]:
+    if not doubtful:
+        return ()
+    sentence = f"{counted(len(doubtful), 'crash state')} had no verdict: {doubtful[0].reason}."
+    return (Doubt(Sign.CRASH_STATE, sentence, "Read the servers' logs."),)

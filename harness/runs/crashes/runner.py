@@ -126,7 +126,7 @@ class Runner:
             if run.on_load:
                 run.on_load(load)
             journal.phase("faults")
-            watches = servers.starvation.watch(journal), self._report(report)
+            watches = servers.machine.run(journal), self._report(report)
             tasks = [*map(asyncio.create_task, watches)]
             try:
                 if run.replays:

@@ -12,7 +12,7 @@ from harness.core.results.causes import NEVER_SYNCS
 from harness.core.results.crash_findings import Diagnosis
 from harness.core.units import SECOND
 from harness.core.util.rng import derive
-from harness.core.verdict import Verdict
+from harness.core.verdict import UNJUDGED, CheckResult, Verdict
 from harness.runs.crashes import spans
 from harness.runs.crashes.cases import (
     LONG_LIFE,
@@ -184,8 +184,8 @@ class Search:
         lives = last.lineage()[len(case.base.lineage()) :]
         if last.failure:
             self._queue.postpone(group)
-            if reason := await self._investigate(case, last):
-                self.tally.undecided.append(reason)
+            if result := await self._investigate(case, last):
+                self.tally.undecided.append(result)
                 return
         elif case.lives[0].error:
             if not any(change.has_failed for change in lives[0].files):
@@ -264,25 +264,28 @@ class Search:
     def _has_unfinished(self) -> bool:
         return any(is_unfinished(finding.cause) for finding in self.tally.findings.values())
 
-    async def _investigate(self, case: Case, last: Timeline) -> str:
-        """Counts a failure under its cause. Returns the reason if the case has no verdict."""
+    async def _investigate(self, case: Case, last: Timeline) -> CheckResult | None:
+        """Counts a failure under its cause. Returns the result if the case has no verdict."""
         assert last.failure
+        is_settled = last.failure.is_certain or UNJUDGED in last.failure.result.figures
+        if not (is_violation(last) or is_settled or self.tally.doubtful):
+            last = await self._confirm(last)
         if not is_violation(last):
-            return last.failure.result.reason
+            return last.failure.result if last.failure else None
         seen, repairs = signature(last), dict(self._repairs)
         if seen not in self._causes:
             found = await self._examine(last)
-            if isinstance(found, str):
+            if not isinstance(found, Diagnosis):
                 return found
             self._causes[seen] = found.label
             self._examined[found.label].append(case)
         self.tally.failed[self._causes[seen]] += 1
         if self._repairs == repairs:
-            return ""
+            return None
         await self._join_repaired(self._causes.pop(seen))
         self._causes.clear()  # Whatever fails despite the new repair has another cause.
         again = await self._try(case)
-        return await self._investigate(case, again) if is_violation(again) else ""
+        return await self._investigate(case, again) if is_violation(again) else None
 
     async def _join_repaired(self, label: str) -> None:
         """Gives a new finding the earlier ones whose failures its repair removes too.
@@ -309,16 +312,18 @@ class Search:
                 return False
         return True
 
-    async def _examine(self, failed: Timeline, *, can_restart: bool = True) -> Diagnosis | str:
+    async def _examine(
+        self, failed: Timeline, *, can_restart: bool = True
+    ) -> Diagnosis | CheckResult | None:
         """Finds the cause of a failure, and keeps it if it is new.
 
-        If a patient life has no violation, returns why it has no verdict, or an empty text.
+        If a patient life has no violation, returns its result if it has no verdict, or None.
         """
         assert failed.failure
         proof = failed if failed.failure.is_certain else None
         if not proof and (shown := symptom(failed.failure.result)) not in self._confirmed:
             if not is_violation(proof := await self._confirm(failed)):
-                return proof.failure.result.reason if proof.failure else ""
+                return proof.failure.result if proof.failure else None
             self._confirmed.add(shown)
         # The trials reuse the logs of these lives, and the failure may not repeat.
         fallback = await self._described(proof, self._guess(proof)) if proof else None
@@ -344,7 +349,7 @@ class Search:
 
     async def _diagnose(
         self, failed: Timeline, fallback: Outline | None, *, can_restart: bool
-    ) -> Diagnosis | str:
+    ) -> Diagnosis | CheckResult | None:
         if can_restart and (found := await self._without_faults(failed)):
             return await self._keep(found[0], found[1] or self._guess(found[0]))
         if not failed.parent:
@@ -365,7 +370,7 @@ class Search:
         if is_violation(last := await self._confirm(last)):
             return await self._keep(last, diagnosis if tested else self._guess(last))
         if not fallback:
-            return last.failure.result.reason if last.failure else ""
+            return last.failure.result if last.failure else None
         self.tally.keep(fallback)
         return fallback.cause
 

@@ -20,7 +20,7 @@ from harness.core.util.rng import derive
 from harness.engine import PreparedRun
 from harness.engine.assertions.check import Assertions
 from harness.engine.clients.fresh_clients import FreshClients
-from harness.engine.liveness.overload import Starvation
+from harness.engine.liveness.overload import MachineWatch
 from harness.runs.crashes.timeline import READ, START, WRITE, Failure, Timeline
 from harness.runs.plan import plugins
 from harness.store.layout import LOG
@@ -46,6 +46,7 @@ class Servers:
         slowest_return_s: the longest time that a node has needed in this tour to serve again.
         exits_s: how long the latest servers that started alone have taken to exit.
         with_ports: the nodes of a cluster whose servers listen on TCP ports.
+        patience: that of the plan, until the servers have once used up that time.
         remarks: sentences about what the recording has not reached.
     """
 
@@ -59,7 +60,8 @@ class Servers:
         self.first_position = 0
         self.templates: Collection[str] = ()
         self.assertions = Assertions()
-        self.starvation = Starvation()
+        self.machine = MachineWatch()
+        self.patience = run.plan.patience
         self.times_s = {step: deque[float](maxlen=9) for step in (START, READ, WRITE)}
         self.actions_s: dict[str, float] = {}
         self.rng = derive(run.plan.spec.seed, "writes beside actions")

@@ -9,7 +9,8 @@ from functools import partial
 from typing import NoReturn
 
 from harness.analysis.crash_log import quoted
-from harness.analysis.exits import CRASH, Exited, Setting, kind_of
+from harness.analysis.exits import CRASH, Exited, kind_of
+from harness.analysis.overload import OVERLOADED
 from harness.analysis.restarts import START_PAUSE_S, STARTS, bring_back
 from harness.core import findings
 from harness.core.capabilities.crash_states import FileOperation
@@ -19,17 +20,25 @@ from harness.core.history.steps import only_reads
 from harness.core.operations import Call, Completion, Outcome, is_answer
 from harness.core.operators import ACTION_S, actions_of
 from harness.core.protocols import Client, Evidence, Limits
+from harness.core.service_events import Setting
 from harness.core.traits import TargetTraits, WorkloadTraits
 from harness.core.transactions import TXN
 from harness.core.units import SECOND
 from harness.core.util.tasks import task_group
-from harness.core.verdict import EVENTUAL, FRESH_READS, Anomaly, CheckResult, Verdict, gravest
+from harness.core.verdict import (
+    EVENTUAL,
+    FRESH_READS,
+    LIVENESS,
+    UNJUDGED,
+    Anomaly,
+    CheckResult,
+    Verdict,
+    gravest,
+)
 from harness.engine.clients.fresh_clients import QUESTION_S
 from harness.engine.clients.worker import FAILURE_PAUSE_S, perform
 from harness.engine.final_reads.outdated_reads import outdated_reads
 from harness.engine.final_reads.reader import FinalReads
-from harness.engine.liveness.overload import OVERLOADED
-from harness.engine.liveness.recovery import LIVENESS
 from harness.runs.crashes import filling
 from harness.runs.crashes.servers import Servers
 from harness.runs.crashes.timeline import (
@@ -95,6 +104,8 @@ class Steps:
             self.wait_s = self.short_wait_s
         elif spec.is_embedded and spec.promised_recovery_s is None:
             self.wait_s = spec.operation_timeout_s  # A library has recovered when it is open.
+        else:
+            self.wait_s *= servers.patience
         self.lines: dict[str, list[str]] = {node: [] for node in servers.nodes}
 
     async def run(self) -> None:
@@ -356,7 +367,7 @@ class Steps:
                 break
             if timeline.life.error or self._step_s() > self.wait_s or await self._gone():
                 # An application's query may fail by design.
-                await self._unserved("read", errors[0], is_judged=not self.application)
+                await self._unserved("read", errors[0], is_proof=not self.application)
             await asyncio.sleep(FAILURE_PAUSE_S + self._step_s() / 2)
             timeline.end_final_reads()
         result = self._check(may_lag=may_lag or self.catches_up)
@@ -401,7 +412,9 @@ class Steps:
         # A client's set-up need not work after a part of it was done.
         await self._unserved("call", words, is_judged=self.timeline.ready_ns is not None)
 
-    async def _unserved(self, kind: str, error: str | None, *, is_judged: bool = True) -> NoReturn:
+    async def _unserved(
+        self, kind: str, error: str | None, *, is_judged: bool = True, is_proof: bool = True
+    ) -> NoReturn:
         for node in await self._gone():
             self._exited(node, await self._exit_of(node), findings.SERVER_CRASHED, "exited")
         timeline = self.timeline
@@ -411,14 +424,21 @@ class Steps:
             error, subject = error.removeprefix(f"{node}: "), f"{node} runs"
         waited = f"{round(self.wait_s, 1):g} s"
         words = f"{subject}, but a {kind} still fails after {waited}: “{quoted(error)}”"
-        if self.servers.starvation.is_mostly_starved(self.timeline.began_ns, self.timeline.now()):
+        if self.servers.machine.starvation.is_mostly_starved(
+            self.timeline.began_ns, self.timeline.now()
+        ):
             words, is_judged = f"{words}, and {OVERLOADED}", False
         is_judged = is_judged and bool(self.wait_s and (timeline.began_ns or timeline.faults))
         if is_judged and self.is_patient and not self.timeline.life.error:
+            self.servers.patience = 1
             await self.servers.ask_fresh_clients(min(self.wait_s, QUESTION_S))
         if self.servers.stuck_clients:
-            self._end("", self.servers.stuck_clients)
-        self._end(findings.NO_PROGRESS_AFTER_THE_HEAL if is_judged else "", words)
+            words, is_judged = self.servers.stuck_clients, False
+        if is_judged or timeline.life.error:
+            self._end(findings.NO_PROGRESS_AFTER_THE_HEAL if is_proof else "", words)
+        result = CheckResult(LIVENESS, Verdict.UNKNOWN, words, figures={UNJUDGED: words})
+        timeline.failure = Failure(result, self.is_patient)
+        raise Ended
 
     def _does_not_start(self, node: str, exited: Exited) -> NoReturn:
         self._exited(node, exited, findings.DOES_NOT_START_AGAIN, "exits before its first answer")
@@ -428,7 +448,10 @@ class Steps:
         error = self.timeline.life.error
         # A failed sync also discards data, and a failed read of a mapped page causes SIGBUS.
         only_refused = error is not None and not error.name.startswith(("sync", "read"))
-        setting = Setting(error is not None, only_refused, was_disturbed=self.servers.are_cluster)
+        is_cluster = self.servers.are_cluster
+        setting = Setting(
+            error is not None, only_refused, was_disturbed=is_cluster, may_be_cut_off=is_cluster
+        )
         is_crash = kind_of(exited, setting) == CRASH
         words = f"{node} {did} {exited.message}"
         if error and is_crash:

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field, replace
 
 from harness.core.results.causes import NEVER_SYNCS
 from harness.core.results.crash_findings import Diagnosis
-from harness.core.verdict import CheckResult
+from harness.core.verdict import UNJUDGED, CheckResult
 from harness.runs.crashes.causes import severity
 from harness.runs.crashes.description import Outline
 from harness.runs.crashes.diagnoses import unfinished
@@ -21,7 +21,7 @@ class Tally:
         states: the cases that were listed. ``tried`` have a verdict, and ``errors`` of these had a
             disk error.
         skipped: the cases that could only repeat a finding.
-        undecided: the reasons why cases have no verdict.
+        undecided: the results of the cases without a verdict.
         failed: the number of failed cases by the label of their cause.
         obstacle: why no state could be tried.
         only_kills: whether the search has given up power losses.
@@ -37,7 +37,7 @@ class Tally:
     tried: int = 0
     errors: int = 0
     skipped: int = 0
-    undecided: list[str] = field(default_factory=list)
+    undecided: list[CheckResult] = field(default_factory=list)
     points: Counter[str] = field(default_factory=Counter)
     failed: Counter[str] = field(default_factory=Counter)
     findings: dict[str, Outline] = field(default_factory=dict)
@@ -54,6 +54,11 @@ class Tally:
     def all_unexamined(self) -> list[Outline]:
         """That of this search, and those of the searches that were added."""
         return [*filter(None, (self.unexamined, *self.unexamined_of_others))]
+
+    @property
+    def doubtful(self) -> list[CheckResult]:
+        """The undecided cases that neither this machine nor the client explains."""
+        return [result for result in self.undecided if UNJUDGED not in result.figures]
 
     @property
     def is_complete(self) -> bool:

@@ -17,6 +17,7 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from itertools import permutations, zip_longest
 
+from harness.analysis.keys import final_reads, unread
 from harness.analysis.lasting_delays import delay_doubt
 from harness.analysis.needed_followers import lag_doubt
 from harness.analysis.reachability import cut_links
@@ -31,8 +32,6 @@ from harness.core.history.columns import (
     between,
     called_in_each,
     called_within,
-    distinct,
-    having,
     of_form,
 )
 from harness.core.history.steps import only_reads
@@ -41,7 +40,6 @@ from harness.core.operations import History, Operation, Outcome, is_answer
 from harness.core.plan import RunSpec
 from harness.core.run import Adequacy, RunRecord
 from harness.core.transactions import TXN
-from harness.histories.statuses import Status, status_of
 from harness.runs.judge import transaction_adequacy
 
 MAX_INEFFECTIVE_SHARE = 0.1
@@ -65,9 +63,6 @@ MIN_OK_DURING = 10
 
 FEW_OK, FEW_OK_SHARE = 30, 0.1
 """Fewer answers during faults suffice only if they are this share of the calls."""
-
-MAX_UNREAD_SHARE = 0.1
-"""If the final reads leave out a larger share of the keys, the run is inconclusive."""
 
 MIN_WRITES = 10
 """With fewer successful writes the run is inconclusive."""
@@ -120,15 +115,8 @@ def _about_history(record: RunRecord, figures: dict[str, int]) -> Iterator[str]:
         yield unseen
     elif figures["ok"] < spec.min_operations:
         yield f"{few(figures['ok'])} succeeded, fewer than {spec.min_operations:,}"
-    if figures["unread_keys"] > MAX_UNREAD_SHARE * figures["final_keys"]:
+    if figures["unread_keys"]:  # If the cluster had recovered, ``liveness`` has a doubt about them.
         yield Adequacy(figures=figures).unread
-    if gone := [
-        it for it in _unread(record.history.operations) if status_of(it.error) is Status.MISSING
-    ]:
-        yield (
-            f"the final read of {gone[0].call.key} failed with “{gone[0].error}”, so its data may "
-            "be lost. The client must return None if a key has no value"
-        )
 
 
 def _about_faults(record: RunRecord, figures: dict[str, int]) -> Iterator[str]:
@@ -348,21 +336,6 @@ def _fault_reasons(fault: FaultRecord) -> Iterator[str]:
             yield f"{who} ({fault.words}) was meant for the leader, {leader}, but hit another node"
 
 
-def _final(operations: Sequence[Operation]) -> Sequence[Operation]:
-    """The final reads of keys with acknowledged changes. Other keys have nothing to lose."""
-    simple = of_form(operations, lambda it: it.call.f != TXN)
-    done = of_form(simple, lambda it: it.call.function.changes and it.outcome is Outcome.OK)
-    changed = {it.call.key for it in distinct(done, "key")}
-    return having(of_form(operations, lambda it: it.final), "key", changed)
-
-
-def _unread(operations: Sequence[Operation]) -> list[Operation]:
-    """The final reads of the keys that no node returned."""
-    final = _final(operations)
-    read = {it.call.key for it in final if is_answer(it.outcome, it.error)}
-    return [it for it in final if it.call.key not in read]
-
-
 def _outcomes(operations: Sequence[Operation], prefix: str = "") -> dict[str, int]:
     counts = zip(_WORDS, History(operations).outcomes(), strict=True)
     return {prefix + word: count for word, count in counts}
@@ -405,7 +378,6 @@ def _figures(record: RunRecord) -> dict[str, int]:
     figures["answered_during"] = _number_within(answers, proven or [span for _, span in spans])
     healed = [it.ended_ns for it, _ in spans if it.ended_ns is not None]
     figures["ok_after"] = len(between(ok, "start", low=max(healed))) if healed else 0
-    final, unread = transaction_adequacy.final_keys(operations)
-    figures["final_keys"] = len(final | {it.call.key for it in _final(operations)})
-    figures["unread_keys"] = len(unread | {it.call.key for it in _unread(operations)})
+    reads = final_reads(operations)
+    figures["final_keys"], figures["unread_keys"] = len(reads), len(unread(reads))
     return figures

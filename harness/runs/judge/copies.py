@@ -2,11 +2,9 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
-
-from harness.core.modes import COPY_SEARCH, mode_of
-from harness.core.plan import Plan
-from harness.core.results.copies import Copies
+from harness.checker.anomalies.results import capitalized
+from harness.checker.service.copies import shortage
+from harness.core.copies import Copies
 from harness.core.run import RunRecord
 from harness.reports.words import counted
 
@@ -20,12 +18,13 @@ def copies_remark(record: RunRecord, *, broken: bool) -> str:
         return f"The harness could not see the copies of the acknowledged writes: {copies.unseen}."
     if not copies.writes:
         return ""
-    words = f"{_shortage(copies)} {_proof(plan)}" if copies.short else _majority(copies)
+    if copies.short:  # Without a search, this is a doubt.
+        words = f"{capitalized(shortage(copies))}. No power loss has proven a loss."
+        return words if plan.searches_crashes else ""
+    words = _majority(copies)
     if copies.uncounted:
         words += f" {counted(copies.uncounted, 'further write')} could not be counted."
-    if not copies.short:
-        words += " The count sees values, but not the records that commit them."
-    return words
+    return f"{words} The count sees values, but not the records that commit them."
 
 
 def _majority(copies: Copies) -> str:
@@ -33,23 +32,3 @@ def _majority(copies: Copies) -> str:
     where = f" on at least {least} of {nodes} disks" if nodes > 1 else ""
     writes = f"Each of {len(copies.writes):,} writes" if len(copies.writes) > 1 else "One write"
     return f"{writes} was synced{where} before its acknowledgement."
-
-
-def _shortage(copies: Copies) -> str:
-    short, nodes = copies.short, len(copies.nodes)
-    where = f" on a majority of the {nodes} disks" if nodes > 1 else ""
-    words = (
-        f"For {len(short):,} of {counted(len(copies.writes), 'write')}, no synced copy was "
-        f"seen{where} before the acknowledgement"
-    )
-    if unsynced := sum(len(write.written) >= write.majority for write in short):
-        words += f" ({unsynced:,} written, but not synced)"
-    return f"{words}."
-
-
-def _proof(plan: Plan) -> str:
-    if plan.searches_crashes:
-        return "This alone is no violation, and no crash has proven a loss."
-    is_cluster = mode_of(replace(plan.spec, nemeses=(COPY_SEARCH,))).restores_disks
-    fault = COPY_SEARCH if is_cluster else "unsynced"
-    return f"This alone is no violation. To prove a loss, run again with --nemesis {fault}."

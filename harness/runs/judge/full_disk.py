@@ -16,7 +16,7 @@ from harness.checker.checks.critical_errors import CriticalErrors
 from harness.core.errors import DiskFull
 from harness.core.results.extras import FULL_DISK
 from harness.core.run import RunRecord
-from harness.core.verdict import CheckResult, ExitCode
+from harness.core.verdict import ExitCode
 from harness.engine import Recording
 from harness.store.load import find_traces
 from harness.store.run import RunFolder
@@ -39,16 +39,8 @@ def keep_sound(folder: RunFolder, done: Recording, checkers: list[str]) -> list[
             trace.rename(trace.with_name(INCOMPLETE_TRACE))
     # The nodes of a search have their disks in memory, and it stores its findings at the end.
     if folder.had_room_ns < done.duration_ns and not done.searched_ns:
-        done.liveness = None
-        done.outages = None
-        if not _began_before(done.crashes, folder.had_room_ns):
-            done.crashes = None
+        folder.drop_late_events()
     return [name for name in checkers if name not in _OF_SERVICE]
-
-
-def _began_before(result: CheckResult | None, until_ns: float) -> bool:
-    times = (anomaly.at_ns for anomaly in result.anomalies) if result else ()
-    return any(at_ns is not None and at_ns <= until_ns for at_ns in times)
 
 
 def with_full_disk(record: RunRecord, full: DiskFull | None) -> RunRecord:

@@ -44,9 +44,11 @@ def _judge(path: Path, choices: Choices, merged: tuple[Path, ...]) -> Judged:
             # A file needs none of these modules, which load slowly.
             from harness.runs.judge.stored_run import judge_run
             from harness.store import is_run_folder, load_run
+            from harness.store.digest import require_whole
 
             if is_run_folder(path):
                 with _in_time(path, choices.limits):
+                    require_whole(path)
                     record = load_run(path)
                 return judge_run(path, record, choices)
         with _in_time(path, choices.limits):

@@ -19,6 +19,7 @@ from harness.core.run import RunRecord
 from harness.core.verdict import (
     FRESH_READS,
     LINEARIZABLE,
+    LIVENESS,
     READ_AFTER_WRITE,
     CheckResult,
     Verdict,
@@ -95,8 +96,6 @@ def _unread_nodes(record: RunRecord, results: Sequence[CheckResult]) -> list[str
     """
     if record.plan is None:
         return []
-    from harness.engine.liveness.recovery import LIVENESS  # Checking a file needs no engine.
-
     liveness = next((result for result in results if result.checker == LIVENESS), None)
     if liveness is None or liveness.verdict is Verdict.VALID:
         return []

@@ -3,17 +3,14 @@
 from __future__ import annotations
 
 import re
-from collections import Counter, defaultdict
+from collections import Counter
 from collections.abc import Iterator, Sequence
 from itertools import starmap
 from math import inf
 
-from harness.analysis.crash_log import panics
-from harness.analysis.detectors import is_report, reports
 from harness.analysis.quorum_watch import watch_words
 from harness.analysis.replicas import difference_words, final_differences
 from harness.analysis.walk_remarks import broken_method, excused_majorities, slow_elections
-from harness.checker.anomalies.results import listed
 from harness.core import findings
 from harness.core.application import INVARIANTS, MODEL
 from harness.core.cluster.set_up_signs import SetUpSigns
@@ -29,12 +26,11 @@ from harness.runs.judge.copies import copies_remark
 from harness.runs.judge.lost_files import lost_files
 from harness.runs.judge.quorums import quorum_remarks
 
-MOST_PANICS = 10
 _EXCEPTION = re.compile(r"\w*(Error|Exception): ")
 
 
 def remarks(record: RunRecord, results: Sequence[CheckResult]) -> tuple[str, ...]:
-    """Sentences about lost files, the longest outage, replicas that differ, and panics."""
+    """Sentences about lost files, the longest outage, and replicas that differ."""
     found = lost_files(record, worst[1]) if (worst := gravest(results)) else []
     found += [str(it.figures.get(REMARK, "")) for it in results]
     anomalies = [it for result in results for it in result.anomalies]
@@ -51,12 +47,9 @@ def remarks(record: RunRecord, results: Sequence[CheckResult]) -> tuple[str, ...
         clauses = [*starmap(broken_method, tally.broken_methods.items())]
         clauses += excused_majorities(tally), slow_elections(tally)
         found += (f"In the walk, {words}." for words in clauses if words)
-    logged = [*_alarms(record)]
-    if len(logged) > MOST_PANICS:
-        logged[MOST_PANICS:] = [f"The logs have {len(logged) - MOST_PANICS:,} more such lines."]
     watched = watch_words(record.faults, broken=bool(anomalies))
     count = copies_remark(record, broken=bool(anomalies))
-    return tuple(dict.fromkeys(filter(None, (count, *watched, *found, *logged))))
+    return tuple(dict.fromkeys(filter(None, (count, *watched, *found, *_hidden_reports(record)))))
 
 
 def _documented_weakness(record: RunRecord, results: Sequence[CheckResult]) -> Iterator[str]:
@@ -102,27 +95,11 @@ def _early_exception(record: RunRecord) -> Iterator[str]:
         yield f"Before any fault, {counted(count, 'call')} had an error like “{example:.120}”."
 
 
-def _alarms(record: RunRecord) -> Iterator[str]:
-    """The reports of sanitizers and race detectors in the logs, and then the panics."""
-    from harness.store.layout import LOG, NODES  # Checking a file does not need the store.
+def _hidden_reports(record: RunRecord) -> Iterator[str]:
+    from harness.store.layout import NODES  # Checking a file does not need the store.
 
-    logs = {node: record.folder / NODES / node / LOG for node in record.logs}
     for path in SetUpSigns.read(record.folder / NODES).report_paths[:1]:
         yield (
             f"Reports of a race detector or sanitizer may be missing, because log_path or "
             f"--log-file sends them to {path}. Remove this setting, or use a file in {{home}}."
         )
-    reported = defaultdict[str, Counter[str]](Counter)
-    for node, log in logs.items():
-        for words, count in reports(log).items():
-            reported[words][node] = count
-    for words, counts in reported.items():
-        yield f"{listed([*counts])} logged {words}{_times(counts.total())}."
-    for node, log in logs.items():
-        for line, count in panics(log).items():
-            if not is_report(line):
-                yield f"{node} logged “{line}”{_times(count)}."
-
-
-def _times(count: int) -> str:
-    return f" ({count:,} times)" if count > 1 else ""

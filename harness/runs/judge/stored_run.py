@@ -1,27 +1,25 @@
-"""Checks a stored run again.
-
-The checks ``liveness`` and ``outages`` cannot be repeated, because they need the running cluster.
-"""
+"""Checks a stored run again."""
 
 from __future__ import annotations
 
 from dataclasses import replace
 from pathlib import Path
 
+from harness.analysis.overload import unless_unfinished
 from harness.checker.checks.consistency import LinearizabilityCheck
 from harness.checker.checks.registry import CHECKERS, checks_for_promise
 from harness.checker.models.registry import check_name
 from harness.checker.raft.invariants.checks import unplanned
+from harness.checker.service.checks import service_results
 from harness.core.application import Application
 from harness.core.errors import UsageError
 from harness.core.results.outcome import RunOutcome
 from harness.core.run import RunRecord
 from harness.core.verdict import LINEARIZABLE
-from harness.engine.liveness.operations import in_hindsight
-from harness.engine.liveness.overload import unless_unfinished
 from harness.runs.judge.descriptions import described
 from harness.runs.judge.quorums import with_unread_nodes
 from harness.runs.judge.run_checks import Choices, Judged, run_timed
+from harness.runs.judge.set_up_mistakes import unless_set_up_is_wrong
 from harness.runs.judge.verdict import ending_again
 from harness.runs.plan import plugins
 from harness.runs.plan.plugins import with_plugins
@@ -63,13 +61,16 @@ def judge_run(path: Path, record: RunRecord, choices: Choices) -> Judged:
         raise UsageError(f"{path}: {lacking or error}") from error
     checkers += unplanned(names, evidence)
     results, check_ms, explain_ms = run_timed(checkers, evidence, choices)
+    if load_meta(path).sizes is None:  # Older versions judged the servers during the run.
+        judged = {result.checker for result in results} | set(CHECKERS)
+        of_servers = [result for result in record.results if result.checker not in judged]
+    else:
+        of_servers = service_results(evidence)
     if not record.noticed:
-        results = tuple(unless_unfinished(result, record.results) for result in results)
-    results = tuple(with_unread_nodes(result, record, record.results) for result in results)
-    # Checks of the live cluster, such as liveness, cannot be repeated.
-    judged = {result.checker for result in results} | set(CHECKERS)
-    results += tuple(in_hindsight(it, record) for it in record.results if it.checker not in judged)
+        results = tuple(unless_unfinished(result, of_servers) for result in results)
+    results = (*(with_unread_nodes(result, record, of_servers) for result in results), *of_servers)
     record = replace(record, results=described(results), ending=ending_again(record, results))
+    record = unless_set_up_is_wrong(record)
     if app and record.ending.outcome is RunOutcome.WRONG_USAGE:  # It may be corrected by now.
         raise UsageError(f"Make a new run. This one had a mistake: {record.ending.sentence}")
     return Judged(path, record, evidence.model, None, check_ms, explain_ms)

@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Sequence
 
-from harness.core.history.columns import keys_changed_by, of_form
+from harness.core.history.columns import of_form
 from harness.core.history.steps import READING, as_steps, changed_keys, steps_of
 from harness.core.operations import Operation, Outcome
 from harness.core.run import RunRecord
-from harness.core.transactions import READ, SELECT, TXN
+from harness.core.transactions import SELECT, TXN
 from harness.core.values import Value
 
 MIN_COMMITTED_SHARE = 0.05
@@ -57,17 +56,3 @@ def _saw_another(transaction: Operation) -> bool:
             if not own.issuperset(items if f == SELECT else ((key, it) for it in items)):
                 return True
     return False
-
-
-def final_keys(operations: Sequence[Operation]) -> tuple[set[Value], set[Value]]:
-    """The keys with committed changes that were to be read at the end, and those that were not."""
-    transactions = of_form(operations, lambda it: it.call.f == TXN)
-    changed = keys_changed_by(of_form(transactions, lambda it: it.outcome is Outcome.OK))
-    asked: set[Value] = set()
-    read: set[Value] = set()
-    for it in of_form(transactions, lambda it: it.final):
-        keys = [key for f, key, _ in steps_of(it.call) if f == READ]
-        asked.update(keys)
-        if it.outcome is Outcome.OK:
-            read.update(keys)
-    return changed & asked, changed & asked - read

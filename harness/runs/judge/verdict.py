@@ -27,16 +27,19 @@ from harness.core.isolation import ISOLATION_LEVELS
 from harness.core.operations import History
 from harness.core.points import visits_of
 from harness.core.results.crash_findings import CRASH_STATES
-from harness.core.results.outcome import RunOutcome
+from harness.core.results.defects import Harm
+from harness.core.results.outcome import RunOutcome, decide
 from harness.core.run import Adequacy, Ending, RunRecord
 from harness.core.verdict import (
     LEVELS,
     LINEARIZABLE,
-    UNEXPLAINED_EXITS,
     UNJUDGED,
     CheckResult,
+    Doubt,
     ExitCode,
+    Sign,
     Verdict,
+    worst,
     worst_exit,
 )
 from harness.core.walks import as_ordinary, story_of, tallies_of, tried_situations
@@ -61,8 +64,8 @@ def ending(
     """Decides how a new run ended. ``trouble`` is the exception that ended it early.
 
     The result depends on the first of these that applies: a violation; the exception; a
-    contradiction between the live check and the final check; a fault that could not be undone; too
-    few faults or operations; an undecided check. If none applies, the run passed.
+    contradiction between the live check and the final check; a fault that could not be undone; a
+    doubt; too few faults or operations. If none applies, the run passed.
     """
     ended = replace(_outcome(record, results, trouble), remarks=remarks(record, results))
     return _naming_simulation(ended, record)
@@ -71,7 +74,7 @@ def ending(
 def _naming_simulation(ended: Ending, record: RunRecord) -> Ending:
     is_verdict = ended.outcome not in (RunOutcome.INTERRUPTED, *_FAILED_TO_RUN)
     if is_verdict and record.plan and record.plan.simulated:
-        sentence = re.sub(r"^(The|An?|No) ", lambda word: word[0].lower(), ended.sentence)
+        sentence = re.sub(r"^(The|An?|No|After) ", lambda word: word[0].lower(), ended.sentence)
         return replace(ended, sentence=f"In the simulation, {sentence}")
     return ended
 
@@ -84,31 +87,70 @@ def _outcome(
     found = replace(found, reasons=(*found.reasons, *unjudged))
     name = record.plan.spec.subject(record.plan.spec.target) if record.plan else "The system"
     bad = [result for result in results if result.verdict is Verdict.INVALID]
+    found_besides = _adequacy_besides(record, results, found) if bad else found
+    is_search = bad and (record.crash or any(one.checker == CRASH_STATES for one in results))
+    # The folder of a search has only the life that failed, which may have ended at any step.
+    doubts = _doubts(record, bad if is_search else results, found_besides)
+    failure = _failure(replace(record, faults=()) if is_search else record, trouble, found)
+    failure = failure or (None if bad else _contradiction(record, results, found))
+    outcome = decide(violations=bad, doubts=doubts, gaps=found.reasons)
+    if failure and outcome is not RunOutcome.BROKEN:
+        return replace(failure, doubts=tuple(one for one in doubts if one.kind != Sign.NO_VERDICT))
+    if outcome is RunOutcome.PASSED:
+        return Ending.of(outcome, _passed(name, record, results, found), found)
+    otherwise = failure or _with_gaps(found_besides)
+    if outcome is RunOutcome.INCONCLUSIVE:
+        assert otherwise
+        return otherwise
+    words = str(doubts[0]) if doubts else ""
     if bad:
         words = headline(name, bad, record.history, tried_loss=restarted_all(record))
-        broken = Ending.of(RunOutcome.BROKEN, words, found)
-        return _with_otherwise(broken, _besides_violations(record, results, trouble, found))
-    if (
-        trouble is None
-        and record.noticed is not None
-        and any(
-            it.checker in (LINEARIZABLE, *ISOLATION_LEVELS) and it.verdict is Verdict.VALID
-            for it in results
+    return _with_otherwise(replace(Ending.of(outcome, words, found), doubts=doubts), otherwise)
+
+
+def _doubts(
+    record: RunRecord, results: Sequence[CheckResult], found: Adequacy
+) -> tuple[Doubt, ...]:
+    """The doubts of the checks, and one for each check that has no verdict.
+
+    A check may lack its verdict only because the run has tested too little.
+    """
+    doubts = [doubt for result in results for doubt in result.doubts]
+    if any(Harm.of(one.kind) is Harm.LOST for result in results for one in result.anomalies):
+        doubts = [doubt for doubt in doubts if doubt.kind != Sign.FEW_COPIES]
+    lacking = {} if results else {"": "No check ran"}
+    for result in results:
+        if result.verdict is Verdict.UNKNOWN and not result.doubts:
+            lacking[result.checker] = f"{result.checker}: {result.reason}"
+        elif result.anomalies and result.limit:  # It may have missed other violations.
+            lacking[result.checker] = f"{result.checker}: gave up after {result.limit}"
+    of_rules = any(result.checker in (INVARIANTS, MODEL) for result in results)
+    if record.noticed and of_rules and worst(one.verdict for one in results) < Verdict.INVALID:
+        lacking[MODEL] = (
+            "An invariant or the model judged an answer differently during and after the load"
         )
-    ):
-        words = (
-            f"The harness contradicts itself: during the run, operation {record.noticed.operation} "
-            "had no legal order; the check after the run found one."
-        )
-        return Ending.of(RunOutcome.HARNESS_FAILED, words, found)
-    if obstacle := _obstacle(record, results, trouble, found):
-        return obstacle
-    if record.noticed and any(it.checker in (INVARIANTS, MODEL) for it in results):
-        words = "An invariant or the model judged an answer differently during and after the load."
-        return Ending.of(RunOutcome.UNDECIDED, words, found)
+    for check, words in () if found.reasons else lacking.items():
+        sentence = f"{words.removesuffix('.')}."
+        doubts.append(Doubt(Sign.NO_VERDICT, sentence, "", detail=check))
+    return tuple(sorted(doubts, key=lambda doubt: [*Sign].index(doubt.kind)))
+
+
+def _contradiction(
+    record: RunRecord, results: Sequence[CheckResult], found: Adequacy
+) -> Ending | None:
+    searches = (result for result in results if result.checker in (LINEARIZABLE, *ISOLATION_LEVELS))
+    if not (record.noticed and any(result.verdict is Verdict.VALID for result in searches)):
+        return None
+    words = (
+        f"The harness contradicts itself: during the run, operation {record.noticed.operation} "
+        "had no legal order; the check after the run found one."
+    )
+    return Ending.of(RunOutcome.HARNESS_FAILED, words, found)
+
+
+def _passed(name: str, record: RunRecord, results: Sequence[CheckResult], found: Adequacy) -> str:
     for search in (result for result in results if result.checker == CRASH_STATES):
-        words = f"{name} kept every promise that was checked. The search {search.reason}"
-        return Ending.of(RunOutcome.PASSED, words, found)
+        return f"{name} kept every promise that was checked. The search {search.reason}"
     words = _tested(name, record, found)
     if situations := tried_situations(record.faults):
         words += f" The walk tried {counted(situations, 'situation')}."
@@ -116,16 +158,12 @@ def _outcome(
         words += f" The cluster did not fail over: {missing}."
     for kind, visits in visits_of(record.ordinary_faults).items():
         words += f" The faults hit {len(+visits):,} of {counted(len(visits), kind)}."
-    return Ending.of(RunOutcome.PASSED, words + _doubts(results), found)
+    hidden = (result.figures.get(HIDDEN) for result in results)
+    return words + "".join(f" {hidden_words(it)}." for it in hidden if it and isinstance(it, int))
 
 
-def _obstacle(
-    record: RunRecord,
-    results: Sequence[CheckResult],
-    trouble: BaseException | None,
-    found: Adequacy,
-) -> Ending | None:
-    """What keeps a run from passing, other than a violation."""
+def _failure(record: RunRecord, trouble: BaseException | None, found: Adequacy) -> Ending | None:
+    """The ending of a run that the harness could not complete."""
     if trouble is not None:
         nodes = named_in(str(trouble).partition("\n")[0], record.logs)
         ended = replace(_ended_early(trouble, found), nodes=nodes)
@@ -138,39 +176,29 @@ def _obstacle(
     for fault in filter(_in_force, map(as_ordinary, record.faults)):
         words = f"{fault.id} {fault.kind} ({fault.words}) could not be undone: {fault.healed.words}"
         return replace(Ending.of(RunOutcome.COULD_NOT_RUN, words, found), nodes=fault.hit)
-    if not found.adequate:
-        words = f"The run tested too little: {found.reasons[0]}"
-        return Ending.of(RunOutcome.INCONCLUSIVE, words, found)
-    undecided = [result for result in results if result.verdict is Verdict.UNKNOWN]
-    if undecided or not results:
-        words = f"{undecided[0].checker}: {undecided[0].reason}" if undecided else "No check ran"
-        return Ending.of(RunOutcome.UNDECIDED, words, found)
     return None
 
 
-def _besides_violations(
-    record: RunRecord,
-    results: Sequence[CheckResult],
-    trouble: BaseException | None,
-    found: Adequacy,
-) -> Ending | None:
-    """What keeps a run from passing if the user accepts all its violations."""
+def _with_gaps(found: Adequacy) -> Ending | None:
+    if found.adequate:
+        return None
+    return Ending.of(
+        RunOutcome.INCONCLUSIVE, f"The run tested too little: {found.reasons[0]}", found
+    )
+
+
+def _adequacy_besides(
+    record: RunRecord, results: Sequence[CheckResult], found: Adequacy
+) -> Adequacy:
+    """What a run has tested, if the user accepts all its violations."""
     searches = [result for result in results if result.checker == CRASH_STATES]
     if searches or record.crash:
         # The folder has only the life that failed, so the search alone knows what was tested.
         reasons = tuple(str(one.figures[UNJUDGED]) for one in searches if UNJUDGED in one.figures)
-        failed = [result for result in results if result.verdict is Verdict.INVALID]
-        found = Adequacy(reasons, found.figures)
-        return _obstacle(replace(record, faults=()), failed, trouble, found)
+        return Adequacy(reasons, found.figures)
     if record.noticed and record.noticed.stopped:
-        found = replace(found, reasons=("the load was stopped at the violation. Make a new run",))
-    # A check that has reached a limit may have missed other violations.
-    cut = (
-        CheckResult(result.checker, Verdict.UNKNOWN, f"gave up after {result.limit}")
-        for result in results
-        if result.verdict is Verdict.INVALID and result.limit
-    )
-    return _obstacle(record, [*results, *cut], trouble, found)
+        return replace(found, reasons=("the load was stopped at the violation. Make a new run",))
+    return found
 
 
 def _with_otherwise(broken: Ending, obstacle: Ending | None) -> Ending:
@@ -261,15 +289,6 @@ def _steps_and_faults(record: RunRecord) -> str:
     return f"{walk} and {counted(proven, 'other fault')}" if proven else walk
 
 
-def _doubts(results: Sequence[CheckResult]) -> str:
-    """Sentences about what may be a loss or a crash, but is not proven to be one."""
-    hidden = (it.figures.get(HIDDEN) for it in results)
-    doubts = [hidden_words(it) for it in hidden if it and isinstance(it, int)]
-    exits = (it.figures.get(UNEXPLAINED_EXITS) for it in results)
-    doubts += [f"{it}, which may be by design" for it in exits if it]
-    return "".join(f" {it}." for it in doubts)
-
-
 # -- a recorded history -------------------------------------------------------------------------
 
 
@@ -334,22 +353,26 @@ def _of_generated(run: RunSummary) -> ExitCode:
     return ExitCode.INTERNAL if is_bug else run.exit_code
 
 
-FAILS_A_SUITE = {it.word: it.exit_code for it in (RunOutcome.BROKEN, *_FAILED_TO_RUN)}
+FAILS_A_SUITE = {
+    it.word: it.exit_code for it in (RunOutcome.BROKEN, RunOutcome.UNDECIDED, *_FAILED_TO_RUN)
+}
 """The outcomes that always fail a suite, with their exit codes."""
 
 MAY_FAIL_A_SUITE = {it.word: it.exit_code for it in (RunOutcome.INCONCLUSIVE, RunOutcome.UNDECIDED)}
-"""The outcomes that fail a suite only if ``--fail-on`` names them, with their exit codes."""
+"""The outcomes that ``--fail-on`` can name, with their exit codes."""
 
 
 def of_suite(suite: Suite, fail_on: Sequence[str]) -> ExitCode:
-    """The exit code of a suite: that of the worst outcome that makes the suite fail.
-
-    The suite also fails if it is inconclusive. If nothing makes it fail, the exit code is VALID.
-    """
-    failing = FAILS_A_SUITE | {word: MAY_FAIL_A_SUITE[word] for word in fail_on}
-    codes = [failing[word] for it in suite.combinations for word in it.words if word in failing]
-    codes += [] if suite.is_conclusive else [ExitCode.INADEQUATE]
-    return worst_exit(codes)
+    """The exit code of a suite. An inconclusive run does not count, unless ``fail_on`` names it."""
+    words = {word for made in suite.combinations for word in made.words}
+    outcome = decide(
+        violations=RunOutcome.BROKEN.word in words,
+        doubts=RunOutcome.UNDECIDED.word in words,
+        gaps=not suite.is_conclusive or words.intersection(fail_on),
+    )
+    return worst_exit(
+        [outcome.exit_code, *(it.exit_code for it in _FAILED_TO_RUN if it.word in words)]
+    )
 
 
 def of_seeded_bugs(*, false_alarms: int, missed: int, unsound: int) -> ExitCode:

@@ -305,6 +305,8 @@ def _plan(
         and not system.simulated,
         simulated=system.simulated,
         searches_crashes=searches,
+        patience=spec.patience,
+        repeats_requests=True,
     )
     every = {**make_nemeses(spec.lasting), **nemeses}
     return replace(plan, counts_copies=counts_copies(system, plan, workload, every))

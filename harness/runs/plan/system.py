@@ -174,7 +174,9 @@ class System(Hosting):
             return UNCHANGED
         # The user's own workload may also put its keys into values, which would not change.
         is_chosen = self.spec.plain_keys or (workload is not None and not _is_ours(workload))
-        if is_chosen and not self.servers.are_external:
+        # Such servers begin with empty folders, and their clients reach no other ones.
+        is_empty = "{data}" in self.spec.server and not (self.remote or self.spec.host_network)
+        if (is_chosen or is_empty) and not self.servers.are_external:
             return UNCHANGED
         # A replay needs the same keys for stored files, and to reach the same shards.
         return FreshNames.draw(self.spec.seed)
@@ -219,6 +221,7 @@ class System(Hosting):
             restores_disks=self._restores_disks,
             server_flags=spec.server_flags,
             names=self.names,
+            longest_recovery_s=spec.patience * spec.recovery_timeout_s,
         )
         if spec.is_embedded:
             options = embedded(options, self._own_caller, is_sql=self.client is ClientKind.SQL)

@@ -12,11 +12,14 @@ from dataclasses import replace
 
 from harness.core.findings import DOES_NOT_START_AGAIN
 from harness.core.results.crash_findings import Diagnosis
-from harness.core.results.defects import Defect, ordered
+from harness.core.results.defects import Defect, doubt_as_finding, ordered
 from harness.core.results.extras import FULL_DISK
 from harness.core.run import RunRecord
-from harness.core.verdict import Anomaly, ExitCode
+from harness.core.verdict import Anomaly, Doubt, ExitCode
+from harness.runs.triage.cause import without_secrets
 from harness.runs.triage.context import Context
+from harness.runs.triage.sightings import lasting_words
+from harness.suite_results.accepted import with_id
 
 
 def accept(record: RunRecord, context: Context) -> RunRecord:
@@ -29,12 +32,26 @@ def accept(record: RunRecord, context: Context) -> RunRecord:
     return replace(record, ending=ending)
 
 
+def accept_doubts(record: RunRecord, context: Context) -> RunRecord:
+    """Gives each doubt its id, and the user's reason if it is accepted."""
+    if not (record.plan and record.ending.doubts):
+        return record
+    spec, doubts = record.plan.spec, dict[str, Doubt]()
+    for doubt in record.ending.doubts:
+        detail = lasting_words(without_secrets(doubt.detail, record))
+        named = with_id(replace(doubt, detail=detail), spec)
+        reason = context.accepted.reason_for(named, spec)
+        doubts.setdefault(named.id, replace(named, accepted=reason))
+    return replace(record, ending=replace(record.ending, doubts=tuple(doubts.values())))
+
+
 def note_absent(record: RunRecord, context: Context) -> RunRecord:
     """Adds to a conclusive run the accepted findings that it could have shown, but did not."""
     ending = record.ending
     if record.plan is None or not record.plan.follows or ending.command_exit_code:
         return record
-    absent = context.accepted.absent(ending.defects, [record.plan.spec])
+    shown = *ending.defects, *map(doubt_as_finding, ending.doubts)
+    absent = context.accepted.absent(shown, [record.plan.spec])
     ending = replace(ending, absent=tuple(one for one in absent if one.is_sought))
     return replace(record, ending=ending)
 

@@ -7,6 +7,8 @@ from typing import TypeVar
 
 from harness.checker.causes.choice import Basis, Row
 from harness.checker.causes.likely import diagnosed, likely_cause
+from harness.checker.causes.separate_nodes import separate_nodes
+from harness.core.cluster.set_up_signs import SetUpSigns
 from harness.core.results.causes import SEPARATE_NODES, UNKNOWN, Cause
 from harness.core.results.crash_findings import Diagnosis, listed_findings
 from harness.core.results.likeness import Likeness, is_repetition
@@ -39,9 +41,7 @@ def cause_of(
     """A replay that repeats a violation without evidence has the cause of its original."""
     rows: list[Row] = []
     if record.plan and not record.plan.simulated:
-        from harness.runs.triage.set_up_causes import SET_UP  # It loads the store.
-
-        rows += SET_UP
+        rows.append(Row(Basis.TESTED, _separate_nodes))
     if diagnosis:
         rows.append(Row(Basis.TESTED, lambda _record, _anomaly: diagnosed(record, diagnosis)))
     cause = likely_cause(record, anomaly, *rows)
@@ -55,6 +55,12 @@ def cause_of(
             ]
             return Cause(defect.cause_id, evidence=(words, *own, *cause.evidence[1:]))
     return cause
+
+
+def _separate_nodes(record: RunRecord, anomaly: Anomaly) -> Cause | None:
+    from harness.store.layout import NODES  # Checking a file does not need the store.
+
+    return separate_nodes(record, anomaly, SetUpSigns.read(record.folder / NODES))
 
 
 def own_diagnosis(record: RunRecord) -> Diagnosis | None:

@@ -71,13 +71,13 @@ def symptom_of(anomaly: Anomaly) -> str:
     """The kind of a violation, and the part of its detail that is the same in all runs."""
     detail = " ".join(anomaly.detail.split())
     if Harm.of(anomaly.kind) is Harm.NO_SERVICE:
-        words = _lasting_words(anomaly.message or anomaly.detail)
+        words = lasting_words(anomaly.message or anomaly.detail)
         detail = " in ".join(filter(None, (words, anomaly.place)))
     return ": ".join(filter(None, (anomaly.kind, detail)))
 
 
-def _lasting_words(message: str) -> str:
-    """Of a path, only the name of the file stays."""
+def lasting_words(message: str) -> str:
+    """The words of a message that are the same in all runs. Of a path, only the file stays."""
 
     def name(path: re.Match[str]) -> str:
         last = path[0].rpartition("/")[2]

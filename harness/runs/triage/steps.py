@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 
 from harness.core.results.defects import ordered
 from harness.core.run import RunRecord
-from harness.runs.triage.acceptance import accept, note_absent
+from harness.runs.triage.acceptance import accept, accept_doubts, note_absent
 from harness.runs.triage.cause import name_cause
 from harness.runs.triage.context import Context
 from harness.runs.triage.defects import list_findings
@@ -48,6 +48,7 @@ STEPS: tuple[Step, ...] = (
     name_cause,
     list_findings,
     accept,
+    accept_doubts,
     give_accounts,
     lead_with_new,
     _find_needed,

@@ -62,7 +62,7 @@ from harness.store.transcripts import STATEMENTS
 
 FOLDER = Path(init.FOLDER)
 TICKS_PER_REPORT = 10
-_GROWING = (layout.META, layout.HISTORY, layout.FAULTS, layout.SAMPLES, STATEMENTS)
+_GROWING = (layout.META, layout.HISTORY, layout.FAULTS, layout.SAMPLES, layout.EVENTS, STATEMENTS)
 _AT_THE_END = ("files.txt", *node_command.FILES)
 
 

@@ -16,7 +16,7 @@ from math import floor, inf
 from typing import cast
 
 from harness.core.checklist import ROWS, allowed_rows
-from harness.core.modes import mode_of
+from harness.core.modes import COPY_SEARCH, mode_of
 from harness.core.nemeses.names import BUILT_IN, fault_name, parse_fault
 from harness.core.plan import FLAGS, RunSpec
 from harness.core.verdict import ExitCode
@@ -168,6 +168,14 @@ class Explorer:
                     self._rotation.count(scenario.name, combination.spec)
                     return Choice(group, scenario.name, combination)
         return None
+
+    def aim_at_copies(self, spec: RunSpec) -> Choice | None:
+        """A run that cuts the power at a write with too few copies, on the cluster of ``spec``."""
+        load = replace(self._load(COPIES), nodes=spec.nodes, workload=spec.workload)
+        if not (self.chooses_faults and self._is_possible(COPY_SEARCH, load)):
+            return None
+        group = next(iter(self._groups))
+        return Choice(group, COPIES.name, _combination(replace(load, nemeses=(COPY_SEARCH,))))
 
     def _awaits_result(self) -> bool:
         is_very_slow = self._pace.start(self._space.sizes[0]).seconds >= VERY_SLOW_S

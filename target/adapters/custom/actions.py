@@ -57,6 +57,7 @@ class Actions:
         self.named = tuple(it for it in options.actions if it not in STANDARD)
         self.rejoins_empty = bool(options.rejoin)
         self.last_error = ""
+        self._limit_s = max(ACTION_S, options.longest_recovery_s)
         self._unfinished: dict[str, str] = {}
         self._calls: dict[tuple[str, str | None, str], asyncio.Task[Any]] = {}
         """The latest call for each action, node that it is about, and node that it asks."""
@@ -195,7 +196,7 @@ class Actions:
         if task is None or task.done():
             task = asyncio.create_task(self._outcome(cluster, at, action, node))
             self._calls[action, node, at] = task
-        await asyncio.wait([task], timeout=timeout_s if timeout_s < ACTION_S else None)
+        await asyncio.wait([task], timeout=timeout_s if timeout_s < self._limit_s else None)
         if not task.done():
             raise OutcomeUnknown(f"{action}({node or ''}) at {at} has not returned yet")
         if isinstance(result := task.result(), NodeFailure):
@@ -205,7 +206,7 @@ class Actions:
 
     async def _outcome(self, cluster: Cluster, at: str, action: str, node: str | None) -> Any:
         """The result of a call, or its error. It raises nothing, because there may be no caller."""
-        what, limit = f"{action}({node or ''}) at {at}", asyncio.timeout(ACTION_S)
+        what, limit = f"{action}({node or ''}) at {at}", asyncio.timeout(self._limit_s)
         try:
             async with limit:
                 result = await self.call(cluster, at, action, node)
@@ -214,7 +215,7 @@ class Actions:
         except Exception as error:  # A client may raise anything.
             words = f"{what} raised {type(error).__name__}: {error}".removesuffix(": ")
             if limit.expired():
-                words = f"{what} did not return within {ACTION_S:g} s"
+                words = f"{what} did not return within {self._limit_s:g} s"
                 self._unfinished[action] = f"{words}, and may still take effect"
             result = OutcomeUnknown(words.splitlines()[0])
         if action == REMOVE and node:

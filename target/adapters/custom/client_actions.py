@@ -52,7 +52,7 @@ class ClassActions(Actions):
     @asynccontextmanager
     async def opened(self, cluster: Cluster, at: str) -> AsyncIterator[Ask]:
         """Implements :class:`~harness.core.operators.RepeatsActions`."""
-        own = Node(at, cluster, self._options.isolation, self._options.names.ending)
+        own = Node(at, cluster, self._options.isolation, self._options.names.mark)
         client, thread = Instance(self._kind, own), ClientThread(own)
 
         async def ask(action: str, node: str | None) -> Any:

@@ -34,7 +34,7 @@ class Address(NamedTuple):
 class Node:
     """The node that a client talks to."""
 
-    def __init__(self, name: str, cluster: Cluster, isolation: str = "", ending: str = "") -> None:
+    def __init__(self, name: str, cluster: Cluster, isolation: str = "", mark: str = "") -> None:
         self.name = name
         """The name of the node, such as ``n1``."""
         self.isolation = isolation
@@ -49,8 +49,8 @@ class Node:
 
         :meta private:
         """
-        self.ending = ending
-        """The ending of the run's keys, for other things that a built-in client creates.
+        self.mark = mark
+        """The digits in all keys of the run, for other things that a built-in client creates.
 
         :meta private:
         """
@@ -87,7 +87,7 @@ class Node:
             raise unknown("node", name, known)
         if known[name] != self.name and known[name] in entry_nodes(services_of(self._cluster)):
             self.answering = self.name + OR_PEER
-        return Node(known[name], self._cluster, self.isolation, self.ending)
+        return Node(known[name], self._cluster, self.isolation, self.mark)
 
     def named_by(self, host: str) -> str:
         """The node that answers at a host name or address, as it is recorded in the history.

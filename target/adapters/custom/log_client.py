@@ -8,6 +8,7 @@ from dataclasses import replace
 from typing import Any
 
 from harness.core.errors import UsageError
+from harness.core.fresh_names import FreshNames
 from harness.core.history import logs
 from harness.core.history.logs import ASSIGN, CONSUME, POLL, SEND, SUBSCRIBE, TRANSACT
 from harness.core.operations import Call, Completion, Outcome
@@ -70,9 +71,9 @@ class LogClient(Closing):
 
     async def _transact(self, call: Call, timeout_s: float) -> Completion:
         sends = [(key, value) for f, key, value, _ in logs.steps(call, None) if f == SEND]
-        # The key of the call is that of its first record, with the ending of this run, if any.
-        ending = str(call.key).removeprefix(sends[0][0])
-        records, abort = tuple((key + ending, value) for key, value in sends), logs.aborts(call)
+        # The key of the call is that of its first record, under the name of this run.
+        names = FreshNames.between(sends[0][0], str(call.key))
+        records, abort = tuple((names.key(key), value) for key, value in sends), logs.aborts(call)
         done = await self._ask(Call(TRANSACT, None, (records, abort)), timeout_s)
         if done.outcome is not Outcome.OK:
             return done

@@ -332,7 +332,7 @@ class CustomTarget:
         self._needs_set_up = forget and hasattr(self._client, "set_up_cluster")
 
     def _node(self, cluster: Cluster, name: str) -> Node:
-        return Node(name, cluster, self._options.isolation, self._options.names.ending)
+        return Node(name, cluster, self._options.isolation, self._options.names.mark)
 
     async def find_entry(
         self, cluster: Cluster, limit_s: float, asked: Callable[[str], Collection[int]]
@@ -384,9 +384,10 @@ class CustomTarget:
         if self._pool.greeting:
             await self._start_programs(cluster)
         now = asyncio.get_running_loop().time
-        began = now()
+        began, unready = now(), list[str]()
 
         async def problem() -> str:
+            unready.clear()
             if self._needs_set_up and (failed := await self._set_up(cluster)):
                 return failed
             running = await running_nodes(cluster)
@@ -398,6 +399,8 @@ class CustomTarget:
             silent = [words for answered, words in asked if not answered]
             refused = [words for _, words in asked]
             if silent or not running or all(refused):
+                quiet = [node for node, (has, _) in zip(running, asked, strict=True) if not has]
+                unready.extend(quiet or running)
                 return next(iter([*silent, *refused]), "no node runs")
             return await self._leader_problem(cluster, running)
 
@@ -412,6 +415,7 @@ class CustomTarget:
             if isinstance(self._client, str) and not (self._pool.has_answered or self._exits):
                 hint = "The client printed no answer. Flush each line, or raise --ready-timeout."
                 raise NodeFailure(f"{hint} Without one, {failure}") from None
+            failure.nodes = tuple(unready)
             raise
         self._errors.has_started = True
 
@@ -509,7 +513,7 @@ class CustomTarget:
         if call is None:
             return True, ""
         if call.function.method:  # An application's key can be set up only once.
-            call = Call(call.f, f"ready-{secrets.token_hex(4)}", call.value)
+            call = Call(call.f, f"{secrets.token_hex(4)}-ready", call.value)
         # After a restart, the first write must be one that the history records.
         f, writes = call.f, call in PROBES and "write" in functions and not self._errors.has_started
         async with _users(caller := self._caller(cluster, node)) as client:

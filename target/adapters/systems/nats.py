@@ -63,7 +63,7 @@ class Bucket:
     def __init__(self, node: Node) -> None:
         self.address = f"nats://{node.address(4222)}"
         self.connection: Any = None
-        self.name = BUCKET + node.ending
+        self.name = BUCKET + node.mark
         self.stream = f"KV_{self.name}"
         self.subject = f"$KV.{self.name}."
         """The start of the subjects of the stream's messages."""

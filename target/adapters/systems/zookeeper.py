@@ -48,7 +48,7 @@ class Plain:
         from kazoo.client import KazooClient
 
         self.address = node.address(2181)
-        self._reader = READER + node.ending
+        self._reader = READER + node.mark
         often = {"max_tries": -1, "delay": 0.05, "max_delay": 0.3}
         self.zookeeper = KazooClient(str(self.address), connection_retry=often)
         self._has_session = False

@@ -12,7 +12,7 @@ from harness.agent.disk.losses import Loss
 from harness.agent.disk.marks import MARKS, MOST_PERIODS
 from harness.agent.disk.node_disk import NodeDisk
 from harness.core.capabilities.marks import Sighting
-from harness.core.results.copies import POWER_LOSS
+from harness.core.copies import POWER_LOSS
 
 FIRST, SECOND = (b"%d " % mark for mark in MARKS[:2])
 

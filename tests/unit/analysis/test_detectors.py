@@ -70,7 +70,10 @@ def test_equal_reports_are_named_once(tmp_path, text, words):
     ],
 )
 def test_a_report_that_ends_the_server_is_a_crash(text, code, kind):
-    assert kind_of(Exited(text.splitlines(), code), Setting(was_disturbed=True)) == kind
+    assert (
+        kind_of(Exited(text.splitlines(), code), Setting(was_disturbed=True, may_be_cut_off=True))
+        == kind
+    )
 
 
 def test_the_quote_of_a_halted_server_is_the_report():

@@ -12,11 +12,11 @@ from harness.checker.causes import copies as rules
 from harness.checker.causes.choice import Basis, Row, choose
 from harness.core import findings
 from harness.core.capabilities.marks import DiskMarks, SeenMarks, Sighting, label_of
+from harness.core.copies import Copies
 from harness.core.operations import FIRST_FINAL, Call, History, Operation, Outcome
 from harness.core.plan import Plan, RunSpec
 from harness.core.results import causes
 from harness.core.results.causes import Cause
-from harness.core.results.copies import Copies
 from harness.core.results.outcome import RunOutcome
 from harness.core.run import Ending, RoleSpan, RunRecord
 from harness.core.verdict import Anomaly, CheckResult, Verdict

@@ -59,6 +59,7 @@ def test_both_commands_read_the_same_system(
 
     monkeypatch.setattr("harness.cli.run.prepare", stop)
     monkeypatch.setattr("harness.series.suite.prepare", stop)
+    monkeypatch.setattr("harness.cli.suite.Explorer", lambda spec, *_: stop(spec))
     if file:
         Path("harness.toml").write_text(file)
     specs = []
@@ -70,32 +71,42 @@ def test_both_commands_read_the_same_system(
 
 
 @pytest.mark.parametrize(
-    ("options", "chooses_faults", "is_listed", "advice"),
+    ("options", "chooses_faults", "advice"),
     [
-        ({}, None, False, "--budget 10m."),
-        ({}, None, True, "--nemesis all."),
-        ({"hosts": "a"}, None, False, "--budget 10m --nemesis all."),
-        ({"hosts": "a"}, False, False, "--nemesis all."),
-        ({}, True, False, ""),
-        ({"nemesis": "partition"}, None, False, ""),
-        ({"sql": "postgresql://127.0.0.1/a"}, False, False, ""),
+        ({}, None, "--nemesis all."),
+        ({"hosts": "a"}, False, "--nemesis all."),
+        ({}, True, ""),
+        ({"nemesis": "partition"}, None, ""),
+        ({"sql": "postgresql://127.0.0.1/a"}, False, ""),
     ],
 )
 def test_the_advice_for_more_faults_fits_the_suite(
-    options: dict[str, Any], chooses_faults: bool | None, is_listed: bool, advice: str
+    options: dict[str, Any], chooses_faults: bool | None, advice: str
 ) -> None:
     explorer = None if chooses_faults is None else Mock(chooses_faults=chooses_faults)
-    words = only_partitions([spec_from(options)], explorer, is_listed=is_listed)
+    words = only_partitions([spec_from(options)], explorer)
     assert words.partition(" pass ")[2] == advice
 
 
-def test_a_bare_suite_keeps_its_runs_and_says_first_and_last_what_they_lack(
+def test_a_counted_suite_keeps_its_runs_and_says_first_and_last_what_they_lack(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     job = Mock(side_effect=lambda spec: RunSummary(spec, "valid", ExitCode.VALID, ""))
     monkeypatch.setattr(SuiteJob, "__call__", job)
     Path("harness.toml").write_text('run.runtime = "sim"')
-    assert main(["suite", "--jobs=1", "--config=harness.toml"]) == 0
+    assert main(["suite", "--jobs=1", "--config=harness.toml", "--seeds=10"]) == 0
     assert [call.args[0].nemeses for call in job.call_args_list] == [("partition",)] * 10
     first, *_, advice, _ = capsys.readouterr().out.splitlines()
-    assert first == advice.strip() and first.endswith("--budget 10m.")
+    assert first == advice.strip() and first.endswith("--nemesis all.")
+
+
+def test_a_bare_suite_has_a_budget_and_chooses_its_faults(
+    capsys: pytest.CaptureFixture[str],
+) -> None:
+    outputs = []
+    for budget in ((), ("--budget=2m",)):
+        assert (
+            main(["suite", "--target=raft", "--runtime=sim", "--dry-run", "--seed=1", *budget]) == 0
+        )
+        outputs.append(capsys.readouterr().out)
+    assert outputs[0] == outputs[1] and "walk" in outputs[0]

@@ -87,7 +87,7 @@ def judged(state, until=None, keys=12, **members):
 
 
 def unreachable():
-    raise AssertionError("HTTP 503")
+    raise OSError("HTTP 503")
 
 
 SYSTEMS = {
@@ -133,11 +133,12 @@ def test_an_interrupted_run_is_undecided(until) -> None:
     assert judged(SYSTEMS["lost"][0], until).verdict is Verdict.UNKNOWN
 
 
-def test_an_assertion_of_a_helper_is_no_violation() -> None:
-    assert (
-        judged(None, keys=4, settled=lambda self, key, calls: unreachable()).verdict
-        is Verdict.UNKNOWN
-    )
+def test_an_assertion_of_a_helper_is_a_violation() -> None:
+    def expect_orders():
+        raise AssertionError("no orders")
+
+    result = judged(None, keys=4, settled=lambda self, key, calls: expect_orders())
+    assert result.verdict is Verdict.INVALID
 
 
 def test_only_the_concerned_call_is_shown() -> None:

@@ -18,6 +18,7 @@ from harness.core.events import OperationEnded, PhaseBegan
 from harness.core.operations import Call, Completion, Outcome
 from harness.core.plan import Plan, RunSpec
 from harness.core.protocols import WorkloadOptions
+from harness.core.service_events import ServiceEvent
 from harness.core.util.clock import here
 from harness.core.util.live_threads import Frame
 from harness.core.verdict import REMARK, UNJUDGED, Verdict
@@ -28,6 +29,7 @@ from harness.runs.plan import plugins
 from harness.target.adapters.custom.replaceable_client import ReplaceableClient
 from tests.support import fakes
 from tests.support.marks import in_soak
+from tests.unit.checker.service_evidence import judged
 from tests.unit.engine.parts import ScriptedClient
 
 pytestmark = pytest.mark.slow
@@ -139,7 +141,7 @@ class Run(PreparedRun):
 def run(store, **options):
     usual = RunSpec(nemeses=(), workload="set", time_limit_s=LOAD_S, rate=6, concurrency=3)
     spec = replace(usual, **options)
-    operations = []
+    operations, events = [], []
 
     @asynccontextmanager
     async def provision(_):
@@ -151,6 +153,8 @@ def run(store, **options):
             store.phase_s = asyncio.get_running_loop().time()
         elif isinstance(event, OperationEnded):
             operations.append(event.operation)
+        elif isinstance(event, ServiceEvent):
+            events.append(event)
 
     workload = plugins.load("workloads", "set")(random.Random(1), WorkloadOptions(NODES, 3))
     runtime = SimpleNamespace(provision=provision)
@@ -159,8 +163,7 @@ def run(store, **options):
     final = [done for done in operations if done.final]
     read = {done.call.key for done in final if done.outcome is Outcome.OK}
     return SimpleNamespace(
-        liveness=recording.liveness,
-        outages=recording.outages,
+        **judged(events, (), sorted(operations, key=lambda done: done.index), prepared.plan),
         seconds=recording.duration_ns / 1e9,
         has_read_all=bool(read) and read == {done.call.key for done in final},
     )

@@ -6,7 +6,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from harness.analysis.exits import CRASH, EXPECTED
+from harness.analysis.exits import CRASH, EXPECTED, kind_of_exit
 from harness.core.operations import Call, Operation, Outcome
 from harness.core.units import SECOND
 from harness.core.util.reference_counts import MAY_EXIT
@@ -33,4 +33,4 @@ def test_a_server_that_never_recovered_from_an_error_may_exit_late(
     injector.aiming.spec.services = ()
     exits = Exits(injector, exact=False)
     exits.add("n1")
-    assert [it.kind for it in exits.found] == [kind]
+    assert [*map(kind_of_exit, exits.found)] == [kind]

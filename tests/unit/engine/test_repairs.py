@@ -9,15 +9,17 @@ from unittest.mock import AsyncMock, Mock
 
 import pytest
 
+from harness.analysis.overload import Starvation
 from harness.analysis.service import Outage
+from harness.checker.service.excuses import Excuses
+from harness.checker.service.outages import Outages
 from harness.core import findings
 from harness.core.cluster import ProcessState
+from harness.core.service_events import Recovery
 from harness.core.units import SECOND
 from harness.core.util.reference_counts import MAY_EXIT_LATER, ReferenceCounts
-from harness.core.verdict import REMARK, REPAIRS, CheckResult, Verdict
+from harness.core.verdict import REMARK, REPAIRS, Verdict
 from harness.engine.liveness import process_watch
-from harness.engine.liveness.outages import Outages
-from harness.engine.liveness.overload import Starvation
 from harness.engine.liveness.process_watch import ProcessWatch
 from harness.engine.liveness.repairs import (
     MOST_TRIES,
@@ -26,6 +28,7 @@ from harness.engine.liveness.repairs import (
     recovered_after_repairs,
 )
 from tests.unit.checker.make import record
+from tests.unit.checker.service_evidence import evidence, judged
 
 KNOWN, ALSO_KNOWN, NEW = "error: empty log", "error: no snapshot", "error: bad checksum"
 
@@ -86,7 +89,7 @@ def test_several_tries_are_one_repair_and_no_crash(tmp_path):
     assert (node.restart(), node.asked) == ("running", [True, False, False])
     node.failures = [KNOWN, ALSO_KNOWN]
     assert (node.restart(), node.asked[3:]) == ("running", [True, True])
-    result = node.repairs.result()
+    result = judged(node.repairs.made)[REPAIRS]
     assert (result.verdict, result.figures[REPAIRS]) == (Verdict.INVALID, 3)
     assert "3 failed starts" in result.figures[REMARK]
     assert [(one.kind, one.detail) for one in result.anomalies] == [
@@ -107,7 +110,7 @@ def test_another_message_is_judged_as_usual(tmp_path, failures, repairs):
 def test_tries_that_do_not_help_end_and_are_no_repair(tmp_path, tries, asked):
     node = Node(tmp_path, [KNOWN, ALSO_KNOWN] * 20, tries)
     assert node.restart() == node.restart(kills=False) == "gone"
-    assert (len(node.asked), node.repairs.result(), node.exits.add.call_count) == (asked, None, 2)
+    assert (len(node.asked), node.repairs.made, node.exits.add.call_count) == (asked, [], 2)
 
 
 def test_a_server_that_has_run_for_long_has_crashed(tmp_path):
@@ -128,16 +131,16 @@ def test_a_server_with_damaged_files_is_left_to_its_fault(tmp_path):
     assert (node.restart(), node.asked) == ("gone", [])
 
 
-@pytest.mark.parametrize(("repairs", "verdict"), [(1, Verdict.VALID), (0, Verdict.INVALID)])
-def test_a_recovery_gets_its_time_again_only_after_a_repair(repairs, verdict):
-    made, verdicts = list[str](), [Verdict.INVALID, Verdict.VALID]
+@pytest.mark.parametrize(("repairs", "error"), [(1, ""), (0, "not ready")])
+def test_a_recovery_gets_its_time_again_only_after_a_repair(repairs, error):
+    made, errors = list[str](), ["not ready", ""]
 
     def recover():
         made.extend(["a try"] * repairs)
-        return CheckResult("liveness", verdicts.pop(0), "")
+        return Recovery(0, 1, 1, error=errors.pop(0))
 
     result = asyncio.run(recovered_after_repairs(AsyncMock(side_effect=recover), made))
-    assert result.verdict is verdict
+    assert result.error == error
 
 
 @pytest.mark.parametrize(
@@ -146,6 +149,8 @@ def test_a_recovery_gets_its_time_again_only_after_a_repair(repairs, verdict):
 def test_a_repair_excuses_only_its_own_part_of_an_outage(repair_s, is_excused):
     plan, (since_s, until_s) = record(()).plan, repair_s
     plan = replace(plan, spec=replace(plan.spec, max_outage_s=10, recovery_timeout_s=30))
-    outages = Outages(plan, [], Starvation(), repairs=[(since_s * SECOND, until_s * SECOND)])
+    outages = Outages(
+        plan, [], Excuses.of(evidence()), repairs=[(since_s * SECOND, until_s * SECOND)]
+    )
     outage = Mock(Outage, since=0, until=60 * SECOND, node=None)
     assert (not outages._exceeded(outage, Starvation())) == is_excused

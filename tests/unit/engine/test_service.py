@@ -11,7 +11,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from harness.analysis.service import owed_reads
+from harness.analysis.keys import Keys
+from harness.analysis.overload import unless_unfinished, was_overloaded
 from harness.checker.checks.eventual import EventualCheck
 from harness.core import findings
 from harness.core.errors import NodeFailure
@@ -29,16 +30,17 @@ from harness.core.operations import (
 from harness.core.plan import Plan, RunSpec
 from harness.core.protocols import Evidence, Limits, WorkloadOptions
 from harness.core.results.outcome import RunOutcome
+from harness.core.service_events import ServiceEvent
 from harness.core.units import SECOND
 from harness.core.util.reference_counts import MAY_EXIT_LATER
-from harness.core.verdict import IDLE, REMARK, UNJUDGED, Anomaly, CheckResult, Verdict
+from harness.core.verdict import IDLE, REMARK, UNJUDGED, Anomaly, CheckResult, Sign, Verdict
 from harness.engine import PreparedRun, run_phases
 from harness.engine.liveness import overload
-from harness.engine.liveness.operations import in_hindsight
 from harness.runs.judge.verdict import ending
 from harness.runs.plan import plugins
 from tests.support import fakes
 from tests.unit.checker.make import record
+from tests.unit.checker.service_evidence import judged
 from tests.unit.engine.parts import ScriptedClient
 
 pytestmark = pytest.mark.slow
@@ -97,11 +99,11 @@ class Store:
         return None
 
 
-def run(store, fault=None, seconds=(4, 6), who="one", **options):
+def run(store, fault=None, seconds=(4, 6), who="one", patience=1, **options):
     spec = replace(RunSpec(nemeses=(), time_limit_s=22, rate=15, concurrency=6), **options)
     start, end = (it * SECOND for it in seconds)
     step = FaultStep("F1", start, end - start, FaultSpec(fault, {"who": who, "order": NODES}))
-    plan = Plan(spec, "fake", NODES, (step,) if fault else ())
+    plan = Plan(spec, "fake", NODES, (step,) if fault else (), patience=patience)
 
     @asynccontextmanager
     async def provision(_):
@@ -113,14 +115,15 @@ def run(store, fault=None, seconds=(4, 6), who="one", **options):
     prepared = PreparedRun(plan, SimpleNamespace(provision=provision), store, workload, nemeses)
     prepared = replace(prepared, on_load=getattr(store, "on_load", None))
     events: list[object] = []
-    done = fakes.run(run_phases(prepared, Path(), "id", (events.append,)))
+    fakes.run(run_phases(prepared, Path(), "id", (events.append,)))
     operations = [it.operation for it in events if hasattr(it, "operation")]
+    operations.sort(key=lambda it: it.index)
+    faults = [it.record for it in events if hasattr(it, "record")][-1:]
+    results = judged(
+        [it for it in events if isinstance(it, ServiceEvent)], faults, operations, plan
+    )
     return SimpleNamespace(
-        liveness=done.liveness,
-        outages=done.outages,
-        results=done.results,
-        operations=sorted(operations, key=lambda it: it.index),
-        faults=[it.record for it in events if hasattr(it, "record")][-1:],
+        **results, results=[*results.values()], operations=operations, faults=faults
     )
 
 
@@ -154,10 +157,11 @@ def test_slow_recoveries_and_changing_roles_pass(fails, how):
     assert (done.liveness.verdict, done.outages.verdict) == (Verdict.VALID, Verdict.VALID)
 
 
-def test_a_new_leader_without_clients_is_no_outage():
+def test_a_new_leader_without_clients_is_only_a_doubt():
     store = Store(lambda node, _, s: node != ("n1" if s < 5 else "n3"), ERRS)
     done = run(store, concurrency=2)
-    assert (done.liveness.verdict, done.outages.verdict) == (Verdict.VALID, Verdict.VALID)
+    assert (done.liveness.verdict, done.outages.verdict) == (Verdict.VALID, Verdict.UNKNOWN)
+    assert "one client for each node" in done.outages.doubts[0].next_step
 
 
 class BadKey(Store):
@@ -181,26 +185,78 @@ class BadKey(Store):
 
 
 @pytest.mark.parametrize("fault", [None, "kill"])
-def test_a_key_that_stays_unreadable_is_a_violation(fault):
-    (anomaly,) = run(BadKey(), fault, time_limit_s=8).liveness.anomalies
+@pytest.mark.parametrize("options", [{}, {"seconds": (0, 999)}, {"delay_s": 0.1}])
+def test_a_key_that_stays_unreadable_is_a_violation(fault, options):
+    (anomaly,) = run(BadKey(**options), fault, time_limit_s=8).liveness.anomalies
     assert "no node served a read of the key k1 (n1: bad block)" in anomaly.sentence
+
+
+def test_a_key_whose_reads_get_no_answer_is_a_violation():
+    (anomaly,) = run(BadKey(delay_s=99), time_limit_s=8).liveness.anomalies
+    assert anomaly.key == "k1"
+
+
+class StuckKey(Store):
+    """The first key refuses writes during ``seconds``."""
+
+    def __init__(self, seconds):
+        super().__init__()
+        self.seconds = seconds
+
+    def client(self, cluster, node, process):
+        healthy = super().client(cluster, node, process)
+
+        async def answer(call):
+            is_due = self.seconds[0] <= asyncio.get_running_loop().time() < self.seconds[1]
+            if not (is_due and call.f != "read" and call.key == "k1"):
+                return await healthy.invoke(call, 5)
+            await asyncio.sleep(0.01)
+            return Completion(REFUSES, error="shard unavailable")
+
+        return ScriptedClient(answer)
+
+
+@pytest.mark.parametrize(
+    ("seconds", "verdict"),
+    [((5, 999), Verdict.INVALID), ((5, 30), Verdict.VALID), ((0, 999), Verdict.UNKNOWN)],
+)
+def test_a_key_that_took_writes_must_take_them_again(seconds, verdict):
+    result = run(StuckKey(seconds), "kill", time_limit_s=8).liveness
+    assert result.verdict is verdict
+    assert ("shard unavailable" in result.reason) is (verdict is not Verdict.VALID)
+    doubts = [(Sign.REFUSED_KEY, "k1")] if verdict is Verdict.UNKNOWN else []
+    assert [(one.kind, one.key) for one in result.doubts] == doubts
+
+
+@pytest.mark.parametrize(
+    ("ready_s", "patience", "verdict"),
+    [(50, 1, Verdict.INVALID), (50, 4, Verdict.VALID), (150, 4, Verdict.INVALID)],
+)
+def test_without_a_promise_a_live_server_may_recover_late(ready_s, patience, verdict):
+    class Slow(Store):
+        async def await_ready(self, cluster, timeout_s):
+            left_s = ready_s - asyncio.get_running_loop().time() if self.data else 0
+            await asyncio.sleep(max(0, min(left_s, timeout_s)))
+            if left_s > timeout_s:
+                raise NodeFailure("still loading")
+
+    result = run(Slow(), time_limit_s=8, patience=patience).liveness
+    assert result.verdict is verdict
+    assert ("ready only 50 s after" in result.figures.get(REMARK, "")) is (verdict is Verdict.VALID)
 
 
 @pytest.mark.parametrize(
     "options",
     [
         pytest.param({"seconds": (6, 35)}, id="recovers in time"),
-        pytest.param({"seconds": (0, 999)}, id="never worked"),
         pytest.param({"nodes": NODES[:2]}, id="one node has it"),
-        pytest.param({"delay_s": 0.1}, id="time-out of the driver"),
-        pytest.param({"delay_s": 99}, id="no answer"),
     ],
 )
 def test_other_failures_of_a_key_are_no_violation(options):
     assert run(BadKey(**options), time_limit_s=8).liveness.verdict is Verdict.VALID
 
 
-def test_a_set_that_outgrows_a_limit_is_no_violation():
+def test_a_set_that_may_have_outgrown_a_limit_is_a_doubt():
     class Limited(Store):
         def client(self, cluster, node, process):
             async def answer(call):
@@ -215,7 +271,8 @@ def test_a_set_that_outgrows_a_limit_is_no_violation():
             return ScriptedClient(answer)
 
     done = run(Limited(), workload="set", time_limit_s=2, rate=40, recovery_timeout_s=1)
-    assert done.liveness.verdict is Verdict.VALID
+    assert done.liveness.verdict is Verdict.UNKNOWN
+    assert done.liveness.doubts[0].kind is Sign.UNREAD_KEY
 
 
 def test_an_unreadable_key_needs_a_calm_machine(monkeypatch):
@@ -236,7 +293,7 @@ def test_a_server_may_refuse_a_key_that_a_fault_has_damaged():
     [
         ([("write", 1), ("read", 1), ("write", 2)], {}, True),
         ([("write", 1), ("read", 1), ("write", 2)], {"dataset": "large"}, False),
-        ([("write", 1), ("read", 1)], {"dataset": "large"}, True),
+        ([("add", 1), ("read", (1,))], {"dataset": "large"}, True),
         ([("write", 1), ("read", 1), ("write", None)], {}, False),
         ([("write", 1), ("read", 1), ("delete", None)], {}, False),
         ([("write", 1, ERRS), ("read", 1)], {}, False),
@@ -244,7 +301,6 @@ def test_a_server_may_refuse_a_key_that_a_fault_has_damaged():
         ([("add", 1), ("read", (1,)), ("add", 2, REFUSES)], {}, True),
         ([("add", 1), ("read", (1,)), ("add", 2)], {}, False),
         ([("add", 1), ("add", 2, ERRS), ("read", (1,))], {}, False),
-        ([("add", 1), ("add", 2), ("read", (1,))], {"promise": "eventual"}, False),
     ],
 )
 def test_a_read_may_fail_if_its_data_may_be_absent_or_larger(steps, options, is_owed):
@@ -255,7 +311,7 @@ def test_a_read_may_fail_if_its_data_may_be_absent_or_larger(steps, options, is_
 
     load = [operation(at, *step) for at, step in enumerate(steps)]
     final = operation(FIRST_FINAL, "read", None, REFUSES)
-    assert bool(owed_reads([*load, final], RunSpec(**options))) is is_owed
+    assert Keys([*load, final], has_large_values=bool(options)).owes_read("k") is is_owed
 
 
 def outage(_node, _writes, seconds):
@@ -313,11 +369,6 @@ def test_a_longer_outage_during_a_fault_does_not_hide_an_unjudged_one(monkeypatc
     assert UNJUDGED in run(store, "kill", (16, 32), time_limit_s=34).outages.figures
 
 
-def test_a_stored_pass_with_an_unjudged_outage_is_withdrawn():
-    stored = CheckResult("outages", Verdict.VALID, "", figures={IDLE: True, "longest_ms": 14_000})
-    assert UNJUDGED in in_hindsight(stored, record([])).figures
-
-
 @pytest.mark.parametrize(("tasks", "verdict"), [(0, Verdict.INVALID), (10**6, Verdict.UNKNOWN)])
 def test_a_cluster_that_is_not_ready_again_needs_a_calm_machine(monkeypatch, tasks, verdict):
     class Unready(Store):
@@ -328,13 +379,6 @@ def test_a_cluster_that_is_not_ready_again_needs_a_calm_machine(monkeypatch, tas
 
     monkeypatch.setattr(overload, "_runnable_tasks", lambda: tasks)
     assert run(Unready(), time_limit_s=2).liveness.verdict is verdict
-
-
-@pytest.mark.parametrize(("until_s", "verdict"), [(99, Verdict.UNKNOWN), (20, Verdict.VALID)])
-def test_a_stored_pass_is_withdrawn_if_writes_never_came_back(until_s, verdict):
-    done = run(Store(lambda node, writes, s: writes and node == "n2" and 5 < s < until_s), "kill")
-    stored = CheckResult("liveness", Verdict.VALID, "ready")
-    assert in_hindsight(stored, record(done.operations, done.faults)).verdict is verdict
 
 
 @pytest.mark.parametrize("fault", ["kill", "pause"])
@@ -426,10 +470,10 @@ class Lagging(Store):
 def test_late_data_is_not_lost_if_the_wait_for_it_was_starved(monkeypatch, store, tasks, counts):
     monkeypatch.setattr(overload, "_runnable_tasks", lambda: tasks)
     done = run(store(), promise="eventual")
-    assert overload.was_overloaded(done) is bool(tasks)
+    assert was_overloaded(done.results) is bool(tasks)
     lost, stale = (Anomaly(kind, "", at_ns=SECOND) for kind in ("lost write", "stale read"))
     found = CheckResult("check", Verdict.INVALID, "", (lost,))
-    judged = overload.unless_unfinished(found, done.results)
-    assert judged.verdict is (Verdict.INVALID if counts else Verdict.UNKNOWN)
-    judged = overload.unless_unfinished(replace(found, anomalies=(lost, stale)), done.results)
-    assert judged.verdict is Verdict.INVALID and stale in judged.anomalies
+    result = unless_unfinished(found, done.results)
+    assert result.verdict is (Verdict.INVALID if counts else Verdict.UNKNOWN)
+    result = unless_unfinished(replace(found, anomalies=(lost, stale)), done.results)
+    assert result.verdict is Verdict.INVALID and stale in result.anomalies

@@ -4,16 +4,18 @@ from unittest.mock import Mock
 
 import pytest
 
+from harness.analysis.exits import Exited, exit_words, kind_of_exit
+from harness.checker.service.excuses import Excuses
 from harness.core import findings
 from harness.core.faults import Effect, FaultRecord, Proof
 from harness.core.history.columns import FOREVER
 from harness.core.operations import Outcome
-from harness.core.util.reference_counts import MAY_EXIT, MAY_EXIT_LATER, ReferenceCounts
+from harness.core.service_events import Damage, Ended, Recovery, ServerExit, Setting
+from harness.core.util.reference_counts import MAY_EXIT, ReferenceCounts
 from harness.core.verdict import Anomaly, CheckResult, Verdict, gravest
 from harness.engine.liveness.exits import Exits
-from harness.engine.liveness.refusals import unless_refused
-from harness.engine.runner import Recording
 from harness.nemesis.faults import having
+from tests.unit.checker.service_evidence import evidence, judged, published
 
 FAILING = (Effect.DISK_FAILING,)
 FULL = "write: No space left on device\n"
@@ -53,8 +55,7 @@ def test_refused_writes_excuse_no_crash_by_a_signal(tmp_path, effects, code, log
     (tmp_path / "log.txt").write_text(log)
     exits = Exits(during(MAY_EXIT, effects, tmp_path), exact=False)
     exits.add("n1", exit_code=code)
-    result = exits.result()
-    assert result
+    result = judged(published(exits.injector), exits.injector.records.values())["crashes"]
     assert result.figures["violations"] == crashes
 
 
@@ -80,7 +81,7 @@ def test_no_log_line_excuses_a_crash_by_a_signal(tmp_path, code, log, kind):
     (tmp_path / "log.txt").write_text(log)
     exits = Exits(during("a partition", (), tmp_path), exact=False)
     exits.add("n1", exit_code=code)
-    assert [found.kind for found in exits.found] == [kind]
+    assert [*map(kind_of_exit, exits.found)] == [kind]
 
 
 def test_a_server_fails_since_the_first_exit_for_which_it_had_no_reason(tmp_path):
@@ -97,14 +98,9 @@ def test_a_server_fails_since_the_first_exit_for_which_it_had_no_reason(tmp_path
 
 @pytest.mark.parametrize(("dead", "first"), [("n1", "liveness"), ("n2", "crashes")])
 def test_a_node_that_does_not_start_does_not_hide_the_crash_of_another(dead, first):
-    def broken(check, kind, node):
-        return CheckResult(check, Verdict.INVALID, "", (Anomaly(kind, "", nodes=(node,)),))
-
-    recording = Recording(
-        crashes=broken("crashes", findings.SERVER_CRASHED, "n1"),
-        liveness=broken("liveness", findings.DOES_NOT_START_AGAIN, dead),
-    )
-    assert gravest(recording.results)[0].checker == first
+    crash = ServerExit(0, Ended("n1", 1, ("panic: nil",)), Setting())
+    recovery = Recovery(2, 3, 1, error="down", failed_start=Ended(dead, 3, ("no",)))
+    assert gravest([*judged([crash, recovery]).values()])[0].checker == first
 
 
 def test_an_exit_does_not_quote_the_crash_of_an_earlier_process(tmp_path):
@@ -113,7 +109,7 @@ def test_an_exit_does_not_quote_the_crash_of_an_earlier_process(tmp_path):
         with (tmp_path / "log.txt").open("a") as log:
             print(message, file=log)
         exits.add_next("n1")
-    assert [found.exited.line for found in exits.found] == messages
+    assert [Exited.of(found.ended).line for found in exits.found] == messages
 
 
 @pytest.mark.parametrize(
@@ -127,9 +123,8 @@ def test_an_exit_does_not_quote_the_crash_of_an_earlier_process(tmp_path):
 )
 def test_damage_excuses_only_its_node_and_later_outages(kind, nodes, at_ns, verdict):
     result = CheckResult("any", Verdict.INVALID, "", (Anomaly(kind, "", at_ns=at_ns, nodes=nodes),))
-    judged = unless_refused(result, during(MAY_EXIT_LATER))
-    assert judged
-    assert judged.verdict is verdict
+    excuses = Excuses.of(evidence([Damage("F1", 5, ("n1",))]))
+    assert excuses.unless_damaged(result).verdict is verdict
 
 
 @pytest.mark.parametrize(
@@ -140,4 +135,4 @@ def test_an_ordinary_last_line_is_not_the_message_of_a_crash(tmp_path, log, word
     (tmp_path / "log.txt").write_text(log)
     exits = Exits(during("a partition", (), tmp_path), exact=False)
     exits.add("n1", exit_code=-11)
-    assert words in str(exits.found[0])
+    assert words in exit_words(exits.found[0])

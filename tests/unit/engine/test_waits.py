@@ -7,14 +7,15 @@ from dataclasses import replace
 import pytest
 
 from harness.checker.causes.likely import likely_cause
+from harness.checker.service.excuses import Excuses
+from harness.checker.service.outages import Outages
 from harness.core import findings
 from harness.core.effects import Effect, EffectSpan
+from harness.core.faults import WAITED_IN_VAIN
 from harness.core.units import SECOND
-from harness.core.verdict import REMARK, Anomaly, CheckResult, Verdict
-from harness.engine.faults.failovers import WAITED_IN_VAIN
-from harness.engine.liveness.outages import OUTAGES, Outages
-from harness.engine.liveness.overload import Starvation
+from harness.core.verdict import OUTAGES, REMARK, Anomaly, CheckResult, Verdict
 from tests.unit.checker.make import FAIL, OK, fault, operation, record
+from tests.unit.checker.service_evidence import evidence
 
 
 def read(second, outcome=OK):
@@ -26,7 +27,7 @@ def remark(reads, ready_s, faults=()):
     of_load = CheckResult(
         OUTAGES, Verdict.VALID, "", figures={"longest_ms": 15_000, REMARK: "15 s"}
     )
-    outages = Outages(record(()).plan, faults, Starvation())
+    outages = Outages(record(()).plan, faults, Excuses.of(evidence()))
     result = outages.with_waits(of_load, [read(19), *reads], (20 * SECOND, ready_s * SECOND))
     return result.figures[REMARK]
 

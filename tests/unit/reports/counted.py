@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+from harness.core.copies import DISKS, TRACES, Copies, Copy, WriteCopies
 from harness.core.findings import LOST_WRITE
 from harness.core.operations import FIRST_FINAL, Call, History, Operation
-from harness.core.results.copies import DISKS, TRACES, Copies, Copy, WriteCopies
 from harness.core.run import RunRecord
 from harness.core.verdict import Anomaly
 from tests.unit.reports import records

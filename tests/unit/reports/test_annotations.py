@@ -29,7 +29,7 @@ from tests.unit.reports.records import HOSTILE
 def test_one_line_for_each_run_that_did_not_pass() -> None:
     runs = [records.valid(), records.unknown(), records.inadequate(), records.stale_read()]
     lines = commands([build(record) for record in runs])
-    assert [line.split(" ")[0] for line in lines] == ["::error", "::warning", "::warning"]
+    assert [line.split(" ")[0] for line in lines] == ["::error", "::error", "::warning"]
     assert lines[0] == (
         "::error title=raft register partition%2Ckill%2Cclock%3A BROKEN::"
         + records.STALE.sentence
@@ -39,12 +39,12 @@ def test_one_line_for_each_run_that_did_not_pass() -> None:
         "%0AReproduce this run: harness run --target raft --workload register --nemesis "
         "partition,kill,clock --runtime docker --bug stale-read --seed 7312946"
     )
-    assert "INCONCLUSIVE" in lines[1]
-    assert "UNDECIDED" in lines[2]
+    assert "UNDECIDED" in lines[1]
+    assert "INCONCLUSIVE" in lines[2]
 
 
 def test_the_last_line_counts_what_github_does_not_show() -> None:
-    reports = [build(records.stale_read())] * 17 + [build(records.unknown())] * 3
+    reports = [build(records.stale_read())] * 17 + [build(records.inadequate())] * 3
     lines = commands(reports)
     assert len(lines) == 13
     assert lines[9].endswith("%0Aand 7 more")

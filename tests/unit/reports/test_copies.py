@@ -7,9 +7,9 @@ from dataclasses import replace
 
 import pytest
 
+from harness.core.copies import Copies, Copy
 from harness.core.faults import Effect, EffectSpan, FaultRecord, Proof
 from harness.core.operations import Call, History
-from harness.core.results.copies import Copies, Copy
 from harness.core.units import SECOND
 from harness.reports import build, final
 from harness.reports.copies import count_words, dots

@@ -179,8 +179,8 @@ def final_reads(outcomes: Sequence[Outcome], error: str | None = None) -> list[O
     ]
 
 
-@pytest.mark.parametrize(("unread", "reasons"), [(0, 0), (2, 0), (3, 1), (20, 1)])
-def test_most_keys_must_be_read_at_the_end(unread: int, reasons: int) -> None:
+@pytest.mark.parametrize(("unread", "reasons"), [(0, 0), (1, 1), (20, 1)])
+def test_all_keys_must_be_read_at_the_end(unread: int, reasons: int) -> None:
     operations = final_reads([FAIL] * unread + [Outcome.OK] * (20 - unread), "not the leader")
     found = adequacy(record(operations, [], nemeses=()))
     words = f"{unread} of 20 keys could not be read at the end"
@@ -273,13 +273,6 @@ def test_a_live_violation_that_the_final_check_does_not_find_is_a_harness_failur
 def test_a_live_violation_that_the_final_check_cannot_decide_is_undecided() -> None:
     undecided = CheckResult("linearizable", Verdict.UNKNOWN, "gave up")
     assert ending(STOPPED, (undecided,)).word == "unknown"
-
-
-@pytest.mark.parametrize("error", ["no such key", "HTTPError: HTTP Error 404: Not Found"])
-def test_one_key_that_is_not_found_at_the_end_may_be_lost(error):
-    operations = final_reads([FAIL] + [Outcome.OK] * 19, error)
-    (reason,) = adequacy(record(operations, [], nemeses=())).reasons
-    assert "may be lost" in reason
 
 
 def test_a_fault_may_have_no_effect_while_servers_are_killed() -> None:

@@ -8,7 +8,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from harness.analysis.exits import CRASH, EXPECTED
+from harness.analysis.exits import CRASH, EXPECTED, kind_of_exit
 from harness.analysis.reachability import cut_off, spared_majority
 from harness.core.cluster.services import Service
 from harness.core.errors import UsageError
@@ -148,7 +148,7 @@ def test_only_another_service_excuses_an_exit(tmp_path, killed, node, after_s, c
     injector.journal.now = lambda: after_s * SECOND
     exits = Exits(injector, exact=False)
     exits.add(node, exit_code=code)
-    assert exits.found[0].kind == kind
+    assert kind_of_exit(exits.found[0]) == kind
 
 
 def test_nodes_are_aims_without_services(tmp_path):

@@ -12,12 +12,14 @@ from harness.analysis.copies import NOT_FOUND, copies_on_disks
 from harness.checker.causes import likely
 from harness.checker.causes.choice import Basis, Row, choose
 from harness.checker.causes.likely import likely_cause, withdrawn_cause
+from harness.checker.service.copies import CopyCheck
 from harness.core import findings
 from harness.core.capabilities.marks import MARKS_FILE, DiskMarks, SeenMarks, Sighting, label_of
+from harness.core.copies import POWER_LOSS
 from harness.core.operations import Call, History, Operation, Outcome
 from harness.core.plan import Plan, RunSpec
+from harness.core.protocols import Evidence, Limits
 from harness.core.results import causes
-from harness.core.results.copies import POWER_LOSS
 from harness.core.results.outcome import RunOutcome
 from harness.core.run import Ending, RoleSpan, RunRecord
 from harness.core.verdict import Anomaly
@@ -64,14 +66,20 @@ def record_of(folder: Path, seen: SeenMarks, leader: str = "n1") -> RunRecord:
     ("copies", "words"),
     [
         ((SYNCED, SYNCED, LATE), "Each of 20 writes was synced on at least 2 of 3 disks"),
-        ((SYNCED, UNSYNCED), "(20 written, but not synced). This alone is no violation."),
-        ((SYNCED, LATE, LATE), "To prove a loss, run again with --nemesis crash:copies."),
         ((LATE, LATE, LATE), NOT_FOUND),
         ((), "could not see the copies"),
     ],
 )
 def test_the_verdict_states_the_count(copies, words, tmp_path) -> None:
     assert words in copies_remark(record_of(tmp_path, marks_of(copies, copies)), broken=False)
+
+
+def test_a_single_write_with_too_few_copies_is_a_doubt(tmp_path) -> None:
+    record = record_of(tmp_path, marks_of((SYNCED, UNSYNCED)))
+    evidence = Evidence(record.history, plan=record.plan, copies=record.copies)
+    (doubt,) = CopyCheck().check(evidence, Limits()).doubts
+    assert (doubt.key, doubt.operation) == (ADDS[0].call.key, ADDS[0].index)
+    assert "for 1 of 20 writes" in doubt.sentence and "crash:copies" in doubt.next_step
 
 
 @pytest.mark.parametrize("first", [(SYNCED,), (), (UNSYNCED._replace(written_ns=-5),) * 3])

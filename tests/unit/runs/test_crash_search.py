@@ -11,6 +11,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from harness.agent.disk.points import has_template
+from harness.analysis.overload import unjudged
 from harness.core.capabilities.crash_states import KILL, UNSYNCED, CrashState, FileOperation
 from harness.core.effects import Effect
 from harness.core.modes import mode_of
@@ -118,6 +119,9 @@ def test_a_failed_start_hides_no_loss_with_the_same_cause():
         assert tally.findings == {"a kill": loss}
 
 
+SLOW = CheckResult("liveness", Verdict.UNKNOWN, "slow")
+
+
 @pytest.mark.parametrize(
     ("tried", "undecided", "reached", "is_named", "verdict"),
     [
@@ -126,14 +130,18 @@ def test_a_failed_start_hides_no_loss_with_the_same_cause():
         (12, 0, 10, True, Verdict.UNKNOWN),
         (99, 0, 10, True, Verdict.UNKNOWN),
         (20, 0, 4, False, Verdict.VALID),
-        (20, 3, 5, False, Verdict.UNKNOWN),
         (9, 0, 9, False, Verdict.UNKNOWN),
     ],
 )
 def test_a_thin_search_has_no_verdict(tried, undecided, reached, is_named, verdict):
     points = Counter({str(point): int(point < reached) for point in range(10)})
-    tally = Tally(635, tried, undecided=["slow"] * undecided, points=points)
+    tally = Tally(635, tried, undecided=[unjudged(SLOW, "overload")] * undecided, points=points)
     assert _summary(tally, (), is_named=is_named).verdict is verdict
+
+
+def test_one_state_without_a_verdict_or_an_excuse_is_a_doubt():
+    (doubt,) = _summary(Tally(1001, 1000, undecided=[SLOW]), (), is_named=False).doubts
+    assert doubt.sentence == "1 crash state had no verdict: slow."
 
 
 def test_a_small_search_has_a_verdict_if_it_is_complete():

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 import sys
 from dataclasses import replace
 from itertools import count
@@ -10,7 +11,8 @@ from itertools import count
 import pytest
 
 import harness
-from harness.core.fresh_names import STRIDE, UNCHANGED
+from harness.core.fresh_names import STRIDE, UNCHANGED, FreshNames
+from harness.core.operations import Call
 from harness.core.plan import RunSpec
 from harness.core.results.stored_formats import STORED
 from harness.runs.plan import plugins
@@ -73,8 +75,11 @@ class Shop:
 
 def mark_of(names):
     """What all names of a run share, and those of other runs lack."""
-    (mark,) = {name // STRIDE if isinstance(name, int) else name[-9:] for name in names}
-    assert mark > 0 if isinstance(mark, int) else mark[0] == "-" and int(mark[1:], 16) >= 0
+    (mark,) = {
+        name // STRIDE if isinstance(name, int) else int(re.findall(r"\d{12,}$", name)[0][:12])
+        for name in names
+    }
+    assert mark > 0
     return mark
 
 
@@ -125,8 +130,17 @@ def test_the_keys_of_a_users_command_follow_from_the_seed():
     assert names == System(spec).names != System(replace(spec, seed=2)).names
 
 
+def test_a_key_keeps_its_form_and_its_shard():
+    names, keys = FreshNames.draw(1), ["k", "k00", *(f"k{number}" for number in range(200))]
+    sent = [names.sent(Call("read", key)).key for key in keys]
+    assert len({*sent, *keys}) == 2 * len(keys)
+    assert [int(key[1:]) % 8 for key in sent[2:]] == [number % 8 for number in range(200)]
+
+
 def test_the_servers_of_the_harness_get_plain_keys():
     assert System(RunSpec()).names == UNCHANGED
+    spec = RunSpec(server="serve {data}", client="call")
+    assert System(spec).names == UNCHANGED != System(replace(spec, host_network=True)).names
 
 
 def test_a_script_keeps_its_keys_only_on_servers_that_the_harness_starts():

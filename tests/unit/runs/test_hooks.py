@@ -23,7 +23,7 @@ NO_HOOKS = {
     "the services of a cluster": "target node_services",
     "Python and pytest": "F_SETSIG TCP_KEEPIDLE cache co_filename encoding errno fdatasync "
     "fixturenames getuid ipv4_mapped memfd_create reason register_at_fork sched_getaffinity "
-    "sched_setaffinity strerror",
+    "sched_setaffinity sqlite_errorcode strerror",
     "SQL drivers": "autocommit cursor dbapi_connection lastrowid paramstyle prepare_threshold "
     "raw_connection rowcount",
     "embedded classes and connections": "driver_modules shared",

@@ -8,13 +8,13 @@ from unittest.mock import Mock
 import pytest
 
 from harness.analysis.exits import Exited
+from harness.analysis.failed_starts import failed_start
 from harness.core import checklist as rows
 from harness.core import findings
 from harness.core.results.causes import EXITS
 from harness.core.results.defects import Defect, Harm, Sighting, id_of
 from harness.core.verdict import REPAIRS, Anomaly, CheckResult, ExitCode, Verdict
 from harness.debug.wanted import Shown, wanted_of
-from harness.engine.liveness.recovery import failed_start
 from harness.reports.exports.checklist import repair_words
 from harness.runs.judge.verdict import ending
 from harness.runs.triage.known_failures import known_failures

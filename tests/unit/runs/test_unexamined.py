@@ -21,5 +21,7 @@ def test_they_are_listed_beside_other_findings(monkeypatch: pytest.MonkeyPatch) 
     for finding in new:
         total.add(Tally(findings={"a": known}, unexamined=finding))
     judge = Mock(return_value=Mock(ending=Mock(sentence="Gone.")))
-    results.store(MagicMock(tally=lambda: total, search=None), MagicMock(full=None), done, judge)
-    assert [found.cause for found in listed_findings(done.results)] == ["a", "b", "c"]
+    folder = MagicMock(full=None)
+    results.store(MagicMock(tally=lambda: total, search=None), folder, done, judge)
+    summary = folder.call_args.args[0].result
+    assert [found.cause for found in listed_findings([summary])] == ["a", "b", "c"]

@@ -210,19 +210,17 @@ def test_the_steps_of_a_walk_count_as_ordinary_faults_and_as_situations(tmp_path
     assert any(run.points[SITUATION].values()) and run.points[CHECKLIST][RETURN]
 
 
-def test_a_suite_keeps_the_alarms_and_goals_of_a_run_that_passed(tmp_path):
+def test_a_suite_keeps_the_goals_of_a_run_that_passed(tmp_path):
     spec = spec_from({"runtime": "sim", "nemesis": "none", "time_limit": 2, "seed": 1})
     record = run_quietly(prepare(spec), tmp_path)
-    (record.folder / "nodes/n1/log.txt").write_text("WARNING: DATA RACE\n  log.go:7 +0x1\n")
     goals = CheckResult(ASSERTIONS, Verdict.VALID, "", figures={SATISFIED: freeze({"cut": 0})})
-    record = replace(record, results=(*record.results, goals), logs={"n1": ""})
+    record = replace(record, results=(*record.results, goals))
     run = SuiteJob(tmp_path).complete(record, summary_of(record, spec, 1))
     with closing(Results(tmp_path, make=True)) as results:
         number = results.begin((), 1, 1)
         results.add(results.add_combination(number, Combination(spec)), run)
         suite = results.suite(number)
     assert [(line.id, line.count) for line in checklist.lines(suite)] == [("assertion: cut", 0)]
-    assert "log.go:7" in checklist.alarm_words(suite)[0]
     assert suite.is_conclusive and not suite.points
 
 

@@ -4,6 +4,7 @@ import json
 import re
 import xml.etree.ElementTree as ET
 from dataclasses import replace
+from itertools import count
 from pathlib import Path
 from typing import Any
 from unittest.mock import Mock
@@ -13,15 +14,16 @@ import pytest
 from harness.cli import main
 from harness.core import checklist as rows
 from harness.core.checklist import CHECKLIST
-from harness.core.modes import mode_of
+from harness.core.modes import COPY_SEARCH, mode_of
 from harness.core.results import causes
 from harness.core.results.outcome import RunOutcome
-from harness.core.verdict import ExitCode
+from harness.core.verdict import Doubt, ExitCode, Sign
 from harness.runs.plan.options import spec_from
 from harness.series.choice.explorer import Explorer
 from harness.series.choice.search_space import SearchSpace
 from harness.series.job import SuiteJob
 from harness.sql.variety import GROUPS, OF_FORMS
+from harness.suite_results.accepted import with_id
 from harness.suite_results.campaign import RunSummary
 from tests.support.choices import specs_of, teach, usual_rows
 
@@ -203,6 +205,9 @@ def suite(client, tmp_path, monkeypatch, capsys):
             if code == 4 and spec.services:
                 ran["faults"] = ()
             ran["points"] = {CHECKLIST: reaches(spec)} if code in (0, 1) else {}
+            if code == 3:
+                doubt = with_id(Doubt(Sign.FEW_COPIES, "A write.", "Prove it."), spec)
+                ran = {"doubt": doubt, "otherwise": ExitCode.VALID, "faults": ("kill",)}
             wall_s = spec.time_limit_s + 20
             return RunSummary(spec, word, code, "Why.", wall_s=wall_s, **ran, **failed)
 
@@ -353,11 +358,24 @@ def test_a_cluster_without_failover_can_pass(suite):
     assert code == 0 and "did not fail over" in text
 
 
-@pytest.mark.parametrize(("short", "code"), [(261, 4), (20, 0)])
-def test_a_cluster_whose_writes_all_lack_copies_does_not_pass(suite, short, code):
-    reaches = without("", **{rows.COUNTED_WRITES: 261, rows.SHORT_WRITES: short})
-    ended, _, text = suite(lambda _: 0, budget_s=50, reaches=reaches)
-    assert ended == code and f"{short} of 261" in text
+@pytest.mark.parametrize(("survives", "code"), [(1, 0), (0, 3)])
+def test_a_later_write_with_too_few_copies_gets_a_power_loss(suite, survives, code):
+    runs = count()
+
+    def outcome(_):
+        return 3 if next(runs) == 3 else 0
+
+    def reaches(spec):
+        return usual_rows(spec) | {rows.SURVIVED_SHORT: survives * (spec.seed > 4)}
+
+    ended, specs, _ = suite(outcome, "--seed=1", f"--server={CLUSTER} {{data}}", reaches=reaches)
+    assert (specs[4].nemeses, specs[4].nodes) == ((COPY_SEARCH,), specs[3].nodes)
+    assert ended == code
+
+
+def test_the_summary_counts_the_writes_with_too_few_copies(suite):
+    reaches = without("", **{rows.COUNTED_WRITES: 261, rows.SHORT_WRITES: 20})
+    assert "20 of 261" in suite(lambda _: 0, budget_s=50, reaches=reaches)[2]
 
 
 def test_a_full_count_of_copies_names_its_limit(suite):

@@ -6,46 +6,88 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 
-from harness.analysis.service import PAUSE_NS, Outage, Service, called_node, longest_wait
+from harness.analysis.lasting_delays import delay_doubt, unless_delayed
+from harness.analysis.overload import OVERLOADED, Starvation
+from harness.analysis.service import (
+    AFTERMATH_NS,
+    PAUSE_NS,
+    Outage,
+    Service,
+    called_node,
+    longest_wait,
+    services,
+)
+from harness.checker.anomalies.results import capitalized
+from harness.checker.service.crashes import exits_of
+from harness.checker.service.excuses import Excuses
 from harness.core import findings
-from harness.core.faults import FaultRecord
+from harness.core.faults import WAITED_IN_VAIN, FaultRecord
 from harness.core.history.columns import FOREVER
 from harness.core.nemeses.names import fault_name
 from harness.core.operations import OR_PEER, Operation, Outcome
 from harness.core.plan import Plan
+from harness.core.protocols import Evidence, Limits
+from harness.core.service_events import Recovery, Repair, events_of, last_of
 from harness.core.transactions import TXN
 from harness.core.units import MILLISECOND, SECOND, show_ms
 from harness.core.values import Value
-from harness.core.verdict import IDLE, REMARK, UNJUDGED, Anomaly, CheckResult, Verdict
+from harness.core.verdict import (
+    IDLE,
+    OUTAGES,
+    REMARK,
+    UNJUDGED,
+    Anomaly,
+    CheckResult,
+    Doubt,
+    Sign,
+    Verdict,
+)
 from harness.core.walks import ordinary_faults
-from harness.engine.clients.client_evidence import ClientEvidence
-from harness.engine.faults.failovers import WAITED_IN_VAIN
-from harness.engine.liveness.overload import OVERLOADED, Starvation
 
-OUTAGES = "outages"
 NOTABLE_NS = SECOND
 """The verdict does not mention a shorter outage, unless it exceeds the limit."""
 BY_CHANCE = 1e-6
 """Conflicts explain a series of aborts if its probability is higher than this."""
-AFTERMATH_NS = 10 * SECOND
-"""An outage that begins this soon after a fault is part of the recovery from it."""
+
+
+class OutageCheck:
+    """Judges the outages of a load on real nodes."""
+
+    name = OUTAGES
+    description = "Without a fault, reads and writes never stop for longer than the limit."
+
+    def check(self, evidence: Evidence, limits: Limits) -> CheckResult:  # noqa: ARG002
+        """Runs the check on a run that has waited for its recovery."""
+        plan, recovery = evidence.plan, last_of(evidence.events, Recovery)
+        assert plan and recovery
+        operations, excuses = [*evidence.history.operations], Excuses.of(evidence)
+        outages = Outages(
+            plan,
+            evidence.faults,
+            excuses,
+            min((one.ended.at_ns for one in exits_of(evidence)), default=FOREVER),
+            [(one.began_ns, one.tried_ns) for one in events_of(evidence.events, Repair)],
+        )
+        result = outages.result(services(operations))
+        result = outages.with_waits(result, operations, (recovery.since_ns, recovery.until_ns))
+        result = excuses.unless_damaged(result, plan.spec.max_outage_s)
+        is_promised = "max_outage_s" in plan.spec.given
+        return unless_delayed(result, delay_doubt(plan, is_promised=is_promised))
 
 
 @dataclass(frozen=True, slots=True)
 class Outages:
-    """Judges the outages of a run.
+    """Compares the outages of a run with their limits.
 
     Attributes:
         exit_ns: when a server first exited on its own. The check ``crashes`` judges what follows.
-        clients: when the clients were stuck.
         repairs: when servers were being repaired. These times count like those of faults.
     """
 
     plan: Plan
     faults: Sequence[FaultRecord]
-    starvation: Starvation
+    excuses: Excuses
     exit_ns: int = FOREVER
-    clients: ClientEvidence | None = None
     repairs: Sequence[tuple[int, int]] = ()
 
     def result(self, services: Sequence[Service]) -> CheckResult:
@@ -62,13 +104,21 @@ class Outages:
         figures: dict[str, Value] = {
             "longest_ms": longest.length_ns // MILLISECOND if longest else 0
         }
+        doubts: tuple[Doubt, ...] = ()
         for outage, service in found:
-            limit = self._exceeded(outage, self.starvation)
-            if limit and self._is_certain(outage, service) and not self._stuck(outage):
+            limit = self._exceeded(outage, self.excuses.starvation)
+            if not limit or self.excuses.stuck_during(outage):
+                continue
+            if self._is_certain(outage, service):
                 anomaly = _anomaly(outage, limit)
                 return CheckResult(OUTAGES, Verdict.INVALID, anomaly.sentence, (anomaly,), figures)
+            if outage.node is None:
+                doubts += (_doubt(outage),)
+        if doubts:
+            reason = doubts[0].sentence.removesuffix(".")
+            return CheckResult(OUTAGES, Verdict.UNKNOWN, reason, figures=figures, doubts=doubts[:1])
         for outage, service in found:
-            if self._exceeded(outage, Starvation()) and (why := self._doubt(outage, service)):
+            if self._exceeded(outage, Starvation()) and (why := self._excuse(outage, service)):
                 words = f"{outage}, but {why}"
                 figures |= {IDLE: True, UNJUDGED: words}
                 return CheckResult(OUTAGES, Verdict.VALID, words, figures=figures)
@@ -129,10 +179,10 @@ class Outages:
             # A fault may give a node another role, so ``liveness`` counts the serving nodes.
             if recovers and outage.node:
                 continue
-            if recovers and spec.recovery_timeout_s > limit_s:
-                limit_s, flag = spec.recovery_timeout_s, "--recovery-timeout"
+            if recovers and self.plan.longest_recovery_s > limit_s:
+                limit_s, flag = self.plan.longest_recovery_s, "--recovery-timeout"
             excused_ns = starvation.excused_ns(since, until)
-            excused_ns += self.clients.excused_ns(outage, since, until) if self.clients else 0
+            excused_ns += self.excuses.of_clients_ns(outage, since, until)
             if until - since - excused_ns > limit_s * SECOND:
                 return f"{flag} allows {limit_s:g} s"
         return ""
@@ -150,25 +200,22 @@ class Outages:
             or any((it.node or "").endswith(OR_PEER) for it in outage.calls)
         )
 
-    def _stuck(self, outage: Outage) -> str:
-        return self.clients.doubt(outage) if self.clients else ""
-
-    def _doubt(self, outage: Outage, service: Service) -> str:
-        """Why an outage that exceeds its limit is not proven. Empty if it is no sign of a flaw."""
-        if stuck := self._stuck(outage):
+    def _excuse(self, outage: Outage, service: Service) -> str:
+        """Why an outage that exceeds its limit does not count. Empty if it is no sign of a flaw."""
+        if stuck := self.excuses.stuck_during(outage):
             return stuck
-        if self._is_certain(outage, service):
+        if self._is_certain(outage, service) or outage.node is None:
             return f"{OVERLOADED}. Repeat the run on a less busy machine"
-        return "" if outage.node else "conflicts or a node without clients may explain this"
+        return ""
 
     def _circumstances(self, outage: Outage) -> str:
         since, until = outage.since, outage.until
         spans = _spans(ordinary_faults(self.faults))
         faults = (fault for began, ended, fault in spans if began < until and since < ended)
         found = [f"{fault_name(fault.kind)} {fault.id}" for fault in faults][:1]
-        if self.starvation.excused_ns(since, until) >= outage.length_ns / 4:
+        if self.excuses.starvation.excused_ns(since, until) >= outage.length_ns / 4:
             found.append("an overload of this machine")
-        if self._stuck(outage) or (self.clients and self.clients.excused_ns(outage, since, until)):
+        if self.excuses.stuck_during(outage) or self.excuses.of_clients_ns(outage, since, until):
             found.append("a time in which the clients were stuck")
         return f". It overlaps {' and '.join(found)}" if found else ""
 
@@ -192,3 +239,10 @@ def _anomaly(outage: Outage, limit: str) -> Anomaly:
         nodes=(outage.node,) if outage.node else (),
         unserved=outage.kind,
     )
+
+
+def _doubt(outage: Outage) -> Doubt:
+    sentence = (
+        f"{capitalized(str(outage))}, but conflicts or a node without clients may explain it."
+    )
+    return Doubt(Sign.OUTAGE, sentence, "Run again with at least one client for each node.")

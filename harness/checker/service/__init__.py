@@ -1,0 +1,1 @@
+"""Judges the servers of a run: whether they stayed up, served, recovered and kept copies."""

@@ -1,0 +1,61 @@
+"""The checks that each run gets besides those of its workload."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from harness.checker.service.copies import CopyCheck
+from harness.checker.service.crashes import CrashCheck, exits_of
+from harness.checker.service.detectors import DetectorCheck
+from harness.checker.service.liveness import LivenessCheck
+from harness.checker.service.outages import OutageCheck
+from harness.checker.service.repairs import RepairCheck
+from harness.core import findings
+from harness.core.protocols import Checker, Evidence, Limits
+from harness.core.server_assertions import ASSERTIONS
+from harness.core.service_events import Measured, Recovery, Repair, events_of, last_of
+from harness.core.verdict import CRASHES, IDLE, LIVENESS, REPAIRS, CheckResult
+
+CHECKS: tuple[Checker, ...] = (
+    CrashCheck(),
+    LivenessCheck(),
+    RepairCheck(),
+    OutageCheck(),
+    DetectorCheck(),
+    CopyCheck(),
+)
+
+
+def service_results(evidence: Evidence) -> list[CheckResult]:
+    """The results of the checks that have data, and the measured ones, the most telling first."""
+    events, plan = evidence.events, evidence.plan
+    if plan is None:
+        return []
+    exits = exits_of(evidence)
+    # After the kernel has killed a server, a lack of service is not the system's fault.
+    has_recovery = last_of(events, Recovery) and not any(one.setting.lacked_memory for one in exits)
+    has_data = {
+        CrashCheck.name: exits,
+        LivenessCheck.name: has_recovery,
+        RepairCheck.name: events_of(events, Repair),
+        OutageCheck.name: has_recovery and not plan.simulated,
+        DetectorCheck.name: not plan.simulated,
+        CopyCheck.name: evidence.copies and evidence.copies.writes and not plan.searches_crashes,
+    }
+    results = [check.check(evidence, Limits()) for check in CHECKS if has_data[check.name]]
+    # Most servers run without a detector, so a pass of this check would promise too much.
+    results = [one for one in results if one.checker != DetectorCheck.name or one.word != IDLE]
+    measured = {event.result.checker: event.result for event in events_of(events, Measured)}
+    return _in_order([*results, *measured.values()])
+
+
+def _in_order(results: Sequence[CheckResult]) -> list[CheckResult]:
+    """Of equally severe violations, the first one gets the headline."""
+    found = [one for result in results for one in result.anomalies if result.checker != REPAIRS]
+    dead = [one for one in found if one.kind == findings.DOES_NOT_START_AGAIN]
+    # A repair explains a crash with its message, but tells less than a dead server.
+    order = [REPAIRS, CRASHES, LIVENESS]
+    if dead:  # If another node has crashed before, the dead one may only have suffered from that.
+        order = [LIVENESS, CRASHES] if dead[0].nodes == found[0].nodes else [CRASHES, LIVENESS]
+    places = {name: place for place, name in enumerate([ASSERTIONS, *order])}
+    return sorted(results, key=lambda result: places.get(result.checker, len(places)))

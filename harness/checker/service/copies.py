@@ -1,0 +1,62 @@
+"""The check ``copies``: a write must be synced on a majority before it is acknowledged.
+
+A count is only a doubt, because compression can hide a copy, and shards have other quorums.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from harness.checker.anomalies.results import counted, in_key, listed
+from harness.core.copies import Copies
+from harness.core.modes import COPY_SEARCH, mode_of
+from harness.core.plan import Plan
+from harness.core.protocols import Evidence, Limits
+from harness.core.units import show_ms
+from harness.core.verdict import CheckResult, Doubt, Sign, Verdict
+
+
+class CopyCheck:
+    """Names the first write with too few copies."""
+
+    name = "copies"
+    description = "Each write is synced on a majority of the disks before it is acknowledged."
+
+    def check(self, evidence: Evidence, limits: Limits) -> CheckResult:  # noqa: ARG002
+        """Runs the check on a run whose disks have counted writes."""
+        copies, plan = evidence.copies, evidence.plan
+        assert copies and plan
+        if not copies.short:
+            reason = f"{counted(len(copies.writes), 'write')} had enough synced copies"
+            return CheckResult(self.name, Verdict.VALID, reason)
+        doubt = _doubt(copies, plan)
+        return CheckResult(self.name, Verdict.UNKNOWN, shortage(copies), doubts=(doubt,))
+
+
+def shortage(copies: Copies) -> str:
+    """A clause about the writes with too few copies."""
+    short, nodes = copies.short, len(copies.nodes)
+    where = f" on a majority of the {nodes} disks" if nodes > 1 else ""
+    words = (
+        f"for {len(short):,} of {counted(len(copies.writes), 'write')}, no synced copy was "
+        f"seen{where} before the acknowledgement"
+    )
+    if unsynced := sum(len(write.written) >= write.majority for write in short):
+        words += f" ({unsynced:,} written, but not synced)"
+    return words
+
+
+def _doubt(copies: Copies, plan: Plan) -> Doubt:
+    write = copies.short[0]
+    call, holders = write.operation, sorted(write.durable)
+    synced = f"only {listed(holders)}" if holders else "no node"
+    sentence = (
+        f"{call.words()}{in_key(call.call.key)} was acknowledged {show_ms(write.acknowledged_ns)} "
+        f"into the run, when {synced} had synced it. In all, {shortage(copies)}."
+    )
+    is_cluster = mode_of(replace(plan.spec, nemeses=(COPY_SEARCH,))).restores_disks
+    next_step = (
+        f"To prove a loss, run again with --nemesis {COPY_SEARCH if is_cluster else 'unsynced'}. "
+        "If your system does not promise such copies, pass --copies off."
+    )
+    return Doubt(Sign.FEW_COPIES, f"The {sentence}", next_step, call.call.key, call.index)

@@ -1,0 +1,114 @@
+"""The check ``crashes``. :mod:`harness.analysis.exits` decides which exits are violations."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from dataclasses import replace
+
+from harness.analysis.crash_log import quoted, telling_line
+from harness.analysis.exits import CRASH, EXPECTED, UNEXPLAINED, Exited, exit_words, kind_of_exit
+from harness.core import findings
+from harness.core.effects import Effect
+from harness.core.protocols import Evidence, Limits
+from harness.core.service_events import Recovery, ServerExit, events_of, last_of
+from harness.core.values import Value, freeze
+from harness.core.verdict import CRASHES, REMARK, Anomaly, CheckResult, Doubt, Sign, Verdict
+
+QUOTED = 8
+SHOWN = 10
+
+_CHANGE_DATA = (Effect.SYNC_LOST, Effect.DISK_DAMAGED, Effect.READS_FAILING)
+
+
+class CrashCheck:
+    """Finds servers that have ended although the harness did not end them."""
+
+    name = CRASHES
+    description = "A server ends only if a fault ends it or gives it a reason to exit."
+
+    def check(self, evidence: Evidence, limits: Limits) -> CheckResult:  # noqa: ARG002
+        """Runs the check."""
+        exits = [one for one in exits_of(evidence) if not one.setting.lacked_memory]
+        by_kind = defaultdict[str, list[ServerExit]](list)
+        listed = []
+        for one in exits:
+            by_kind[kind := kind_of_exit(one)].append(one)
+            listed.append({"node": one.ended.node, "at_ns": one.ended.at_ns, "kind": kind})
+        crashes = by_kind[CRASH]
+        figures: dict[str, Value] = {"violations": len(crashes), "exits": freeze(listed)}
+        if followed := [one for one in exits if one.follows]:
+            figures[REMARK] = (
+                f"{_first(followed)}, after {followed[0].follows} had disturbed another service. "
+                "It was started again, as a supervisor would do."
+            )
+        doubts = _doubts(by_kind[UNEXPLAINED], crashes, last_of(evidence.events, Recovery))
+        if crashes:
+            anomalies = tuple(map(_anomaly, crashes[:SHOWN]))
+            reason = _first(crashes)
+            return CheckResult(CRASHES, Verdict.INVALID, reason, anomalies, figures, doubts=doubts)
+        if doubts:
+            reason = f"no crash is proven, but {_first(by_kind[UNEXPLAINED])}"
+            return CheckResult(CRASHES, Verdict.UNKNOWN, reason, figures=figures, doubts=doubts)
+        reason = f"exits because of a fault: {len(by_kind[EXPECTED])}; no crash"
+        return CheckResult(CRASHES, Verdict.VALID, reason, figures=figures)
+
+
+def exits_of(evidence: Evidence) -> list[ServerExit]:
+    """The exits of a run, with the effects that their faults have recorded at their end."""
+    faults = {fault.id: fault for fault in evidence.faults}
+
+    def only_refuses_writes(name: str, node: str) -> bool:
+        # A part such as ``U1.2`` may have only the record of its whole fault.
+        fault = faults.get(name) or faults.get(name.partition(".")[0])
+        effects = {span.kind for span in fault.spans(node=node)} if fault else set()
+        return Effect.DISK_FAILING in effects and effects.isdisjoint(_CHANGE_DATA)
+
+    def completed(one: ServerExit) -> ServerExit:
+        is_mild = all(only_refuses_writes(name, one.ended.node) for name in one.hit_by)
+        setting = replace(one.setting, only_refused_writes=bool(one.hit_by) and is_mild)
+        return replace(one, setting=setting)
+
+    latest = {one.number: one for one in events_of(evidence.events, ServerExit)}
+    return [*map(completed, latest.values())]
+
+
+def _doubts(
+    unexplained: list[ServerExit], crashes: list[ServerExit], recovery: Recovery | None
+) -> tuple[Doubt, ...]:
+    """A doubt for each message. A server that has crashed or stays down is a violation instead."""
+    failed = [one.ended for one in crashes]
+    failed += filter(None, (recovery.gone, recovery.failed_start)) if recovery else ()
+    reported, messages = {one.node for one in failed}, {Exited.of(one).line for one in failed}
+    doubts: dict[str, Doubt] = {}
+    for one in (one for one in unexplained if one.ended.node not in reported):
+        doubt = Doubt(
+            Sign.EXIT,
+            f"{exit_words(one)}, and no fault is known to explain it.",
+            "Read its log. If it exits on purpose, accept this.",
+            nodes=(one.ended.node,),
+            detail=Exited.of(one.ended).line,
+        )
+        if doubt.detail not in messages:
+            doubts.setdefault(doubt.detail, doubt)
+    return tuple(doubts.values())[:SHOWN]
+
+
+def _first(exits: list[ServerExit]) -> str:
+    more = f" (and {len(exits) - 1} more)" if exits[1:] else ""
+    return exit_words(exits[0]) + more
+
+
+def _anomaly(crash: ServerExit) -> Anomaly:
+    sentence, node, exited = f"{exit_words(crash)}.", crash.ended.node, Exited.of(crash.ended)
+    lines = exited.lines
+    first = max(0, min(len(lines) - QUOTED, telling_line(lines) - 1))
+    around = lines[first : first + QUOTED]
+    anomaly = Anomaly(
+        findings.SERVER_CRASHED,
+        sentence,
+        at_ns=crash.ended.at_ns,
+        steps=(sentence, *(f"Log of {node}: {quoted(line)}" for line in around)),
+        nodes=(node,),
+        detail=exited.line,
+    )
+    return exited.known_by(anomaly)

@@ -1,0 +1,217 @@
+"""What a run does in each phase, from its load to its tear-down. It records, but never judges."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator, Sequence
+from contextlib import AsyncExitStack, asynccontextmanager, suppress
+from dataclasses import replace
+from functools import partial
+
+from harness.analysis.keys import Keys
+from harness.analysis.lasting_delays import delay_doubt
+from harness.analysis.service import WRITE, Service, services
+from harness.core.capabilities.power import has_unused_disks
+from harness.core.cluster import Cluster
+from harness.core.cluster.services import tested_disks
+from harness.core.faults import FaultRecord
+from harness.core.history.payloads import LARGE
+from harness.core.protocols import (
+    HasLeader,
+    Target,
+)
+from harness.core.service_events import Damage, Measured, Recovery
+from harness.core.simulation import ReportsExits
+from harness.core.util.reference_counts import MAY_EXIT_LATER, NO_SAMPLES
+from harness.engine.clients.fresh_clients import FreshClients
+from harness.engine.faults.data_reach import data_reach
+from harness.engine.faults.injection import Injector
+from harness.engine.final_reads.phase import read_all
+from harness.engine.lasting_delays import LastingDelays
+from harness.engine.liveness.earlier_wait import earlier_wait_s, time_left_s
+from harness.engine.liveness.exits import Exits
+from harness.engine.liveness.key_writes import KeyWrites
+from harness.engine.liveness.overload import MachineWatch
+from harness.engine.liveness.probes import Prober
+from harness.engine.liveness.process_watch import ProcessWatch
+from harness.engine.liveness.recovery import (
+    all_exited,
+    exited_nodes,
+    recover,
+)
+from harness.engine.liveness.repairs import Repairs, recovered_after_repairs, repairs_of
+from harness.engine.liveness.requests import repeat_request
+from harness.engine.load import Watch, run_load
+from harness.engine.set_up import SetUp
+
+SAMPLE_PERIOD_S = 0.5
+
+
+class Phases:
+    """A cluster that is ready for its load, and all that watches it."""
+
+    def __init__(self, ready: SetUp, fresh: FreshClients, faults: dict[str, FaultRecord]) -> None:
+        self._ready, self._fresh, self._faults = ready, fresh, faults
+        self._run, self._cluster, self._journal = ready.run, fresh.cluster, fresh.journal
+        self._machine, self._delays = MachineWatch(), LastingDelays(ready.run, fresh.cluster)
+        self._during_load = AsyncExitStack()
+        self._processes: ProcessWatch | None = None
+        self.unused_disks = False
+
+    @asynccontextmanager
+    async def watching(self) -> AsyncIterator[None]:
+        """Starts the clock of the run, and records the servers and the machine during the block."""
+        run, ready, journal = self._run, self._ready, self._journal
+        async with self._during_load:
+            await self._during_load.enter_async_context(self._delays.in_force(journal))
+            self._injector = injector = self._new_injector()
+            self._exits = Exits(injector, run.style.exact)
+            repairs = await repairs_of(self._exits, run.known_failures, run.plan.spec)
+            model, addresses = run.workload.model, self._cluster.addresses
+            journal.begin_load(model, run.checkers, ready.settings, ready.new_plan, addresses)
+            journal.phase("warm-up" if run.plan.schedule else "load")
+            observers = self._observers(repairs)
+            try:
+                yield
+            finally:
+                self._record_signs(repairs)
+                await _cancel_all(observers)
+
+    def _new_injector(self) -> Injector:
+        run, delays = self._run, self._delays
+        return Injector(
+            delays.cluster,
+            delays.target,
+            run.nemeses,
+            self._journal,
+            run.style.paced,
+            self._faults,
+            visits=run.visits,
+            is_delayed=bool(delay_doubt(run.plan) or run.plan.lasting.client_trip_ms),
+            patience=run.plan.patience,
+        )
+
+    def _observers(self, repairs: Repairs | None) -> list[asyncio.Task[None]]:
+        run, cluster, injector = self._run, self._cluster, self._injector
+        work = {"sampler": _sample(cluster, self._delays.target, injector)}
+        if run.style.real_time:
+            work["machine"] = self._machine.run(self._journal)
+        if not run.plan.spec.is_remote:
+            self._exits.has_lacked_memory = self._machine.has_lacked_memory
+        if isinstance(cluster.processes, ReportsExits):
+            cluster.processes.on_exit(self._exits.add_next)
+        else:
+            self._processes = ProcessWatch(self._delays.cluster, self._exits, repairs)
+            injector.cluster = self._processes.cluster
+            work["processes"] = self._processes.run()
+        return [asyncio.create_task(one, name=name) for name, one in work.items()]
+
+    def _record_signs(self, repairs: Repairs | None) -> None:
+        injector, publish = self._injector, self._journal.publish
+        for repair in repairs.made if repairs else ():
+            publish(repair)
+        damaged = injector.claims.of(MAY_EXIT_LATER).by_fault if injector.paced else {}
+        for fault, nodes in damaged.items():
+            publish(Damage(fault, injector.started[fault.partition(".")[0]], tuple(sorted(nodes))))
+        if self._run.style.real_time:
+            publish(self._fresh.evidence.signs())
+
+    async def load(self, watch: Watch | None) -> None:
+        """Runs the clients and the faults."""
+        try:
+            await run_load(self._run, self._cluster, self._injector, self._fresh, watch)
+        finally:
+            self._journal.abandon("the run ended before the answer")
+        await self._during_load.aclose()
+        if delays := self._delays.result():
+            self._journal.publish(Measured(delays))
+        self._exits.require_memory()
+
+    async def recover(self) -> Recovery:
+        """Waits until the cluster is ready."""
+        plan, injector, journal = self._run.plan, self._injector, self._journal
+        journal.phase("recovery")
+        self.unused_disks = await has_unused_disks(self._cluster, tested_disks(plan.spec.services))
+        if self._processes:
+            await self._processes.settle()
+        since_ns = journal.now()
+        waited_s = earlier_wait_s(injector.records.values(), self._machine.starvation, since_ns)
+        if waited_s and (injector.is_delayed or await exited_nodes(self._cluster)):
+            waited_s = 0
+        longest_s = time_left_s(plan, waited_s)
+        limit_s = min(longest_s, plan.spec.recovery_timeout_s)
+        wait = partial(recover, injector, self._exits, self._fresh, limit_s, longest_s)
+        recovery = await recovered_after_repairs(wait, injector.repairs)
+        recovery = replace(recovery, since_ns=since_ns, waited_s=waited_s)
+        journal.publish(recovery)
+        self._exits.require_memory()
+        return recovery
+
+    async def can_be_read(self, recovery: Recovery) -> bool:
+        """Whether final reads can show anything."""
+        if not all(record.undone for record in self._faults.values()):
+            return False  # A node may still be cut off, and lack data that is not lost.
+        if not (recovery.error and self._run.style.checks_service) or recovery.obstacle:
+            return True
+        clients = self._fresh.evidence
+        if clients.obstacle and clients.look_stuck() and not recovery.gone:
+            return False
+        return not await all_exited(self._injector.cluster)
+
+    async def read(self, recovery: Recovery) -> None:
+        """Makes the final reads."""
+        is_stuck = bool(recovery.error) and not recovery.obstacle
+        await read_all(self._run, self._fresh, is_stuck=is_stuck)
+
+    async def probe(self, recovery: Recovery) -> None:
+        """Asks for each kind of call, key and operator's request, until one stays unserved."""
+        run, plan, operations = self._run, self._run.plan, self._journal.operations
+        if recovery.error:
+            return
+        prober = Prober(self._fresh, self._injector, run.workload, plan, recovery)
+        if run.style.checks_service:
+            for service in await run.style.compute(services, operations):
+                if not await prober.are_served(service):
+                    return
+            keys = partial(Keys, operations, has_large_values=plan.spec.dataset == LARGE)
+            if not await KeyWrites(prober, await run.style.compute(keys)).are_served():
+                return
+        # Without time for a recovery, nothing is owed.
+        if plan.repeats_requests and plan.longest_recovery_s:
+            for request in self._injector.requests.values():
+                if request.has_failed_since:
+                    await repeat_request(prober, request, prober.calls(Service(WRITE, operations)))
+
+    async def measure_folders(self, recovery: Recovery) -> None:
+        """Looks whether the faults of the disks have reached the data."""
+        spec = self._run.plan.spec
+        if not self._run.style.real_time:
+            return
+        if result := await data_reach(self._injector, spec, recovery.since_ns):
+            self._journal.publish(Measured(result))
+
+    async def look_at_servers(self) -> None:
+        """Records the last exits."""
+        if self._processes:
+            await self._processes.look()
+            await self._exits.await_reasons()
+        self._exits.require_memory()
+
+
+async def _cancel_all(tasks: Sequence[asyncio.Task[None]]) -> None:
+    for task in tasks:
+        task.cancel()
+    for task in tasks:
+        with suppress(asyncio.CancelledError):
+            await task
+
+
+async def _sample(cluster: Cluster, target: Target, injector: Injector) -> None:
+    if not isinstance(target, HasLeader):
+        return
+    while True:
+        if injector.claims.of(NO_SAMPLES).by_fault:
+            await asyncio.sleep(SAMPLE_PERIOD_S / 10)
+            continue
+        injector.journal.sample(await target.statuses(cluster, SAMPLE_PERIOD_S))
+        await asyncio.sleep(SAMPLE_PERIOD_S)

@@ -1,0 +1,57 @@
+"""Withdraws the violations of a run whose set-up has caused them. Such a run is wrong usage."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import suppress
+from dataclasses import replace
+
+from harness.analysis.overload import unjudged
+from harness.checker.causes.leftover_data import leftover_data
+from harness.checker.causes.separate_nodes import separate_nodes
+from harness.core.cluster.set_up_signs import SetUpSigns
+from harness.core.errors import HarnessError
+from harness.core.results.causes import Cause
+from harness.core.results.outcome import RunOutcome
+from harness.core.run import Ending, RunRecord
+from harness.core.verdict import Anomaly, gravest
+from harness.store import load_run
+from harness.store.layout import NODES
+
+EARLIER_RUNS = 3
+
+
+def unless_set_up_is_wrong(record: RunRecord) -> RunRecord:
+    """The record with the mistake as its ending, if one explains its most severe violation."""
+    if not (record.plan and not record.plan.simulated and (worst := gravest(record.results))):
+        return record
+    cause = record.extras.attempt("check of the set-up", lambda: _mistake(record, worst[1]), None)
+    if cause is None:
+        return record
+    words = " ".join(cause.evidence)
+    results = (unjudged(one, words) if one.anomalies else one for one in record.results)
+    ending = Ending.of(RunOutcome.WRONG_USAGE, words, record.ending.adequacy)
+    return replace(record, results=tuple(results), ending=ending)
+
+
+def _mistake(record: RunRecord, anomaly: Anomaly) -> Cause | None:
+    assert record.plan
+    signs = SetUpSigns.read(record.folder / NODES)
+    if (cause := separate_nodes(record, anomaly, signs)) and cause.id:
+        return cause
+    # Other servers have a new file system in each run, or get new keys.
+    if record.plan.runtime != "netns":
+        return None
+    return leftover_data(record, anomaly, signs.old_files, _earlier(record))
+
+
+def _earlier(record: RunRecord) -> Iterator[RunRecord]:
+    """The latest runs before this one that have the same servers. Names begin with the time."""
+    own = record.folder.resolve()
+    runs = {homes.parent for homes in own.parent.parent.glob(f"*/*/{NODES}")}
+    before = sorted((run for run in runs if run.name < own.name), key=lambda run: run.name)
+    for folder in reversed(before[-EARLIER_RUNS:]):
+        with suppress(HarnessError, OSError):
+            other = load_run(folder)
+            if other.plan and record.plan and other.plan.spec.target == record.plan.spec.target:
+                yield other

@@ -1,0 +1,53 @@
+"""A correct store of one node, except for its mood. Usage: moody_store.py FOLDER MOOD"""
+
+import os
+import socket
+import sys
+import time
+from pathlib import Path
+
+PORT = 8000
+OVERFLOW = "log.c:7:3: runtime error: signed integer overflow: 2147483647 + 1"
+GIVING_UP = "FATAL: the index has no such page"
+
+
+class Client:
+    def __init__(self, node):
+        self.address = node.address(PORT)
+
+    def _ask(self, line):
+        with socket.create_connection((self.address.host, self.address.port), 3) as link:
+            link.sendall(f"{line}\n".encode())
+            return int(link.makefile().readline())
+
+    def read(self, key):
+        return self._ask(key) or None
+
+    def write(self, key, value):
+        self._ask(f"{key} {value}")
+
+
+def serve(folder, mood):
+    is_restart = (folder / "started").exists()
+    (folder / "started").touch()
+    if mood == "slow" and is_restart:
+        time.sleep(40)
+    if mood in ("overflows", "panics"):
+        print(OVERFLOW if mood == "overflows" else "panic: nil map [recovered]", flush=True)
+    listener = socket.create_server(("", PORT), backlog=64)
+    for calls in range(10**6):
+        if calls == 40 and not is_restart and mood == "gives-up":
+            print(GIVING_UP, flush=True)
+            os._exit(1)
+        if calls == 40 and mood == "is-killed":
+            os.kill(os.getpid(), 9)
+        with listener.accept()[0] as link:
+            key, *value = link.makefile().readline().split() or ["nothing"]
+            if value:
+                (folder / "new").write_text(value[0])
+                (folder / "new").replace(folder / key)
+            link.sendall((folder / key).read_bytes() + b"\n" if (folder / key).exists() else b"0\n")
+
+
+if __name__ == "__main__":
+    serve(Path(sys.argv[1]), sys.argv[2])
