@@ -23,7 +23,7 @@ STORE = PROGRAMS / "flawed_store.py"
         ("stuck", "walk:network", 4, "n3 may never have caught up"),
         ("none", "re-election", 4, "leaders that returned: 0"),
         ("outside", "power:all", 4, "wrote to journal, which is in no data folder"),
-        ("none", "power:all", 0, "kept every promise"),
+        ("none", "power:all", 3, "when only n1 had synced it"),
     ],
 )
 def test_the_verdict_names_the_flaw(flaws, nemesis, code, words, tmp_path):
