@@ -17,11 +17,12 @@ RUN for program in git ip iptables make nft pip setpriv tc; do \
     fi
 
 # The compiler stays in this stage. It is not needed if the base's PIP_FIND_LINKS has the core.
+# Debian's Rust is too old, so maturin downloads the latest one, unless the base has cargo.
 FROM tools AS wheels
 COPY native /native
 RUN pip download --no-index --dest /wheels quorum-harness-native >/dev/null 2>&1 || { \
         apt-get update && \
-        DEBIAN_FRONTEND=noninteractive apt-get install --yes --no-install-recommends cargo && \
+        DEBIAN_FRONTEND=noninteractive apt-get install --yes --no-install-recommends gcc libc6-dev && \
         pip wheel --no-deps --wheel-dir /wheels /native; \
     }
 COPY . /source

@@ -10,8 +10,8 @@
 
 use crate::configs::{Config, Configs};
 use crate::masks::Mask;
-use crate::open_operations::{has_unused, Layout, OpenOperation, OpenOperations};
-use crate::problem::{Context, Next, Problem, Solved, NONE};
+use crate::open_operations::{Layout, OpenOperation, OpenOperations, has_unused};
+use crate::problem::{Context, NONE, Next, Problem, Solved};
 use crate::steps::Steps;
 use crate::witness;
 use pyo3::PyResult;

@@ -4,7 +4,7 @@
 //! search in it does not depend on the length of the whole history. The transition table does not
 //! know these numbers, so `Problem::is_register` must hold.
 
-use crate::problem::{Kind, Problem, NONE};
+use crate::problem::{Kind, NONE, Problem};
 
 /// The state that stands for all values that no operation of an excerpt refers to in `at`. Those
 /// operations cannot tell such values apart.

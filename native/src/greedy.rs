@@ -4,7 +4,7 @@
 //! numbered rules), but follows only the most promising configuration, and backtracks if that one
 //! fails. It may miss an order, so it never reports a violation.
 
-use crate::problem::{Context, Kind, Problem, NONE};
+use crate::problem::{Context, Kind, NONE, Problem};
 use crate::steps::Step;
 use crate::witness;
 use pyo3::PyResult;

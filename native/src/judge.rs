@@ -1,6 +1,6 @@
 //! Checks all objects of a history, on several cores.
 
-use crate::clock::{Clock, CHECK_EVERY};
+use crate::clock::{CHECK_EVERY, Clock};
 use crate::history::objects::object_of;
 use crate::history::queries::by_key;
 use crate::history::rows::Rows;
@@ -11,7 +11,7 @@ use crate::{methods, monitors};
 use pyo3::exceptions::{PyIndexError, PyRuntimeError};
 use pyo3::prelude::*;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
-use std::sync::{mpsc, Arc, OnceLock};
+use std::sync::{Arc, OnceLock, mpsc};
 use std::time::Instant;
 
 /// For fewer operations, starting a thread would take longer than the check.
@@ -95,10 +95,11 @@ fn all(
             if place > 0 {
                 clock.check_if_due()?;
             }
-            if let Some(result) = one(history, model, rows, clock)? {
-                if found[place].get_or_init(|| result).0.is_none() && first_violation {
-                    next.store(parts.len(), Relaxed);
-                }
+            if let Some(result) = one(history, model, rows, clock)?
+                && found[place].get_or_init(|| result).0.is_none()
+                && first_violation
+            {
+                next.store(parts.len(), Relaxed);
             }
         }
     };

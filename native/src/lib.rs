@@ -28,7 +28,7 @@ mod zones;
 
 use crate::clock::Clock;
 use crate::methods::Method;
-use crate::problem::{python_transitions, Context, Kind, Problem, Transitions, NONE};
+use crate::problem::{Context, Kind, NONE, Problem, Transitions, python_transitions};
 use pyo3::exceptions::PyValueError;
 use pyo3::prelude::*;
 

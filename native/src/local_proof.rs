@@ -14,7 +14,7 @@
 //! Near the beginning of the history there may be no anchor. Then the excerpt is a prefix.
 
 use crate::excerpts::Excerpts;
-use crate::problem::{Context, Kind, Solved, NONE};
+use crate::problem::{Context, Kind, NONE, Solved};
 use crate::{antichain, refute};
 use pyo3::PyResult;
 

@@ -7,7 +7,7 @@
 
 use crate::masks::Mask;
 use crate::number_map::ByState;
-use crate::problem::{Context, Kind, Next, Problem, NONE};
+use crate::problem::{Context, Kind, NONE, Next, Problem};
 use pyo3::PyResult;
 
 /// An open operation that will return.

@@ -12,7 +12,7 @@
 
 use crate::antichain;
 use crate::excerpts::{Excerpt, Excerpts};
-use crate::problem::{Context, Problem, Solved, NONE};
+use crate::problem::{Context, NONE, Problem, Solved};
 use crate::{greedy, local_proof};
 use pyo3::PyResult;
 

@@ -6,7 +6,7 @@
 //!
 //! A time is the position of an event plus one. The initial value is written at time 0.
 
-use crate::problem::{Context, Kind, Problem, Solved, NONE};
+use crate::problem::{Context, Kind, NONE, Problem, Solved};
 use pyo3::PyResult;
 
 /// For each state the only operation that writes it, or `NONE`. None if the history does not meet

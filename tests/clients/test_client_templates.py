@@ -25,7 +25,7 @@ TOOLS = {
     "go": ("go", "conda:go-nocgo@1.26"),
     "java": ("javac", "conda:openjdk@17"),
     "node": ("node", "conda:nodejs@20"),
-    "rust": ("cargo", "conda:rust@1"),
+    "rust": ("cargo", ""),  # The Rust of conda-forge is too old.
 }
 
 
@@ -83,6 +83,8 @@ def built(language, parent):
 def program(request, tmp_path_factory, monkeypatch):
     tool, package = TOOLS[request.param]
     if not shutil.which(tool):
+        if not package:
+            pytest.skip(f"needs {tool}")
         monkeypatch.setenv("PATH", str(need_programs(package)), prepend=os.pathsep)
     return built(request.param, tmp_path_factory.getbasetemp())
 

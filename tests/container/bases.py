@@ -135,11 +135,16 @@ def _write_wheel(package: Distribution, folder: Path) -> None:
 
 
 def plain_debian(tag: str, folder: Path) -> None:
-    """Debian 13 with only apt, like the default base. It trusts this host's certificates."""
+    """Debian 13 with only apt, like the default base, and with this host's certificates and Rust.
+
+    So the build need not download a toolchain.
+    """
     need_file("mmdebstrap", "mmdebstrap")
     archive = folder / "base.tar"
     options = ["--variant=apt", "--dpkgopt=force-unsafe-io"]
     options.append(f"--customize-hook=upload {CERTIFICATES} /etc/host.crt")
+    rust = subprocess.check_output(["rustc", "--print=sysroot"], text=True).strip()
+    options += (f"--customize-hook=copy-in {rust}/{part} /usr/local" for part in ("bin", "lib"))
     subprocess.run(["mmdebstrap", *options, "trixie", archive], check=True)
     variables = f"PATH={hostbase.PATH} PIP_CERT=/etc/host.crt CARGO_HTTP_CAINFO=/etc/host.crt"
     _import(archive, tag, variables)

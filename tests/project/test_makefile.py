@@ -33,7 +33,7 @@ def make(folder: Path, *arguments: str, ci: str = "") -> str:
 
 @pytest.mark.parametrize(
     ("cargo", "ci", "builds"),
-    [("exit 1", "", False), ("exit 1", "true", True), ("echo cargo 1.83", "", True)],
+    [("exit 1", "", False), ("exit 1", "true", True), ("echo cargo 1.100", "", True)],
 )
 def test_only_ci_may_download_rust(tmp_path, cargo, ci, builds):
     fake(tmp_path / "cargo", cargo)
@@ -44,14 +44,14 @@ def test_only_ci_may_download_rust(tmp_path, cargo, ci, builds):
 
 @pytest.mark.parametrize("missing", [["fmt"], ["clippy"], ["fmt", "clippy"]])
 def test_a_missing_rust_linter_is_skipped(tmp_path, missing):
-    fake(tmp_path / "cargo", f"case $1 in {'|'.join(missing)}) exit 1;; esac; echo 1.83")
+    fake(tmp_path / "cargo", f"case $1 in {'|'.join(missing)}) exit 1;; esac; echo 1.100")
     output = make(tmp_path, "lint-rust", ci="true")
     assert re.findall(r"Not run: cargo (\w+)", output) == missing
 
 
 @pytest.mark.parametrize("linter", ["fmt", "clippy"])
 def test_a_complaint_of_a_rust_linter_fails(tmp_path, linter):
-    fake(tmp_path / "cargo", f"echo 1.83; [ $2 = --version ] || [ $1 != {linter} ]")
+    fake(tmp_path / "cargo", f"echo 1.100; [ $2 = --version ] || [ $1 != {linter} ]")
     with pytest.raises(subprocess.CalledProcessError):
         make(tmp_path, "lint-rust")
 

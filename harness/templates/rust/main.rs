@@ -2,9 +2,9 @@
 //! (docs/client-programs.md).
 //! Change call() to fit your system. Log only to standard error, and never retry a write.
 
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 use std::{env, io, io::ErrorKind::ConnectionRefused, thread, time::Duration};
-use ureq::{http::Response, Agent, Body, Error, Error::Io};
+use ureq::{Agent, Body, Error, Error::Io, http::Response};
 
 /// Answers "fail" only if the operation certainly has no effect, now or later.
 fn call(request: &Value) -> Result<Value, Error> {

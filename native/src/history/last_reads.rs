@@ -3,7 +3,7 @@
 use super::rows::Rows;
 use super::steps::{Action, Step};
 use super::table::Outcome;
-use super::values::{Value, NIL};
+use super::values::{NIL, Value};
 use rustc_hash::{FxHashMap, FxHashSet};
 
 #[derive(Default)]

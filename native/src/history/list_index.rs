@@ -3,7 +3,7 @@
 //! That item is mostly a recent one, such as the last record that a poll returns. So its lists are
 //! still in the cache of the processor, while a large hash table misses the cache for each new list.
 
-use super::values::{Value, NIL};
+use super::values::{NIL, Value};
 use crate::number_map::NumberMap;
 
 /// The index keeps this number of lists for each item. Further ones need a hash table.

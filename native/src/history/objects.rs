@@ -1,12 +1,12 @@
 //! Converts values and operations from and to Python objects.
 
 use super::steps::{Action, Step};
-use super::table::{Common, Outcome, Table, NEVER};
-use super::values::{compared, Data, Value, Values, NIL};
+use super::table::{Common, NEVER, Outcome, Table};
+use super::values::{Data, NIL, Value, Values, compared};
 use crate::number_map::NumberMap;
 use pyo3::prelude::*;
 use pyo3::types::{PyBool, PyFloat, PyInt, PyString, PyTuple};
-use pyo3::{intern, IntoPyObjectExt};
+use pyo3::{IntoPyObjectExt, intern};
 use rustc_hash::FxHashMap;
 use std::sync::Arc;
 

@@ -1,8 +1,8 @@
 //! Passes over all operations that Python would make too slowly. Each one names the Python function
 //! that defines it, and tests compare the two.
 
-use super::table::{Outcome, Table, NEVER};
-use super::values::{compared, Data, Value, NIL};
+use super::table::{NEVER, Outcome, Table};
+use super::values::{Data, NIL, Value, compared};
 use crate::number_map::NumberMap;
 use rustc_hash::{FxHashMap, FxHashSet};
 use std::sync::Arc;

@@ -1,8 +1,8 @@
 //! Some rows of a table, as a Python class. `harness.core.history.columns` wraps it.
 
 use super::steps::Action;
-use super::table::{Table, NEVER};
-use super::values::{compared, Data, Value, ValueSet};
+use super::table::{NEVER, Table};
+use super::values::{Data, Value, ValueSet, compared};
 use super::{last_reads, objects, queries};
 use crate::number_map::NumberMap;
 use pyo3::exceptions::{PyIndexError, PyValueError};
@@ -10,7 +10,7 @@ use pyo3::prelude::*;
 use rustc_hash::{FxHashMap, FxHashSet};
 use std::sync::Arc;
 
-#[pyclass(frozen, skip_from_py_object)]
+#[pyclass(frozen)]
 #[derive(Clone)]
 pub struct Rows {
     pub table: Arc<Table>,

@@ -3,7 +3,7 @@
 //! Most reads of a list return a prefix of the longest list that was read from the same key. So a
 //! read is stored as the number of a list and a length.
 
-use super::values::{Value, NIL};
+use super::values::{NIL, Value};
 use rustc_hash::FxHashMap;
 
 /// A new list has room for this number of elements.

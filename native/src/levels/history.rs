@@ -1,7 +1,7 @@
 //! The history of one object, with the facts about its operations that all levels need.
 
 use crate::groups::Groups;
-use crate::problem::{Kind, Problem, NONE};
+use crate::problem::{Kind, NONE, Problem};
 use rustc_hash::FxHashMap;
 
 /// An operation is its position in the problem. The positions are in order of call.

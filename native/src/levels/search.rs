@@ -8,10 +8,10 @@
 //! A wrong choice often shows only much later. So if the search makes no progress, it *jumps* back
 //! and tries the next candidate of an earlier choice. It returns to the skipped orders later.
 
+use super::Answer;
 use super::history::History;
 use super::order::{Index, Order, Role};
 use super::precedences::Precedences;
-use super::Answer;
 use crate::problem::Context;
 use crate::wgl::random;
 use pyo3::PyResult;
@@ -180,11 +180,11 @@ impl Search<'_> {
                 let Some(place) = place.filter(|_| !needed) else { return Ok(None) };
                 (count + place, self.serving(self.index.by_return[place], state))
             };
-            if let Some(operation) = candidate {
-                if let Some(after) = self.successor(state, operation, choice.successor)? {
-                    (choice.cursor, choice.successor) = (place as u32, choice.successor + 1);
-                    return Ok(Some((operation, after)));
-                }
+            if let Some(operation) = candidate
+                && let Some(after) = self.successor(state, operation, choice.successor)?
+            {
+                (choice.cursor, choice.successor) = (place as u32, choice.successor + 1);
+                return Ok(Some((operation, after)));
             }
             (choice.cursor, choice.successor) = (place as u32 + 1, 0);
         }

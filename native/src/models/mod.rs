@@ -10,12 +10,12 @@ mod registers;
 mod sequences;
 mod sets;
 
-use crate::history::objects::{known_value, ABSENT};
-use crate::history::table::{Common, Outcome, Table, NEVER};
-use crate::history::values::{Data, Value, NIL};
+use crate::history::objects::{ABSENT, known_value};
+use crate::history::table::{Common, NEVER, Outcome, Table};
+use crate::history::values::{Data, NIL, Value};
 use crate::monitors::Monitor;
-use crate::number_map::{NumberMap, FITS_IN_CACHE};
-use crate::problem::{Kind, Problem, Transitions, NONE};
+use crate::number_map::{FITS_IN_CACHE, NumberMap};
+use crate::problem::{Kind, NONE, Problem, Transitions};
 use pyo3::prelude::*;
 use rustc_hash::FxHashMap;
 

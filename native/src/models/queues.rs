@@ -1,8 +1,8 @@
 //! FIFO queues and unordered queues that are empty at first.
 
-use super::{no_transitions, Builder, Effect, Model, Object, Posed};
+use super::{Builder, Effect, Model, Object, Posed, no_transitions};
 use crate::history::table::Table;
-use crate::history::values::{compared, Value, NIL};
+use crate::history::values::{NIL, Value, compared};
 use crate::monitors;
 use crate::problem::{Kind, NONE};
 use hashbrown::HashTable;

@@ -1,8 +1,8 @@
 //! Objects whose state is one value: registers, maps without appends, and locks.
 
-use super::{no_transitions, Builder, Effect, Model, Object, Posed};
+use super::{Builder, Effect, Model, Object, Posed, no_transitions};
 use crate::history::table::Table;
-use crate::history::values::{compared, Data, Value, NIL, TRUE};
+use crate::history::values::{Data, NIL, TRUE, Value, compared};
 use crate::number_map::NumberMap;
 use crate::problem::{Kind, NONE};
 

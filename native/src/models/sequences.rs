@@ -5,7 +5,7 @@
 use super::{Builder, Effect, Model, Object, Posed};
 use crate::history::objects::ABSENT;
 use crate::history::table::Table;
-use crate::history::values::{compared, Data, Value, Values, NIL};
+use crate::history::values::{Data, NIL, Value, Values, compared};
 use crate::problem::{Kind, NONE};
 use rustc_hash::FxHashMap;
 use std::collections::hash_map::Entry;

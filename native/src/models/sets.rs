@@ -1,6 +1,6 @@
 //! Sets that only grow, and are empty at first. Their monitor decides every history.
 
-use super::{no_transitions, Builder, Effect, Model, Posed};
+use super::{Builder, Effect, Model, Posed, no_transitions};
 use crate::history::table::Table;
 use crate::history::values::compared;
 use crate::monitors;

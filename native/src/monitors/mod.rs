@@ -7,7 +7,7 @@
 pub mod queues;
 pub mod sets;
 
-use crate::problem::{Context, Kind, Problem, Solved, NONE};
+use crate::problem::{Context, Kind, NONE, Problem, Solved};
 use pyo3::PyResult;
 
 /// The time of a call or a return that is not in the prefix.
@@ -52,11 +52,7 @@ impl Prefix<'_> {
     /// The time of a return. The operation may be `NONE`.
     fn end(&self, operation: u32) -> u32 {
         let at = *self.ends.get(operation as usize).unwrap_or(&NONE);
-        if (at as usize) < self.events.len() {
-            2 * at
-        } else {
-            NEVER
-        }
+        if (at as usize) < self.events.len() { 2 * at } else { NEVER }
     }
 
     fn returned(&self, operation: u32) -> bool {

@@ -4,10 +4,10 @@
 //! This version scans the events instead of sorting. The number of an element is that of its
 //! enqueue.
 
-use super::{Hint, Monitor, Point, Prefix, NEVER};
-use crate::history::values::{Value, NIL};
+use super::{Hint, Monitor, NEVER, Point, Prefix};
+use crate::history::values::{NIL, Value};
 use crate::number_map::NumberMap;
-use crate::problem::{Kind, Problem, NONE};
+use crate::problem::{Kind, NONE, Problem};
 
 #[derive(Clone, Copy, PartialEq)]
 enum Role {
@@ -71,7 +71,7 @@ impl<'a> Queue<'a> {
             // A dequeue that has not returned yet may never take effect.
             match dequeues.get_mut(element as usize) {
                 Some(other) if prefix.returned(*other) && prefix.returned(operation) => {
-                    return Err(prefix.end(*other).max(prefix.end(operation)))
+                    return Err(prefix.end(*other).max(prefix.end(operation)));
                 }
                 Some(other) if *other == NONE || prefix.returned(operation) => *other = operation,
                 _ => {}
@@ -106,7 +106,7 @@ impl<'a> Queue<'a> {
                 }
                 (Role::Empty, false) if prefix.returned(operation) => waiting.push(operation),
                 (Role::Empty, true) if waiting.first().is_some_and(|it| *it <= operation) => {
-                    return Err(time)
+                    return Err(time);
                 }
                 _ => {}
             }

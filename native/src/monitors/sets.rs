@@ -3,10 +3,10 @@
 //! `harness/checker/search/monitors/sets.py` explains it. The number of an element is that of the
 //! first operation that adds it. A level consists of the reads with the same number of elements.
 
-use super::{Monitor, Point, Prefix, NEVER};
+use super::{Monitor, NEVER, Point, Prefix};
 use crate::history::values::{Data, Value, Values};
 use crate::number_map::NumberMap;
-use crate::problem::{Kind, Problem, NONE};
+use crate::problem::{Kind, NONE, Problem};
 
 struct Read {
     operation: u32,

@@ -3,7 +3,7 @@
 use super::names::{Names, USUAL};
 use super::scanner::{Number, Scanner, Word};
 use super::transactions::ListText;
-use crate::history::values::{Data, Value, Values, NIL};
+use crate::history::values::{Data, NIL, Value, Values};
 use pyo3::prelude::*;
 use pyo3::types::PyBytes;
 use std::ops::Range;

@@ -4,7 +4,7 @@ use super::events::Event;
 use super::names::USUAL;
 use super::scanner::Number;
 use crate::history::objects::FIRST_FINAL;
-use crate::history::values::{Data, Form, Value, Values, NIL};
+use crate::history::values::{Data, Form, NIL, Value, Values};
 
 /// The form of an event. It has the types of the key and the value, and most other fields exactly.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]

@@ -1,13 +1,13 @@
 //! The events of a file, paired into operations, and the sample that Python reads.
 
 use super::events::{Event, Events, Syntax};
-use super::forms::{shortened, sources, EventForm, OperationForm};
+use super::forms::{EventForm, OperationForm, shortened, sources};
 use super::rules;
 use super::scanner::Number;
 use crate::history::objects::object_of;
 use crate::history::rows::Rows;
 use crate::history::table::NEVER;
-use crate::history::values::{Data, Value, Values, NIL};
+use crate::history::values::{Data, NIL, Value, Values};
 use pyo3::prelude::*;
 use rustc_hash::FxHashMap;
 

@@ -5,7 +5,7 @@
 
 use super::transactions::ListText;
 use crate::history::objects::MAX_DEPTH;
-use crate::history::values::{Data, Value, Values, NIL};
+use crate::history::values::{Data, NIL, Value, Values};
 
 /// `harness.core.values.EXACT`.
 const EXACT: f64 = (1u64 << 53) as f64;
@@ -213,7 +213,7 @@ impl<'a> Scanner<'a> {
             match self.number() {
                 Some(Number::Int(it)) => return self.values.add(Data::Int(it)),
                 Some(Number::Float(it)) if it.fract() == 0.0 => {
-                    return self.values.add(Data::Int(it as i64))
+                    return self.values.add(Data::Int(it as i64));
                 }
                 Some(Number::Float(it)) => return self.values.add(Data::Float(it)),
                 None => {}

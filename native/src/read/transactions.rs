@@ -5,7 +5,7 @@
 
 use super::scanner::Scanner;
 use crate::history::steps::{Action, Prefix, Step, USUAL_LENGTH};
-use crate::history::values::{small, Data, Value, NIL};
+use crate::history::values::{Data, NIL, Value, small};
 
 /// The text of a list in the file, without its brackets.
 #[derive(Default)]

@@ -1,7 +1,7 @@
 //! Finds whether equal events may have been recorded twice (`harness.histories.guesses.doubts`).
 
 use super::recording::Pairs;
-use crate::history::values::{Value, Values, NIL};
+use crate::history::values::{NIL, Value, Values};
 use rustc_hash::{FxHashMap, FxHashSet};
 
 /// What a process has done so far, if each event that repeats another one is left out.

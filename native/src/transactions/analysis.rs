@@ -1,6 +1,6 @@
 //! The facts of a history with their graph, and the proofs for single levels.
 
-use super::components::{components, Components};
+use super::components::{Components, components};
 use super::cycles::CycleSearch;
 use super::facts::{Edge, Facts};
 use super::graph::{Graph, View};

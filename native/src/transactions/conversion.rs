@@ -3,7 +3,7 @@
 use crate::history::objects::table_of;
 use crate::history::rows::Rows;
 use crate::history::steps::{Action, Step};
-use crate::history::values::{Data, Value, Values, NIL};
+use crate::history::values::{Data, NIL, Value, Values};
 use pyo3::prelude::*;
 use std::sync::Arc;
 

@@ -7,7 +7,7 @@ use crate::history::objects::FIRST_FINAL;
 use crate::history::rows::Rows;
 use crate::history::steps::{Action, Step};
 use crate::history::table::Outcome;
-use crate::history::values::{Data, Value, Values, NIL};
+use crate::history::values::{Data, NIL, Value, Values};
 use rustc_hash::{FxHashMap, FxHashSet};
 use std::ops::Range;
 use std::sync::Arc;

@@ -1,13 +1,13 @@
 //! Derives facts from the reads of lists (`harness.checker.transactions.lists`), key by key.
 
-use super::facts::{Chain, Facts, Kind, Name, Stage, INITIAL};
-use super::history::{begins_with, Access, History};
+use super::facts::{Chain, Facts, INITIAL, Kind, Name, Stage};
+use super::history::{Access, History, begins_with};
 use super::threads::both;
 use super::writes::{Write, Writes};
 use crate::clock::Clock;
 use crate::groups::Groups;
 use crate::history::table::Outcome;
-use crate::history::values::{Value, NIL};
+use crate::history::values::{NIL, Value};
 use pyo3::PyResult;
 use rustc_hash::FxHashSet;
 

@@ -147,7 +147,7 @@ impl Transactions {
         };
         let index = |place: &u32| self.rows.table.index[self.rows.rows[*place as usize] as usize];
         let indexes = PyBytes::new_with(py, 8 * order.len(), |bytes| {
-            let places = bytes.chunks_exact_mut(8).zip(&order);
+            let places = bytes.as_chunks_mut::<8>().0.iter_mut().zip(&order);
             places.for_each(|(bytes, place)| bytes.copy_from_slice(&index(place).to_ne_bytes()));
             Ok(())
         })?;

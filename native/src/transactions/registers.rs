@@ -2,13 +2,13 @@
 //!
 //! A version is identified by its writer.
 
-use super::facts::{Chain, Facts, Kind, Name, Stage, INITIAL};
+use super::facts::{Chain, Facts, INITIAL, Kind, Name, Stage};
 use super::history::{Access, History};
 use super::writes::Writes;
 use crate::clock::Clock;
 use crate::history::steps::Action;
 use crate::history::table::Outcome;
-use crate::history::values::{Value, NIL};
+use crate::history::values::{NIL, Value};
 use pyo3::PyResult;
 
 pub fn observe(history: &History, clock: &mut Clock) -> PyResult<Facts> {

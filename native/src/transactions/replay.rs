@@ -9,7 +9,7 @@ use super::level::{Level, Reads};
 use crate::clock::Clock;
 use crate::history::steps::Action;
 use crate::history::table::Outcome;
-use crate::history::values::{Value, NIL};
+use crate::history::values::{NIL, Value};
 use pyo3::PyResult;
 use rustc_hash::FxHashMap;
 

@@ -1,6 +1,6 @@
 //! Does two jobs at the same time.
 
-use std::thread::{scope, Builder};
+use std::thread::{Builder, scope};
 
 /// `second` runs in another thread. If none can be started, it runs after `first`.
 pub fn both<A, B: Send>(first: impl FnOnce() -> A, second: impl Fn() -> B + Sync) -> (A, B) {
