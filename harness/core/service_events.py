@@ -7,12 +7,13 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import TypeAlias, TypeVar
+from typing import Literal, TypeAlias, TypeVar
 
 from harness.core.values import Value
 from harness.core.verdict import CheckResult
 
 T = TypeVar("T")
+Shortage: TypeAlias = Literal["", "memory", "space"]
 
 RECENT_S = 3.0
 """Stuck clients give a new sign within this time, plus the time limit of a call."""
@@ -41,7 +42,8 @@ class Setting:
         may_be_cut_off: whether a fault has just done more than end this server or a minority.
         is_doubtful: whether a supervisor may have ended it, or it has served nothing since its
             last start.
-        lacked_memory: whether the kernel had just killed a process, because memory ran out.
+        shortage: what this machine has run out of. For ``memory``, the kernel had just killed a
+            process.
     """
 
     was_hit: bool = False
@@ -52,7 +54,7 @@ class Setting:
     was_disturbed: bool = False
     may_be_cut_off: bool = False
     is_doubtful: bool = False
-    lacked_memory: bool = False
+    shortage: Shortage = ""
 
 
 @dataclass(frozen=True, slots=True)

@@ -74,6 +74,8 @@ class Phases:
             try:
                 yield
             finally:
+                if isinstance(processes := self._cluster.processes, ReportsExits):
+                    processes.on_exit(lambda _: None)  # The tear-down is not judged.
                 self._record_signs(repairs)
                 await _cancel_all(observers)
 
@@ -125,7 +127,7 @@ class Phases:
         await self._during_load.aclose()
         if delays := self._delays.result():
             self._journal.publish(Measured(delays))
-        self._exits.require_memory()
+        self._exits.require_no_shortage()
 
     async def recover(self) -> Recovery:
         """Waits until the cluster is ready."""
@@ -144,7 +146,7 @@ class Phases:
         recovery = await recovered_after_repairs(wait, injector.repairs)
         recovery = replace(recovery, since_ns=since_ns, waited_s=waited_s)
         journal.publish(recovery)
-        self._exits.require_memory()
+        self._exits.require_no_shortage()
         return recovery
 
     async def can_be_read(self, recovery: Recovery) -> bool:
@@ -195,7 +197,7 @@ class Phases:
         if self._processes:
             await self._processes.look()
             await self._exits.await_reasons()
-        self._exits.require_memory()
+        self._exits.require_no_shortage()
 
 
 async def _cancel_all(tasks: Sequence[asyncio.Task[None]]) -> None:

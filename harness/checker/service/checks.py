@@ -32,8 +32,8 @@ def service_results(evidence: Evidence) -> list[CheckResult]:
     if plan is None:
         return []
     exits = exits_of(evidence)
-    # After the kernel has killed a server, a lack of service is not the system's fault.
-    has_recovery = last_of(events, Recovery) and not any(one.setting.lacked_memory for one in exits)
+    # After a shortage has ended a server, a lack of service is not the system's fault.
+    has_recovery = last_of(events, Recovery) and not any(one.setting.shortage for one in exits)
     has_data = {
         CrashCheck.name: exits,
         LivenessCheck.name: has_recovery,

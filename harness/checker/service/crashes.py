@@ -28,7 +28,7 @@ class CrashCheck:
 
     def check(self, evidence: Evidence, limits: Limits) -> CheckResult:  # noqa: ARG002
         """Runs the check."""
-        exits = [one for one in exits_of(evidence) if not one.setting.lacked_memory]
+        exits = [one for one in exits_of(evidence) if not one.setting.shortage]
         by_kind = defaultdict[str, list[ServerExit]](list)
         listed = []
         for one in exits:

@@ -6,7 +6,11 @@ A later fault may restart such a server, so the end of the run does not show wha
 from __future__ import annotations
 
 import asyncio
+import errno
+import os
+import shutil
 from collections.abc import Callable
+from contextlib import suppress
 from dataclasses import dataclass, field, replace
 
 from harness.analysis.exits import EXPECTED, Exited, exit_words, kind_of_exit
@@ -14,12 +18,12 @@ from harness.core.cluster import ExplainsExits, Supervised
 from harness.core.cluster.node_logs import log_size
 from harness.core.cluster.services import possible_jobs, service_names
 from harness.core.effects import Effect
-from harness.core.errors import EnvironmentFailure
+from harness.core.errors import DiskFull, EnvironmentFailure
 from harness.core.faults import FaultRecord
 from harness.core.history.columns import FOREVER
 from harness.core.operations import Operation, Outcome
 from harness.core.protocols import StaysUp
-from harness.core.service_events import ServerExit, Setting
+from harness.core.service_events import ServerExit, Setting, Shortage
 from harness.core.traits import NemesisTraits
 from harness.core.units import SECOND
 from harness.core.util.reference_counts import MAY_EXIT, MAY_EXIT_LATER
@@ -30,6 +34,8 @@ LATE_EXIT_NS = 5 * SECOND
 """How long after a fault a real server may still exit because of an error that the fault caused."""
 AFTERMATH_NS = 30 * SECOND
 """How long after any fault a server may still give up, for example because its lease expired."""
+NEARLY_FULL_BYTES = 16 << 20
+"""With less free space, the disk may just have been full, until another run has freed some."""
 
 _OF_A_CRASH = frozenset(
     {
@@ -99,7 +105,7 @@ class Exits:
             is_doubtful=(restarted and not exited.has_failed)
             or isinstance(processes, Supervised)
             or not has_started,
-            lacked_memory=self.has_lacked_memory(),
+            shortage=self._shortage(node),
         )
         ended = exited.recorded(node, journal.now())
         found = ServerExit(len(self.found), ended, setting, exited.signal, hit_by, follows)
@@ -109,7 +115,7 @@ class Exits:
         self.found.append(found)
         self._kinds.append(kind)
         journal.publish(found)
-        if setting.lacked_memory:
+        if setting.shortage:
             self.injector.end_load()
         elif is_news and isinstance(processes, ExplainsExits):
             self._asking.append(asyncio.create_task(self._explain(found, processes)))
@@ -128,9 +134,18 @@ class Exits:
         for task in list(self._asking):
             await task
 
-    def require_memory(self) -> None:
-        """Raises EnvironmentFailure if the kernel has ended a server for lack of memory."""
-        for node in (one.ended.node for one in self.found if one.setting.lacked_memory):
+    def _shortage(self, node: str) -> Shortage:
+        with suppress(OSError):
+            if shutil.disk_usage(self.injector.cluster.home(node)).free < NEARLY_FULL_BYTES:
+                return "space"
+        return "memory" if self.has_lacked_memory() else ""
+
+    def require_no_shortage(self) -> None:
+        """Raises EnvironmentFailure if a server has ended for lack of memory or space."""
+        for one in (one for one in self.found if one.setting.shortage):
+            node = one.ended.node
+            if one.setting.shortage == "space":
+                raise DiskFull(str(self.injector.cluster.home(node)), os.strerror(errno.ENOSPC))
             raise EnvironmentFailure(
                 f"Memory ran out, and the kernel killed {node}. Free some memory on this machine, "
                 "or raise the memory limit of its container."

@@ -7,6 +7,7 @@ import pytest
 from harness.analysis.exits import Exited, exit_words, kind_of_exit
 from harness.checker.service.excuses import Excuses
 from harness.core import findings
+from harness.core.errors import DiskFull
 from harness.core.faults import Effect, FaultRecord, Proof
 from harness.core.history.columns import FOREVER
 from harness.core.operations import Outcome
@@ -101,6 +102,15 @@ def test_a_node_that_does_not_start_does_not_hide_the_crash_of_another(dead, fir
     crash = ServerExit(0, Ended("n1", 1, ("panic: nil",)), Setting())
     recovery = Recovery(2, 3, 1, error="down", failed_start=Ended(dead, 3, ("no",)))
     assert gravest([*judged([crash, recovery]).values()])[0].checker == first
+
+
+def test_an_exit_on_a_nearly_full_disk_is_no_crash(tmp_path, monkeypatch):
+    monkeypatch.setattr("shutil.disk_usage", lambda _: Mock(free=64 << 10))
+    exits = Exits(during("a partition", (), tmp_path), exact=True)
+    exits.add("n1", exit_code=-11)
+    assert not judged(published(exits.injector))["crashes"].anomalies
+    with pytest.raises(DiskFull):
+        exits.require_no_shortage()
 
 
 def test_an_exit_does_not_quote_the_crash_of_an_earlier_process(tmp_path):
