@@ -75,7 +75,7 @@ class Phases:
                 yield
             finally:
                 if isinstance(processes := self._cluster.processes, ReportsExits):
-                    processes.on_exit(lambda _: None)  # The tear-down is not judged.
+                    processes.on_exit(self._exits.add_in_tear_down)
                 self._record_signs(repairs)
                 await _cancel_all(observers)
 
@@ -197,6 +197,9 @@ class Phases:
         if self._processes:
             await self._processes.look()
             await self._exits.await_reasons()
+
+    def require_no_shortage(self) -> None:
+        """Raises EnvironmentFailure if a server has ended for lack of memory or space."""
         self._exits.require_no_shortage()
 
 

@@ -106,6 +106,7 @@ async def run_phases(
                 recording.duration_ns, recording.unused_disks = journal.now(), phases.unused_disks
                 journal.phase("tear-down")
                 await stop_servers(fresh.cluster, run.target, run.style.stop_s)
+        phases.require_no_shortage()
     return recording
 
 

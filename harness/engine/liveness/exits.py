@@ -71,6 +71,11 @@ class Exits:
         self.add(node, self._read_bytes.get(node, 0))
         self._read_bytes[node] = log_size(self.injector.cluster.home(node) / "log.txt")
 
+    def add_in_tear_down(self, node: str) -> None:
+        """Such an exit is not judged. But on a full disk, the server's trace may lack its end."""
+        if self._shortage(node):
+            self.add_next(node)
+
     def add(
         self,
         node: str,
