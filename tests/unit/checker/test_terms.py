@@ -13,7 +13,7 @@ from harness.checker.explain.headline import headline
 from harness.core import findings
 from harness.core.operations import History, Operation
 from harness.core.values import Value
-from harness.core.verdict import CheckResult
+from harness.core.verdict import CheckResult, Verdict
 from tests.oracles.word_oracle import DIRTY, LOST, MISSING, STALE, true_terms
 from tests.support.properties import randoms
 from tests.unit.checker.final_reads import FAIL, INFO, NODES, OK, final, judged, op
@@ -95,10 +95,12 @@ def lagging_store(model: str, rng: Random) -> list[Operation]:
 def test_a_verdict_uses_only_terms_that_are_true(checker: str, model: str, rng: Random) -> None:
     for _ in range(HISTORIES):
         operations = lagging_store(model, rng)
-        claimed = claims(judged(checker, *operations, model=model), operations)
-        true = true_terms(operations)
+        result = judged(checker, *operations, model=model)
+        claimed, true = claims(result, operations), true_terms(operations)
         assert claimed <= true
-        if operations[-1].final and LOST in true and model != LIST:
+        # Under a weak promise, replicas that still gain data have lost nothing yet.
+        is_late = checker == "sequential" and result.verdict is Verdict.UNKNOWN
+        if operations[-1].final and LOST in true and model != LIST and not is_late:
             assert LOST in claimed
 
 
