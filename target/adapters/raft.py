@@ -61,6 +61,7 @@ CHOICES: Mapping[str, tuple[str, ...]] = {
 }
 SHORT_SESSION = 3
 AWKWARD: Mapping[Value, Value] = {
+    0: 1,  # A walk also writes 0, which must not be read as 1.
     1: 0,
     2: "",
     3: "é" * 300,
