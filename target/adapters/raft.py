@@ -71,7 +71,7 @@ AWKWARD: Mapping[Value, Value] = {
 }
 """Values that are hard to store: zero, empty, long, not exact in JavaScript, or an unsorted object.
 
-Clients write them instead of the values 1 to 6, and convert them back when they read.
+Clients write them instead of the values 0 to 6, and convert them back when they read.
 """
 PLAIN = {freeze(thaw(awkward)): plain for plain, awkward in AWKWARD.items()}
 CAN_USE_AWKWARD_VALUES = frozenset({"register", "cas-register", "set", "append", "queue"})

@@ -18,6 +18,7 @@ import pytest
 from harness.cli.new import LANGUAGES
 from harness.runs.plan import plugins
 from tests.cli.commands import ROOT, harness, harness_process, need
+from tests.conftest import unavailable
 from tests.support.packages import need_programs
 from tests.support.rates import conclusive
 
@@ -84,7 +85,7 @@ def program(request, tmp_path_factory, monkeypatch):
     tool, package = TOOLS[request.param]
     if not shutil.which(tool):
         if not package:
-            pytest.skip(f"needs {tool}")
+            unavailable(f"{tool} is not installed")
         monkeypatch.setenv("PATH", str(need_programs(package)), prepend=os.pathsep)
     return built(request.param, tmp_path_factory.getbasetemp())
 

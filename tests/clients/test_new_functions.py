@@ -189,6 +189,7 @@ def test_servers_in_netns(folder: Path, workload: str, client: str, correct: boo
     failure = 2 if workload == "linear-names" else 1
     assert done.returncode == (0 if correct else failure), done.stdout + done.stderr
     record = load_run(folder / "runs" / "latest")
+    assert ("never formed one cluster" in record.ending.sentence) is (done.returncode == 2)
     late = {(it.call.f, it.outcome) for it in record.history.operations if it.error == "timed out"}
     assert late <= {("owner", Outcome.FAIL), ("claim", Outcome.INFO)}
     assert late or not correct
