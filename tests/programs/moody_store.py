@@ -27,6 +27,14 @@ class Client:
         self._ask(f"{key} {value}")
 
 
+class Counters(Client):
+    def read(self, key):
+        return self._ask(key)
+
+    def increment(self, key, amount):
+        self._ask(f"{key} {amount} more")
+
+
 def serve(folder, mood):
     is_restart = (folder / "started").exists()
     (folder / "started").touch()
@@ -43,10 +51,12 @@ def serve(folder, mood):
             os.kill(os.getpid(), 9)
         with listener.accept()[0] as link:
             key, *value = link.makefile().readline().split() or ["nothing"]
+            number = int((folder / key).read_text()) if (folder / key).exists() else 0
             if value:
-                (folder / "new").write_text(value[0])
+                number = int(value[0]) + (number if value[1:] == ["more"] else 0)
+                (folder / "new").write_text(str(number))
                 (folder / "new").replace(folder / key)
-            link.sendall((folder / key).read_bytes() + b"\n" if (folder / key).exists() else b"0\n")
+            link.sendall(f"{number}\n".encode())
 
 
 if __name__ == "__main__":

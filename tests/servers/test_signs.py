@@ -52,10 +52,12 @@ def test_a_logged_panic_is_a_doubt_until_it_is_accepted(tmp_path):
 
 
 def test_data_of_an_earlier_run_is_a_mistake_of_the_set_up(tmp_path):
+    """A write may replace the old value of a register before any read. A counter keeps it."""
+    counters = f"--client={moody_store.__file__}:Counters", "--workload=counter"
     (old := tmp_path / "old").mkdir()
     server = f"{STORE} {old} calm {{data}}"
-    assert run(tmp_path, server)[0] == ExitCode.VALID
-    code, text = run(tmp_path, server, "--seed=2")
+    assert run(tmp_path, server, *counters)[0] == ExitCode.VALID
+    code, text = run(tmp_path, server, *counters, "--seed=2")
     assert code == ExitCode.USAGE and "earlier run" in text
 
 
