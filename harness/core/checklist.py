@@ -25,7 +25,7 @@ AFTER_MEMBERS, AFTER_REQUEST = "restart-after-members", "restart-after-request"
 DISK_ERROR, MEMBERS, TRANSFER = "disk-error", "members-change", "leader-transfer"
 CIRCLE, LAGGARD, STORM = "circle-of-majorities", "two-majorities-missed", "storm"
 ABSENT_REMOVED, LEADER_REMOVED = "absent-node-removed", "leader-removed"
-TWO_CHANGES = "two-changes-overlap"
+TWO_CHANGES, DISK_WAIT = "two-changes-overlap", "disk-wait"
 
 NO_FAILOVER, NEEDS_ALL = "no-failover", "needs-all-nodes"
 """Counts of walks that have waited for the whole ``--recovery-timeout``."""
@@ -47,7 +47,7 @@ class Row(NamedTuple):
     Attributes:
         episode: the method that draws the steps for it, in a module of
             :mod:`harness.nemesis.walk.episodes`. Empty if other steps reach the row on their way.
-        weight: the percentage of the time that its episodes get, if all rows are possible.
+        weight: its episodes' share of the time, in proportion to the other weights.
         usual: about how often one walk on fast servers reaches it.
         needs: the ways that the walk must be allowed, and the questions that the client must
             answer: ``leader`` and ``members``. ``a|b`` means one of the two.
@@ -108,7 +108,7 @@ ROWS: Mapping[str, Row] = {
     FORMER_LEADER: Row(
         "A former leader returned, which got writes while cut off",
         "hops.repair",
-        weight=4,
+        weight=6,
         usual=4,
     ),
     LAGGARD: Row(
@@ -194,10 +194,18 @@ ROWS: Mapping[str, Row] = {
         needs=("kill", "hold"),
     ),
     DISK_ERROR: Row(
-        "A disk failed for a moment",
-        "hops.disk_error",
-        weight=4,
+        "A file operation failed, and then its node was needed",
+        "disks.error",
+        weight=14,
+        usual=3,
         needs=("io-error|full|lost-sync",),
+    ),
+    DISK_WAIT: Row(
+        "A file operation waited while the cluster moved on",
+        "disks.wait",
+        weight=20,
+        usual=3,
+        needs=("wait",),
     ),
     MEMBERS: Row("The members changed", "operators.change", weight=4, usual=3, needs=(_CHANGE,)),
     ABSENT_REMOVED: Row(

@@ -288,6 +288,12 @@ STALE_READ, COUNTER_GOING_BACK, MISSED_ELEMENT = _group(
         "The cluster did not serve as before after the faults.",
     ),
 )
+(LOST_CHANGE,) = _group(
+    Severity.OTHER,
+    _ALONE,
+    "lost a change of its members",
+    ("lost change of members", "A later leader lacks an acknowledged addition or removal."),
+)
 (DOES_NOT_START_AGAIN,) = _group(
     Severity.OTHER,
     Family.NO_START,

@@ -151,6 +151,8 @@ class Unmet:
         nodes: the connected nodes that took no write. Empty for an operator's request.
         was_healed: whether the cluster was healed just before.
         doubt: a clause that says why the system may not be to blame.
+        remedy: a sentence about a restart that the walk has tried before its heal.
+        kind: the id of the finding, if this is no lack of service.
     """
 
     since_ns: int
@@ -160,6 +162,8 @@ class Unmet:
     nodes: Sequence[str] = ()
     was_healed: bool = True
     doubt: str = ""
+    remedy: str = ""
+    kind: str = ""
 
 
 def unmet_of(faults: Iterable[FaultRecord]) -> Unmet | None:

@@ -200,7 +200,7 @@ class Job:
         stuck: the systems that have once used up the longest time for a recovery. The caller
             updates them.
         on_start: hears at once how long the servers took. In a worker, ``parent`` does.
-        longest_search_s: the limit for a chosen search whose time limit does not end it.
+        search_budget_s: a chosen search whose time limit does not end it gets a share of this time.
     """
 
     folder: Path
@@ -212,7 +212,7 @@ class Job:
     syncs: Mapping[str, frozenset[str]] = field(default_factory=dict, kw_only=True)
     stuck: Collection[str] = field(default=(), kw_only=True)
     on_start: Callable[[Start], None] | None = field(default=None, kw_only=True)
-    longest_search_s: float = field(default=float("inf"), kw_only=True)
+    search_budget_s: float = field(default=float("inf"), kw_only=True)
 
     def __call__(self, spec: RunSpec) -> RunSummary:
         """Makes the run and returns its summary. If it cannot be prepared, this has the error."""
@@ -266,8 +266,9 @@ class Job:
             self.parent.send(start)
         elif self.on_start:
             self.on_start(start)
-        if ignores_time_limit(mode) and self.longest_search_s < float("inf"):
-            deadline.shorten(began + self.longest_search_s, start.further_s(mode))
+        if ignores_time_limit(mode) and self.search_budget_s < float("inf"):
+            longest_s = start.search_share * self.search_budget_s
+            deadline.shorten(began + longest_s, start.further_s(mode))
 
     def make(self, run: PreparedRun, out: Path, deadline: Deadline) -> RunRecord:
         """Makes a run that is not simulated."""

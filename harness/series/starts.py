@@ -17,8 +17,9 @@ OF_A_WALK = 8
 """A walk starts the nodes, takes each away twice, and cuts the power of all."""
 FEWEST_OF_A_WALK = 4
 """A walk that the budget ends earlier has too few steps for a verdict."""
-SEARCH_SHARE = 2 / 3
-"""The part of a budget that ``crash:copies`` may take. It has no result until its end."""
+SEARCH_SHARE, LONE_SEARCH_SHARE = 2 / 3, 1 / 4
+"""The part of a budget that ``crash:copies`` may take. It has no result until its end. The second
+is for very slow servers, on which no walk takes place meanwhile."""
 
 
 def ignores_time_limit(mode: Mode) -> bool:
@@ -35,6 +36,10 @@ class Start(NamedTuple):
     @property
     def is_slow(self) -> bool:
         return self.seconds >= SLOW_S
+
+    @property
+    def search_share(self) -> float:
+        return LONE_SEARCH_SHARE if self.seconds >= VERY_SLOW_S else SEARCH_SHARE
 
     def further_s(self, mode: Mode) -> float:
         """The time for the restarts without which a run in this mode gets no verdict.

@@ -35,7 +35,6 @@ from harness.series.executors.side_by_side import on_real_nodes
 from harness.series.executors.worker_pool import on_all_cores
 from harness.series.exploration import Exploration
 from harness.series.job import SuiteJob
-from harness.series.starts import SEARCH_SHARE
 from harness.series.suite_log import SuiteLog
 from harness.store.full_disk import reporting_full_disk
 from harness.store.suite_files import UNDER_WAY
@@ -178,7 +177,7 @@ def run_suite(
             runs = Exploration(log, explorer, fits, part, is_real=is_real(specs[0]))
             on_start = runs.learn_start
             if explorer.chooses_faults:
-                job = replace(job, longest_search_s=SEARCH_SHARE * part.left_s())
+                job = replace(job, search_budget_s=part.left_s())
         else:
             runs = Matrix(log, specs, fits)
         executor: Executor

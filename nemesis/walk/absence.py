@@ -1,4 +1,4 @@
-"""The faults of a walk that stop servers, and the short disk error."""
+"""The fault of a walk that stops servers."""
 
 from __future__ import annotations
 
@@ -6,22 +6,17 @@ from dataclasses import dataclass
 from functools import partial
 from typing import cast
 
-from harness.core.cluster import DiskTrouble, Supervised, WipesData
+from harness.core.cluster import Supervised, WipesData
 from harness.core.faults import Effect, Proof
 from harness.core.operators import ChangesCommand, operator_of
 from harness.core.protocols import FaultContext, Resolved, harness_files
 from harness.core.traits import Operator
-from harness.core.util.reference_counts import MAY_EXIT
-from harness.nemesis.disk import disks_of
-from harness.nemesis.faults import having, let_go, on_all, required, state_of, until
+from harness.nemesis.faults import having, let_go, on_all, required, state_of
 from harness.nemesis.selectors import DOWN, PAUSED
 from harness.nemesis.servers import crash
-from harness.nemesis.walk.conditions import MOMENT_S, Conditions
 from harness.nemesis.walk.ways import EMPTY, PAUSE, POWER, STOP, WAYS
 
 STOP_S = 3.0
-ERROR_S = 1.5
-"""How long a disk fails at most, if its server does not use it."""
 
 
 @dataclass(kw_only=True)
@@ -77,46 +72,3 @@ class Absence:
             return Proof(True, "resumed")
         await on_all(partial(let_go, context, DOWN, processes.start), self.nodes, "not restarted")
         return Proof(True, "restarted")
-
-
-@dataclass(kw_only=True)
-class DiskError:
-    """Lets a disk fail until its server has got an error. The server may keep running."""
-
-    node: str
-    way: str
-    calls: Conditions
-    writer: str
-
-    def __post_init__(self) -> None:
-        self._refused = 0
-
-    async def begin(self, context: FaultContext) -> Resolved:
-        disks, node = disks_of(context), self.node
-        before, began_ns = (await disks.counts(node)).refused, context.seen.now()
-
-        async def write_until_refused() -> int:
-            if not (refused := (await disks.counts(node)).refused - before):
-                self.calls.write_again(self.writer, began_ns)
-            return refused
-
-        trouble = DiskTrouble(
-            full=self.way == "full",
-            broken=self.way == "io-error",
-            loses_sync=self.way == "lost-sync",
-        )
-        context.take(MAY_EXIT, (node,))
-        await disks.trouble(node, trouble)
-        self._refused = await until(write_until_refused, ERROR_S, 2 * MOMENT_S)
-        await disks.trouble(node, DiskTrouble())
-        words = f"{node} {WAYS[self.way].words} for a moment"
-        return Resolved(words, {"nodes": (node,), "how": self.way})
-
-    async def prove(self, context: FaultContext) -> Proof:  # noqa: ARG002
-        if not self._refused:
-            return Proof(False, f"no write or sync had to be refused at {self.node}")
-        return Proof(True, f"refused writes and syncs: {self._refused}")
-
-    async def end(self, context: FaultContext) -> Proof:
-        await disks_of(context).trouble(self.node, DiskTrouble())
-        return Proof(True, "the disk works again")

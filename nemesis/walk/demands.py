@@ -8,6 +8,8 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable, Iterator, Sequence
+from contextlib import contextmanager
+from dataclasses import replace
 
 from harness.analysis.crash_log import quoted
 from harness.analysis.service import called_node
@@ -21,7 +23,7 @@ from harness.nemesis.faults import in_state
 from harness.nemesis.network.shapes import between
 from harness.nemesis.walk.conditions import ASK_S, WAITING_S
 from harness.nemesis.walk.walker import Walker, listed
-from harness.nemesis.walk.ways import CUT, HOLD
+from harness.nemesis.walk.ways import CUT, HOLD, KILL
 
 WRITE = "write"
 """The name of this demand in ``Step.owed``. The others have the names of their methods."""
@@ -40,7 +42,7 @@ def owes_write(walker: Walker, nodes: Sequence[str]) -> bool:
     """
     changing = changed_nodes(walker.context)
     voters = [node for node in nodes if node not in changing]
-    is_harmed = not {*nodes}.isdisjoint((*walker.stopped, walker.failing, walker.emptied))
+    is_harmed = not {*nodes}.isdisjoint((*walker.stopped, *walker.waiting, walker.emptied))
     if is_harmed or 2 * len(voters) <= len(walker.order) or not walker.parts.recovery_s:
         return False
     return WRITE in walker.owed or walker.abilities.can_serve(voters)
@@ -50,6 +52,8 @@ async def await_write(walker: Walker, nodes: Sequence[str], way: str = "", first
     """Requires a write if it is owed, and otherwise only waits for it. Returns its node, if any."""
     if owes_write(walker, nodes):
         return await require_write(walker, nodes, way, first)
+    if not {*nodes}.isdisjoint(walker.waiting):  # They may serve only after a later step.
+        return await walker.conditions.await_write(nodes, first, walker.now() + walker.catch_up_ns)
     return await try_write(walker, nodes, way, first, walker.parts.recovery_s)
 
 
@@ -79,6 +83,16 @@ async def try_write(
         return await write_within(limit_s)
 
 
+@contextmanager
+def demanding(walker: Walker, nodes: Sequence[str]) -> Iterator[None]:
+    """Keeps the end of a suite's budget from ending the load."""
+    walker.context.take(DEMANDED, nodes)
+    try:
+        yield
+    finally:
+        walker.context.release(DEMANDED)
+
+
 async def require_write(
     walker: Walker, nodes: Sequence[str], way: str, first: str = "", *, reason: str = ""
 ) -> str:
@@ -88,11 +102,8 @@ async def require_write(
     """
     since_ns, seen = walker.now(), walker.context.seen
     limit_s = max(walker.longest_s, PATIENCE * max(walker.waits_s, default=0))
-    walker.context.take(DEMANDED, nodes)
-    try:
+    with demanding(walker, nodes):
         writer = await try_write(walker, nodes, way, first, limit_s)
-    finally:
-        walker.context.release(DEMANDED)
     if writer or walker.is_over:
         return writer
     claims = await _claims(walker, nodes)
@@ -124,8 +135,24 @@ async def require_write(
         was_healed=bool(reason),
         doubt=doubt,
     )
-    _end_walk(walker, WRITE, unmet)
+    end_walk(walker, WRITE, unmet)
     return ""
+
+
+async def try_restart(walker: Walker) -> None:
+    """Finds out whether a majority serves if its node with a disk error restarts."""
+    unmet, node = walker.unmet, walker.failing
+    if not (unmet and node in unmet.nodes):
+        return
+    await walker.stop([node], KILL)
+    await walker.wake([node])
+    until_ns = walker.now() + round(walker.parts.recovery_s * SECOND)
+    with demanding(walker, unmet.nodes):
+        has_served = await walker.conditions.await_write(unmet.nodes, "", until_ns)
+    if has_served or not walker.parts.is_stopped():
+        result = f"A restart of {node} {'repaired' if has_served else 'did not repair'} it."
+        facts = f"{unmet.facts} {node} had got a disk error, but its disk worked again."
+        walker.unmet = replace(unmet, facts=facts, remedy=result)
 
 
 def _of_others(walker: Walker, nodes: Sequence[str]) -> str:
@@ -211,7 +238,7 @@ async def _insist(
         f"The cluster was healed, and the same request had worked {_BEFORE}. "
         f"The last error was “{_last_error(walker)}”."
     )
-    _end_walk(walker, method, Unmet(since_ns, walker.now(), words, facts))
+    end_walk(walker, method, Unmet(since_ns, walker.now(), words, facts))
     return False
 
 
@@ -221,6 +248,7 @@ def _last_error(walker: Walker) -> str:
     return quoted((operator and operator.last_error) or walker.last_failure)
 
 
-def _end_walk(walker: Walker, demand: str, unmet: Unmet) -> None:
+def end_walk(walker: Walker, demand: str, unmet: Unmet) -> None:
+    """Ends the walk at a demand, on which its repetitions will insist too."""
     walker.owed.add(demand)
     walker.unmet, walker.obstacle = unmet, unmet.words

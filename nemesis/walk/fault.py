@@ -5,8 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections import Counter
 from collections.abc import Iterable, Iterator
-from dataclasses import asdict, dataclass, replace
-from functools import partial
+from dataclasses import asdict, dataclass
 from random import Random
 
 import msgspec
@@ -22,12 +21,11 @@ from harness.core.util.reference_counts import NO_NEW_CALLS
 from harness.core.util.tasks import cancel_all
 from harness.core.values import Value, freeze
 from harness.core.walks import FILES, ORDERS, SITUATION, STORY, UNMET
-from harness.nemesis.admin.rejoin import changed_nodes
 from harness.nemesis.disk import disks_of
-from harness.nemesis.faults import having, until
-from harness.nemesis.intact import ask_voters
+from harness.nemesis.faults import having
 from harness.nemesis.network.ports import used_ports
 from harness.nemesis.walk.abilities import REFUSALS
+from harness.nemesis.walk.demands import try_restart
 from harness.nemesis.walk.episodes import Episodes
 from harness.nemesis.walk.episodes.dealer import Dealer
 from harness.nemesis.walk.old_steps import BRIDGE, Translation, read_old_steps
@@ -40,7 +38,9 @@ from harness.nemesis.walk.steps import (
     stored_steps,
     stride_of,
 )
-from harness.nemesis.walk.walker import OPERATOR_S, STORM, Walker, listed
+from harness.nemesis.walk.steps.renamed import todays_way
+from harness.nemesis.walk.voters import judge_voters, require_members
+from harness.nemesis.walk.walker import STORM, Walker
 from harness.nemesis.walk.ways import CHANGES, EMPTY, NEED_DISKS, PORT, STALL, WAYS
 
 FEWEST_STEPS = 3
@@ -72,7 +72,7 @@ class WalkFault:
             self._given = [] if self._old else read_steps(self.steps or ())
         except msgspec.ValidationError as error:
             raise UsageError(f"fault walk: steps: {error}") from error
-        self.ways = tuple(way for way in self.ways if way != BRIDGE)
+        self.ways = tuple(todays_way(way) for way in self.ways if way != BRIDGE)
         used = {*self.ways, *(way for step in self._given for way in step.ways)}
         used |= {way for old in self._old for way in (old.way, old.others)} - {"", BRIDGE}
         if unknown := used - WAYS.keys():
@@ -111,8 +111,9 @@ class WalkFault:
         if not (walker.is_over or walker.is_healed):
             await self._take(walker, Heal())
         if walker.is_over:  # The closing heal can end the walk too, as it does in a replay.
+            await try_restart(walker)
             await walker.heal()
-            await _doubt_voters(walker)
+            await judge_voters(walker)
         walker.tally.has_passed_circle = walker.abilities.has_passed_circle
         walker.tally.duration_ns = walker.now() - began_ns
         walker.note_once("snapshots", walker.snapshots.advice())
@@ -168,6 +169,7 @@ class WalkFault:
             self._orders.append((number, tuple(walker.order)))
         async with walker.scene(number):
             taken = await step.take(walker) or step
+            await require_members(walker)
             self._taken[-1] = taken.but(number=number, owed=tuple(sorted(walker.owed)))
         self._spent_ns[type(step)] += walker.now() - began_ns
         if [*self._spent_ns] == [Without]:
@@ -224,15 +226,3 @@ class WalkFault:
         if self._walker:
             await self._walker.gates.remove()
         return Proof(True, "each step was undone")
-
-
-async def _doubt_voters(walker: Walker) -> None:
-    """Some systems drop a member that is away. A majority of the nodes may then be no quorum."""
-    if not (walker.unmet and walker.unmet.nodes) or changed_nodes(walker.context):
-        return
-    voters = await ask_voters(walker.context)
-    if voters == ():  # The cluster may need a moment after the heal.
-        voters = await until(partial(ask_voters, walker.context), OPERATOR_S)
-    if voters and (dropped := {*walker.order} - {*voters}):
-        doubt = f"the system has taken the vote from {listed(dropped)}. Switch this feature off"
-        walker.unmet = replace(walker.unmet, doubt=doubt)

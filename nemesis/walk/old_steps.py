@@ -20,8 +20,8 @@ from harness.nemesis.walk.steps import (
     Act,
     Add,
     Compact,
+    CrashInWrites,
     EmptyDisk,
-    FailDisk,
     Flood,
     Heal,
     Hop,
@@ -119,7 +119,7 @@ class Translation:
             elif old.kind == "return":
                 yield from self._return(old, node)
             elif old.kind == "fail disk":
-                yield FailDisk(nodes=place, way=old.way)
+                yield CrashInWrites(nodes=place, way=old.way)
                 yield self._hop(self._present)
             elif old.kind == "transfer":
                 yield Transfer(nodes=place)

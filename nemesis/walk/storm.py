@@ -7,7 +7,7 @@ from collections.abc import Coroutine
 from dataclasses import dataclass, field
 from typing import Any
 
-LINKS, SYNCS, SERVERS, MEMBERS, REQUESTS = "links", "syncs", "servers", "members", "requests"
+LINKS, DISKS, SERVERS, MEMBERS, REQUESTS = "links", "disks", "servers", "members", "requests"
 """The actors."""
 
 

@@ -20,6 +20,7 @@ from harness.core.protocols import Fault, FaultContext, Parts
 from harness.core.units import SECOND
 from harness.core.values import Value
 from harness.nemesis.admin.membership import MembersFault
+from harness.nemesis.admin.rejoin import changed_nodes
 from harness.nemesis.network.ports import AtPort
 from harness.nemesis.network.shapes import between
 from harness.nemesis.selectors import majority
@@ -29,17 +30,18 @@ from harness.nemesis.walk.conditions import ASK_S, MOMENT_S, Conditions
 from harness.nemesis.walk.evidence import Evidence
 from harness.nemesis.walk.files import LATE_S, Files
 from harness.nemesis.walk.links import OPEN, Gates, Separation
+from harness.nemesis.walk.roster import Roster
 from harness.nemesis.walk.snapshots import Snapshots
 from harness.nemesis.walk.storm import Storm
 from harness.nemesis.walk.traps import Traps
-from harness.nemesis.walk.ways import CHANGES, CUT, HOLD, KILL, PAUSE, POWER, STALL, WAYS
+from harness.nemesis.walk.ways import CHANGES, CUT, HOLD, KILL, PAUSE, POWER, STALL, WAIT, WAYS
 
 OPERATOR_S = 3.0
 """How long a step repeats a request that the system refuses."""
 CATCH_UP_PATIENCE = 2
 """A step waits this many times as long as a usual catch-up, but at least for a second."""
 STORM = "storm"
-"""The means of all faults in a storm. Each may rightly have no effect, because of the others."""
+"""The means of faults that overlap. Each may rightly have no effect, because of the others."""
 REFUSABLE = "transfers to absent nodes"
 """The means of a request that a correct system may refuse."""
 NO_WRITE = "no write was acknowledged"
@@ -70,7 +72,7 @@ class Walker:
         is_healed: whether all nodes have served since the last fault.
         is_serving: whether the majority has served, and is still connected.
         stopped: the nodes that are paused or down.
-        failing: the node that has had a disk error, if it has not restarted since.
+        harmed: the nodes with a waiting file operation, or with a disk error since their start.
         emptied: the node that has lost its disk, if no write has needed it since.
         removal: the change that has removed a member, until this is added again.
         spared: the nodes without which a healed cluster has served.
@@ -100,9 +102,10 @@ class Walker:
         self.gates = Gates(context, are_allowed=HOLD in ways)
         self.usual_way = HOLD if self.gates.exist else CUT if CUT in ways else ""
         self.order, self.majority = [*order], [*order]
-        self.leader = self.failing = self.emptied = self.obstacle = self.episode = ""
+        self.leader = self.emptied = self.obstacle = self.episode = ""
         self.is_healed = self.is_serving = True
         self.stopped: dict[str, Part] = {}
+        self.harmed: dict[str, Part] = {}
         self.removal: tuple[MembersFault, Part] | None = None
         self.spared: set[str] = set()
         self.waits_s: list[float] = []
@@ -116,7 +119,8 @@ class Walker:
         self.unmet: walks.Unmet | None = None
         self.storm: Storm | None = None
         self.last_failure = ""
-        self.traps = Traps(context, Random(seed), self.tally.crash_points)
+        self.traps = Traps(context, Random(seed), self.tally.crash_points, self.learnt)
+        self.roster = Roster(self.now)
         self.sees_points, self.has_hit_point = STALL in ways, False
         self.snapshots = Snapshots([*map(context.cluster.home, logged)])
         self.far_behind: set[str] = set()
@@ -124,6 +128,8 @@ class Walker:
         self.story: list[walks.Scene] = []
         self.healed_ns = 0
         self._separation: Part | None = None
+        self._linked = {*order}
+        """The nodes that the last separation has left together. They may include removed ones."""
         self._proven: set[str] = set()
         self._noted: set[str] = set()
         self._said: list[str] = []
@@ -143,6 +149,25 @@ class Walker:
     def called(self, node: str) -> str:
         """A node for the story. Only in a healed cluster is it certain who leads."""
         return f"{node} (the leader)" if self.is_healed and node == self.leader else node
+
+    @property
+    def waiting(self) -> list[str]:
+        """The nodes at which a file operation waits."""
+        return [node for node, part in self.harmed.items() if part.means == WAIT]
+
+    @property
+    def failing(self) -> str:
+        """The node that has had a disk error, if the walk has not restarted it since."""
+        return next((node for node, part in self.harmed.items() if part.means != WAIT), "")
+
+    @property
+    def is_whole(self) -> bool:
+        """Whether all nodes are present, and are members."""
+        return len(self.majority) == len(self.order) and not (self.stopped or self.removal)
+
+    def serves_with(self, node: str) -> bool:
+        """Whether this node is in a majority that has served, and is still connected."""
+        return self.is_serving and node in self.majority
 
     def is_down_alone(self, node: str) -> bool:
         return [*self.stopped] == [node] and self.stopped[node].means != PAUSE
@@ -291,7 +316,9 @@ class Walker:
         """Ends a removal. Returns whether the node is a member again."""
         seen = self.context.seen
         seen.has_added |= self.abilities.has_worked(ADD)
+        nodes = changed_nodes(self.context)
         record = await self.undo(part)
+        self.roster.note_additions(nodes, has_succeeded=record.healed.holds)
         if not record.healed.holds and seen.has_added:
             self.owed.add(ADD)
         elif not record.healed.holds and not self.unmet and self._has_asked_to_add:
@@ -316,6 +343,8 @@ class Walker:
 
     async def stop(self, nodes: Sequence[str], way: str, when: str = "") -> None:
         """Pauses or ends servers, until :meth:`wake` gets one of them. The story adds ``when``."""
+        if way not in (KILL, POWER):  # A thread that waits for its disk notices only a kill.
+            await self.release(nodes)
         fault = Absence(nodes=tuple(sorted(nodes)), way=way, leader=self.leader)
         if part := await self.inject(fault, way):
             self.stopped |= dict.fromkeys(nodes, part)
@@ -323,10 +352,22 @@ class Walker:
             self.say(f"{subject} {WAYS[way].words} {when}".rstrip() + ".")
             self.is_healed = False
             self.is_serving &= {*nodes}.isdisjoint(self.majority)
-            if way != PAUSE and self.failing in nodes:
-                self.failing = ""
+            self.note_presence()
             for node in nodes if way != PAUSE else ():
                 self.evidence.note_end(node, lost_power=way == POWER)
+                self.roster.note_end(node)
+                if node in self.harmed:
+                    await self.undo(self.harmed.pop(node))
+
+    async def release(self, nodes: Collection[str]) -> None:
+        """Lets the waiting file operations of these nodes continue."""
+        for node in self.waiting:
+            if node in nodes:
+                await self.undo(self.harmed.pop(node))
+                self.say(f"The waiting file operation of {node} continued.")
+
+    def note_presence(self) -> None:
+        self.roster.note_presence(self.order, self._linked - {*self.stopped})
 
     async def wake(self, nodes: Collection[str]) -> None:
         """Resumes or restarts these servers, and those that were stopped together with them.
@@ -355,6 +396,7 @@ class Walker:
         self.say(f"{listed(woken)} {'resumed' if part.means == PAUSE else 'restarted'}.")
         for node in woken:
             del self.stopped[node]
+        self.note_presence()
 
     @asynccontextmanager
     async def separating(
@@ -387,6 +429,8 @@ class Walker:
         if last:
             await self.undo(last)
         self.majority, self.is_healed, self.is_serving = [*nodes], False, False
+        self._linked = {*nodes}
+        self.note_presence()
 
     def separation_of(
         self, side: tuple[str, ...], others: tuple[str, ...], way: str, *, is_thorough: bool = False
@@ -417,7 +461,8 @@ class Walker:
         last, self._separation = self._separation, None
         if last:
             await self.undo(last)
-        self.majority = [*self.order]
+        self.majority, self._linked = [*self.order], {*self.order}
+        self.note_presence()
         self.abilities.note_new_links()
 
     async def end_storm(self) -> None:
@@ -425,6 +470,7 @@ class Walker:
         if not (storm := self.storm):
             return
         await storm.end()
+        self.roster.note_storm(storm.began_ns)
         self.storm, self.leader = None, await self.conditions.leader(self.order, ASK_S[:1])
         has_written = any(self.context.seen.acknowledged(self.order, storm.began_ns))
         self.expect(has_written, NO_WRITE)
@@ -435,6 +481,7 @@ class Walker:
 
     async def reconnect(self) -> None:
         """Starts all servers and opens all links, without waiting for the nodes."""
+        await self.release(self.order)
         async with self.separating(self.order, ""):
             await self.wake(self.order)
         await self.gates.order(dict.fromkeys(self.gates.links, OPEN))
@@ -443,9 +490,9 @@ class Walker:
         """Undoes all faults, waits until the nodes serve, and reads what each may have lost."""
         if self.is_healed:
             return
-        if self.failing:  # Its memory may hide what its disk has lost.
-            await self.wake([self.failing])
-            await self.stop([self.failing], KILL)
+        if failing := self.failing:  # Its memory may hide what its disk has lost.
+            await self.wake([failing])
+            await self.stop([failing], KILL)
         self.evidence.note_heal()
         await self.reconnect()
         if self.removal:

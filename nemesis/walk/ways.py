@@ -14,7 +14,7 @@ HOLD, CUT, RESET, PORT = "hold", "cut", "reset", "port"
 PAUSE, STOP, KILL, POWER = "pause", "stop", "kill", "power"
 REMOVE, REPLACE, EMPTY = "remove", "replace", "empty"
 TRANSFER, COMPACT, ACTION = "transfer", "compact", "action"
-STALL, SLOW = "stall", "slow-sync"
+STALL, WAIT = "stall", "wait"
 
 ENDS = (STOP, KILL, POWER)
 CHANGES = (REMOVE, REPLACE)
@@ -63,12 +63,12 @@ WAYS: Mapping[str, Way] = {
     EMPTY: Way("kill", "membership", "lost its disk"),
     POWER: Way("power", "power", "lost its power", "a power loss"),
     STALL: Way("crash:kill", "disk"),
-    SLOW: Way("disk:slow", "disk", noun="slow syncs"),
+    WAIT: Way("disk:slow", "disk", noun="a waiting file operation"),
     "io-error": Way("disk:io-error", "disk", "had an input/output error", "an input/output error"),
     "full": Way("disk:full", "disk", "had a full disk", "a full disk"),
     "lost-sync": Way("disk:lost-sync", "disk", "had a failed sync", "a failed sync"),
 }
-NEED_DISKS = (POWER, STALL, SLOW, *DISK_ERRORS)
+NEED_DISKS = (POWER, STALL, WAIT, *DISK_ERRORS)
 
 
 def questions_of(target: Target) -> set[str]:

@@ -12,7 +12,7 @@ from harness.core.cluster import LinkBehaviour, Provision, ServerSpec
 from harness.core.cluster.network import GateOrder
 from harness.core.effects import Effect
 from harness.core.verdict import ExitCode
-from harness.core.walks import story_of, tallies_of
+from harness.core.walks import LIKE, story_of, tallies_of
 from harness.nemesis.faults import until
 from harness.nemesis.walk.steps import (
     Add,
@@ -21,10 +21,10 @@ from harness.nemesis.walk.steps import (
     CutCatchUp,
     EmptyDisk,
     Ending,
-    FailDisk,
     Heal,
     Late,
     Miss,
+    Release,
     Remove,
     Return,
     Stop,
@@ -56,7 +56,7 @@ def test_the_reference_raft_passes_a_step_of_each_way(tmp_path):
         Add(),
         hop(1, 2, way="port", port=PEER_PORT),
         Heal(),
-        FailDisk(nodes=(1,), way="io-error"),
+        CrashInWrites(nodes=(1,), way="io-error"),
         Stop(nodes=(0, 1, 2), way="power"),
         Heal(),
         CrashInWrites(nodes=(1,), way="kill", point=None, writers=1, after_ms=30),
@@ -74,6 +74,24 @@ def test_the_reference_raft_passes_a_step_of_each_way(tmp_path):
     assert any(tallies_of(record.faults)[0].crash_points.values())
     (at_port,) = [fault for fault in record.faults if fault.resolved.get("port") == PEER_PORT]
     assert at_port.proven and at_port.took_effect.figures["at_port"] > 0
+
+
+def test_a_file_operation_waits_through_an_election_and_another_one_fails(tmp_path):
+    need("netns")
+    steps = [
+        hop(0, 1, crash=Crash(1, "wait", 0), limit_ms=60_000),
+        hop(0, 2),
+        Release(),
+        hop(1, 2, crash=Crash(1, "full", 0), limit_ms=60_000),
+        hop(0, 1),
+    ]
+    record = walked(tmp_path, steps, runtime="netns", min_operations=1, recovery_timeout=120)
+    assert record.ending.exit_code is ExitCode.VALID, record.ending.sentence
+    wait, error = (fault for fault in record.faults if fault.resolved.get(LIKE) == "disk")
+    _, meanwhile, release, failure, *_ = story_of(record.faults)
+    assert wait.proven and wait.began_ns < meanwhile.began_ns
+    assert release.began_ns < wait.ended_ns < release.ended_ns
+    assert error.proven and re.search("full disk for a moment, beginning .* “", failure.words)
 
 
 @pytest.mark.parametrize("firewall", ["nft", in_soak("iptables")])

@@ -14,7 +14,7 @@ from harness.core.verdict import ExitCode, Verdict, gravest
 from harness.core.walks import story_of, tallies_of, unmet_of
 from harness.debug.walk_plans import steps_in
 from harness.engine.faults.parts import InjectedParts
-from harness.nemesis.walk.steps import Add, Compact, Ending, Heal, Remove, Stop, Transfer
+from harness.nemesis.walk.steps import Add, Compact, Heal, Remove, Stop, Transfer
 from harness.nemesis.walk.walker import REPAIRED
 from harness.runs.execute import run_quietly
 from harness.runs.plan.prepare import plan_of, prepare_again
@@ -22,14 +22,12 @@ from harness.suite_results.checklist import counts_of
 from harness.target.adapters.raft import RaftTarget
 from harness.target.raft.core import Raft
 from tests.support import walks
-from tests.support.walks import hop
+from tests.support.walks import CIRCLE, hop
 from tests.unit.checker.service_evidence import judged
 
 OPTIONS = {"rate": 30, "recovery_timeout": 3, "min_operations": 1}
 walked = partial(walks.walked, **OPTIONS)
 short_hop = partial(hop, limit_ms=1500)
-CIRCLE = [hop(0, 1), hop(1, 2), hop(0, 2), hop(0, 1), hop(1, 2, ending=Ending("election"))]
-CIRCLE += [hop(0, 2), Heal()]
 STALEMATE = [short_hop(1, 2, tail=10, centre=1), short_hop(0, 2)]
 """A deposed leader with a long log meets a node with a short and newer one."""
 
@@ -107,7 +105,7 @@ class TestStuckMajority:
         async def two_voters(context):
             return context.cluster.nodes[:2]
 
-        monkeypatch.setattr("harness.nemesis.walk.fault.ask_voters", two_voters)
+        monkeypatch.setattr("harness.nemesis.walk.voters.ask_voters", two_voters)
         record = walked(tmp_path, [*CIRCLE, *STALEMATE])
         assert record.ending.exit_code is ExitCode.INADEQUATE
         assert "taken the vote from n3" in record.ending.sentence

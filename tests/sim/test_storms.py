@@ -17,6 +17,7 @@ from harness.core.walks import LIKE, story_of, tallies_of
 from harness.debug.walk_plans import steps_in
 from harness.nemesis.walk.episodes import Episodes, agenda, chances
 from harness.nemesis.walk.steps import Add, Disturbance, Miss, Remove, Stop
+from harness.nemesis.walk.traps import IN_SYNC
 from harness.reports.story import Story
 from harness.runs.execute import run_quietly
 from harness.runs.plan.prepare import plan_of, prepare_again
@@ -27,7 +28,7 @@ from tests.support.walks import hop
 
 walked = partial(walks.walked, rate=50)
 STORM = [
-    Disturbance(nodes=(1,), way="slow-sync", for_ms=900),
+    Disturbance(nodes=(1,), way="wait", point=IN_SYNC, for_ms=900),
     Disturbance(nodes=(2,), way="compact", at_ms=50, for_ms=100),
     Disturbance(nodes=(2,), way="remove", at_ms=80, for_ms=2500),
     Disturbance(nodes=(2,), way="power", at_ms=300, for_ms=200),

@@ -25,18 +25,18 @@ from harness.nemesis.walk.steps import (
     Bridge,
     Compact,
     Crash,
+    CrashInWrites,
     Ending,
-    FailDisk,
     FailedTransfer,
     Flood,
     Heal,
-    KillInSync,
     Late,
     Remove,
     Stop,
     Transfer,
     Without,
 )
+from harness.nemesis.walk.traps import IN_SYNC
 from harness.nemesis.walk.ways import WAYS
 from harness.runs.execute import run_quietly
 from harness.runs.plan.prepare import plan_of, prepare_again
@@ -75,7 +75,7 @@ def test_the_correct_raft_passes_every_kind_of_step(tmp_path):
         Flood(),
         Heal(floods=True),
         Compact(nodes=(1,)),
-        FailDisk(nodes=(1,), way="io-error"),
+        CrashInWrites(nodes=(1,), way="io-error"),
     ]
     for turn, way in enumerate(("kill", "pause", "stop", "power")):
         steps += [Stop(nodes=(1,), way=way), hop(1, 2 * (turn % 2))]
@@ -260,7 +260,7 @@ LATE_ANSWER = [
 ]
 TWO_CRASHES = [
     hop(0, 1),
-    KillInSync(nodes=(1,)),
+    CrashInWrites(nodes=(1,), way="kill", point=IN_SYNC, writers=1),
     Stop(nodes=(0,), way="pause"),
     hop(0, 1, writes=0),
     Stop(nodes=(1,), way="power"),

@@ -3,7 +3,7 @@
 from dataclasses import replace
 
 from harness.core.values import freeze
-from harness.nemesis.walk.steps import Hop, stored_steps
+from harness.nemesis.walk.steps import Ending, Heal, Hop, stored_steps
 from harness.runs.execute import run_quietly
 from harness.runs.plan.options import spec_from
 from harness.runs.plan.prepare import prepare, prepare_again
@@ -11,6 +11,11 @@ from harness.runs.plan.prepare import prepare, prepare_again
 
 def hop(*nodes, **more):
     return Hop(nodes=nodes, **more)
+
+
+CIRCLE = [hop(0, 1), hop(1, 2), hop(0, 2), hop(0, 1), hop(1, 2, ending=Ending("election"))]
+CIRCLE += [hop(0, 2), Heal()]
+"""After these steps, each majority of three nodes must serve."""
 
 
 def numbered(steps):

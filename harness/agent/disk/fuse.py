@@ -211,16 +211,16 @@ class Mount:
 
     def _interrupt(self, unique: int) -> None:
         """Handles a signal to a waiting thread, which cannot die before the disk has answered."""
-        if unique in self._stalled or unique == self._watching:
+        waiting = self._syncs.get(unique) or self._stalled.get(unique)
+        may_continue = unique in self._syncs or self._disk.stalls.is_alone
+        if waiting and may_continue and not _is_killed(waiting.thread):
+            # Other signals do not interrupt a real disk. The kernel reports only the first signal.
+            self._timers.add(time.monotonic_ns() + _POLL_NS, partial(self._interrupt, unique))
+        elif unique in self._syncs:
+            self._abandon(unique, errno.EINTR)
+        elif waiting or unique == self._watching:
             self._stalled.pop(unique, None)
             self._reply(unique, error=errno.EINTR)
-        elif unique in self._syncs:
-            # Other signals do not interrupt a real sync. The kernel reports only the first signal.
-            pending = int(status_of(self._syncs[unique].thread).get("SigPnd", "0"), 16)
-            if pending >> (signal.SIGKILL - 1) & 1:
-                self._abandon(unique, errno.EINTR)
-            else:
-                self._timers.add(time.monotonic_ns() + _POLL_NS, partial(self._interrupt, unique))
 
     def _begin_sync(self, request: Request) -> None:
         inode = self._operations.inodes[request.number]
@@ -388,6 +388,11 @@ class Mount:
         self._loses_power = False
         for unique in tuple(self._syncs):
             self._abandon(unique, errno.EIO)
+
+
+def _is_killed(thread: int) -> bool:
+    pending = int(status_of(thread).get("SigPnd", "0"), 16)
+    return bool(pending >> (signal.SIGKILL - 1) & 1)
 
 
 def main(descriptors: Sequence[int]) -> None:

@@ -69,7 +69,12 @@ class Stalls:
 
 
 class PointStalls(Stalls):
-    """Follows a real server, whose points have the names of :mod:`harness.agent.disk.points`."""
+    """Follows a real server, whose points have the names of :mod:`harness.agent.disk.points`.
+
+    Attributes:
+        is_alone: whether only the operation at the point waits. The server will then continue, so
+            no write is stalled halfway.
+    """
 
     def __init__(self, rng: random.Random) -> None:
         super().__init__(rng)
@@ -79,7 +84,7 @@ class PointStalls(Stalls):
     def forget(self) -> None:
         self.at, self._previous, self._activity = None, "", ""
         self._only: Collection[str] | None = None
-        self._slow_syncs = 0
+        self._slow_syncs, self.is_alone = 0, False
 
     def aim(
         self,
@@ -88,12 +93,13 @@ class PointStalls(Stalls):
         *,
         slow_syncs: bool = False,
         spared: Collection[str] = (),
+        is_alone: bool = False,
     ) -> tuple[str | None, dict[str, int]]:
         """See :meth:`harness.core.cluster.disks.AimsAtPoints.aim`."""
         reached, self._reached = self._reached, Counter()
         if activity != self._activity:
             self._slow_syncs = SLOW_SYNCS if slow_syncs else 0
-        self._activity, self._only = activity, points
+        self._activity, self._only, self.is_alone = activity, points, is_alone
         return self.arm(1, frozenset(spared)), dict(reached)
 
     def sync_delay_ns(self) -> int:
@@ -102,12 +108,16 @@ class PointStalls(Stalls):
         return OUTLASTING_SYNC_NS if self._slow_syncs >= 0 else 0
 
     def before(self, operation: str, name: str = "") -> bool:
+        if self.is_alone and self.at:
+            return False
         previous, self._previous = self._previous, f"{operation} {pattern_of(name)}"
         if previous or self._activity or self._only is None:  # Else the name would be incomplete.
             self._reach(point_name(self._previous, previous, self._activity))
         return self.at is not None
 
     def within(self) -> bool:
+        if self.is_alone:
+            return False
         self._reach(point_name(f"the middle of {self._previous}", activity=self._activity))
         return self.at is not None
 

@@ -151,10 +151,11 @@ def _with_unmet_demand(
         return healed
     sentences = [f"{unmet.words}.", unmet.facts]
     if unmet.nodes:
-        sentences.append(f"A heal {'repaired' if has_recovered else 'did not repair'} it.")
+        heal = f"A heal {'repaired' if has_recovered else 'did not repair'} it."
+        sentences.append(unmet.remedy or heal)
         sentences.append("If the cluster may need longer, raise --recovery-timeout.")
     kind = findings.NO_PROGRESS_AFTER_THE_HEAL if unmet.was_healed else findings.NO_SERVICE
-    anomaly = Anomaly(kind, " ".join(sentences), at_ns=unmet.until_ns)
+    anomaly = Anomaly(unmet.kind or kind, " ".join(sentences), at_ns=unmet.until_ns)
     broken = replace(healed, verdict=Verdict.INVALID, reason=unmet.words, anomalies=(anomaly,))
     is_promised = "max_outage_s" in evidence.plan.spec.given
     judged = unless_delayed(broken, delay_doubt(evidence.plan, is_promised=is_promised))

@@ -105,12 +105,16 @@ class Aim(NamedTuple):
 
     ``activity`` is what the server does from now on. It becomes a part of the points' names.
     With ``slow_syncs``, a sync that the server does not wait for outlasts the activity.
+
+    If the operation at the point ``is_alone``, later ones pass, unless the kernel holds a lock on
+    their file or folder for it. It is carried out at the next ``stall`` with a chance of 0.
     """
 
     activity: str
     points: Sequence[str] | None = ()
     slow_syncs: bool = False
     spared: Sequence[str] = ()
+    is_alone: bool = False
 
 
 @runtime_checkable

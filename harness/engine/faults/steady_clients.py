@@ -22,7 +22,7 @@ from harness.core.traits import WorkloadTraits
 from harness.core.util.tasks import start_unless_ending
 from harness.engine.clients.worker import Worker
 
-MOST_CLIENTS = 32
+MOST_CLIENTS = 256
 """How many of these clients a node has at most. Each makes one call at a time."""
 LATEST_READS, OTHER_READS, OLD_READS = 12, 12, 4
 """A look at a node reads the latest keys, some others of its period, and some from before."""

@@ -50,7 +50,7 @@ from harness.series.choice.scenarios import (
 )
 from harness.series.choice.search_space import SearchSpace, unless_given
 from harness.series.choice.time_shares import TimeShares
-from harness.series.starts import SEARCH_SHARE, VERY_SLOW_S, Start
+from harness.series.starts import VERY_SLOW_S, Start
 from harness.suite_results.accepted import NOTHING, Accepted
 from harness.suite_results.campaign import Combination, Suite
 from harness.suite_results.turns import Turn
@@ -131,8 +131,9 @@ class Explorer:
         if self._has_stuck_walk or not self._space.workloads:
             return 0.0
         needed_s = self._pace.needed_budget_s(self._space.sizes[0], self.spec.recovery_timeout_s)
+        share = self._pace.start(self._space.sizes[0]).search_share
         # Restarts can be much slower than the first start, so a search gets twice its time.
-        return max(needed_s, 2 * (self._cut_copies_s or 0) / SEARCH_SHARE)
+        return max(needed_s, 2 * (self._cut_copies_s or 0) / share)
 
     @property
     def chooses_faults(self) -> bool:

@@ -10,7 +10,7 @@ from harness.core.units import SECOND
 from harness.core.verdict import ExitCode
 from harness.core.walks import load_s
 from harness.reports.words import budget_words, counted
-from harness.series.starts import OF_A_WALK, SEARCH_SHARE, Start, ignores_time_limit
+from harness.series.starts import OF_A_WALK, Start, ignores_time_limit
 from harness.suite_results.turns import Turn
 
 OVERHEAD_S = 20.0
@@ -67,7 +67,7 @@ class Pace:
         """Whether the time allows the number of starts that a slow server needs for a verdict."""
         start = self.start(nodes)
         if ignores_time_limit(mode):
-            left_s = min(left_s, SEARCH_SHARE * self._budget_s)
+            left_s = min(left_s, start.search_share * self._budget_s)
         return not start.is_slow or start.seconds + start.further_s(mode) <= left_s
 
     def walk_s(self, nodes: int, usual_s: float) -> float:

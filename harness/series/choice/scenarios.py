@@ -119,11 +119,12 @@ _WALK = Scenario(
     LOSSES,
     rate=100.0,
     datasets=(SMALL, SMALL, SMALL, LARGE),
-    lengths=(1, 1, 1, 1, 1, 1, 2, 1, 4),
+    lengths=(1, 2, 2, 2, 2, 3, 2, 4),
     shortest_s=20,
     milder=("walk:servers", "walk:disks"),
 )
-"""Large data is rare, because its filling takes time from the hops."""
+"""Large data is rare, because its filling takes time from the episodes. So do the start and the
+checks of each run, and only the first walk is short, for an early verdict."""
 _NETWORK_WALK = replace(
     _WALK,
     faults="walk:network",

@@ -3,22 +3,25 @@
 The table in :mod:`harness.core.checklist` names the episode of each row, and its weight.
 
 - ``agenda``: chooses the row.
-- ``hops``, ``returns``, ``operators``, ``storms``: the episodes.
+- ``hops``, ``returns``, ``operators``, ``disks``, ``storms``: the episodes.
 - ``triples``: draws three hops in a row, with their ``ingredients``.
 - ``dealer``: makes all random choices, from the table of ``chances``.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Generator, Iterator
+from itertools import takewhile
+from math import inf
 from operator import attrgetter
 
 from harness.core import checklist as rows
-from harness.core.units import SECOND
+from harness.core.units import MILLISECOND, SECOND
 from harness.nemesis.walk import ways
 from harness.nemesis.walk.abilities import REFUSALS
 from harness.nemesis.walk.episodes.agenda import Agenda
 from harness.nemesis.walk.episodes.dealer import Dealer
+from harness.nemesis.walk.episodes.disks import Disks
 from harness.nemesis.walk.episodes.hops import Hops
 from harness.nemesis.walk.episodes.operators import Operators
 from harness.nemesis.walk.episodes.returns import Returns
@@ -30,6 +33,7 @@ CLOSING_SHARE = 0.2
 """A walk takes each node away again only if this share of its time is enough."""
 CIRCLE_SHARE = 0.2
 """A slow walk makes the circle only if this share of its time is enough. Other hops count too."""
+_OF_OPENINGS = "openings", "ms of openings", "ms of failovers"
 _ON_THE_WAY = rows.RETURN, rows.HOP
 """Other episodes reach these rows too."""
 _MISS_WRITES = (
@@ -50,17 +54,18 @@ class Episodes:
         self.hops = Hops(dealer, self._triples)
         self.operators = Operators(dealer)
         self.returns = Returns(dealer, dealer.walker)
+        self.disks = Disks(dealer, dealer.walker, self.returns, self.operators)
         self.storms = Storms(dealer)
 
     def steps(self) -> Iterator[Step]:
         """Even after its time, a walk tries what a suite needs, one catch-up and some hops."""
         dealer, walker = self.dealer, self.walker
         length_ns = dealer.until_ns - walker.now()
-        yield from self._without_each()
-        dealer.failover_s = max([dealer.failover_s, *walker.waits_s])
-        has_closing = not dealer.is_slow or walker.tally.opening_ns < CLOSING_SHARE * length_ns
+        opening_ns = yield from self._opening()
+        dealer.failover_s = max(dealer.failover_s, walker.tally.failover_ns / SECOND)
+        has_closing = not dealer.is_slow or opening_ns < CLOSING_SHARE * length_ns
         if has_closing:
-            dealer.until_ns -= min(walker.tally.opening_ns, round(CLOSING_SHARE * length_ns))
+            dealer.until_ns -= min(opening_ns, round(CLOSING_SHARE * length_ns))
         agenda = self._agenda()
         yield from self.operators.first_tries()
         yield from self._heal()
@@ -79,6 +84,25 @@ class Episodes:
         elif not walker.abilities.has_passed_circle:
             walker.tally.excuse = "too few majorities took over from each other"
 
+    def _opening(self) -> Generator[Step, None, int]:
+        """Takes each node away once. Returns how long this takes.
+
+        Real servers are spared this if they have served without each node in an earlier walk. A
+        simulated walk must repeat exactly without its suite.
+        """
+        walker, tally, learnt = self.walker, self.walker.tally, self.walker.learnt
+        count, took, failover = (f"{name} on {len(walker.order)} nodes" for name in _OF_OPENINGS)
+        if learnt[count] and walker.context.seen.sets_pace:
+            walker.spared.update(walker.order)
+            tally.failover_ns = learnt[failover] * MILLISECOND // learnt[count]
+            return learnt[took] * MILLISECOND // learnt[count]
+        yield from self._without_each()
+        if walker.spared == {*walker.order}:
+            learnt.add(count)
+            learnt.add(took, tally.opening_ns // MILLISECOND)
+            learnt.add(failover, tally.failover_ns // MILLISECOND)
+        return tally.opening_ns
+
     def _agenda(self) -> Agenda:
         dealer, walker = self.dealer, self.walker
         crashes = "with" if ways.KILL in dealer.allowed else "without"
@@ -86,6 +110,7 @@ class Episodes:
         return Agenda(walker.learnt, f"on {len(walker.order)} nodes {crashes} crashes", ahead_ms)
 
     def _circle(self) -> Iterator[Step]:
+        """Elections of bare majorities can be slow, so real servers get half of the time left."""
         dealer, walker, abilities = self.dealer, self.walker, self.walker.abilities
         is_settled = abilities.has_passed_circle or abilities.failed_circles >= REFUSALS
         needed_ns = len(walker.order) * dealer.failover_s * SECOND
@@ -93,7 +118,10 @@ class Episodes:
             dealer.until_ns - walker.now()
         )
         if has_time and not (is_settled or walker.tally.needed):
-            yield from self.hops.circle()
+            until_ns = (
+                (walker.now() + dealer.until_ns) / 2 if walker.context.seen.sets_pace else inf
+            )
+            yield from takewhile(lambda _: walker.now() < until_ns, self.hops.circle())
             yield from self._heal()
 
     def _possible(self) -> list[str]:
@@ -114,6 +142,7 @@ class Episodes:
     def _episode(self, agenda: Agenda, row: str) -> Iterator[Step]:
         walker, began_ns = self.walker, self.walker.now()
         walker.episode, self._triples.has_stalled = row, False
+        self.dealer.is_first_try = agenda.is_untried(row)
         steps: Iterator[Step] = attrgetter(rows.ROWS[row].episode)(self)()
         yield from (step.but(episode=row) for step in steps)
         yield from self._heal()

@@ -32,6 +32,9 @@ class Agenda:
     def _account(self, row: str) -> str:
         return f"ms for {row} {self.kind}"
 
+    def is_untried(self, row: str) -> bool:
+        return not self.learnt[self._account(row)]
+
     def add(self, row: str, took_ns: int) -> None:
         self.tried.add(row)
         self.learnt.add(self._account(row), max(SHORTEST_MS, took_ns // MILLISECOND))
@@ -39,6 +42,7 @@ class Agenda:
     def due(self, possible: Collection[str], reached: Collection[str]) -> str:
         """The row with the least time for its weight. Hops get the time of impossible rows.
 
+        Each row gets one episode before any gets its second, because slow servers allow only a few.
         A row that neither the suite nor this walk has ``reached`` has twice its weight.
         """
         weights = {name: rows.ROWS[name].weight for name in possible if rows.ROWS[name].episode}
@@ -49,4 +53,4 @@ class Agenda:
             spent_ms = self.learnt[self._account(row)] + self.ahead_ms[row]
             return spent_ms / (2 * weights[row] if is_new else weights[row])
 
-        return min(weights, key=fullness)
+        return min([*filter(self.is_untried, weights)] or weights, key=fullness)

@@ -6,7 +6,7 @@ The cards of a deck are dealt in a random order, so that a short walk gets each 
 
 from __future__ import annotations
 
-from typing import Literal, NamedTuple
+from typing import Literal, NamedTuple, get_args
 
 from harness.nemesis.walk import ways
 
@@ -18,10 +18,14 @@ let each election end, and have no stars. Tails are short, because calls pile up
 
 
 class Chance(NamedTuple):
-    """A probability. ``if_slow`` replaces it for a system with a slow failover."""
+    """A probability. ``if_slow`` replaces it for a system with a slow failover.
+
+    What ``is_hard`` always happens in a suite's first episode for a row, which may be its only one.
+    """
 
     usual: float
     if_slow: float | None = None
+    is_hard: bool = False
 
 
 # -- the ingredients of a triple ---------------------------------------------------------------
@@ -58,6 +62,8 @@ RETURNS = Chance(SOMETIMES)
 """That the last hop of a triple returns to the first majority."""
 SHORT_TAILS, LONG_TAILS = (0, 0, 1, 1, 3), (3, 6, 6, 6, 10, 20)
 """Only a triple's first hop gets a long one. Otherwise all logs grow alike, and are compacted."""
+OUTLASTING_TAIL = Chance(SOMETIMES, is_hard=True)
+"""That the tail to repair reaches beyond the successor's snapshot."""
 HOP_WRITES = 0, 1, 1, 1, 5
 FEW_ROUNDS, MORE_ROUNDS = (0, 0, 1, 2), (2, 4, 4, 4, 6)
 """How long a hop continues after its election. A request and its answer are two rounds."""
@@ -75,7 +81,7 @@ AT_LEADER = Chance(SOMETIMES)
 """That a crash in writes, a removal or a fault of a storm hits the leader."""
 LEADER_FALLS_BEHIND = Chance(RARELY)
 LEAVES_BY_STOP = Chance(HALF)
-FAR_BEHIND = Chance(HALF)
+FAR_BEHIND = Chance(HALF, is_hard=True)
 COMPACTION = Chance(SOMETIMES)
 MISSED_WRITES = 1, 3, 8, 16
 MISSED_OVERWRITES = Chance(OFTEN)
@@ -91,11 +97,43 @@ LOAD_MS = 30, 100, 300
 """How long a heavy load lasts before its crash is armed."""
 MADE_LEADER = Chance(0.1)
 
+# -- errors and waits --------------------------------------------------------------------------
+
+Work = Literal["writes", "action", "short catch-up", "long catch-up", "start", "election"]
+Event = Literal["election", "truncation", "members", "transfer", "snapshot"]
+_SNAPSHOT: Work = "long catch-up"
+FAILING_WORK: tuple[Work, ...] = (*get_args(Work), "writes", *(_SNAPSHOT,) * 3)
+"""A snapshot has the most operations, so its installation gets the most errors."""
+OVERLAPS: tuple[tuple[Work, Event], ...] = (
+    *(("writes", event) for event in 2 * get_args(Event)),
+    *(("action", event) for event in get_args(Event)),
+    *(("long catch-up", event) for event in get_args(Event) if event != "truncation"),
+    ("short catch-up", "election"),
+    ("short catch-up", "transfer"),
+    ("start", "election"),
+    ("election", "election"),
+)
+"""The work in which an operation waits, and what happens meanwhile. Only a leader has a tail to
+truncate, and only a whole cluster changes its members."""
+ERROR_LENGTHS = 0, 0, 0.5
+"""In failovers. A server that repeats an operation gets several errors in a row."""
+EARLY_RESTART = Chance(SOMETIMES)
+"""That a node restarts as soon as it has had its error in writes, which may then be lost."""
+FIRST_POINTS = 0, 1, 2, 3
+"""The usual work on the log is never rare, so some traps take one of the next points instead."""
+CRASH_IN_WAIT = Chance(RARELY)
+NEW_LEADER_ROUNDS = 1, 1, 1, 2, 4
+
 # -- members and storms ------------------------------------------------------------------------
 
 CHANGE_ROUNDS = 0, 1, 2, 3, 4, 6, 8
 """The rounds of messages after which a change of the members loses its leader."""
-ACTOR = Chance(OFTEN)
+ADDITIONS = 1, 1, 3
+INTERRUPTED = Chance(OFTEN, is_hard=True)
+"""That a removal or an addition loses its leader."""
+LEADER_RETURNS = Chance(SOMETIMES)
+"""That this leader returns before another one has served."""
+ACTOR = Chance(OFTEN, is_hard=True)
 """That an actor takes part in a storm."""
 STORM_LENGTH = 5
 PAUSES, LENGTHS, LINK_LENGTHS = (0.01, 1.0), (0.03, 2.5), (0.2, 2.5)

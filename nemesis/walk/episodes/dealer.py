@@ -10,13 +10,14 @@ from random import Random
 from typing import Any, TypeVar
 
 from harness.core.checklist import FAILED_IN
-from harness.core.operators import operator_of
+from harness.core.operators import actions_of, operator_of
 from harness.nemesis.walk import ways
 from harness.nemesis.walk.abilities import REFUSALS
 from harness.nemesis.walk.demands import PATIENCE
 from harness.nemesis.walk.episodes import chances
 from harness.nemesis.walk.episodes.chances import Chance
 from harness.nemesis.walk.steps import Hop, Step
+from harness.nemesis.walk.traps import IN_SYNC, Where
 from harness.nemesis.walk.walker import Walker
 
 TIME_SHARE = 0.08
@@ -37,6 +38,7 @@ class Dealer:
         spent_ns: the time of the steps so far, by their class.
         until_ns: when the episodes should be over.
         failover_s: the time of the first failover.
+        is_first_try: whether no episode of the suite has aimed at the current row before.
     """
 
     rng: Random
@@ -46,6 +48,7 @@ class Dealer:
     spent_ns: Counter[type[Step]]
     until_ns: int
     failover_s: float = LEAST_FAILOVER_S
+    is_first_try: bool = False
     _decks: dict[tuple[Any, ...], list[Any]] = field(default_factory=dict)
 
     @property
@@ -58,6 +61,8 @@ class Dealer:
         return round(1000 * PATIENCE * max(self.failover_s, waits_s[len(waits_s) * 9 // 10]))
 
     def draws(self, chance: Chance) -> bool:
+        if chance.is_hard and self.is_first_try:
+            return True
         is_special = self.is_slow and chance.if_slow is not None
         return self.rng.random() < ((chance.if_slow or 0) if is_special else chance.usual)
 
@@ -68,6 +73,28 @@ class Dealer:
         if not rest:
             rest += self.rng.sample(deck, len(deck))
         return rest.pop()
+
+    def size(self, sizes: Sequence[int]) -> int:
+        """The next card, or the largest one in a first try."""
+        return max(sizes) if self.is_first_try else self.deal(sizes)
+
+    def least_tried(self, deck: str, cards: Sequence[Card]) -> Card:
+        """Deals from a deck that lasts longer than a walk, so the suite's earlier walks count."""
+        learnt, counts = self.walker.learnt, Counter(cards)
+        names = {card: f"tries of {deck} {card}" for card in counts}
+        card = min(counts, key=lambda one: (learnt[names[one]] + self.rng.random()) / counts[one])
+        learnt.add(names[card])
+        return card
+
+    def point(self, way: str) -> Where:
+        """Where a step with this way harms its server. A simulated one cannot resume a stall."""
+        if self.walker.traps.can_aim and ways.STALL in self.allowed:
+            return None
+        if way == ways.WAIT:
+            return IN_SYNC
+        if way in ways.DISK_ERRORS or ways.STALL not in self.allowed:
+            return ""
+        return self.rng.randrange(self.deal(chances.MOST_POINTS))
 
     def time_ms(self, failovers: tuple[float, float]) -> int:
         """A time from a range. Each order of magnitude is equally likely."""
@@ -93,6 +120,12 @@ class Dealer:
         operator = operator_of(self.walker.context.target)
         named = operator.named if operator and ways.ACTION in self.allowed else ()
         return [*filter(self.works, named)]
+
+    @property
+    def all_actions(self) -> list[str]:
+        """Those, and ``compact``."""
+        context = self.walker.context
+        return [*filter(self.works, actions_of(context.target, context.cluster))]
 
     def works(self, means: str) -> bool:
         """Whether a way, a port or an action is still worth a try."""

@@ -12,7 +12,8 @@ from harness.nemesis.walk.episodes.chances import EndsAfter
 from harness.nemesis.walk.episodes.dealer import Dealer
 from harness.nemesis.walk.episodes.ingredients import Ingredients, draw_ingredients
 from harness.nemesis.walk.episodes.triples import Outline, Triples
-from harness.nemesis.walk.steps import Ending, Hop, KillInSync, Step, Stop
+from harness.nemesis.walk.steps import CrashInWrites, Ending, Hop, Step, Stop
+from harness.nemesis.walk.traps import IN_SYNC
 
 
 @dataclass(slots=True)
@@ -56,9 +57,6 @@ class Hops:
         yield from self.triples.steps(using)
         yield from self.triples.steps(draw_ingredients(self.dealer))
 
-    def disk_error(self) -> Iterator[Step]:
-        return self.triples.steps(replace(self._uncut(), fails_disks=True))
-
     def _uncut(self) -> Ingredients:
         return draw_ingredients(self.dealer, may_cut_short=False)
 
@@ -82,12 +80,13 @@ class Hops:
         using = self._uncut()
         yield triples.hop(using, triples.next_majority(using, "keeps"), Outline("keeps", writes=1))
         if walker.is_serving:
-            followers = [node for node in walker.majority if node != walker.leader]
+            nodes = walker.majority
+            followers = [node for node in nodes if node != walker.leader]
             follower = dealer.at(dealer.rng.choice(followers))
-            yield KillInSync(nodes=follower)
+            yield CrashInWrites(nodes=follower, way=ways.KILL, point=IN_SYNC, writers=1)
             if walker.leader and dealer.usable([ways.PAUSE]):
                 yield Stop(nodes=dealer.at(walker.leader), way=ways.PAUSE)
-            yield triples.hop(using, walker.majority, Outline("stays", writes=0))
+            yield triples.hop(using, nodes, Outline("stays", writes=0))
             yield Stop(nodes=follower, way=ways.POWER)
             yield triples.hop(using, triples.next_majority(using, "deposes"), Outline("deposes"))
         triples.has_stalled |= not walker.is_serving

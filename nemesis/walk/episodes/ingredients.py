@@ -25,7 +25,7 @@ class Ingredients:
         has_laggard: whether one follower stays away.
         has_stars: whether a hop may let only one node win its election.
         pauses_leader: whether a leader is paused while it is away, so that it cannot step down.
-        stop, action, fails_disks: what happens to the shared node between two hops.
+        stop, action: what happens to the shared node between two hops.
         repairs: whether the deposed leader returns as a follower.
     """
 
@@ -40,7 +40,6 @@ class Ingredients:
     overwrites: bool
     stop: str
     action: str
-    fails_disks: bool = False
     repairs: bool = False
 
 

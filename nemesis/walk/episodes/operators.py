@@ -33,7 +33,7 @@ WRITERS = 4
 
 @dataclass(slots=True)
 class Operators:
-    """Each public method yields one episode, which begins on a healed cluster."""
+    """The methods that the checklist names yield one episode, which begins on a healed cluster."""
 
     dealer: Dealer
 
@@ -65,8 +65,11 @@ class Operators:
         yield Transfer(nodes=follower)
 
     def change(self) -> Iterator[Step]:
-        """Replaces a member or its disk. Hops interrupt the removal or the addition."""
-        dealer = self.dealer
+        """Replaces a member or its disk. Hops interrupt the removal or the addition.
+
+        An addition has many moments at which it can lose its leader, so it may be repeated.
+        """
+        dealer, walker = self.dealer, self.dealer.walker
         node, way = (
             dealer.at(dealer.node(chances.AT_LEADER)),
             dealer.way([*ways.CHANGES, ways.EMPTY]),
@@ -74,10 +77,14 @@ class Operators:
         if way == ways.EMPTY:
             yield EmptyDisk(nodes=node)
             return
-        hops = self._interruption() if dealer.deal((True, False)) else ()
-        yield Remove(nodes=node, way=way, hops=hops)
-        if dealer.walker.removal:
-            yield Add(hops=() if hops else self._interruption())
+        yield Remove(nodes=node, way=way, hops=self._perhaps_interrupted())
+        if walker.removal and dealer.draws(chances.COIN):
+            yield from self.next_leader(dealer.rng.choice(walker.majority))
+        yield from self.add()
+        for _ in range(dealer.size(chances.ADDITIONS) - 1):
+            if walker.now() < dealer.until_ns and self.can_interrupt:
+                yield Remove(nodes=dealer.at(dealer.follower()), way=way)
+                yield Add(hops=self._interruption())
 
     def remove_absent_node(self) -> Iterator[Step]:
         """The node is dead or cut off. It returns with its old data, and may meet a follower."""
@@ -98,26 +105,26 @@ class Operators:
             former = dealer.rng.sample(followers, majority(len(walker.order)) - 1)
             yield dealer.hop([node, *former]).but(limit_ms=round(1000 * dealer.failover_s))
         yield dealer.hop(walker.order)
-        yield from self._add()
+        yield from self.add()
 
     def remove_leader(self) -> Iterator[Step]:
         """Mostly the leader is cut off, and the others must not miss a write of it."""
         dealer, walker = self.dealer, self.dealer.walker
-        is_cut_off = self._can_interrupt and dealer.draws(chances.USE)
-        hops = (self._short(dealer.hop(walker.others(walker.writer))),) if is_cut_off else ()
+        is_cut_off = self.can_interrupt and dealer.draws(chances.USE)
+        hops = (self.short(dealer.hop(walker.others(walker.writer))),) if is_cut_off else ()
         way = dealer.way(ways.CHANGES)
         yield Remove(nodes=dealer.at(walker.writer), way=way, hops=hops, writers=WRITERS)
-        yield from self._add()
+        yield from self.add()
 
     def two_changes(self) -> Iterator[Step]:
         """Two followers are to leave, and then form a majority of their own."""
         dealer, walker = self.dealer, self.dealer.walker
-        if not self._can_interrupt:
+        if not self.can_interrupt:
             return
         rivals = dealer.rng.sample(walker.others(walker.leader), majority(len(walker.order)))
-        hop = self._short(dealer.hop(rivals)).but(tail=1)
+        hop = self.short(dealer.hop(rivals)).but(tail=1)
         yield Remove(nodes=walker.places_of(rivals[:2]), way=ways.REMOVE, hops=(hop,))
-        yield from self._add()
+        yield from self.add()
 
     def restart_after_change(self) -> Iterator[Step]:
         """All nodes restart after a removal, and one after the addition.
@@ -145,12 +152,30 @@ class Operators:
         """The way of changing the members in which a removed node keeps its data longest."""
         return next(iter(self.dealer.usable(ways.CHANGES)), "")
 
-    def _add(self) -> Iterator[Step]:
+    def next_leader(self, node: str) -> Iterator[Step]:
+        """Lets a node lead while the removed ones are cut off, so that they cannot ask to join."""
+        dealer, walker = self.dealer, self.dealer.walker
+        members = walker.majority
+        if not (walker.is_serving and node in members and self.can_interrupt):
+            return
+        yield dealer.hop(members)
+        if walker.leader in ("", node):
+            return
+        if dealer.usable([ways.TRANSFER]):
+            yield Transfer(nodes=dealer.at(node))
+        elif way := dealer.crash_way():
+            yield Stop(nodes=dealer.at(walker.leader), way=way)
+            yield dealer.hop(members).but(centre=walker.order.index(node))
+
+    def add(self) -> Iterator[Step]:
         if self.dealer.walker.removal:
-            yield Add(hops=self._interruption() if self.dealer.draws(chances.COIN) else ())
+            yield Add(hops=self._perhaps_interrupted())
+
+    def _perhaps_interrupted(self) -> tuple[Hop, ...]:
+        return self._interruption() if self.dealer.draws(chances.INTERRUPTED) else ()
 
     @property
-    def _can_interrupt(self) -> bool:
+    def can_interrupt(self) -> bool:
         """Without ``members()``, the outcome of an interrupted change would be unknown."""
         walker = self.dealer.walker
         can_list = operators.MEMBERS in ways.questions_of(walker.context.target)
@@ -159,16 +184,19 @@ class Operators:
     def _interruption(self) -> tuple[Hop, ...]:
         """A change gets some rounds of messages, and loses its leader. This leader may return."""
         dealer, walker = self.dealer, self.dealer.walker
-        if not self._can_interrupt:
+        if not self.can_interrupt:
             return ()
-        rounds, size = dealer.deal(chances.CHANGE_ROUNDS), majority(len(walker.order))
+        rounds, size = (
+            dealer.least_tried("rounds", chances.CHANGE_ROUNDS),
+            majority(len(walker.order)),
+        )
         hops = [dealer.hop(walker.order).but(ending=Ending("opening", rounds))]
         successors = dealer.hop(dealer.rng.sample(walker.others(walker.leader), size))
-        if dealer.draws(chances.RETURNS):
+        if dealer.draws(chances.LEADER_RETURNS):
             hops += successors.but(ending=Ending("election")), dealer.hop(walker.order)
         else:
             hops.append(successors)
-        return tuple(map(self._short, hops))
+        return tuple(map(self.short, hops))
 
-    def _short(self, hop: Hop) -> Hop:
+    def short(self, hop: Hop) -> Hop:
         return hop.but(limit_ms=min(hop.limit_ms, CHANGE_HOP_MS))

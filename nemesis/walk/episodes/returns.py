@@ -9,7 +9,6 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-from harness.core.operators import actions_of
 from harness.nemesis.selectors import majority
 from harness.nemesis.walk import ways
 from harness.nemesis.walk.episodes import chances
@@ -39,14 +38,14 @@ MOST_UNREAD = 4
 
 @dataclass(slots=True)
 class Returns:
-    """Each public method yields one episode, which begins and ends on a healed cluster."""
+    """A method without arguments yields one episode, which begins and ends on a healed cluster."""
 
     dealer: Dealer
     walker: Walker
 
     def plain(self) -> Iterator[Step]:
         node = self.dealer.follower()
-        yield from self._fall_behind(node)
+        yield from self.fall_behind(node)
         yield from self._return(node)
 
     def all_killed(self) -> Iterator[Step]:
@@ -57,14 +56,16 @@ class Returns:
 
     def crash_in_catch_up(self) -> Iterator[Step]:
         dealer, node = self.dealer, self.dealer.node(chances.LEADER_FALLS_BEHIND)
-        yield from self._fall_behind(node)
+        yield from self.fall_behind(node)
         # A snapshot is expensive to cause, and has many points.
-        most = dealer.deal(chances.INTERRUPTIONS)
+        most = dealer.size(chances.INTERRUPTIONS)
         for turn in range(max(chances.INTERRUPTIONS) if node in self.walker.far_behind else most):
             if turn and dealer.draws(chances.USE):
                 yield self._miss(node).but(writes=2)
             way, writers = dealer.crash_way(), 0 if turn else dealer.deal(chances.WRITERS)
-            yield Return(nodes=dealer.at(node), way=way, point=self._point(), writers=writers)
+            yield Return(
+                nodes=dealer.at(node), way=way, point=self.dealer.point(ways.KILL), writers=writers
+            )
             if not self.walker.has_hit_point:
                 break
             if dealer.draws(chances.CRASH_IN_START):
@@ -73,37 +74,37 @@ class Returns:
 
     def cut_catch_up(self) -> Iterator[Step]:
         dealer, node = self.dealer, self.dealer.follower()
-        yield from self._fall_behind(node)
-        for _ in range(dealer.deal(chances.CUTS)):
+        yield from self.fall_behind(node)
+        for _ in range(dealer.size(chances.CUTS)):
             yield CutCatchUp(nodes=dealer.at(node), messages=dealer.deal(chances.CUT_AFTER))
             yield from self._perhaps_crash(node)
         yield from self._return(node)
 
     def crash_in_write(self) -> Iterator[Step]:
-        yield from self._crash_in_writes(1, self._point())
+        yield from self._crash_in_writes(1, self.dealer.point(ways.KILL))
 
     def crash_under_load(self) -> Iterator[Step]:
-        point = self._point() if self.dealer.draws(chances.USE) else ""
+        point = self.dealer.point(ways.KILL) if self.dealer.draws(chances.USE) else ""
         yield from self._crash_in_writes(HEAVY, point)
 
     def crash_in_recovery(self) -> Iterator[Step]:
         """A crash under load leaves most to recover."""
         node = self.dealer.follower()
-        yield self._in_writes(node, HEAVY, self._point())
-        for _ in range(self.dealer.deal(chances.INTERRUPTIONS)):
+        yield self._in_writes(node, HEAVY, self.dealer.point(ways.KILL))
+        for _ in range(self.dealer.size(chances.INTERRUPTIONS)):
             yield self._crash_in_start(node)
             if not self.walker.has_hit_point:
                 break
         yield from self._return(node)
 
     def crash_in_action(self) -> Iterator[Step]:
-        dealer, context, node = self.dealer, self.walker.context, self.dealer.follower()
-        if actions := [*filter(dealer.works, actions_of(context.target, context.cluster))]:
+        dealer, node = self.dealer, self.dealer.follower()
+        if actions := dealer.all_actions:
             yield CrashInAction(
                 nodes=dealer.at(node),
                 way=dealer.crash_way(),
                 action=dealer.deal(actions),
-                point=self._point(),
+                point=self.dealer.point(ways.KILL),
                 writers=dealer.deal(chances.WRITERS),
             )
             yield from self._return(node)
@@ -140,13 +141,13 @@ class Returns:
 
     def _crash_in_start(self, node: str) -> Step:
         way = self.dealer.crash_way()
-        return CrashInStart(nodes=self.dealer.at(node), way=way, point=self._point())
+        return CrashInStart(nodes=self.dealer.at(node), way=way, point=self.dealer.point(ways.KILL))
 
     def _perhaps_crash(self, node: str) -> Iterator[Step]:
         if self.dealer.draws(chances.EXCEPTION) and (way := self.dealer.crash_way()):
             yield Stop(nodes=self.dealer.at(node), way=way)
 
-    def _fall_behind(self, node: str) -> Iterator[Step]:
+    def fall_behind(self, node: str, *, is_far: bool | None = None) -> Iterator[Step]:
         """A node that is only cut off keeps its memory, which a snapshot must then replace."""
         dealer, walker = self.dealer, self.walker
         if node == walker.leader:
@@ -154,10 +155,10 @@ class Returns:
         if dealer.draws(chances.LEAVES_BY_STOP) and (way := dealer.way(chances.STOPS)):
             yield Stop(nodes=dealer.at(node), way=way, writes=dealer.deal(chances.SHORT_TAILS))
         yield self._miss(node)
-        if dealer.draws(chances.FAR_BEHIND):
-            yield from self._outrun(node)
+        if dealer.draws(chances.FAR_BEHIND) if is_far is None else is_far:
+            yield from self.outrun(node)
 
-    def _outrun(self, node: str) -> Iterator[Step]:
+    def outrun(self, node: str) -> Iterator[Step]:
         """Tries to make the others forget the entries that a node lacks."""
         dealer, walker = self.dealer, self.walker
         compacts = dealer.usable([ways.COMPACT]) and dealer.draws(chances.COMPACTION)
@@ -187,20 +188,12 @@ class Returns:
         yield Return(nodes=dealer.at(node), writers=writers)
         is_due = walker.evidence.unread(node) >= MOST_UNREAD or dealer.draws(chances.MADE_LEADER)
         if is_due and walker.is_healed and node != walker.leader and not walker.tally.needed:
-            yield from self._make_leader(node)
+            yield from map(dealer.hop, self.majorities_for(node))
+            yield Heal()
 
-    def _make_leader(self, node: str) -> Iterator[Step]:
-        """In the second majority, only this node has the last write."""
+    def majorities_for(self, node: str) -> tuple[list[str], list[str]]:
+        """The first needs a node. In the second, only this node has the last write, and leads."""
         walker = self.walker
-        others, further = walker.others(node), majority(len(walker.order)) - 1
-        for nodes in others[:further], others[-further:]:
-            yield self.dealer.hop([node, *nodes])
-        yield Heal()
-
-    def _point(self) -> Where:
-        dealer = self.dealer
-        if ways.STALL not in dealer.allowed:
-            return ""
-        if self.walker.traps.can_aim:
-            return None
-        return dealer.rng.randrange(dealer.deal(chances.MOST_POINTS))
+        others = sorted(walker.others(node), key=lambda other: other != walker.leader)
+        further = majority(len(walker.order)) - 1
+        return [node, *others[:further]], [node, *others[-further:]]

@@ -14,6 +14,7 @@ from harness.nemesis.walk.episodes.dealer import Dealer
 from harness.nemesis.walk.steps import Disturbance, Step
 from harness.nemesis.walk.steps.disturbance import ACTORS
 from harness.nemesis.walk.storm import LINKS, MEMBERS, REQUESTS
+from harness.nemesis.walk.traps import IN_SYNC
 
 
 @dataclass(slots=True)
@@ -73,6 +74,8 @@ class Storms:
                 direction=dealer.deal(chances.DIRECTIONS),
                 loses=dealer.draws(chances.COIN),
             )
+        if way == ways.WAIT:
+            return step.but(point=dealer.deal((IN_SYNC, dealer.point(way))))
         if way == ways.REMOVE and dealer.draws(chances.COIN):
             return step.but(nodes=tuple(nodes[:2]))
         if actor == REQUESTS and way == ways.ACTION:

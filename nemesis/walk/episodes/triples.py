@@ -23,10 +23,10 @@ from harness.nemesis.walk.steps import (
     Compact,
     Crash,
     Ending,
-    FailDisk,
     Flood,
     Hop,
     Late,
+    Release,
     Step,
     Stop,
 )
@@ -34,6 +34,8 @@ from harness.nemesis.walk.walker import Walker
 
 FEWEST_HOPS = 4
 """A walk makes these even if its time is over."""
+LONGEST_TAIL = 200
+"""Each write of a tail needs a client of its own."""
 CANDIDATES = 30
 """The next majority is the best of this number of random ones."""
 
@@ -94,8 +96,8 @@ class Triples:
         laggard = dealer.rng.choice(followers) if using.has_laggard else ""
         earlier, deposed = walker.majority, walker.leader if using.repairs else ""
         for turn, outline in enumerate(self.outlines(using)):
-            is_over = self.has_stalled or walker.now() >= dealer.until_ns
-            if is_over and walker.tally.hops >= FEWEST_HOPS:
+            is_late = walker.now() >= dealer.until_ns and walker.tally.hops >= FEWEST_HOPS
+            if self.has_stalled or is_late:
                 return
             self._leaders.append(walker.leader)
             known = {"returns": earlier, "stays": walker.majority}.get(outline.move)
@@ -114,6 +116,8 @@ class Triples:
                 yield Stop(nodes=dealer.at(walker.leader), way=ways.PAUSE)
             yield self.hop(using, nodes, outline)
             self.has_stalled |= not (outline.crashes or outline.ending or walker.is_serving)
+            if outline.ending and using.has_late_messages and dealer.draws(chances.EXCEPTION):
+                yield Release(tail=1)
 
     def outlines(self, using: Ingredients) -> Sequence[Outline]:
         if using.repairs:
@@ -139,9 +143,12 @@ class Triples:
         """A deposed leader returns with a longer log than its successor, which must replace it.
 
         The last hop depends on the repaired node. In a larger cluster, this node must then update
-        a follower that has missed both hops.
+        a follower that has missed both hops. The longest tail is twice what a node must miss to
+        need a snapshot, as far as the floods have shown.
         """
         tail = 2 if self.dealer.is_slow else max(chances.LONG_TAILS)
+        if self.dealer.draws(chances.OUTLASTING_TAIL):
+            tail = min(LONGEST_TAIL, 2 * self.walker.snapshots.flood_writes)
         return (
             Outline("deposes", tail, writes=tail // 2),
             Outline("keeps", writes=1, compacts=True),
@@ -205,15 +212,10 @@ class Triples:
         if may_act and dealer.draws(chances.COIN):
             is_own = using.action != ways.COMPACT
             yield Act(nodes=place, action=using.action) if is_own else Compact(nodes=place)
-        if using.fails_disks and walker.is_serving and (error := dealer.way(ways.DISK_ERRORS)):
-            yield FailDisk(nodes=place, way=error)
 
     def _restart(self, using: Ingredients, nodes: Sequence[str], hop: Outline) -> Iterator[Step]:
         """Restarts take long, so most of them hit a shared node that was just interrupted."""
         walker, dealer = self.walker, self.dealer
-        stops_failing = walker.failing and not dealer.draws(chances.EXCEPTION)
-        if stops_failing and (way := dealer.way(chances.STOPS)):
-            yield Stop(nodes=dealer.at(walker.failing), way=way)
         is_repairing = using.repairs and hop.move == "keeps"
         if not using.stop or hop.crashes or is_repairing or walker.stopped.keys() & {*nodes}:
             return

@@ -16,7 +16,9 @@ from harness.nemesis.walk.steps.follower import CrashInStart, CutCatchUp, Miss, 
 from harness.nemesis.walk.steps.hop import Crash, Ending, Hop, Late
 from harness.nemesis.walk.steps.members import Add, Remove
 from harness.nemesis.walk.steps.operator import Act, Compact, Transfer
-from harness.nemesis.walk.steps.servers import EmptyDisk, FailDisk, KillInSync, Stop
+from harness.nemesis.walk.steps.release import Release
+from harness.nemesis.walk.steps.renamed import todays_step
+from harness.nemesis.walk.steps.servers import EmptyDisk, Stop
 from harness.nemesis.walk.steps.service import Flood, Heal, Without
 
 __all__ = [
@@ -32,14 +34,13 @@ __all__ = [
     "Disturbance",
     "EmptyDisk",
     "Ending",
-    "FailDisk",
     "FailedTransfer",
     "Flood",
     "Heal",
     "Hop",
-    "KillInSync",
     "Late",
     "Miss",
+    "Release",
     "Remove",
     "Return",
     "Step",
@@ -55,8 +56,7 @@ _Stored = (
     Hop
     | Bridge
     | Stop
-    | KillInSync
-    | FailDisk
+    | Release
     | EmptyDisk
     | Compact
     | Act
@@ -90,4 +90,5 @@ def stride_of(steps: Sequence[Step]) -> int:
 
 def read_steps(stored: Value) -> list[Step]:
     """Raises msgspec.ValidationError if the data are no steps."""
-    return [*msgspec.convert(thaw(stored), list[_Stored])]
+    steps = msgspec.convert(thaw(stored), list[object])
+    return [*msgspec.convert([*map(todays_step, steps)], list[_Stored])]

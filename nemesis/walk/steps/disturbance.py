@@ -9,34 +9,33 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass
-from functools import partial
 from typing import Literal, Self
 
 from harness.core import checklist as rows
-from harness.core.cluster import DiskTrouble, Link
+from harness.core.cluster import Link
 from harness.core.cluster.network import GateOrder
-from harness.core.faults import Effect, Proof
-from harness.core.operators import actions_of
-from harness.core.protocols import Fault, FaultContext, HasTransfer, Resolved
+from harness.core.points import LOAD
+from harness.core.protocols import Fault
 from harness.core.units import MILLISECOND, SECOND
-from harness.nemesis.admin.membership import MembersFault, Request, add_once
-from harness.nemesis.disk import disks_of
+from harness.nemesis.admin.membership import MembersFault, add_once
 from harness.nemesis.faults import REFUSED
 from harness.nemesis.network.shapes import across, between
 from harness.nemesis.selectors import DOWN
 from harness.nemesis.walk import ways
 from harness.nemesis.walk.absence import Absence
 from harness.nemesis.walk.conditions import ASK_S, MOMENT_S, WAITING_S
+from harness.nemesis.walk.harms import Waiting
 from harness.nemesis.walk.links import CLOSED
+from harness.nemesis.walk.requests import Request
 from harness.nemesis.walk.steps.base import Place, Step
-from harness.nemesis.walk.steps.servers import MILDER, STALLED_SYNC_NS
-from harness.nemesis.walk.storm import LINKS, MEMBERS, REQUESTS, SERVERS, SYNCS, Storm
+from harness.nemesis.walk.steps.servers import MILDER
+from harness.nemesis.walk.storm import DISKS, LINKS, MEMBERS, REQUESTS, SERVERS, Storm
+from harness.nemesis.walk.traps import Trap, Where
 from harness.nemesis.walk.walker import OPERATOR_S, STORM, Part, Walker, listed
 
 ACTORS: Mapping[str, Sequence[str]] = {
     LINKS: (ways.HOLD, ways.CUT),
-    SYNCS: (ways.SLOW,),
+    DISKS: (ways.WAIT,),
     SERVERS: (ways.PAUSE, *ways.ENDS),
     MEMBERS: ways.CHANGES,
     REQUESTS: (ways.TRANSFER, ways.COMPACT, ways.ACTION),
@@ -57,6 +56,7 @@ class Disturbance(Step, frozen=True, kw_only=True, tag="disturbance"):
         direction: of the messages that wait, as the first node sees them.
         loses: whether these messages are lost in the end, instead of arriving late.
         action: the method of the client, if the way is an action.
+        point: the file operation that waits.
     """
 
     way: str
@@ -66,6 +66,7 @@ class Disturbance(Step, frozen=True, kw_only=True, tag="disturbance"):
     direction: Direction = "both"
     loses: bool = False
     action: str = ""
+    point: Where = ""
 
     @property
     def actor(self) -> str:
@@ -92,11 +93,11 @@ class Disturbance(Step, frozen=True, kw_only=True, tag="disturbance"):
             walker.say(f"An operator began to remove {listed(nodes)}, and then to undo that.")
             storm.start(self.actor, self._change_members(walker, storm, nodes))
         elif self.actor == REQUESTS:
-            walker.say(f"An operator asked for {self._request(nodes[0])}.")
-            storm.start(self.actor, self._ask(walker, nodes[0]))
+            walker.say(f"An operator asked for {self._request(nodes[0]).words}.")
+            storm.start(self.actor, self._request(nodes[0]).make(walker))
         elif self.actor != LINKS and nodes[0] in walker.context.held(DOWN):
             walker.say(f"The step had no effect, because {nodes[0]} was down or joining.")
-        elif part := await walker.inject(self._fault(walker, nodes), self.way, STORM):
+        elif part := await walker.inject(await self._fault(walker, nodes), self.way, STORM):
             walker.say(f"{self._words(nodes)} for {self.for_ms:,} ms.")
             storm.start(self.actor, self._keep(walker, part, nodes))
         await asyncio.sleep(MOMENT_S)  # The fault gets the number of this step.
@@ -109,9 +110,11 @@ class Disturbance(Step, frozen=True, kw_only=True, tag="disturbance"):
         first = walker.leader or nodes[0]
         return [first, *(nodes[0] if node == first else node for node in nodes[1:])]
 
-    def _fault(self, walker: Walker, nodes: Sequence[str]) -> Fault:
-        if self.actor == SYNCS:
-            return _SlowSyncs(nodes[0], min(STALLED_SYNC_NS, self.for_ms * MILLISECOND))
+    async def _fault(self, walker: Walker, nodes: Sequence[str]) -> Fault:
+        if self.actor == DISKS:
+            trap = Trap(walker.traps, nodes[0], self.way)
+            await trap.arm(LOAD, self.point)
+            return Waiting(trap)
         if self.actor == SERVERS:
             return Absence(nodes=(nodes[0],), way=self.way)
         separation = walker.separation_of((nodes[0],), tuple(nodes[1:]), self.way)
@@ -137,7 +140,7 @@ class Disturbance(Step, frozen=True, kw_only=True, tag="disturbance"):
     async def _change_members(self, walker: Walker, storm: Storm, nodes: Sequence[str]) -> None:
         """The members are restored only after the storm, because a link may hold a removal."""
 
-        async def at_once(requests: Request) -> None:
+        async def at_once(requests: Callable[[], Awaitable[object]]) -> None:
             with suppress(*REFUSED):
                 await requests()
 
@@ -157,27 +160,15 @@ class Disturbance(Step, frozen=True, kw_only=True, tag="disturbance"):
         await asyncio.sleep(WAITING_S)
         await walker.add_again(Part(record.id, STORM))
 
-    async def _ask(self, walker: Walker, node: str) -> None:
-        target, cluster = walker.context.target, walker.context.cluster
-        actions = actions_of(target, cluster)
-        if isinstance(target, HasTransfer):
-            actions[ways.TRANSFER] = partial(target.transfer, cluster)
-        if action := actions.get(self.action or self.way):
-            ask = partial(action, node, min(OPERATOR_S, self.for_ms / 1000))
-            fault = _Request(self._request(node), ask, self.way == ways.TRANSFER)
-            await walker.undo(Part((await walker.begin_part(fault, self.way)).id, STORM))
-
-    def _request(self, node: str) -> str:
-        if self.way == ways.TRANSFER:
-            return f"a transfer of the leadership to {node}"
-        return f"a call of {self.action or self.way}() at {node}"
+    def _request(self, node: str) -> Request:
+        return Request(self.way, self.action, node, min(OPERATOR_S, self.for_ms / 1000))
 
     def _words(self, nodes: Sequence[str]) -> str:
         if self.actor == LINKS:
             fate = "lost" if self.loses or self.way == ways.CUT else "held"
             return f"Messages {self._route(nodes)} were {fate}"
-        if self.actor == SYNCS:
-            return f"The syncs of {nodes[0]} were delayed"
+        if self.actor == DISKS:
+            return f"A file operation of {nodes[0]} was to wait"
         if self.way == ways.PAUSE:
             return f"{nodes[0]} was paused"
         return f"{nodes[0]} {ways.WAYS[self.way].words}, and stayed down"
@@ -193,7 +184,7 @@ class Disturbance(Step, frozen=True, kw_only=True, tag="disturbance"):
             is_lost = self.loses or self.way == ways.CUT
             return f"{'lost' if is_lost else 'late'} messages {self._route(nodes)} under load"
         if self.actor == REQUESTS:
-            return f"{self._request(nodes[0])} under load"
+            return f"{self._request(nodes[0]).words} under load"
         noun = "a removal" if self.actor == MEMBERS else ways.WAYS[self.way].noun
         return f"{noun} of {listed(nodes)} under load"
 
@@ -205,47 +196,3 @@ class Disturbance(Step, frozen=True, kw_only=True, tag="disturbance"):
 
     def moved(self, places: Mapping[int, int]) -> Self | None:
         return super().moved(places) if self.nodes and self.nodes[0] in places else None
-
-
-@dataclass
-class _SlowSyncs:
-    """The fault that delays each sync of a node."""
-
-    node: str
-    slow_ns: int
-    _before: int = 0
-
-    async def begin(self, context: FaultContext) -> Resolved:
-        self._before = (await disks_of(context).counts(self.node)).slowed
-        await disks_of(context).trouble(self.node, DiskTrouble(slow_ns=self.slow_ns))
-        words = f"{self.node} disk slow, {self.slow_ns // MILLISECOND} ms per sync"
-        return Resolved(words, {"nodes": (self.node,), "how": "slow"})
-
-    async def prove(self, context: FaultContext) -> Proof:
-        slowed = (await disks_of(context).counts(self.node)).slowed - self._before
-        return Proof(slowed > 0, f"slow syncs: {slowed}")
-
-    async def end(self, context: FaultContext) -> Proof:
-        await disks_of(context).trouble(self.node, DiskTrouble())
-        return Proof(True, "the disk is fast again")
-
-
-@dataclass
-class _Request:
-    """The fault that makes a request once. In a storm, the system may well refuse it."""
-
-    words: str
-    ask: Callable[[], Awaitable[object]]
-    moves_leader: bool
-
-    async def begin(self, context: FaultContext) -> Resolved:
-        if self.moves_leader:
-            context.effects.begin(Effect.LEADER_MOVED, context.cluster.nodes)
-        await self.ask()
-        return Resolved(self.words)
-
-    async def prove(self, context: FaultContext) -> Proof:  # noqa: ARG002
-        return Proof(True, "the request was accepted")
-
-    async def end(self, context: FaultContext) -> Proof:  # noqa: ARG002
-        return Proof(True, "nothing to undo")

@@ -3,22 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
 
-from harness.core.faults import Effect, Proof
-from harness.core.operators import OutcomeUnknown
-from harness.core.protocols import FaultContext, HasTransfer, Resolved
-from harness.core.units import SECOND
-from harness.nemesis.faults import required
 from harness.nemesis.walk.conditions import WAITING_S
 from harness.nemesis.walk.demands import require_write
+from harness.nemesis.walk.requests import Request
 from harness.nemesis.walk.steps.base import NodeStep
 from harness.nemesis.walk.steps.service import serves_without
 from harness.nemesis.walk.walker import NO_WRITE, REFUSABLE, Walker
 from harness.nemesis.walk.ways import TRANSFER
-
-TIMER_SLACK_NS = SECOND // 100
-"""A time-out can end slightly early."""
 
 
 class FailedTransfer(NodeStep, frozen=True, kw_only=True, tag="failed transfer"):
@@ -47,7 +39,8 @@ class FailedTransfer(NodeStep, frozen=True, kw_only=True, tag="failed transfer")
 
     async def _ask(self, walker: Walker, node: str) -> None:
         leader = walker.leader
-        if not (part := await walker.inject(_Request(leader, node), TRANSFER, REFUSABLE)):
+        request = Request(TRANSFER, "", node, WAITING_S, leader)
+        if not (part := await walker.inject(request, TRANSFER, REFUSABLE)):
             return
         reason = (
             f"They had served until {leader} was asked to hand over to {node}, "
@@ -57,32 +50,3 @@ class FailedTransfer(NodeStep, frozen=True, kw_only=True, tag="failed transfer")
         await walker.undo(part)
         result = "another write" if has_served else "no further write"
         walker.say(f"{leader} was asked to hand over to {node}, and they took {result}.")
-
-
-@dataclass
-class _Request:
-    """The fault that asks for a transfer once. It has no effect if the leader refuses."""
-
-    leader: str
-    to: str
-    error: str = ""
-
-    async def begin(self, context: FaultContext) -> Resolved:
-        target = required(context.target, HasTransfer, "the leadership cannot be transferred")
-        context.effects.begin(Effect.LEADER_MOVED, (self.leader,))
-        asked_ns = context.seen.now()
-        try:
-            await target.transfer(context.cluster, self.to, WAITING_S)
-        except OutcomeUnknown as error:
-            # Many leaders answer only when the transfer has ended. After an earlier error, the
-            # request may not have arrived.
-            if context.seen.now() - asked_ns < WAITING_S * SECOND - TIMER_SLACK_NS:
-                self.error = str(error)
-        words = f"{self.leader} was asked to hand over to {self.to}, which was cut off"
-        return Resolved(words, {"leader": self.leader, "to": (self.to,)})
-
-    async def prove(self, context: FaultContext) -> Proof:  # noqa: ARG002
-        return Proof(not self.error, self.error or "the request was accepted, or had no answer yet")
-
-    async def end(self, context: FaultContext) -> Proof:  # noqa: ARG002
-        return Proof(True, "nothing to undo")

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Iterator, Sequence
+from contextlib import AsyncExitStack
 from typing import Self
 
 from harness.core import checklist as rows
@@ -130,12 +131,12 @@ class CutCatchUp(NodeStep, frozen=True, kw_only=True, tag="cut catch-up"):
 
 
 class CrashInStart(CrashStep, frozen=True, kw_only=True, tag="crash in start"):
-    """Starts a server that is down, and crashes it before it hears from the others."""
+    """Starts a server that is down, and harms it before it hears from the others."""
 
-    def is_possible(self, walker: Walker) -> bool:
+    def can_cause(self, walker: Walker) -> bool:
         return walker.is_down_alone(self.node(walker))
 
-    async def cause(self, walker: Walker, trap: Trap) -> str:
+    async def cause(self, walker: Walker, trap: Trap, rest: AsyncExitStack) -> str:  # noqa: ARG002
         await trap.arm(RECOVERY, self.point)
         await _start(walker, trap, awaits_ports=True)
         return rows.IN_RECOVERY
@@ -145,15 +146,15 @@ class CrashInStart(CrashStep, frozen=True, kw_only=True, tag="crash in start"):
 
 
 class Return(CrashStep, frozen=True, kw_only=True, tag="return"):
-    """Lets a node catch up. With a ``way``, it crashes in this.
+    """Lets a node catch up. With a ``way``, it is harmed in this.
 
     Without one, it is read at once, before a snapshot or a later write can repair it.
     """
 
-    def is_possible(self, walker: Walker) -> bool:
+    def can_cause(self, walker: Walker) -> bool:
         return walker.is_only_absent(self.node(walker))
 
-    async def cause(self, walker: Walker, trap: Trap) -> str:
+    async def cause(self, walker: Walker, trap: Trap, rest: AsyncExitStack) -> str:  # noqa: ARG002
         node, calls = trap.node, walker.conditions
         is_restarted = node in walker.stopped
         if is_restarted:

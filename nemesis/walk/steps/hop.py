@@ -25,6 +25,7 @@ from harness.nemesis.walk.demands import (
     require_write,
     try_write,
 )
+from harness.nemesis.walk.harms import harm, may_harm
 from harness.nemesis.walk.links import ANSWER_NS, OPEN
 from harness.nemesis.walk.steps.base import Place, Step
 from harness.nemesis.walk.traps import MISSED_POINT
@@ -65,7 +66,7 @@ _ENDINGS = {
 
 
 class Crash(NamedTuple):
-    """Ends a hop inside a node's disk work, after it has passed this number of ``points``.
+    """Ends a hop with a harm to a node, after it has passed this number of ``points``.
 
     A point lies before a file operation, or in the middle of a write.
     """
@@ -189,7 +190,7 @@ class _Hopping:
         self._others = [node for node in walker.order if node not in self._nodes]
         self._ending = hop.ending if walker.gates.exist else None
         self._last_majority = walker.majority
-        is_no_test = hop.port or changed_nodes(walker.context)
+        is_no_test = hop.port or walker.harmed or changed_nodes(walker.context)
         self._tests = [] if is_no_test else walker.abilities.tests_in(self._nodes)
         self._had_last_write = {*self._nodes} & {*walker.abilities.last_writers}
         names = dict(enumerate(walker.order))
@@ -215,8 +216,13 @@ class _Hopping:
             how = f"only at port {hop.port}" if hop.port else "with resets"
             walker.say(f"The links to {listed(self._others)} were cut {how}.")
         self._links.restart_timer()
-        if hop.crash and hop.crash.node in hop.nodes:
-            await self._run_into(hop.crash)
+        crash = hop.crash
+        if (
+            crash
+            and crash.node in hop.nodes
+            and may_harm(walker, walker.order[crash.node], crash.way)
+        ):
+            await self._run_into(crash)
             return
         is_stepwise = ending is not None and ending.after != "serving"
         links = self._outer_links() | self._favour_centre()
@@ -332,7 +338,7 @@ class _Hopping:
     async def _run_into(self, crash: Crash) -> None:
         """Connects the nodes, and writes until one of them has reached its point."""
         walker, node = self._walker, self._walker.order[crash.node]
-        async with walker.traps.at(node) as trap:
+        async with walker.traps.at(node, crash.way) as trap:
             await trap.arm(NEEDED, crash.points)
             await self._links.connect(self._outer_links() | self._links.inner, is_stepwise=False)
             while not (trap.point or walker.is_over) and walker.now() < self._links.until_ns:
@@ -341,10 +347,8 @@ class _Hopping:
                 await trap.look()
             walker.say(f"{listed(self._nodes)} met.")
             walker.expect(trap.point, MISSED_POINT)
-            if trap.point:
-                walker.evidence.note(rows.IN_ELECTION, node)
             walker.leader = ""
-            await walker.stop([node], crash.way, trap.words)
+            await harm(walker, trap, rows.IN_ELECTION)
         walker.leader = await self._calls.leader({*self._nodes} - {node}, ASK_S[:1])
 
     async def _first_answer(self, until_ns: int) -> str:

@@ -102,12 +102,14 @@ class Remove(_Change, frozen=True, kw_only=True, tag="remove"):
         keeps_data = self.way != REPLACE or member_operator(walker.context.target) is not None
         is_plain = keeps_data and not (self.hops or self.nodes[1:])
         is_away = walker.is_serving and walker.is_only_absent(walker.order[self.nodes[0]])
+        if walker.waiting:  # The waits end after the hops, so that the change can succeed.
+            return walker.is_whole and bool(self.hops) and walker.leader not in walker.waiting
         return walker.is_healed or (is_away and is_plain)
 
     async def take(self, walker: Walker) -> None:
         node, *further = walker.nodes_at(self.nodes)
         also = tuple(further) if self.way != REPLACE and (self.hops or self.in_turn) else ()
-        is_away, is_leader = not walker.is_healed, node == walker.leader
+        is_away, is_leader = not walker.is_whole, node == walker.leader
         hops, removed = self.hops, tuple[str, ...]()
 
         async def attempt() -> bool:
@@ -129,6 +131,7 @@ class Remove(_Change, frozen=True, kw_only=True, tag="remove"):
         asked = [node, *also]
         if not await request(walker, operators.REMOVE, asked, attempt, is_plain=not self.hops):
             return
+        walker.roster.removed.update(removed)
         for member in removed:
             walker.say(f"{member} {WAYS[self.way].words}.")
         reached = {

@@ -9,7 +9,9 @@ from harness.core import operators
 from harness.nemesis.admin.action import ActionFault
 from harness.nemesis.admin.snapshot import SnapshotFault
 from harness.nemesis.admin.transfer import TransferFault
+from harness.nemesis.walk.conditions import WAITING_S
 from harness.nemesis.walk.demands import request
+from harness.nemesis.walk.requests import Request
 from harness.nemesis.walk.steps.base import NodeStep, Step
 from harness.nemesis.walk.walker import Walker, listed
 from harness.nemesis.walk.ways import ACTION, COMPACT, TRANSFER
@@ -75,7 +77,11 @@ class Transfer(NodeStep, frozen=True, kw_only=True, tag="transfer"):
             fault = TransferFault(order=(node, leader), moves=1)
             return await walker.once(fault, TRANSFER, f"{leader} transferred its leadership.")
 
-        if await request(walker, operators.TRANSFER, [node], attempt):
+        if walker.waiting:
+            once = Request(TRANSFER, "", node, WAITING_S)
+            walker.say(f"An operator asked for {once.words}.")
+            await once.make(walker)
+        elif await request(walker, operators.TRANSFER, [node], attempt):
             walker.evidence.note(rows.TRANSFER)
         walker.leader = await walker.conditions.leader(walker.majority)
 

@@ -1,4 +1,4 @@
-"""The steps that stop servers, or that harm their disks."""
+"""The steps that stop servers, or that empty their disks."""
 
 from __future__ import annotations
 
@@ -7,20 +7,14 @@ from collections.abc import Iterator, Sequence
 from typing import Self
 
 from harness.core import checklist as rows
-from harness.core.cluster import DiskTrouble
-from harness.core.units import SECOND
 from harness.core.util.tasks import cancel_all
-from harness.nemesis.disk import disks_of
-from harness.nemesis.faults import until
-from harness.nemesis.walk.absence import DiskError
-from harness.nemesis.walk.conditions import MOMENT_S, WAITING_S
+from harness.nemesis.walk.conditions import MOMENT_S
 from harness.nemesis.walk.steps.base import NodeStep, Step
 from harness.nemesis.walk.walker import NO_WRITE, Walker
-from harness.nemesis.walk.ways import EMPTY, KILL, POWER, STALL, STOP, WAYS
+from harness.nemesis.walk.ways import EMPTY, KILL, POWER, STOP, WAYS
 
 MILDER = {POWER: KILL, KILL: STOP}
 _OF_ALL = {KILL: rows.ALL_KILLED, POWER: rows.ALL_LOSE_POWER}
-STALLED_SYNC_NS = 2 * SECOND
 
 
 class Stop(Step, frozen=True, kw_only=True, tag="stop"):
@@ -79,61 +73,6 @@ class Stop(Step, frozen=True, kw_only=True, tag="stop"):
             yield self.but(writes=0)
         if self.nodes[1:]:
             yield from (self.but(nodes=(node,)) for node in self.nodes)
-
-
-class KillInSync(NodeStep, frozen=True, kw_only=True, tag="kill in sync"):
-    """Kills a server that has written a new value, but has not synced it yet."""
-
-    way: str = KILL
-
-    @property
-    def ways(self) -> set[str]:
-        return {self.way, STALL}
-
-    def is_possible(self, walker: Walker) -> bool:
-        return walker.is_serving and self.node(walker) in walker.majority
-
-    async def take(self, walker: Walker) -> None:
-        node, disks = self.node(walker), disks_of(walker.context)
-        before = (await disks.counts(node)).slowed
-
-        async def is_syncing() -> bool:
-            return (await disks.counts(node)).slowed > before
-
-        await disks.trouble(node, DiskTrouble(slow_ns=STALLED_SYNC_NS))
-        try:
-            walker.conditions.write(walker.writer)
-            if has_begun := await until(is_syncing, WAITING_S, MOMENT_S):
-                walker.say(f"{node} began a sync.")
-            walker.expect(has_begun, "the server began no sync")
-            await walker.stop([node], self.way)
-            if has_begun:
-                walker.evidence.killed_in_sync.add(node)
-        finally:
-            await disks.trouble(node, DiskTrouble())
-
-    def subject(self, order: Sequence[str]) -> str:
-        return f"a kill of {self.names(order)} between a write and its sync"
-
-
-class FailDisk(NodeStep, frozen=True, kw_only=True, tag="fail disk"):
-    """Lets a disk fail for a moment. Only one server at a time keeps running after this."""
-
-    way: str
-
-    def is_possible(self, walker: Walker) -> bool:
-        is_used = walker.is_serving and self.node(walker) in walker.majority
-        return is_used and not (walker.failing or walker.emptied or walker.removal)
-
-    async def take(self, walker: Walker) -> None:
-        node = self.node(walker)
-        fault = DiskError(node=node, way=self.way, calls=walker.conditions, writer=walker.writer)
-        walker.failing, walker.is_healed, walker.is_serving = node, False, False
-        if await walker.once(fault, self.way, f"{node} {WAYS[self.way].words} for a moment."):
-            walker.evidence.note(rows.DISK_ERROR, node)
-
-    def subject(self, order: Sequence[str]) -> str:
-        return f"{WAYS[self.way].noun} at {self.names(order)}"
 
 
 class EmptyDisk(NodeStep, frozen=True, kw_only=True, tag="empty disk"):

@@ -478,6 +478,49 @@ disks.ask("n1", "fail_syncs")
 writer.join()
 assert Path("snap/late").exists()
 """
+WAITS = """
+def ask_until_stalled():
+    aim = {"activity": "work", "points": ["write log, during work"], "is_alone": True}
+    while not disks.ask("n1", "aim", **aim)[0]:
+        pass
+
+def start_write():
+    disks.ask("n1", "aim", activity="work", points=["write log, during work"], is_alone=True)
+    if (child := os.fork()) == 0:
+        signal.signal(signal.SIGUSR1, lambda *_: None)
+        import ctypes  # Python's own write would repeat an interrupted call.
+        libc = ctypes.CDLL(None, use_errno=True)
+        os._exit(0 if libc.write(log, b"x" * 9000, 9000) == 9000 else ctypes.get_errno())
+    ask_until_stalled()
+    return child
+
+log = os.open(top / "log", os.O_WRONLY | os.O_CREAT)
+
+# Other files keep working, and a harmless signal does not end the wait.
+child = start_write()
+os.kill(child, signal.SIGUSR1)
+with open(top / "vote", "wb", buffering=0) as vote:
+    vote.write(bytes(9000))
+    os.fsync(vote.fileno())
+os.rename(top / "vote", top / "term")
+assert dict(disks.ask("n1", "listing")) == {"log": 0, "term": 9000}
+disks.ask("n1", "stall", chance=0, spared=[])
+assert os.waitpid(child, 0)[1] == 0
+assert dict(disks.ask("n1", "listing"))["log"] == 9000
+
+# The waiting operation can fail.
+child = start_write()
+disks.ask("n1", "obey", broken=True)
+disks.ask("n1", "stall", chance=0, spared=[])
+assert os.waitstatus_to_exitcode(os.waitpid(child, 0)[1]) == errno.EIO
+disks.ask("n1", "obey")
+
+# A kill ends it without an effect.
+os.kill(child := start_write(), 9)
+assert os.waitpid(child, 0)[1] == 9
+disks.ask("n1", "stall", chance=0, spared=[])
+assert dict(disks.ask("n1", "listing"))["log"] == 9000
+"""
 END = """
 print("done", flush=True)
 os._exit(0)
@@ -486,8 +529,8 @@ os._exit(0)
 
 @pytest.mark.parametrize(
     "script",
-    [FAULTS, RECORDING, RANGES, SPACE, ADDED_SYNCS],
-    ids=["faults", "recording", "ranges", "space", "added syncs"],
+    [FAULTS, RECORDING, RANGES, SPACE, ADDED_SYNCS, WAITS],
+    ids=["faults", "recording", "ranges", "space", "added syncs", "waits"],
 )
 def test_the_mounted_file_system(tmp_path: Path, script: str) -> None:
     ended = subprocess.run(

@@ -12,6 +12,7 @@ from harness.core.observations import Observations
 from harness.core.points import CRASH_POINT, LONE_STARTS, POINTS, visits_of
 from harness.core.values import freeze
 from harness.core.verdict import CheckResult, Verdict
+from harness.nemesis.walk.abilities import Learnt
 from harness.nemesis.walk.evidence import Evidence
 from harness.nemesis.walk.traps import Traps
 
@@ -33,21 +34,30 @@ class Disk:
 def crashes(monkeypatch):
     disk = Disk()
     monkeypatch.setattr("harness.nemesis.walk.traps.disks_of", lambda _: disk)
-    traps = Traps(SimpleNamespace(seen=Observations()), Random(1), {})
+    traps = Traps(SimpleNamespace(seen=Observations()), Random(1), {}, Learnt({}, {}))
 
-    async def crash(where):
-        async with traps.at("n1") as trap:
+    async def crash(where, way):
+        async with traps.at("n1", way) as trap:
             await trap.arm("work", where)
             any(disk.stalls.before(*operation.split()) for operation in WORK)
             return await trap.look()
 
-    return lambda times, where=None: [asyncio.run(crash(where)) for _ in range(times)]
+    def visit(times, where=None, way="kill"):
+        return [asyncio.run(crash(where, way)) for _ in range(times)]
+
+    return visit
 
 
 def test_few_crashes_reach_the_rare_points_behind_many_frequent_ones(crashes):
     watched, *points = crashes(9)
     assert not watched and all(points)
     assert {point.partition(",")[0] for point in points} >= {*WORK[-4:]}
+
+
+@pytest.mark.parametrize("way", ["io-error", "wait"])
+def test_errors_and_waits_reach_the_rare_points_that_crashes_have_tried(crashes, way):
+    crashes(30)
+    assert {point.partition(",")[0] for point in crashes(8, way=way)} >= {*WORK[-4:]}
 
 
 def test_a_replay_hits_its_point_at_once(crashes):

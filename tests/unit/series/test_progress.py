@@ -82,8 +82,8 @@ def test_each_row_gets_its_share_even_if_each_walk_is_short(costs_s):
 
 
 def test_hops_get_the_time_of_the_rows_that_are_impossible():
-    spent_s = spent_by_suite(dict.fromkeys(WEIGHTS, 1), 1, 100, [rows.HOP, rows.STORM])
-    assert sum(WEIGHTS.values()) == 100
+    possible = [rows.HOP, rows.STORM]
+    spent_s = spent_by_suite(dict.fromkeys(WEIGHTS, 1), 1, sum(WEIGHTS.values()), possible)
     assert abs(spent_s[rows.STORM] - WEIGHTS[rows.STORM]) <= 1
 
 

@@ -94,8 +94,13 @@ def test_a_search_with_slow_restarts_leaves_a_third_of_the_budget(suite):
 
 
 def test_a_search_that_was_slower_than_expected_raises_the_named_budget(suite):
-    _, text = suite(Servers(15, search_starts=1000), "5m")
-    assert re.findall(r"(?:pass|Raise) --budget (?:to )?(\w+)", text) == ["7m", "10m"]
+    _, text = suite(Servers(9, search_starts=1000), "3m")
+    assert re.findall(r"(?:pass|Raise) --budget (?:to )?(\w+)", text) == ["5m", "6m"]
+
+
+def test_a_search_on_very_slow_servers_leaves_three_quarters_of_the_budget(suite):
+    suite(servers := Servers(12, search_starts=1000), "8m")
+    assert servers.took_s[0] == (COPIES, 120) and ("walk",) in servers.passed
 
 
 @pytest.mark.parametrize(("start_s", "is_alone"), [(4, False), (15, True)])
