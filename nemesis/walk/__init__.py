@@ -18,6 +18,7 @@ docs/glossary.md explains the words that users see. The code also has these:
 - A *star* is a hop in which only one node can win the election.
 - A *flood* is a long series of writes, after which an absent node may need a snapshot.
 - A *gate* holds the messages of one link. A *trap* stalls a server before a file operation.
+- A *harm* is what happens in a trap: the server crashes, gets an error, or waits.
 - A *way* is how a step acts, such as a kill or a power loss.
 - A *deck* is a list of choices that the *dealer* deals in a random order, so that each gets a turn.
 - A *scene* records what happened in one step, and the *story* is all scenes of a walk.
@@ -27,9 +28,9 @@ docs/glossary.md explains the words that users see. The code also has these:
   same (:mod:`harness.debug.course`).
 
 A walk repeatedly picks the row of the checklist that has had the least time for its weight. It
-takes the steps for this row, heals the cluster, and reads each node. Crashes try rare and untried
-file operations first. A follower may refuse reads or pass them on, so the walk sometimes makes it
-the leader.
+takes the steps for this row, heals the cluster, and reads each node. Each harm tries rare and
+untried file operations first. A follower may refuse reads or pass them on, so the walk sometimes
+makes it the leader.
 
 A hop holds all links, sends a read to every node, and connects the next bare majority. It ends when
 these nodes have served, after a few messages, before the first message of a new leader, or at the
@@ -54,8 +55,9 @@ the power again, except in the row that has failed.
 - ``steps``: one class for each kind of step. A hop has a ``delivery`` of its messages.
 - ``walker``: the state that the steps share, with the ``links`` and the waits of ``conditions``.
 - ``demands``: insists on writes and requests, if the system has shown the ``abilities``.
+- ``voters``: insists on the changes of the members that the ``roster`` remembers.
 - ``storm``: keeps the faults that end in the background.
-- ``traps``: stall a server at a file operation.
+- ``traps``: stall a server at a file operation, for one of the ``harms``.
 - ``evidence``: counts the rows that were reached, with the help of ``snapshots``.
 - ``fault``: takes the steps, and proves their effect.
 """

@@ -9,6 +9,8 @@ from harness.core import checklist as rows
 from harness.core.units import MILLISECOND
 from harness.nemesis.walk.abilities import Learnt
 
+ACCOUNT = "ms for "
+"""Begins the name under which a suite counts the time of a row's episodes."""
 SHORTEST_MS = 100
 """An episode counts with at least this time. Otherwise one without steps would stay due."""
 
@@ -30,7 +32,7 @@ class Agenda:
     tried: set[str] = field(default_factory=set)
 
     def _account(self, row: str) -> str:
-        return f"ms for {row} {self.kind}"
+        return f"{ACCOUNT}{row} {self.kind}"
 
     def is_untried(self, row: str) -> bool:
         return not self.learnt[self._account(row)]

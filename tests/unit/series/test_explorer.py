@@ -307,7 +307,7 @@ def test_a_rare_failure_is_counted_among_all_runs_with_its_faults(suite):
 
 
 def test_a_size_that_does_not_start_is_left_out_and_a_suite_continues(suite):
-    code, specs, text = suite(lambda it: 5 * (it.nodes == 1), budget_s=2000)
+    code, specs, text = suite(lambda it: 5 * (it.nodes == 1), budget_s=1500)
     assert code == 0 and [it.nodes for it in specs].count(1) == 1 and "--nodes 1: Why." in text
     _, later, _ = suite(lambda _: 0, "--resume")
     assert later[0].seed == max(it.seed for it in specs if it.nodes > 1) + 1
