@@ -50,7 +50,7 @@ async def _crash(walker: Walker, trap: Trap, row: str) -> None:
 
 
 async def _fail(walker: Walker, trap: Trap, for_ms: int) -> None:
-    if not (trap.point or trap.node in walker.majority):  # No write would reach it.
+    if not (trap.point or walker.serves_with(trap.node)):  # No write would reach it.
         return
     fault = DiskError(trap, walker.conditions, walker.writer, for_ms)
     walker.is_healed = walker.is_serving = False
