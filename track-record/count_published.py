@@ -57,7 +57,7 @@ def count(bugs: Sequence[Bug], out: Path, budget_s: float, pool: Executor, seed:
     return [judge.case(bug, seed) for bug in bugs]
 
 
-def _ask_before_installing(bugs: Sequence[Bug]) -> None:
+def ask_before_installing(bugs: Sequence[Bug]) -> None:
     """Asks at the start, because a count runs for hours."""
     origins = {version.origin for bug in bugs for version in (bug.affected, bug.fixed) if version}
     missing = [it for it in sorted(origins) if it.startswith("pypi:") and not kept(it).is_dir()]
@@ -89,7 +89,7 @@ def main() -> None:
         names = ", ".join(dict.fromkeys(bug.affected.name for bug in lists[given.list]))
         parser.error(f"There is no such version. Name {names}.")
     if not given.yes:
-        _ask_before_installing(bugs)
+        ask_before_installing(bugs)
     seeds = " ".join(map(str, given.seed))
     options = f"--list {given.list} --budget {given.budget:g}s --jobs {given.jobs} --seed {seeds}"
     begun = measurement.begin(__file__, options)

@@ -45,6 +45,8 @@ class Bug:
         crash: replaces them for a finding of ``crash:every``, whose ``crash.json`` it must match.
         also_in: other origins that are known to have the bug.
         confirmed_by: for a bug without a report, the script that shows it without the harness.
+        proof: the function in ``proofs/FOLDER.py`` that makes the bug occur in this set-up.
+        unproven: for a bug of ``blind-3`` without a proof, the reason. Such a bug is not counted.
         needs: what the harness would need to find the bug.
         tuned: whether the bug is in the table of the bugs that the search was tuned on.
     """
@@ -59,6 +61,8 @@ class Bug:
     crash: str = ""
     also_in: Sequence[str] = ()
     confirmed_by: str = ""
+    proof: str = ""
+    unproven: str = ""
     needs: str = ""
     tuned: bool = False
 

@@ -7,8 +7,8 @@ import os
 import shutil
 import subprocess
 import sys
-from collections.abc import Sequence
-from contextlib import suppress
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from tempfile import NamedTemporaryFile
 
@@ -21,22 +21,26 @@ from published.evidence import violations
 RESULT = "result.json"
 
 
-def search(version: Version, out: Path, budget_s: float, seed: int, enough: Sequence[Bug]) -> int:
-    """Runs the suite and returns its exit code. Stops it when it has found all of ``enough``."""
+@contextmanager
+def configured(version: Version) -> Iterator[tuple[Path, dict[str, str]]]:
+    """Installs a version. Yields its ``harness.toml``, and the variables that its servers need."""
     package = install(version.origin)
     folders = [*filter(None, (package, *map(install, version.drivers)))]
     path = [Path(sys.executable).parent, *(it / "bin" for it in folders), os.environ["PATH"]]
     env = {"PATH": ":".join(map(str, path)), "PYTHONPATH": ":".join(map(str, folders))}
-    shutil.rmtree(out, ignore_errors=True)
-    out.mkdir(parents=True)
     text = (version.folder / CONFIG).read_text()
-    with (
-        NamedTemporaryFile("w", dir=version.folder, prefix=".", suffix=".toml") as config,
-        (out / "output.txt").open("w") as output,
-    ):
+    with NamedTemporaryFile("w", dir=version.folder, prefix=".", suffix=".toml") as config:
         config.write(text.replace("{package}", str(package)).replace("{version}", version.number))
         config.flush()
-        command = [sys.executable, "-P", "-m", "harness", "suite", config.name, "--no-shrink"]
+        yield Path(config.name), env
+
+
+def search(version: Version, out: Path, budget_s: float, seed: int, enough: Sequence[Bug]) -> int:
+    """Runs the suite and returns its exit code. Stops it when it has found all of ``enough``."""
+    shutil.rmtree(out, ignore_errors=True)
+    out.mkdir(parents=True)
+    with configured(version) as (config, env), (out / "output.txt").open("w") as output:
+        command = [sys.executable, "-P", "-m", "harness", "suite", str(config), "--no-shrink"]
         command += [f"--budget={budget_s}", f"--seed={seed}", f"--out={out}", "--keep=1000"]
         suite = subprocess.Popen(
             command, cwd=version.folder, env=os.environ | env, stdout=output, stderr=output
