@@ -16,8 +16,14 @@ from importlib import import_module
 from pathlib import Path
 
 from count_published import ask_before_installing
-from published.catalogue import BLIND, Bug, Version, bugs
+from published.catalogue import BLIND, Bug, Version, counted_bugs
 from published.proofs.stage import Missed, staged
+
+
+def keep(logs: dict[str, str], out: Path) -> None:
+    out.mkdir(parents=True, exist_ok=True)
+    for node, log in logs.items():
+        (out / f"{node}.txt").write_text(log)
 
 
 async def attempt(bug: Bug, version: Version, out: Path) -> tuple[bool, bool]:
@@ -32,14 +38,12 @@ async def attempt(bug: Bug, version: Version, out: Path) -> tuple[bool, bool]:
             print(f"  {error}", flush=True)
         finally:
             logs = {node: stage.log(node) for node in stage.cluster.nodes}
-            out.mkdir(parents=True, exist_ok=True)
-            for node, log in logs.items():
-                (out / f"{node}.txt").write_text(log)
+            keep(logs, out)
     return is_harmed, any(re.search(bug.evidence["logs"], log) for log in logs.values())
 
 
 def main() -> None:
-    proven = {bug.name: bug for bug in bugs(BLIND) if bug.proof}
+    proven = {bug.name: bug for bug in counted_bugs()[BLIND.name]}
     parser = argparse.ArgumentParser(
         description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )

@@ -25,7 +25,7 @@ from measurement import (
     Measurement,
     load,
 )
-from published.catalogue import Bug, counted_bugs
+from published.catalogue import BLIND, Bug, bugs, counted_bugs
 
 PAGES = (ROOT / "README.md", ROOT / "docs" / "track-record.md", ROOT / "track-record" / "cases.md")
 BLOCK = re.compile(r"^<!-- ([\w-]+) -->\n.*?^<!-- end -->$", re.MULTILINE | re.DOTALL)
@@ -64,6 +64,12 @@ def cases_of(part: str, name: str = "") -> list[Case]:
     return [case for case in measured.cases if name in ("", case.name)] if measured else []
 
 
+def counted(part: str) -> list[Case]:
+    """The cases of a part, without the published bugs that have no proof."""
+    unproven = {bug.title for bug in bugs(BLIND) if not bug.proof}
+    return [case for case in cases_of(part) if case.name not in unproven]
+
+
 def remarks(cases: Iterable[Case]) -> str:
     return " ".join(dict.fromkeys(case.remark for case in cases if case.remark))
 
@@ -93,9 +99,9 @@ def source(measured: Measurement | None) -> str:
 
 def both_scores(part: str) -> Iterator[str]:
     """The first score of a part, which alone is blind, and its latest score."""
-    yield f"**Blind: {score(cases_of(f'{part}-first'))}.** {source(load(f'{part}-first'))}"
+    yield f"**Blind: {score(counted(f'{part}-first'))}.** {source(load(f'{part}-first'))}"
     if latest := load(part):
-        yield f"**No longer blind: {score(latest.cases)}.** {source(latest)}"
+        yield f"**No longer blind: {score(counted(part))}.** {source(latest)}"
     else:
         yield "We have not measured this again."
 
@@ -136,7 +142,17 @@ def blind_list() -> Iterator[str]:
         if remark := remarks(cases_of("blind-3", bug.title)):
             latest += f". {remark}"
         rows.append((link(bug), bug.needs, outcomes("blind-3-first", bug.title), latest))
-    yield table(("bug", "probably needs", "blind", "no longer blind"), rows)
+    yield table(("bug", "needs", "blind", "no longer blind"), rows)
+
+
+def blind_score() -> Iterator[str]:
+    yield from both_scores("blind-3")
+    yield f"With the unproven bugs, the blind score is {score(cases_of('blind-3-first'))}."
+
+
+def unproven_list() -> Iterator[str]:
+    rows = ((link(bug), bug.needs, bug.unproven) for bug in bugs(BLIND) if not bug.proof)
+    yield table(("bug", "probably needs", "why it is not counted"), rows)
 
 
 def tuned_score() -> Iterator[str]:
@@ -230,8 +246,8 @@ def first_figure() -> Iterator[str]:
     yield (
         f"In a blind test, suites of five minutes found **{found} of {total(cases)} past bugs of "
         f"the Raft library openraft**{not_run}. "
-        "Of published bugs of other clusters, they found "
-        f"only {score(cases_of('blind-3-first'))}. "
+        "Of the published bugs of other clusters that we can reproduce, they found "
+        f"only {score(counted('blind-3-first'))}. "
         "See [what it finds and misses](#what-it-has-found)."
     )
 
@@ -241,10 +257,10 @@ def headline() -> Iterator[str]:
         "history": "past bugs of the Raft library openraft, put back by a language model",
         "regressions": "regressions that a language model wrote into a real server, OVSDB",
         "viewstamped": "textbook defects in a replicated store that a language model wrote",
-        "blind-3": "published bugs of real clusters, chosen by their reports (model-labelled)",
+        "blind-3": "proven published bugs of clusters, chosen by their reports (model-labelled)",
     }
     rows = (
-        (words, f"**{score(cases_of(f'{part}-first'))}**", score(cases_of(part)))
+        (words, f"**{score(counted(f'{part}-first'))}**", score(counted(part)))
         for part, words in tests.items()
     )
     yield table(("what suites found", "first try, blind", "latest try, not blind"), rows)
@@ -271,8 +287,9 @@ PARTS: dict[str, Callable[[], Iterator[str]]] = {
     "regressions-cases": partial(regressions, "regressions"),
     "viewstamped": partial(both_scores, "viewstamped"),
     "viewstamped-cases": viewstamped,
-    "blind-3": partial(both_scores, "blind-3"),
+    "blind-3": blind_score,
     "blind-3-cases": blind_list,
+    "blind-3-unproven": unproven_list,
     "tuned": tuned_score,
     "tuned-cases": tuned,
     "seeded": seeded_score,

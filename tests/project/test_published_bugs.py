@@ -6,6 +6,7 @@ from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from dataclasses import replace
+from importlib import import_module
 from pathlib import Path
 
 import pytest
@@ -19,13 +20,15 @@ from harness.runs.plan.config import has_lists, read_run
 from harness.store.results import Results
 from harness.suite_results.campaign import Combination, RunSummary
 from measurement import FOUND, INCONCLUSIVE, MISSED, NOT_RUN, PASSED, REAL_BUG, UNEXPLAINED
-from published.catalogue import BLIND, CONFIG, SYSTEMS, Bug, Version, bugs, known_bugs
-from published.evidence import FILES, endings
+from published.catalogue import BLIND, CONFIG, SYSTEMS, Bug, Version, bugs, counted_bugs, known_bugs
+from published.evidence import FILES, Violation, endings
 from published.judge import UNLISTED, Judge
 
 OLD, NEW = (Version(Path("shop"), f"pypi:shop@{it}", ()) for it in "12")
 LOSS = Bug("shop", "loss", "", OLD, NEW, evidence={"verdict": "lost", "command": "partition"})
 OTHER = replace(LOSS, affected=NEW, fixed=None, evidence={"verdict": "stale"})
+PROVEN = counted_bugs()[BLIND.name]
+EXCERPTS = BLIND.with_name("proofs") / "logs"
 
 
 def store(out, verdict, code):
@@ -96,6 +99,54 @@ def test_the_blind_list_keeps_its_rules():
     listed = [*bugs(BLIND)]
     assert len({bug.url for bug in listed} - {bug.url for bug in bugs()}) == len(listed) == 10
     assert max(Counter(bug.system for bug in listed).values()) <= 2
+
+
+def test_each_bug_of_the_blind_list_has_a_proof_or_a_reason():
+    for bug in bugs(BLIND):
+        assert bool(bug.proof) != bool(bug.unproven), bug.name
+    assert {path.stem for path in EXCERPTS.iterdir()} == {bug.proof for bug in PROVEN}
+    for bug in PROVEN:
+        assert callable(
+            getattr(import_module(f"published.proofs.{bug.affected.folder.name}"), bug.proof)
+        )
+
+
+@pytest.mark.parametrize("bug", PROVEN, ids=lambda bug: bug.name)
+def test_only_its_own_pattern_matches_the_log_of_a_proof(bug):
+    log = (EXCERPTS / f"{bug.proof}.txt").read_text()
+    rivals = [it for it in bugs(BLIND) if it.system == bug.system and "logs" in it.evidence]
+    assert [it.name for it in rivals if re.search(it.evidence["logs"], log)] == [bug.name]
+    assert not re.search(r"[ (=]/\w+/", log), "The excerpt has a path of a machine."
+
+
+@pytest.mark.parametrize(
+    ("name", "removed"),
+    [
+        ("raft#697", "failed to get previous log"),
+        ("ovn#235", "lost leadership|elected leader"),
+        ("af5a997", "is leader for term"),
+        ("#7628", "does not match"),
+        ("ZOOKEEPER-4712", "NullPointerException"),
+    ],
+)
+def test_a_pattern_needs_the_decisive_lines(name, removed):
+    (bug,) = (it for it in PROVEN if it.name == name)
+    lines = (EXCERPTS / f"{bug.proof}.txt").read_text().splitlines(keepends=True)
+    rest = "".join(line for line in lines if not re.search(removed, line))
+    assert not re.search(bug.evidence["logs"], rest)
+
+
+@pytest.mark.parametrize(
+    ("fault", "calls", "shows"),
+    [("membership", 10_000, True), ("kill", 10_000, False), ("membership", 2000, False)],
+)
+def test_a_crash_of_dqlite_counts_only_with_its_preconditions(tmp_path, fault, calls, shows):
+    (bug,) = (it for it in PROVEN if it.name == "raft#250")
+    (node := tmp_path / "nodes" / "n1").mkdir(parents=True)
+    (node / "log.txt").write_text((EXCERPTS / f"{bug.proof}.txt").read_text())
+    (tmp_path / FILES["faults"]).write_text(f'{{"like":"{fault}"}}\n')
+    (tmp_path / FILES["history"]).write_text("{}\n" * calls)
+    assert Violation(tmp_path, "", 0).shows(bug) == shows
 
 
 def test_each_bug_has_a_source_and_its_suite_gets_no_hint():

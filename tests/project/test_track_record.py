@@ -14,8 +14,8 @@ from benchmarks.checker.measure import DIED, Measured
 from compare_speeds import compare
 from harness.core.results import causes
 from measurement import FOUND, MISSED, NOT_RUN, RESULTS, ROOT, Case, begin, load, store
-from published.catalogue import counted_bugs
-from write_pages import BLOCK, PAGES, PARTS, cases_of, filled, score
+from published.catalogue import BLIND, bugs, counted_bugs
+from write_pages import BLOCK, PAGES, PARTS, cases_of, counted, filled, score
 
 README, TRACK_RECORD, CASES = PAGES
 
@@ -49,8 +49,16 @@ def test_the_first_figure_of_the_readme_is_the_blind_count_on_real_history():
 
 def test_each_stored_case_of_a_published_bug_has_a_row():
     for name, listed in counted_bugs().items():
-        stored = {case.name for case in cases_of(name) + cases_of(f"{name}-first")}
+        stored = {case.name for case in counted(name) + counted(f"{name}-first")}
         assert stored == {bug.title for bug in listed}
+
+
+def test_a_published_bug_without_a_proof_is_listed_but_not_counted(begun):
+    store("blind-3", begun, [Case(bug.title, FOUND) for bug in bugs(BLIND)])
+    page, proven = filled(scores_and_cases()), len(counted_bugs()["blind-3"])
+    assert f"No longer blind: {proven} of {proven}." in page
+    assert f"| {proven} of {proven} |" in filled(README.read_text())
+    assert all(bug.unproven in page for bug in bugs(BLIND))
 
 
 def test_results_have_no_paths_of_a_machine():

@@ -10,7 +10,7 @@ from pathlib import Path
 SYSTEMS = Path(__file__).with_name("systems")
 """The clusters that the harness was tuned on, with their known bugs."""
 BLIND = SYSTEMS.with_name("blind-3")
-"""Ten bugs that were chosen by their reports alone."""
+"""Ten bugs that were chosen by their reports alone. Only those with a proof are counted."""
 CONFIG = "harness.toml"
 
 
@@ -87,7 +87,10 @@ def bugs(systems: Path = SYSTEMS) -> Iterator[Bug]:
 
 def counted_bugs() -> dict[str, list[Bug]]:
     """The bugs of each table. The other known bugs only explain failed runs."""
-    return {"tuned": [bug for bug in bugs() if bug.tuned], BLIND.name: [*bugs(BLIND)]}
+    return {
+        "tuned": [bug for bug in bugs() if bug.tuned],
+        BLIND.name: [bug for bug in bugs(BLIND) if bug.proof],
+    }
 
 
 def known_bugs() -> list[Bug]:

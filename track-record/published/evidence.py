@@ -19,6 +19,7 @@ from published.catalogue import Bug
 FILES = {
     "verdict": "verdict.json",
     "faults": "faults.jsonl",
+    "history": "history.jsonl",
     "logs": "nodes/*/log.txt",
 }
 """The files of a run for each key of the evidence. The key ``command`` needs no file."""

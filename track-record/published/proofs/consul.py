@@ -11,7 +11,8 @@ async def snapshot_loop(stage: Stage) -> None:
     """raft#697. The new leader's snapshot ends inside the old leader's uncommitted entries."""
     old, *_ = await stage.leader_and_followers()
     await stage.write(old, 20)
-    writers = [stage.cluster.client(old) for _ in range(200)]
+    # Consul accepts 200 connections from one address.
+    writers = [stage.cluster.client(old) for _ in range(150)]
     await asyncio.gather(*(writer.leader() for writer in writers))
     await stage.cluster.isolate(old)
     # The leader steps down after half a second, so the writers have connected beforehand.

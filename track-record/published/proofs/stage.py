@@ -13,7 +13,7 @@ from unittest.mock import patch
 import harness
 from harness.core.cluster.processes import WipesData
 from harness.core.operators import ChangesCommand, operator_of
-from harness.manual import Client, Cluster
+from harness.manual import Cluster
 from harness.runs.plan.config import read_run
 from published.catalogue import Version
 from published.suite import configured
@@ -62,13 +62,18 @@ class Stage:
     async def write(self, node: str, count: int, writers: int = 4) -> None:
         """Makes at least ``count`` acknowledged writes."""
 
-        async def write_keys(client: Client) -> None:
+        async def write_keys() -> None:
+            client = self.cluster.client(node)
             for number in range(-(-count // writers)):
-                value = str(number).encode() if self.has_bytes else str(number)
-                await self.cluster.retry(client.write, f"k{number % 10}", value)
-            await client.close()
+                key, value = f"k{number % 10}", str(number)
+                arguments = key, value.encode() if self.has_bytes else value
+                try:
+                    await client.write(*arguments)
+                except Exception:  # A connection may be unusable after an error.
+                    await self.insist(node, "write", *arguments)
+                    client = self.cluster.client(node)
 
-        await asyncio.gather(*(write_keys(self.cluster.client(node)) for _ in range(writers)))
+        await asyncio.gather(*(write_keys() for _ in range(writers)))
 
     async def offer(self, node: str, method: str, *arguments: object) -> None:
         """Makes a call that may fail or hang, for example at a leader without a majority."""
@@ -88,6 +93,9 @@ class Stage:
         await processes.kill(node)
         await processes.set_command(node, operator.rejoining(self.nodes.place(node)))
         await processes.wipe(node, ())
+
+    async def is_running(self, node: str) -> bool:
+        return (await self.nodes.processes.state(node)).state == "running"
 
     def log(self, node: str) -> str:
         return (self.nodes.home(node) / "log.txt").read_text(errors="replace")
@@ -111,7 +119,9 @@ class Stage:
 async def until(holds: Callable[[], Awaitable[bool]], goal: str, within_s: float = 15) -> None:
     try:
         async with asyncio.timeout(within_s):
-            while not await holds():
+            while True:
+                if await holds():
+                    return
                 await asyncio.sleep(POLL_S)
     except TimeoutError:
         raise Missed(f"Waited {within_s:g} s in vain until {goal}.") from None
