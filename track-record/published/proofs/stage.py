@@ -39,12 +39,12 @@ class Stage:
         return leader, *(node for node in self.cluster.nodes if node != leader)
 
     async def leader_first(self, *nodes: str) -> tuple[str, ...]:
-        """Waits for a leader among the nodes. It asks no other node, because that may be paused."""
+        """Waits until ``leader()`` is true at one of the nodes. Other nodes may be paused."""
         async with asyncio.timeout(30):
             while True:
                 for node in nodes:
                     with suppress(Exception):
-                        if await self.call(node, "leader") in (True, node):
+                        if await self.call(node, "leader") is True:
                             return node, *(other for other in nodes if other != node)
                 await asyncio.sleep(POLL_S)
 
