@@ -19,6 +19,7 @@ from harness.core.walks import LIKE, story_of, tallies_of
 from harness.debug.walk_plans import steps_in
 from harness.engine.liveness.earlier_wait import earlier_wait_s
 from harness.nemesis.walk import LEFT_OUT, Walk
+from harness.nemesis.walk.conditions import MANY_WRITES
 from harness.nemesis.walk.episodes import agenda, chances, dealer
 from harness.nemesis.walk.steps import (
     Add,
@@ -488,3 +489,16 @@ def test_its_own_kills_do_not_excuse_a_walk_that_proves_too_little(tmp_path, mon
 def test_a_wrong_plan_is_refused(wrong):
     with pytest.raises(UsageError, match="fault walk"):
         Walk().fault(FaultSpec("walk", {"order": ("n1",), "seed": 1, "ways": (), **wrong}))
+
+
+def test_a_first_repair_has_a_tail_beyond_the_successors_snapshot(tmp_path, monkeypatch):
+    aim_only_at(monkeypatch, rows.FORMER_LEADER)
+    record = walked(tmp_path, nemesis="walk:network", time_limit=6)
+    assert record.ending.exit_code is ExitCode.VALID, record.ending.sentence
+    scenes = zip(steps_in(plan_of(record), "WK1"), story_of(record.faults), strict=True)
+    step, scene = next(pair for pair in scenes if pair[0].episode and getattr(pair[0], "tail", 0))
+    (deposed,) = {*record.plan.nodes} - present(scene)
+    calls = [call for call in record.history.operations if call.call.function.changes]
+    tail = [call for call in calls if call.node == deposed and call.start == scene.began_ns]
+    newer = [call for call in calls if scene.began_ns < call.start < scene.ended_ns]
+    assert len(tail) == step.tail > len(newer) >= MANY_WRITES

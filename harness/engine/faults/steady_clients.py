@@ -22,8 +22,12 @@ from harness.core.traits import WorkloadTraits
 from harness.core.util.tasks import start_unless_ending
 from harness.engine.clients.worker import Worker
 
-MOST_CLIENTS = 256
-"""How many of these clients a node has at most. Each makes one call at a time."""
+STEADY_CLIENTS, MOST_CLIENTS = 32, 256
+"""How many clients of a node stay connected, and how many it has at most.
+
+Each makes one call at a time. The further ones serve a long tail, and then close, because servers
+limit their connections.
+"""
 LATEST_READS, OTHER_READS, OLD_READS = 12, 12, 4
 """A look at a node reads the latest keys, some others of its period, and some from before."""
 POLL_S = 0.05
@@ -68,6 +72,7 @@ class SteadyClients:
     entry: Callable[[str], str]
     _idle: defaultdict[str, list[Send]] = field(default_factory=lambda: defaultdict(list))
     _busy: defaultdict[str, int] = field(default_factory=lambda: defaultdict(int))
+    _steady: defaultdict[str, int] = field(default_factory=lambda: defaultdict(int))
     _unused_keys: list[Iterator[Call]] = field(default_factory=list)
     _written: list[tuple[int, Call]] = field(default_factory=list)
     """The time of each acknowledged write, and the read that shows it."""
@@ -117,14 +122,16 @@ class SteadyClients:
             if self._busy[node] >= MOST_CLIENTS or not self.worker.is_running:
                 return
             self._busy[node] += 1
-            idle = self._idle[node]
-            send = (
-                idle.pop()
-                if idle
-                else await self.stack.enter_async_context(self.worker.guest(node))
-            )
-            await work(send)
-            idle.append(send)
+            idle, guest = self._idle[node], self.worker.guest(node)
+            if not idle and self._steady[node] < STEADY_CLIENTS:
+                self._steady[node] += 1
+                idle.append(await self.stack.enter_async_context(guest))
+            if idle:
+                await work(send := idle.pop())
+                idle.append(send)
+            else:
+                async with guest as send:
+                    await work(send)
             self._busy[node] -= 1
 
         return start_unless_ending(self.tasks, with_client())

@@ -161,4 +161,6 @@ class PostgreSQL(CustomTarget):
             binaries=BINARIES,
         )
         etcd = EtcdTarget(TargetOptions()).server(place).argv
-        return {"etcd.sh": f"exec {' '.join(etcd)}", "patroni.yml": settings}
+        # etcd exits after a disk error, and the node would keep running without it.
+        supervised = f"until {' '.join(etcd)}; do sleep 1; done"
+        return {"etcd.sh": supervised, "patroni.yml": settings}
