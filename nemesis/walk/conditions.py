@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from collections import defaultdict
 from collections.abc import (
     AsyncIterator,
     Awaitable,
@@ -249,24 +250,38 @@ class Conditions:
     async def _wait(self, find: Callable[[], str], nodes: Sequence[str], until_ns: int) -> str:
         """Calls ``find`` whenever a call ends. Restarts servers that exit, as a supervisor does.
 
-        After a repair, the time begins again.
+        It gives up if a server exits at each start. After a repair, the time begins again.
         """
         looked_ns, repairs = self._seen.now(), len(self._seen.repairs)
-        limit_ns = until_ns - looked_ns
+        limit_ns, self.exited = until_ns - looked_ns, []
+        exits_ns = defaultdict[str, list[int]](list)
         while not (found := find()) and self._seen.now() < until_ns and not self._is_stopped():
             if calls := [call for _, call in self._latest.values() if not call.done()]:
                 await asyncio.wait(calls, timeout=POLL_S, return_when=asyncio.FIRST_COMPLETED)
             else:
                 await asyncio.sleep(POLL_S)
             if self._seen.now() > looked_ns + LOOK_S * SECOND:
-                with suppress(*REFUSED):
-                    await start_exited(
-                        self._context, sorted({*nodes} - {*changed_nodes(self._context)})
-                    )
+                for node in await self._start_exited(nodes):
+                    exits_ns[node].append(self._seen.now())
                 looked_ns = self._seen.now()
             if len(self._seen.repairs) > repairs:
                 until_ns, repairs = self._seen.now() + limit_ns, len(self._seen.repairs)
+                exits_ns.clear()
+            self.exited = [node for node, times_ns in exits_ns.items() if _never_starts(times_ns)]
+            if self.exited:
+                break
         return found
+
+    async def _start_exited(self, nodes: Sequence[str]) -> list[str]:
+        """Returns the nodes that it has started."""
+        context, gone = self._context, list[str]()
+        with suppress(*REFUSED):
+            members = sorted({*nodes} - {*changed_nodes(context)})
+            gone = [
+                node for node in await in_state(context, members, "gone") if is_free(context, node)
+            ]
+            await start_exited(context, gone)
+        return gone
 
     def keep_calling(self, nodes: Iterable[str], since_ns: int, *, writes: bool = False) -> None:
         """Calls each node again if its last call has ended or may be lost.
@@ -383,3 +398,8 @@ class Conditions:
         self.has_made_file = is_new and bool(before)
         self._makes_files &= is_new or writes < least
         return writes
+
+
+def _never_starts(exits_ns: Sequence[int]) -> bool:
+    """Whether a server has exited as often and for as long as a heal would try to start it."""
+    return len(exits_ns) >= STARTS and exits_ns[-1] - exits_ns[0] >= RESTART_LIMIT_S * SECOND

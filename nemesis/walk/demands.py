@@ -104,6 +104,8 @@ async def require_write(
     limit_s = max(walker.longest_s, PATIENCE * max(walker.waits_s, default=0))
     with demanding(walker, nodes):
         writer = await try_write(walker, nodes, way, first, limit_s)
+    if exited := not writer and walker.conditions.exited:  # The checks after the load judge this.
+        walker.obstacle = walker.obstacle or f"{listed(exited)} exited at each start"
     if writer or walker.is_over:
         return writer
     claims = await _claims(walker, nodes)

@@ -16,9 +16,12 @@ from math import inf
 from operator import attrgetter
 
 from harness.core import checklist as rows
+from harness.core.operators import ADD
 from harness.core.units import MILLISECOND, SECOND
+from harness.core.walks import WORKED
 from harness.nemesis.walk import ways
 from harness.nemesis.walk.abilities import REFUSALS
+from harness.nemesis.walk.demands import PATIENCE
 from harness.nemesis.walk.episodes.agenda import Agenda
 from harness.nemesis.walk.episodes.dealer import Dealer
 from harness.nemesis.walk.episodes.disks import Disks
@@ -31,8 +34,9 @@ from harness.nemesis.walk.steps import Heal, Step, Without
 
 CLOSING_SHARE = 0.2
 """A walk takes each node away again only if this share of its time is enough."""
-CIRCLE_SHARE = 0.2
+CIRCLE_SHARE = 0.4
 """A slow walk makes the circle only if this share of its time is enough. Other hops count too."""
+SMALLEST = 3
 _OF_OPENINGS = "openings", "ms of openings", "ms of failovers"
 _ON_THE_WAY = rows.RETURN, rows.HOP
 """Other episodes reach these rows too."""
@@ -70,6 +74,8 @@ class Episodes:
         yield from self.operators.first_tries()
         yield from self._heal()
         yield from self._circle()
+        if walker.tally.learnt.get(WORKED + ADD) and agenda.is_untried(rows.MEMBERS):
+            yield from self._episode(agenda, rows.MEMBERS)  # The first try was only the easy one.
         while walker.now() < dealer.until_ns:
             yield from self._episode(agenda, agenda.due(self._possible(), walker.tally.reached))
         possible = self._possible()
@@ -110,17 +116,21 @@ class Episodes:
         return Agenda(walker.learnt, f"on {len(walker.order)} nodes {crashes} crashes", ahead_ms)
 
     def _circle(self) -> Iterator[Step]:
-        """Elections of bare majorities can be slow, so real servers get half of the time left."""
+        """Without the circle, little is demanded. But it must leave time for the episodes.
+
+        Only the walk in which it costs least, on three nodes without restarts, always finishes it.
+        """
         dealer, walker, abilities = self.dealer, self.walker, self.walker.abilities
         is_settled = abilities.has_passed_circle or abilities.failed_circles >= REFUSALS
+        if is_settled or walker.tally.needed:
+            return
+        until_ns = walker.now() + CIRCLE_SHARE * (dealer.until_ns - walker.now())
         needed_ns = len(walker.order) * dealer.failover_s * SECOND
-        has_time = not dealer.is_slow or needed_ns <= CIRCLE_SHARE * (
-            dealer.until_ns - walker.now()
-        )
-        if has_time and not (is_settled or walker.tally.needed):
-            until_ns = (
-                (walker.now() + dealer.until_ns) / 2 if walker.context.seen.sets_pace else inf
-            )
+        if len(walker.order) == SMALLEST and ways.KILL not in dealer.allowed:
+            until_ns = inf
+        if not dealer.is_slow:
+            until_ns = max(until_ns, walker.now() + 2 * PATIENCE * needed_ns)
+        if walker.now() + needed_ns <= until_ns:
             yield from takewhile(lambda _: walker.now() < until_ns, self.hops.circle())
             yield from self._heal()
 

@@ -44,15 +44,17 @@ class Agenda:
     def due(self, possible: Collection[str], reached: Collection[str]) -> str:
         """The row with the least time for its weight. Hops get the time of impossible rows.
 
-        Each row gets one episode before any gets its second, because slow servers allow only a few.
+        They get it only when each row has had an episode, because slow servers allow only a few.
         A row that neither the suite nor this walk has ``reached`` has twice its weight.
         """
         weights = {name: rows.ROWS[name].weight for name in possible if rows.ROWS[name].episode}
-        weights[rows.HOP] += sum(row.weight for row in rows.ROWS.values()) - sum(weights.values())
+        if not any(map(self.is_untried, weights)):
+            every = sum(row.weight for row in rows.ROWS.values())
+            weights[rows.HOP] += every - sum(weights.values())
 
         def fullness(row: str) -> float:
             is_new = not (row in reached or self.learnt.earlier.get(row))
             spent_ms = self.learnt[self._account(row)] + self.ahead_ms[row]
             return spent_ms / (2 * weights[row] if is_new else weights[row])
 
-        return min([*filter(self.is_untried, weights)] or weights, key=fullness)
+        return min(weights, key=fullness)

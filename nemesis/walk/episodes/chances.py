@@ -62,7 +62,7 @@ RETURNS = Chance(SOMETIMES)
 """That the last hop of a triple returns to the first majority."""
 SHORT_TAILS, LONG_TAILS = (0, 0, 1, 1, 3), (3, 6, 6, 6, 10, 20)
 """Only a triple's first hop gets a long one. Otherwise all logs grow alike, and are compacted."""
-OUTLASTING_TAIL = Chance(SOMETIMES, is_hard=True)
+OUTLASTING_TAIL = Chance(SOMETIMES, if_slow=OFTEN, is_hard=True)
 """That the tail to repair reaches beyond the successor's snapshot."""
 HOP_WRITES = 0, 1, 1, 1, 5
 FEW_ROUNDS, MORE_ROUNDS = (0, 0, 1, 2), (2, 4, 4, 4, 6)

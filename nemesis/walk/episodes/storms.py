@@ -36,14 +36,18 @@ class Storms:
         yield dealer.hop(dealer.rng.sample(walker.order, majority(len(walker.order))))
 
     def _ways(self, actor: str) -> list[str]:
-        """The members change only if the walk can see the outcome, and can undo it."""
+        """A storm calls only methods that have worked. It must be able to list the members."""
         dealer, walker = self.dealer, self.dealer.walker
         if actor == LINKS:
             return [walker.usual_way] if walker.usual_way else []
-        can_list = operators.MEMBERS in ways.questions_of(walker.context.target)
-        if actor == MEMBERS and not (can_list and walker.abilities.has_worked(operators.ADD)):
+        if actor == MEMBERS and operators.MEMBERS not in ways.questions_of(walker.context.target):
             return []
-        return [way for way in dealer.usable(ACTORS[actor]) if way != ways.ACTION or dealer.actions]
+        return [
+            way
+            for way in dealer.usable(ACTORS[actor])
+            if all(map(walker.abilities.has_worked, ways.WAYS[way].methods))
+            if way != ways.ACTION or dealer.actions
+        ]
 
     def _steps_of(self, actor: str, length_ms: float) -> Iterator[Disturbance]:
         """A change of the members ends when the system allows it, so a storm has only one."""
