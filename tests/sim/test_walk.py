@@ -469,6 +469,7 @@ def test_a_refused_action_is_left_out(tmp_path, monkeypatch):
     monkeypatch.setattr(dealer, "TIME_SHARE", 1)
     monkeypatch.setattr(chances, "ACTIONS", chances.Chance(1))
     monkeypatch.setitem(LEFT_OUT, "network", WAYS.keys() - {"hold", "compact"})
+    aim_only_at(monkeypatch, rows.HOP)
     record = walked(tmp_path, nemesis="walk:network", time_limit=10)
     assert [part.resolved[LIKE] for part in parts(record)].count("snapshot") == 2
     assert record.ending.exit_code is ExitCode.VALID, record.ending.sentence

@@ -30,6 +30,7 @@ from harness.core.results.causes import Cause
 from harness.core.run import RunRecord
 from harness.core.units import show_ms
 from harness.core.verdict import Anomaly
+from harness.core.walks import unmet_of
 
 NEARLY_ALL, MOST = 0.9, 2 / 3
 """The lack of a copy, or a second one, matters only if this share of the writes is ordinary.
@@ -90,9 +91,13 @@ def election_before_stall(record: RunRecord, _anomaly: Anomaly) -> Cause | None:
     if (copies := _on_disks(record)) is None:
         return None
     last = [*copies.writes.values()][-LAST_WRITES:]
+    # A walk heals the cluster after a stall, and what happens then cannot have caused it.
+    unmet = unmet_of(record.faults)
+    end_ns = unmet.until_ns if unmet else record.load_ns[1]
     for write in (write for write in last if not write.is_short):
-        aftermath, end_ns = Aftermath(record, write, copies), record.load_ns[1]
-        if own := aftermath.leader_without_write(end_ns) or aftermath.last_leader(end_ns):
+        aftermath = Aftermath(record, write, copies)
+        own = aftermath.leader_without_write(end_ns) or aftermath.last_leader(end_ns)
+        if own and not (unmet and (own.at_ns or 0) > end_ns):
             call, when = write.operation, show_ms(write.acknowledged_ns)
             words = (
                 f"“{call.words()}” on {call.call.key} was synced on {_names(write.durable)}, and "
