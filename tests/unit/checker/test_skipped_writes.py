@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
+from dataclasses import asdict, replace
 from pathlib import Path
 
 import pytest
@@ -13,13 +13,16 @@ from harness.checker.causes.choice import Basis, Row, choose
 from harness.core import findings
 from harness.core.capabilities.marks import DiskMarks, SeenMarks, Sighting, label_of
 from harness.core.copies import Copies
+from harness.core.faults import FaultRecord, Proof
 from harness.core.operations import FIRST_FINAL, Call, History, Operation, Outcome
 from harness.core.plan import Plan, RunSpec
 from harness.core.results import causes
 from harness.core.results.causes import Cause
 from harness.core.results.outcome import RunOutcome
 from harness.core.run import Ending, RoleSpan, RunRecord
+from harness.core.values import freeze
 from harness.core.verdict import Anomaly, CheckResult, Verdict
+from harness.core.walks import UNMET, Unmet
 
 NODES = "n1", "n2", "n3"
 END = 10_000
@@ -59,12 +62,12 @@ class Story:
         disks = {node: DiskMarks(tuple(seen), END) for node, seen in self.seen.items()}
         return copies_on_disks(SeenMarks(self.marks, disks), self.calls, 0)
 
-    def cause(self, kind: str, *proof: Operation, roles=(), guess: str = "") -> Cause:
+    def cause(self, kind: str, *proof: Operation, roles=(), faults=(), guess: str = "") -> Cause:
         anomaly = Anomaly(kind, "", tuple(call.index for call in proof), proof[-1].index, key="k")
         plan = Plan(RunSpec(nodes=3), "netns", NODES, (), counts_copies=True)
         history, ending = History(tuple(self.calls)), Ending.of(RunOutcome.BROKEN, "")
         record = replace(
-            RunRecord(Path(), plan, "", history, (), (), ending, END, roles=roles),
+            RunRecord(Path(), plan, "", history, faults, (), ending, END, roles=roles),
             results=(CheckResult("append", Verdict.INVALID, ""),),
             read_copies=self.copies,
         )
@@ -84,6 +87,16 @@ def test_the_next_write_shows_a_leader_that_no_client_saw(guess) -> None:
     story.append(2, "n3 n2")
     cause = story.cause(findings.LOST_ELEMENT, lost, story.read("n2", 2), guess=guess)
     assert (cause.id, cause.node) == (causes.LEADER_WITHOUT_WRITE, "n3")
+
+
+@pytest.mark.parametrize(("stall_ns", "cause"), [(END, causes.LEADER_WITHOUT_WRITE), (0, "")])
+def test_an_election_after_the_end_of_a_stall_has_not_caused_it(stall_ns, cause) -> None:
+    story = Story()
+    last = story.append(1, "n1 n2")
+    story.append(2, "n3 n2")
+    proof = Proof(True, "", {UNMET: freeze(asdict(Unmet(0, last.end + stall_ns, "", "")))})
+    walk = FaultRecord("WK1", "walk", 0, 0, END, "", {}, proof, Proof(True, ""))
+    assert story.cause(findings.NO_SERVICE, last, faults=(walk,)).id == cause
 
 
 def test_a_node_that_returns_the_write_had_a_hidden_copy() -> None:
