@@ -129,11 +129,13 @@ _NETWORK_WALK = replace(
     _WALK,
     faults="walk:network",
     seconds=30,
+    wants=(*PLAIN_LOSSES, *READS),
     nodes=5,
     datasets=(SMALL,),
     milder=(),
     counts_like="disk:io-error",
 )
+"""A transaction may begin with a read, and then gives a leader that is cut off no tail."""
 _SMALL_NETWORK_WALK = replace(_NETWORK_WALK, nodes=3)
 """Three nodes reach each order of leaders sooner, but some orders need five."""
 _CLUSTER_STATES = Scenario("crash:every", 70, LOSSES, datasets=LARGE_FIRST, shortest_s=45)
