@@ -31,7 +31,7 @@ def test_removals_that_stay_refused_after_an_interrupted_change_are_a_violation(
 
     monkeypatch.setattr(Node, "_end_writes", note_changes)
     refuse(monkeypatch, "remove", lambda *_: interrupted)
-    result = run(**WALK, time_limit=15, recovery_timeout=5, seed=7, out=tmp_path)
+    result = run(**WALK, time_limit=15, recovery_timeout=5, seed=1, out=tmp_path)
     assert result.ending.exit_code is ExitCode.VIOLATION
     assert "remove_member()" in result.ending.sentence and "not_now" in result.ending.sentence
 
