@@ -25,6 +25,7 @@ from harness.debug.walk_plans import steps_in, with_steps
 from harness.debug.wanted import first_violation
 from harness.engine.prepared import PreparedRun
 from harness.engine.style import Style
+from harness.nemesis.walk.conditions import Conditions
 from harness.nemesis.walk.steps import Add, Heal, Step, Stop
 from harness.runs.execute import run_quietly
 from harness.runs.plan.prepare import plan_of, prepare, prepare_again
@@ -92,11 +93,16 @@ def test_a_simulated_walk_and_any_part_of_it_repeat_exactly(
 
 
 @pytest.mark.slow
-def test_a_walk_whose_closing_heal_fails_repeats_exactly(tmp_path: Path) -> None:
-    whole = repeated(planned(BUG, seed=31782, nodes=3), tmp_path)
-    kept = [step for step in steps_in(whole, "WK1") if step.number not in (9, 11, 12, 13, 17)]
-    stored = repeated(with_steps(whole, "WK1", kept), tmp_path)
-    assert steps_in(stored, "WK1")[len(kept) :] == [Heal(number=17)]
+def test_a_walk_whose_closing_heal_fails_repeats_exactly(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def never(*_: object) -> bool:
+        return False
+
+    monkeypatch.setattr(Conditions, "await_recovery", never)
+    steps = numbered([hop(0, 1), Stop(nodes=(0, 1, 2), way="power")])
+    stored = repeated(with_steps(planned(BUG, nodes=3), "WK1", steps), tmp_path)
+    assert steps_in(stored, "WK1")[len(steps) :] == [Heal(number=3)]
 
 
 def test_a_walk_that_proves_too_little_repeats_exactly(monkeypatch: pytest.MonkeyPatch) -> None:
