@@ -10,7 +10,6 @@ from math import ceil
 from random import Random
 from typing import cast
 
-from harness.core.checklist import LEARNT
 from harness.core.cluster.disks import Aim, AimsAtPoints, CountsPoints, DiskTrouble
 from harness.core.points import DURING, MIDDLE, Points, events_of, point_words
 from harness.core.protocols import FaultContext
@@ -88,7 +87,8 @@ class Traps:
         known = self.context.seen.points
         if not outcome:
             return known
-        points = (point for point in (*self.visits, *known.visits) if not point.startswith(LEARNT))
+        # A suite keeps its other counts beside the visits. A point has more than its operation.
+        points = (point for point in (*self.visits, *known.visits) if point != _operation(point))
         visits = Counter({point: self.learnt[_account(outcome, point)] for point in points})
         return replace(known, visits=visits, misses=self.misses[outcome])
 

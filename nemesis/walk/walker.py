@@ -40,6 +40,7 @@ OPERATOR_S = 3.0
 """How long a step repeats a request that the system refuses."""
 CATCH_UP_PATIENCE = 2
 """A step waits this many times as long as a usual catch-up, but at least for a second."""
+UNKNOWN_CATCH_UP_NS = 4 * SECOND
 STORM = "storm"
 """The means of faults that overlap. Each may rightly have no effect, because of the others."""
 REFUSABLE = "transfers to absent nodes"
@@ -185,8 +186,12 @@ class Walker:
 
     @property
     def catch_up_ns(self) -> int:
-        """How long a step waits for a catch-up. Until one is measured, a failover stands for it."""
-        usual_ns = median_high(self.catch_ups_ns or [self.tally.failover_ns])
+        """How long a step waits for a catch-up. Until one is measured, a failover stands for it.
+
+        Given steps may have measured neither, and real servers can be slow.
+        """
+        unknown_ns = UNKNOWN_CATCH_UP_NS if self.context.seen.sets_pace else 0
+        usual_ns = median_high(self.catch_ups_ns or [self.tally.failover_ns or unknown_ns])
         longest_ns = min(self.tally.patience_ns, CATCH_UP_PATIENCE * self.tally.failover_ns)
         return max(SECOND, min(CATCH_UP_PATIENCE * usual_ns, longest_ns or usual_ns))
 

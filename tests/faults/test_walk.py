@@ -5,6 +5,7 @@ import errno
 import re
 import secrets
 import sys
+from dataclasses import replace
 
 import pytest
 
@@ -13,6 +14,7 @@ from harness.core.cluster.network import GateOrder
 from harness.core.effects import Effect
 from harness.core.verdict import ExitCode
 from harness.core.walks import LIKE, story_of, tallies_of
+from harness.debug.walk_plans import steps_in
 from harness.nemesis.faults import until
 from harness.nemesis.walk.steps import (
     Add,
@@ -30,7 +32,10 @@ from harness.nemesis.walk.steps import (
     Stop,
     Without,
 )
+from harness.runs.execute import run_quietly
+from harness.runs.plan.prepare import plan_of, prepare_again
 from harness.runtime.netns import NetnsRuntime
+from harness.suite_results.checklist import counts_of
 from harness.target.options import PEER_PORT
 from tests.cli.commands import need
 from tests.programs.example_store import SERVER, STORE
@@ -201,3 +206,15 @@ def test_rejoin_without_add_member_lets_a_member_lose_its_disk(tmp_path):
     record = walked(tmp_path, steps, runtime="netns", **system)
     assert "empty" in record.plan.schedule[0].fault.params["ways"]
     assert any(fault.spans(Effect.DISK_EMPTIED) and fault.proven for fault in record.faults)
+
+
+@pytest.mark.soak
+def test_a_later_walk_of_a_suite_begins_with_its_episodes(tmp_path):
+    need("netns")
+    run = prepare_again(planned(runtime="netns", nemesis="walk:network", min_operations=1))
+    first = run_quietly(run, tmp_path)
+    visits = counts_of(first, None, overwrites=False)
+    second = run_quietly(replace(run, visits=visits), tmp_path)
+    assert second.ending.exit_code is ExitCode.VALID, second.ending.sentence
+    assert [steps_in(plan_of(one), "WK1")[0].kind == "without" for one in (first, second)] == [1, 0]
+    assert tallies_of(second.faults)[0].failover_ns

@@ -18,6 +18,7 @@ from harness.nemesis.walk.steps import Add, Compact, Heal, Remove, Stop, Transfe
 from harness.nemesis.walk.walker import REPAIRED
 from harness.runs.execute import run_quietly
 from harness.runs.plan.prepare import plan_of, prepare_again
+from harness.runtime.sim.host import SimHost
 from harness.suite_results.checklist import counts_of
 from harness.target.adapters.raft import RaftTarget
 from harness.target.raft.core import Raft
@@ -221,3 +222,19 @@ def test_a_walk_first_tries_the_methods_that_its_suite_has_not_tried(tmp_path):
     assert kinds[0][3:8] == ["compact", "transfer", "remove", "flood", "add"]
     assert steps_in(plan_of(second), "WK1")[3].episode
     assert not tallies_of(first.faults)[0].broken_methods
+
+
+def test_a_demand_does_not_wait_for_a_server_that_exits_at_each_start(tmp_path, monkeypatch):
+    boot = SimHost._boot
+
+    def boot_once(host, epoch):
+        boot(host, epoch)
+        if host.starts > 1:
+            host.fail("the log is damaged")
+
+    monkeypatch.setattr(SimHost, "_boot", boot_once)
+    steps = [*CIRCLE, Stop(nodes=(1,), way="kill"), short_hop(0, 1)]
+    record = walked(tmp_path, steps, recovery_timeout=60, rate=5)
+    last = story_of(record.faults)[-1]
+    assert gravest(record.results)[1].kind == findings.DOES_NOT_START_AGAIN
+    assert last.ended_ns - last.began_ns < 30e9

@@ -116,23 +116,26 @@ class Episodes:
         return Agenda(walker.learnt, f"on {len(walker.order)} nodes {crashes} crashes", ahead_ms)
 
     def _circle(self) -> Iterator[Step]:
+        walker, abilities = self.walker, self.walker.abilities
+        is_settled = abilities.has_passed_circle or abilities.failed_circles >= REFUSALS
+        if not (is_settled or walker.tally.needed):
+            until_ns = walker.now() + self._circle_ns()
+            yield from takewhile(lambda _: walker.now() < until_ns, self.hops.circle())
+            yield from self._heal()
+
+    def _circle_ns(self) -> float:
         """Without the circle, little is demanded. But it must leave time for the episodes.
 
         Only the walk in which it costs least, on three nodes without restarts, always finishes it.
         """
-        dealer, walker, abilities = self.dealer, self.walker, self.walker.abilities
-        is_settled = abilities.has_passed_circle or abilities.failed_circles >= REFUSALS
-        if is_settled or walker.tally.needed:
-            return
-        until_ns = walker.now() + CIRCLE_SHARE * (dealer.until_ns - walker.now())
-        needed_ns = len(walker.order) * dealer.failover_s * SECOND
-        if len(walker.order) == SMALLEST and ways.KILL not in dealer.allowed:
-            until_ns = inf
-        if not dealer.is_slow:
-            until_ns = max(until_ns, walker.now() + 2 * PATIENCE * needed_ns)
-        if walker.now() + needed_ns <= until_ns:
-            yield from takewhile(lambda _: walker.now() < until_ns, self.hops.circle())
-            yield from self._heal()
+        dealer, count = self.dealer, len(self.walker.order)
+        if count == SMALLEST and ways.KILL not in dealer.allowed:
+            return inf
+        share_ns = CIRCLE_SHARE * (dealer.until_ns - self.walker.now())
+        needed_ns = count * dealer.failover_s * SECOND
+        if dealer.is_slow:
+            return share_ns if needed_ns <= share_ns else 0
+        return max(share_ns, 2 * PATIENCE * needed_ns)
 
     def _possible(self) -> list[str]:
         dealer, walker = self.dealer, self.walker

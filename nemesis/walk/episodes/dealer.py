@@ -86,7 +86,7 @@ class Dealer:
         learnt.add(names[card])
         return card
 
-    def point(self, way: str) -> Where:
+    def point(self, way: str = ways.KILL) -> Where:
         """Where a step with this way harms its server. A simulated one cannot resume a stall."""
         if self.walker.traps.can_aim and ways.STALL in self.allowed:
             return None

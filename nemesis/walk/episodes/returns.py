@@ -63,9 +63,7 @@ class Returns:
             if turn and dealer.draws(chances.USE):
                 yield self._miss(node).but(writes=2)
             way, writers = dealer.crash_way(), 0 if turn else dealer.deal(chances.WRITERS)
-            yield Return(
-                nodes=dealer.at(node), way=way, point=self.dealer.point(ways.KILL), writers=writers
-            )
+            yield Return(nodes=dealer.at(node), way=way, point=dealer.point(), writers=writers)
             if not self.walker.has_hit_point:
                 break
             if dealer.draws(chances.CRASH_IN_START):
@@ -81,16 +79,16 @@ class Returns:
         yield from self._return(node)
 
     def crash_in_write(self) -> Iterator[Step]:
-        yield from self._crash_in_writes(1, self.dealer.point(ways.KILL))
+        yield from self._crash_in_writes(1, self.dealer.point())
 
     def crash_under_load(self) -> Iterator[Step]:
-        point = self.dealer.point(ways.KILL) if self.dealer.draws(chances.USE) else ""
+        point = self.dealer.point() if self.dealer.draws(chances.USE) else ""
         yield from self._crash_in_writes(HEAVY, point)
 
     def crash_in_recovery(self) -> Iterator[Step]:
         """A crash under load leaves most to recover."""
         node = self.dealer.follower()
-        yield self._in_writes(node, HEAVY, self.dealer.point(ways.KILL))
+        yield self._in_writes(node, HEAVY, self.dealer.point())
         for _ in range(self.dealer.size(chances.INTERRUPTIONS)):
             yield self._crash_in_start(node)
             if not self.walker.has_hit_point:
@@ -104,7 +102,7 @@ class Returns:
                 nodes=dealer.at(node),
                 way=dealer.crash_way(),
                 action=dealer.deal(actions),
-                point=self.dealer.point(ways.KILL),
+                point=self.dealer.point(),
                 writers=dealer.deal(chances.WRITERS),
             )
             yield from self._return(node)
@@ -141,7 +139,7 @@ class Returns:
 
     def _crash_in_start(self, node: str) -> Step:
         way = self.dealer.crash_way()
-        return CrashInStart(nodes=self.dealer.at(node), way=way, point=self.dealer.point(ways.KILL))
+        return CrashInStart(nodes=self.dealer.at(node), way=way, point=self.dealer.point())
 
     def _perhaps_crash(self, node: str) -> Iterator[Step]:
         if self.dealer.draws(chances.EXCEPTION) and (way := self.dealer.crash_way()):

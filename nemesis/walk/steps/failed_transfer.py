@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from harness.nemesis.walk.conditions import WAITING_S
-from harness.nemesis.walk.demands import require_write
+from harness.nemesis.walk.demands import WRITE, require_write
 from harness.nemesis.walk.requests import Request
 from harness.nemesis.walk.steps.base import NodeStep
 from harness.nemesis.walk.steps.service import serves_without
@@ -28,6 +28,7 @@ class FailedTransfer(NodeStep, frozen=True, kw_only=True, tag="failed transfer")
 
     async def take(self, walker: Walker) -> None:
         node = self.node(walker)
+        walker.owed.add(WRITE)  # A replay may lack the opening, which has shown the failover.
         has_served = await serves_without(walker, node, self.way, walker.parts.recovery_s)
         walker.expect(has_served, NO_WRITE)
         if has_served:
