@@ -40,6 +40,7 @@ from harness.reports import findings
 from harness.reports.commands import Command, commands_for
 from harness.reports.copies import FollowedWrite
 from harness.reports.counterexample import MOST_DRAWN, Counterexample, counterexample_of
+from harness.reports.evidence import Evidence, evidence_of
 from harness.reports.figures import is_mismatch
 from harness.reports.isolation import Isolation, Proof, isolation_of
 from harness.reports.node_states import with_deaths
@@ -133,6 +134,7 @@ class Report:
         lost: the write of the proof, if only the final reads have shown a loss.
         dead_ns: since when the server has been dead, if the violation is that it does not start.
         facts: what the nodes did in the steps of a walk with a violation.
+        evidence: the facts that each view states first.
         wait_words: explains the durations in the headline of a search of crash states.
     """
 
@@ -158,6 +160,7 @@ class Report:
     dead_ns: int | None = None
     facts: Facts = field(default_factory=dict)
     wait_words: str = ""
+    evidence: Evidence = field(default_factory=Evidence)
 
     @property
     def next_step(self) -> Command | None:
@@ -192,7 +195,7 @@ class Report:
     def short_cause(self) -> str:
         """The cause for summaries. :attr:`causes` may have further sentences."""
         own = clean(self.defect.cause) if self.defect and not self.has_small_run else ""
-        return own or " ".join(self.causes)
+        return " ".join(self.causes) if own in self.evidence.actor else own
 
     @property
     def others_found(self) -> tuple[Defect, ...]:
@@ -307,12 +310,16 @@ def build(run: RunRecord | Report) -> Report:
     proven = [_without_healing(fault) for fault in faults if fault.had_any_effect]
     attempt = run.extras.attempt
     cause = run.ending.cause or Cause()
-    evidence = cause.evidence or (*filter(None, [sentence_about(cause.id)]),)
+    harm, evidence = run.ending.own.harm if run.ending.own else None, Evidence()
+    if anomaly:
+        evidence = attempt("evidence", lambda: evidence_of(run, anomaly, harm), evidence)
+    told = tuple(words for words in cause.evidence if clean(words) not in evidence.actor)
+    told = told or (*filter(None, [sentence_about(cause.id)]),)
     if small := _small_run(run):
-        told = small.missing_sync.words if small.missing_sync else ""
-        rest = (one.removeprefix(f"{UNKNOWN} ").removeprefix(small.guess) for one in evidence)
-        evidence = tuple(one.strip() for one in rest if one not in ("", told))
-    found = (*map(clean, evidence), *_needed_faults(run)) if anomaly else ()
+        sync = small.missing_sync.words if small.missing_sync else ""
+        rest = (one.removeprefix(f"{UNKNOWN} ").removeprefix(small.guess) for one in told)
+        told = tuple(one.strip() for one in rest if one not in ("", sync))
+    found = (*map(clean, told), *_needed_faults(run)) if anomaly else ()
     commands = commands_for(run, has_cause=bool(found))
     settings, unknown_settings = _settings(run)
     curve = example = followed = lost = None
@@ -345,6 +352,7 @@ def build(run: RunRecord | Report) -> Report:
         lost=lost,
         dead_ns=dead_since(run, anomaly) if anomaly else None,
         wait_words=waited if anomaly else "",
+        evidence=evidence,
     )
     if not (anomaly and (story := report.story)):
         return report
@@ -547,7 +555,7 @@ def _notes(
             # Which node answered matters for old data. Lost or wrong data is the same on all nodes.
             # No single one of several transactions is wrong.
             single = anomaly is not None and not anomaly.transactions
-            if anomaly and single and not found_causes and severity >= Severity.OLD:
+            if anomaly and single and not (found_causes or plan) and severity >= Severity.OLD:
                 notes += map(clean, circumstances(record, culprit_of(record, anomaly)))
             if anomaly and anomaly.moments and record.machine_clocks:
                 notes.append(clock_words(record))

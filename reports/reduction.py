@@ -1,4 +1,4 @@
-"""The words of all views about the small run of a walk."""
+"""The words of all views about the small run of a finding."""
 
 from __future__ import annotations
 
@@ -13,6 +13,7 @@ def heading(reduction: Reduction) -> str:
     """Says how many steps repeat the violation, and how often."""
     count = reduction.length or len(reduction.steps)
     words = f"It repeats with {counted(count, 'step')}" if count else "It repeats without a step"
+    words = f"It repeats with {reduction.plain}" if reduction.plain else words
     runs = counted(reduction.tried, "run")
     rounds = f" (each had up to {reduction.rounds} rounds)" if reduction.rounds > 1 else ""
     if reduction.tried and not reduction.failed:
@@ -27,7 +28,7 @@ def cause(reduction: Reduction) -> tuple[str, str]:
         return TESTED, clean(words)
     if reduction.guess:
         return GUESSED, clean(reduction.guess)
-    return UNKNOWN, "Unknown, because no test has shown which of these steps it needs."
+    return UNKNOWN, "Unknown. No test has shown what it needs."
 
 
 def evidence(reduction: Reduction) -> str:
@@ -37,12 +38,12 @@ def evidence(reduction: Reduction) -> str:
 
 def observed(reduction: Reduction) -> str:
     """What the logs and the copies show, with a label. A run's own report has this anyway."""
-    return reduction.facts and clean(f"Evidence: {reduction.facts}")
+    return reduction.facts and clean(f"Also seen: {reduction.facts}")
 
 
 def obstacle(reduction: Reduction) -> str:
     """Says why the original run is shown. Empty if there is a small run."""
-    return reduction.obstacle and clean(f"This walk was not reduced. {reduction.obstacle}")
+    return reduction.obstacle and clean(f"This run was not reduced. {reduction.obstacle}")
 
 
 def lines(reduction: Reduction, *, facts: bool = True) -> list[str]:

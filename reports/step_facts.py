@@ -10,7 +10,7 @@ from typing import NamedTuple
 
 from harness.analysis.dead_servers import exit_times
 from harness.analysis.explained_lines import unexplained
-from harness.analysis.log_entries import Entry, parse
+from harness.analysis.log_entries import TRACEBACK, Entry, parse
 from harness.analysis.power_losses import undone_words
 from harness.analysis.rare_lines import Chosen, Weight, choose, message_of
 from harness.core.cluster.node_logs import ESCAPE
@@ -144,7 +144,9 @@ def _logged(record: RunRecord, story: Story, focus_ns: int) -> Iterator[tuple[in
         times = logs.line_times(record, node, lines, log.received_ns)
         timed = zip(times, lines, strict=True)
         for entry in parse((at if sure else None, line) for (at, sure), line in timed if line):
-            if entry.time is not None and entry.head.strip():
+            # Where threads write over each other, a traceback loses its message.
+            has_words = any(map(str.isalnum, entry.head)) and not entry.head.startswith(TRACEBACK)
+            if entry.time is not None and has_words:
                 entries[node].append(entry)
     periods = defaultdict[tuple[str, int], list[Entry]](list)
     for node, entry in unexplained(record, entries):

@@ -126,11 +126,11 @@ def panics(log: Path) -> Mapping[str, int]:
     return counts
 
 
-def quoted(line: str) -> str:
+def quoted(line: str, longest: int = LONGEST_LINE) -> str:
     """A line for a sentence. A long one loses its middle, because errors often stand at the end."""
     line = line.strip()
-    half = LONGEST_LINE // 2
-    return line if len(line) <= LONGEST_LINE else f"{line[:half]}…{line[1 - half :]}"
+    half = longest // 2
+    return line if len(line) <= longest else f"{line[:half]}…{line[1 - half :]}"
 
 
 def quoted_at(lines: Sequence[str], place: int) -> str:

@@ -39,9 +39,9 @@ _HALT = re.compile(r"\d== Exit program on first error")
 _STACK_OR_NOTE = re.compile(r"\s|\S+ note: |note: |<memory cannot be printed>|$")
 """The lines that follow the head of a report of undefined behaviour, which may have no summary."""
 _PLACE = re.compile(r"(?<![^\s(])[^\s(]+\.[a-z]{1,4}:\d+")
-_OF_RUNTIME = re.compile(
+OF_RUNTIME = re.compile(
     r"sanitizer|compiler-rt/|vg_replace|/src/(internal/)?runtime/"
-    r"|^(internal/)?runtime/\S+\.(go|s):"  # after `go build -trimpath`
+    r"|^\s*(internal/)?runtime/\S+\.(go|s):"  # after `go build -trimpath`
 )
 _NUMBERS = re.compile(r"(?<= )(0x[0-9a-f]+|-?\d+)")
 
@@ -104,7 +104,7 @@ def _counted(log: Path, first: dict[str, str]) -> Counter[str]:
     with suppress(OSError), log.open(encoding="utf-8", errors="replace") as file:
         for head, stack in _with_stacks(file):
             places = (place for line in stack for place in _PLACE.findall(line))
-            place = next((place for place in places if not _OF_RUNTIME.search(place)), "")
+            place = next((place for place in places if not OF_RUNTIME.search(place)), "")
             words = f"“{head}” at {place}" if place and not _PLACE.match(head) else f"“{head}”"
             counts[first.setdefault(_NUMBERS.sub("", words), words)] += 1
     return counts

@@ -38,7 +38,7 @@ from harness.analysis.crash_log import (
 )
 from harness.analysis.detectors import ends_with_halt, ends_with_report, is_report
 from harness.analysis.log_entries import is_panic
-from harness.analysis.report_places import place_of
+from harness.analysis.report_places import place_of, place_of_crash
 from harness.analysis.signals import fatal_signal, is_deliberate, may_be_on_purpose
 from harness.core.cluster import Cluster
 from harness.core.cluster.node_logs import ESCAPE, lines_since
@@ -114,8 +114,11 @@ class Exited:
         """A violation with what tells this exit from those of other defects."""
         if self.is_wordless or not self.lines:
             return replace(anomaly, message=self.signal)
-        first = self._telling
-        place = place_of(self.lines[first:]) if is_report(self.lines[first]) else ""
+        first, place = self._telling, ""
+        if is_report(self.lines[first]):
+            place = place_of(self.lines[first:])
+        elif self.has_crashed:
+            place = place_of_crash(self.lines, first)
         message = ESCAPE.sub("", message_at(self.lines, first))
         return replace(anomaly, message=message[:LONGEST_MESSAGE], place=place)
 

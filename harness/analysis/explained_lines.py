@@ -7,7 +7,8 @@ it names only such peers, by their addresses or names, and if its message is abo
 - It is a warning or an error, and often comes while its peer is unreachable.
 - It is frequent, and nearly always comes at such times.
 
-So a vote for a node stays, even if this node was just cut off. Fatal lines always stay.
+So a vote for a node stays, even if this node was just cut off. Fatal lines stay, except
+the stacks of failed connections.
 """
 
 from __future__ import annotations
@@ -33,6 +34,7 @@ LATE_NS = 5 * SECOND
 OF_COMPLAINTS, OF_OTHERS = 1 / 3, 0.9
 """A message is about absences if this share of its lines names only unreachable peers."""
 FREQUENT = 3
+TOGETHER_NS = SECOND // 100
 
 _ERRORS = (
     errno.ECONNREFUSED,
@@ -143,9 +145,11 @@ def unexplained(record: RunRecord, logs: Mapping[str, Sequence[Entry]]) -> list[
     for node, entries in logs.items():
         for entry in entries:
             # Before the load, the nodes wait for each other's first start.
-            if entry.level < Level.FATAL and 0 <= (entry.time or 0) <= record.duration_ns:
+            is_survived = entry.level < Level.FATAL or (entry.stack and _has_failed(entry))
+            if is_survived and 0 <= (entry.time or 0) <= record.duration_ns:
                 messages[entry.shape].append((node, entry))
     hidden = {line for message in messages.values() for line in _explained(absences, message)}
+    hidden |= {(node, one.place) for node in logs for one in _heads(node, logs[node], hidden)}
     return [
         (node, entry)
         for node, entries in logs.items()
@@ -154,12 +158,27 @@ def unexplained(record: RunRecord, logs: Mapping[str, Sequence[Entry]]) -> list[
     ]
 
 
+def _has_failed(entry: Entry) -> bool:
+    return _FAILED_CONNECTION.search(entry.head) is not None
+
+
+def _heads(node: str, entries: Sequence[Entry], hidden: set[tuple[str, int]]) -> list[Entry]:
+    """The lines that only announce an explained exception. They arrive together with it."""
+    return [
+        above
+        for at, entry in enumerate(entries)
+        if entry.stack and (node, entry.place) in hidden
+        for above in entries[max(0, at - 1) : at]
+        if (entry.time or 0) - (above.time or 0) <= TOGETHER_NS and above.level < Level.FATAL
+    ]
+
+
 def _explained(
     absences: _Absences, message: Sequence[tuple[str, Entry]]
 ) -> Iterator[tuple[str, int]]:
     """The node and the place of each explained line of one message."""
     first = message[0][1]
-    has_failed = _FAILED_CONNECTION.search(first.head) is not None
+    has_failed = _has_failed(first)
     states = [_state_of(absences, node, entry, has_failed=has_failed) for node, entry in message]
     share = states.count(_Peer.UNREACHABLE) / len(states)
     if first.level >= Level.WARNING:

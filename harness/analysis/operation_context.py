@@ -42,19 +42,28 @@ def circumstances(record: RunRecord, culprit: Operation | None) -> tuple[str, ..
     """
     if culprit is None or culprit.node is None:
         return ()
-    node, at_ns = culprit.node, end_of(culprit)
-    since, role = cut_off_since(record, node, at_ns), role_at(record, node, at_ns)
-    # Nothing is known about roles if the client cannot ask for the leader.
-    known = any(it.term or it.role == "leader" for it in record.roles)
-    facts = [_role_words(record, role, at_ns)] if role and known else []
-    if since is not None:
-        facts.insert(0, f"had been cut off from the majority for {show_ms(at_ns - since)}")
-    which = f", which {' and '.join(facts)}" if facts else ""
-    sentences = [f"The answer came from {node}{which}."]
+    at_ns = end_of(culprit)
+    facts = standing(record, culprit.node, at_ns)
+    sentences = [f"The answer came from {culprit.node}{facts and ', which '}{facts}."]
     began = [fault.began_ns for fault in record.ordinary_faults if fault.began_ns is not None]
     if record.plan and record.plan.schedule and at_ns < min(began, default=at_ns + 1):
         sentences.append("No fault had begun yet.")
     return tuple(sentences)
+
+
+def standing(record: RunRecord, node: str, at_ns: int) -> str:
+    """Says whether a node was cut off, and which role it had, without the node's name."""
+    since, role = cut_off_since(record, node, at_ns), role_at(record, node, at_ns)
+    facts = []
+    if since is not None:
+        facts.append(f"had been cut off from the majority for {show_ms(at_ns - since)}")
+    # Nothing is known about roles if the client cannot ask for the leader.
+    if role and any(it.term or it.role == "leader" for it in record.roles):
+        if role.sure:
+            facts.append(_role_words(record, role, at_ns))
+        elif role.role == "leader":
+            facts.append("had last claimed to be the leader")
+    return " and ".join(facts)
 
 
 def _role_words(record: RunRecord, role: RoleSpan, at_ns: int) -> str:

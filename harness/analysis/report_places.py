@@ -1,4 +1,4 @@
-"""Finds the place in a server's source about which a sanitizer or a race detector reports.
+"""Finds the place in a server's source at which it has crashed, or about which a detector reports.
 
 A place is a function and its file. Line numbers change with each edit, so they count only if the
 report names no function.
@@ -12,17 +12,24 @@ from itertools import groupby
 from pathlib import PurePosixPath
 from typing import NamedTuple
 
+from harness.analysis.detectors import OF_RUNTIME
+from harness.analysis.log_entries import parse
 from harness.core.cluster.node_logs import ESCAPE
 
 _FRAME = re.compile(
     r"\s+#\d+ +(0x\w+ +)?(in )?(?P<function>.*?) *"
     r"((?P<file>[^\s()]+\.\w+)(:\d+)+(?!\S)|\((?P<binary>[^\s()]+\+0x\w+)\))"
 )
+_CALLS = (
+    re.compile(r'\s+File "(?P<file>[^"]+)", line \d+, in (?P<function>\S+)'),  # Python
+    re.compile(r"\s+at (?P<function>[^\s(]+) ?\((?P<file>[^\s():]+)(:\d+)*\)"),  # Java, Node.js
+)
+_GO_ARGUMENTS = re.compile(r"\([^()]*\)$")
 _GO_SOURCE = re.compile(r"\s+(?P<file>\S+\.go):\d+")
 _HEAD_SOURCE = re.compile(r"[^\s/]+:\d+(?=:\d+: )")
 _OF_LIBRARY = re.compile(
-    r"libsanitizer/|compiler-rt/|sysdeps/|/usr/(include|lib)|/rustc/|/src/(internal/)?runtime/"
-    r"|\blib(c|[a-z]+san|stdc\+\+)\.so| __(interceptor|[a-z]+san)_"
+    rf"{OF_RUNTIME.pattern}|sysdeps/|/usr/(include|lib)|/rustc/|/lib/python\d|/node_modules/"
+    r"|\blib(c|[a-z]+san|stdc\+\+)\.so| __(interceptor|[a-z]+san)_|\bat (java|jdk|sun)\."
 )
 _UNSTABLE = re.compile(r"<null>|::h[0-9a-f]{16}\b")
 """Stands for a missing name, or is a hash that Rust changes with each build."""
@@ -47,6 +54,18 @@ def place_of(report: Sequence[str]) -> str:
     return " and ".join(sorted(places or _HEAD_SOURCE.findall(head)))
 
 
+def place_of_crash(lines: Sequence[str], message: int) -> str:
+    """The place for the exception or the panic in a line of a log. Empty if it has no stack."""
+    entries = parse(enumerate(ESCAPE.sub("", line) for line in lines))
+    above = [
+        at for entry in entries if entry.place == message for at in entry.stack if at < message
+    ]
+    if above:  # Python prints its stack first, and the innermost call last.
+        frames = [*filter(None, _frames([lines[at] for at in reversed(above)]))]
+        return min(frames, key=_distance).place if frames else ""
+    return place_of(["", *lines[message + 1 :]])
+
+
 def _distance(frame: _Frame) -> tuple[bool, bool]:
     return frame.is_of_library, not frame.has_source
 
@@ -61,7 +80,10 @@ def _frames(lines: Sequence[str]) -> Iterator[_Frame | None]:
             place = f"{function} ({file})" if function and frame["file"] else function or file
             yield _Frame(place, is_of_library, bool(frame["file"]))
         elif frame := _GO_SOURCE.match(line):  # Go prints the function on the line before.
-            place = f"{before.strip()} ({PurePosixPath(frame['file']).name})"
-            yield _Frame(place, is_of_library, has_source=True)
-        elif not line.startswith("    ") and not line.endswith("()"):
+            function = _GO_ARGUMENTS.sub("()", before.strip())
+            yield _Frame(f"{function} ({PurePosixPath(frame['file']).name})", is_of_library, True)
+        elif frame := next(filter(None, (call.match(line) for call in _CALLS)), None):
+            file = PurePosixPath(frame["file"]).name
+            yield _Frame(f"{frame['function']} ({file})", is_of_library, has_source=True)
+        elif not line.startswith("    ") and not line.endswith(")"):
             yield None

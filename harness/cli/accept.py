@@ -5,10 +5,6 @@ finding has several entries, one must fit.
 
 With traces, an accepted finding can hide a defect that breaks the same rule, or that acts only
 after the accepted one has made the nodes' logs disagree.
-
-An entry of 0.5.0 covers its ``symptoms``. One of 0.6.0 covers only those if its guess is no longer
-made, and for a missing sync it keeps its ``avoid``. An entry of 0.7.0 for a dead server covers the
-same messages as before. For a sanitizer, that is each place with this kind of error.
 """
 
 from __future__ import annotations

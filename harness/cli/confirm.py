@@ -31,9 +31,9 @@ def confirm_command(run: Path, jobs: int, yes: bool, out: Path, as_json: bool) -
     """Test whether a fix has removed the violation of RUN.
 
     The answer is "fixed" (exit code 0), "still there" (1) or "cannot tell" (4). The number of
-    trials follows from the measured rate of RUN. Suites and `harness shrink` measure the rate of a
-    small run. For any other run, call this command once before the fix. A trial counts only if it
-    went through the same steps as RUN.
+    trials follows from the measured rate of RUN. Suites and `harness shrink` measure the rate of
+    the run that they name. For any other run, call this command once before the fix. A trial counts
+    only if it went through the same steps as RUN.
 
     This executes the commands that RUN names, such as its --server. Repeat only runs that you
     trust.
@@ -90,6 +90,9 @@ def _of_failure(result: Confirmed) -> Iterator[str]:
         yield result.failed.ending.sentence
     if runs.measured.tried and runs.is_interrupted:
         yield "These runs do not add to the rate, because they were interrupted."
+    elif not (runs.is_unchanged or runs.tally.needed):
+        yield "These runs give no rate, because the project's files or the options have changed."
+        yield "Make the run again with `harness replay`, and keep logs outside the project."
     elif runs.measured.tried:
         if needed := runs_needed(Rate.stored_in(load_run(runs.original.folder))):
             yield f"A fix will need {counted(needed, 'run')} without it."

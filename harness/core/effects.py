@@ -8,6 +8,7 @@ No operation has to succeed while a majority is ``DOWN``, ``PAUSED`` or ``INTERR
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field, replace
 from enum import StrEnum
@@ -91,6 +92,15 @@ UNTIL_UNDONE = (Effect.CONFINED, Effect.MEMBERS_CHANGED, Effect.INTERRUPTED, Eff
 """Effects that continue while their fault is being undone."""
 
 
+DAMAGED = "damaged-"
+"""The beginning of the names under which a node's home keeps the files that faults have broken."""
+
+
+def damaged_name(path: str) -> str:
+    """The name of the copy of a broken file, from its path in the data folder."""
+    return DAMAGED + re.sub(r"[^\w.-]", "_", path, flags=re.ASCII)[-100:]
+
+
 @dataclass(frozen=True, slots=True)
 class Undone:
     """A kind of file operation that a power loss has undone.
@@ -116,6 +126,7 @@ class EffectSpan:
         undone: for ``POWER_LOST`` on real nodes, the lost operations, the oldest first.
         has_synced: for the same, whether the server had made any sync since the load began.
         emptied: for the same, the paths of the files that have lost all their data.
+        broken: for the same, the path and the state of each file that no clean stop could leave.
     """
 
     kind: Effect
@@ -128,6 +139,7 @@ class EffectSpan:
     undone: tuple[Undone, ...] = field(default=(), kw_only=True, repr=False)
     has_synced: bool = field(default=True, kw_only=True, repr=False)
     emptied: tuple[str, ...] = field(default=(), kw_only=True, repr=False)
+    broken: tuple[tuple[str, str], ...] = field(default=(), kw_only=True, repr=False)
 
     def overlaps(self, since_ns: float, until_ns: float) -> bool:
         """Whether the effect was in force at some time between these two."""

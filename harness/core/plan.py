@@ -208,7 +208,8 @@ class RunSpec:
         "register",
         "--workload",
         "What the clients do (harness list workloads), or FILE.py with your own operations. --sql "
-        "and --isolation change the default to list-append.",
+        "and --isolation change the default to list-append. If your client lacks the default, "
+        "harness run takes one that it has.",
         always=True,
     )
     nemeses: tuple[str, ...] = _field(

@@ -115,7 +115,7 @@ class Anomaly:
         detail: what tells it from other violations of its kind: the name of the broken rule, or the
             message with which a server has exited, as it is quoted.
         message: what a dead server is known by: its whole message, or else its fatal signal.
-        place: where in the source a sanitizer has ended the server.
+        place: where in the source the server has crashed, if its log has a stack.
     """
 
     kind: str

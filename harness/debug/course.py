@@ -7,7 +7,7 @@ So these calls are never required.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from math import inf
 from typing import NamedTuple
@@ -31,6 +31,8 @@ from harness.engine.faults.failovers import has_failover
 from harness.nemesis.walk.steps import stride_of
 
 WRITTEN = "a write was acknowledged"
+ENOUGH = 0.75
+"""A longer run aims at this share of the original's writes. It needs more than half."""
 _REPORTED = "the servers reported on their assertions"
 _DETECTED = "the server had a sanitizer"
 
@@ -38,11 +40,13 @@ _DETECTED = "the server had a sanitizer"
 class Followed(NamedTuple):
     """The number of rounds in which a run has followed a course, and the first thing it lacked.
 
-    A run without a walk has one round.
+    A run without a walk has one round. If it lacks only writes, ``slowness`` says how many times
+    as long it must last to get them.
     """
 
     rounds: int
     shortfall: str = ""
+    slowness: float = 0.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -73,7 +77,7 @@ class Course:
         if anomaly and anomaly.kind == FAILED_ASSERTION:
             is_unreachable = anomaly.detail in listed_in(record.results, UNREACHABLE)
             events[_REPORTED if is_unreachable else _evaluated(anomaly.detail)] = 1
-        if anomaly and (anomaly.place or is_report(anomaly.detail)) and _has_detector(record):
+        if anomaly and is_report(anomaly.message or anomaly.detail) and _has_detector(record):
             events[_DETECTED] = 1
         return cls(dict(events), *_steps_before(record, anomaly))
 
@@ -89,23 +93,29 @@ class Course:
         """How far a later run has got."""
         if not record.plan or record.plan.searches_crashes:
             return Followed(1)
-        if shortfall := next(self._missing_events(record), ""):
-            return Followed(0, shortfall)
+        if missing := self._missing_events(record):
+            event, number = next(iter(missing.items()))
+            slowness = self._slowness(missing) if has_written(record) else 0
+            return Followed(0, _shortfall(event, self.events[event], number), slowness)
         walks = (self._walked(record.plan, walk) for walk in walks_of(record.faults))
         return min(walks, default=Followed(1))
 
-    def _missing_events(self, record: RunRecord) -> Iterator[str]:
+    def _slowness(self, missing: Mapping[str, int]) -> float:
+        if not all(event.startswith(WRITTEN) for event in missing):
+            return 0
+        return max(
+            ENOUGH * self.events[event] / (number or 1 / 2) for event, number in missing.items()
+        )
+
+    def _missing_events(self, record: RunRecord) -> dict[str, int]:
+        """The events that a run has had too seldom, with their numbers."""
         faults, writes = _planned_faults(record), _writes(record)
         events = _events(record, faults, writes, by_id=True)
         events |= _events(record, faults, writes, by_id=False)
         events.update(map(_evaluated, listed_in(record.results, EVALUATED)))
         events[_REPORTED] = any(result.checker == ASSERTIONS for result in record.results)
         events[_DETECTED] = _has_detector(record)
-        for event, count in self.events.items():
-            if not events[event]:
-                yield f"in the original run, {event}, but not in this one"
-            elif 2 * events[event] <= count:
-                yield f"in the original run, {event} {count:,} times, but now {events[event]:,}"
+        return {one: events[one] for one, count in self.events.items() if 2 * events[one] <= count}
 
     def _walked(self, plan: Plan, walk: FaultRecord) -> Followed:
         if not (given := steps_in(plan, walk.id)):
@@ -117,6 +127,12 @@ class Course:
             if (step in self.steps or not self.steps) and count > excused[step, words]:
                 shortfalls.setdefault(done, f"in step {self.steps.get(step, step)}, {words}")
         return Followed(rounds - len(shortfalls), next(iter(shortfalls.values()), ""))
+
+
+def _shortfall(event: str, then: int, now: int) -> str:
+    if not now:
+        return f"in the original run, {event}, but not in this one"
+    return f"in the original run, {event} {then:,} times, but now {now:,}"
 
 
 def has_written(record: RunRecord) -> bool:

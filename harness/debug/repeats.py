@@ -22,6 +22,7 @@ from harness.debug.wanted import Wanted, worst_violation
 from harness.reports import steps
 from harness.reports.words import clean, path_words
 from harness.runs.judge.descriptions import described
+from harness.runs.setup.tested_code import code_now
 from harness.runs.triage.steps import triage
 from harness.store import load_run
 from harness.store.setup import save
@@ -74,12 +75,14 @@ def add_replays(original: RunRecord, new: Rate) -> None:
         _store(original, replace(repeats, rounds=rounds_of(original.plan)))
 
 
-def note_shrunk(original: RunRecord, smallest: RunRecord, rate: Rate) -> None:
-    """Notes the result of ``harness shrink``, and how often it failed again, in both runs."""
+def note_shrunk(
+    original: RunRecord, smallest: RunRecord, rate: Rate, *, is_same_code: bool = False
+) -> None:
+    """Notes the result of a reduction, and how often it failed again, in both runs."""
     reduction = smallest.repeats.reduction
-    own = Repeats(reduction=reduction, rounds=reduction.rounds if reduction else 1)
+    own = replace(smallest.repeats, counts={}, rounds=reduction.rounds if reduction else 1)
     _store(smallest, _with(own, REPLAYS, rate))
-    if is_same_system(original, smallest):
+    if is_same_code or is_same_system(original, smallest):
         repeats = _with(original.repeats, SHRUNK, rate)
         folder, story = clean(path_words(smallest.folder)), steps.story(smallest, kept=False)
         _store(original, replace(repeats, smallest=folder, steps=story, reduction=reduction))
@@ -91,11 +94,15 @@ def note_unreduced(original: RunRecord, reduction: Reduction) -> None:
         _store(original, replace(original.repeats, reduction=reduction))
 
 
-def is_same_system(one: RunRecord, other: RunRecord) -> bool:
-    """Whether no file, program or version of the system differs, as far as the runs show."""
-    versions = {it.settings.values.get("server") for it in (one, other) if it.settings} - {None}
-    same = not (one.setup and other.setup) or one.setup.matches(other.setup)
-    return same and len(versions) < 2
+def is_same_system(original: RunRecord, later: RunRecord) -> bool:
+    """Whether a run that has just ended has tested the code of an earlier one."""
+    versions = {it.settings.values.get("server") for it in (original, later) if it.settings}
+    if len(versions - {None}) > 1:
+        return False
+    if not (original.setup and later.setup and later.plan):
+        return True
+    code = "" if later.plan.simulated else later.setup.code or code_now([later.plan.spec]).digest
+    return original.setup.code == code and original.setup.matches(later.setup)
 
 
 def _with(repeats: Repeats, way: str, rate: Rate) -> Repeats:

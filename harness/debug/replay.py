@@ -73,7 +73,7 @@ class Replay(ABC):
         if self.is_exact or violations(now):
             return ""
         course = self.wanted.course if self.wanted else Course.of(self.then, None).only_steps()
-        rounds, shortfall = course.followed_in(now)
+        rounds, shortfall, _ = course.followed_in(now)
         return "" if rounds else shortfall
 
     def _ends_alike(self, now: RunRecord) -> bool:

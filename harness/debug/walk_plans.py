@@ -41,6 +41,11 @@ def rounds_of(plan: Plan | None) -> int:
     return max((rounds_in(plan, step.id) for step in plan.schedule), default=1) if plan else 1
 
 
+def waiting(plan: Plan, recovery_s: float) -> Plan:
+    """The plan that waits exactly this long for a recovery."""
+    return replace(plan, spec=replace(plan.spec, recovery_timeout_s=recovery_s), patience=1)
+
+
 def with_steps(plan: Plan, walk: str, steps: Sequence[Step], rounds: int = 1) -> Plan:
     """The plan in which a walk takes these steps. The load ends with the last step or fault."""
     given = {STEPS: stored_steps(steps), AS_CHOSEN: False}

@@ -48,11 +48,13 @@ class Judged(NamedTuple):
     Attributes:
         rounds: for a pass, how often the run has followed the course.
         shortfall: a clause about what a run without a violation has left out.
+        slowness: see :class:`~harness.debug.course.Followed`.
     """
 
     shown: Shown
     rounds: int = 0
     shortfall: str = ""
+    slowness: float = 0.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -214,10 +216,10 @@ def judge_pass(course: Course, record: RunRecord) -> Judged:
     code = record.ending.command_exit_code
     if code not in (ExitCode.VALID, ExitCode.INADEQUATE):
         return Judged(Shown.UNCLEAR)
-    rounds, shortfall = course.followed_in(record)
+    rounds, shortfall, slowness = course.followed_in(record)
     if rounds and (code is ExitCode.VALID or _is_only_small(record)):
         return Judged(Shown.PASSED, rounds, shortfall)
-    return Judged(Shown.UNCLEAR, 0, "" if rounds else shortfall)
+    return Judged(Shown.UNCLEAR, 0, "" if rounds else shortfall, slowness)
 
 
 def _is_only_small(record: RunRecord) -> bool:

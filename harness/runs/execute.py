@@ -49,7 +49,7 @@ from harness.reports.terminal.console import Console
 from harness.reports.words import folder_command
 from harness.runs.copies.counting import MarksRefused
 from harness.runs.deadline import Deadline
-from harness.runs.homes import remove, tidy_homes
+from harness.runs.homes import remove, remove_damaged_files, tidy_homes
 from harness.runs.judge.descriptions import described
 from harness.runs.judge.full_disk import keep_sound, with_full_disk
 from harness.runs.judge.live_check import InlineLiveChecker, live_checker
@@ -183,6 +183,8 @@ def run_quietly(
         application = WorkloadTraits.of(run.workload).application
         record = _judge(names, folder, conducted, observer, application, limits)
         folder.save_judgement(record.ending, record.results, record.digest)
+    if not record.ending.exit_code:
+        remove_damaged_files(folder.nodes)
     with_setup = partial(setup.added_to, record)
     record = record.extras.attempt(
         "record of the set-up", with_setup, record, budgeted=not run.simulated

@@ -10,6 +10,7 @@ from harness.core.cluster.machine_clocks import READINGS, REMOTE_TRACE
 from harness.core.cluster.node_logs import LOG_TIMES
 from harness.core.cluster.nodes import SHARED
 from harness.core.cluster.set_up_signs import SIGNS
+from harness.core.effects import DAMAGED
 from harness.core.server_assertions import ASSERTIONS_FILE
 from harness.runtime.disks import LISTING
 from harness.target.adapters.custom.client_errors import CLIENT_LOG
@@ -31,19 +32,26 @@ def tidy_homes(nodes: Path) -> None:
                 remove(entry)
 
 
+def remove_damaged_files(nodes: Path) -> None:
+    """Removes the copies of broken files, which only a violation needs."""
+    for path in nodes.glob(f"*/{DAMAGED}*"):
+        remove(path)
+
+
 def _tidy(home: Path) -> None:
     on_disk = home / LISTING
     listing = on_disk.read_text("utf-8", "replace").splitlines() if on_disk.is_file() else []
-    removed = []
+    removed, damaged = [], [*home.glob(f"{DAMAGED}*")]
     for path in sorted(Path(folder, name) for folder, _, names in os.walk(home) for name in names):
         with suppress(OSError):
-            if path.is_file() and path not in (on_disk, home / LOG_TIMES):
+            if path.is_file() and path not in (on_disk, home / LOG_TIMES, *damaged):
                 listing.append(f"{path.stat().st_size:>12}  {path.relative_to(home)}")
                 if not (path.is_symlink() or (path.parent == home and path.name in KEEP)):
                     removed.append(path)
     reports = reports_among(removed)
     for path in home.iterdir():
-        if not (path.name in (*KEEP, LOG_TIMES) and path.is_file()):
+        is_copy = path in damaged and not path.is_symlink()
+        if not ((is_copy or path.name in (*KEEP, LOG_TIMES)) and path.is_file()):
             remove(path)
     if reports:
         remove(home / REPORTS_FILE)  # It could be a link.

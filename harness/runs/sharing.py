@@ -8,7 +8,9 @@ import stat
 import time
 from collections.abc import Iterator
 from contextlib import suppress
+from dataclasses import replace
 from functools import partial
+from itertools import islice
 from pathlib import Path
 
 from harness.agent.disk.temporary import HOMES
@@ -19,8 +21,8 @@ from harness.core.programs import cache_folder
 from harness.core.util.answers import asked_once
 from harness.core.util.children import family
 from harness.runs.plan.hosting import Hosting
-from harness.runs.setup.code_files import CodeFiles
-from harness.runs.setup.python_imports import PythonImports
+from harness.runs.setup.project_files import named_paths, project_files
+from harness.runs.setup.tested_code import MOST_FILES
 
 _ABSOLUTE = re.compile(r"(?:(?<=://)|(?<![\w./}]))/(?!/)[^\s'\",;:&|<>)]+")
 _OF_THE_SYSTEM = re.compile(r"/(usr|s?bin|lib(64)?|etc|proc|sys|dev(?!/shm))(/|$)")
@@ -101,18 +103,14 @@ def _unmovable_subnets(spec: RunSpec) -> str:
     file = sealing.sealed(compose_config.read(spec.compose, spec.names), spec.share)
     if not (fixed := compose.fixed_subnets(file)):
         return ""
-    code = CodeFiles()
-    for option in (spec.client, spec.workload, *spec.plugins):
-        code.add_command(option)
-        name = option.partition(":")[0]
-        is_module = all(map(str.isidentifier, name.split(".")))
-        if is_module and ":" in option:
-            for path in PythonImports().module_files(name, Path.cwd()):
-                code.add(path)
-    texts = {"an option": repr(spec), "the environment": "\n".join(os.environ.values())}
     folder = first_path(spec.compose).resolve().parent
+    modules = islice(project_files(Path.cwd()), MOST_FILES)
+    code = {*named_paths(replace(spec, compose="")), *(it for it in modules if it.suffix == ".py")}
+    texts = {"an option": repr(spec), "the environment": "\n".join(os.environ.values())}
     try:
-        holder = fixed_addresses.holder(file, folder, code.found, texts, spec.upgrade)
+        holder = fixed_addresses.holder(
+            file, folder, [*filter(Path.is_file, code)], texts, spec.upgrade
+        )
     except EnvironmentFailure:  # No other subnet is large enough, or the engine does not answer.
         return f"the subnet {fixed[0]}"
     return holder and f"the subnet {' or '.join(fixed)}, whose addresses may be fixed in {holder}"

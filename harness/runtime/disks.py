@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import base64
 import json
+import zlib
 from collections.abc import Collection, Mapping
 from contextlib import suppress
 from dataclasses import asdict
@@ -18,8 +19,9 @@ from harness.core.capabilities.marks import DiskMarks, Sighting
 from harness.core.capabilities.power import LostFiles
 from harness.core.cluster import DiskCounts, DiskTrouble
 from harness.core.cluster.disks import Aim
-from harness.core.effects import Undone
+from harness.core.effects import Undone, damaged_name
 from harness.core.errors import EnvironmentFailure
+from harness.core.util.files import replace_file
 from harness.runtime.transport import ANSWER_S, Agent
 
 DATA = "data"
@@ -89,7 +91,8 @@ class Disks:
         answer = await self._agent.request("last_loss", node=node)
         lost = LostFiles(*(answer[it] for it in LostFiles._fields))
         operations = tuple(Undone(*kind) for kind in answer["operations"])
-        return lost._replace(operations=operations, emptied=tuple(lost.emptied))
+        broken = tuple((path, how) for path, how in lost.broken)
+        return lost._replace(operations=operations, emptied=tuple(lost.emptied), broken=broken)
 
     async def add_syncs(self, names: Collection[str]) -> None:
         await self._agent.request("add_syncs", names=[*names])
@@ -161,6 +164,10 @@ class Disks:
         seen = await self._ask(node, "seen_marks")
         return DiskMarks(tuple(map(Sighting._make, seen["sightings"])), seen["until_ns"])
 
+    async def suspects(self, node: str) -> dict[str, str]:
+        """See :meth:`harness.agent.disk.node_disk.NodeDisk.suspects`."""
+        return dict(await self._ask(node, "suspects"))
+
     async def _ask(self, node: str, method: str, **arguments: object) -> Any:
         """See :meth:`harness.agent.disk.disks.Disks.ask_in_parts`."""
         request = partial(self._agent.request, "recording", RECORDING_S, node=node)
@@ -188,7 +195,7 @@ async def mount(agent: Agent, inside: Mapping[str, str]) -> str:
 
 
 async def save_listing(agent: Agent, folder: Path, prefix: str = f"{DATA}/") -> None:
-    """Writes a list of the files on each node's disk to the node's home.
+    """Writes a list of the files on each node's disk to the node's home, and the broken ones.
 
     Does nothing if the agent has ended.
     """
@@ -198,3 +205,7 @@ async def save_listing(agent: Agent, folder: Path, prefix: str = f"{DATA}/") -> 
             lines = [f"{size:>12}  {prefix}{path}" for path, size in files]
             text = "".join(f"{line}\n" for line in lines)
             (folder / node / LISTING).write_text(text, "utf-8", "surrogateescape")
+            for path, packed in (await Disks(agent).suspects(node)).items():
+                # A server's data may have secrets.
+                content = zlib.decompress(base64.b64decode(packed))
+                replace_file(folder / node / damaged_name(path), content, private=True)

@@ -2,31 +2,38 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+import time
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field, replace
+from functools import partial
+from math import ceil
 from pathlib import Path
 
 from harness import reports
-from harness.analysis.overload import was_overloaded
 from harness.core.errors import EnvironmentFailure, UsageError
 from harness.core.modes import mode_of_run
 from harness.core.plan import VM, Plan
 from harness.core.run import RunRecord
+from harness.core.units import SECOND
 from harness.core.util.rng import derive
 from harness.core.verdict import ExitCode
 from harness.debug.calm_run import calm_plan, why_no_write
-from harness.debug.confirmation import MEASURING, MOST_RUNS, Answer, Tally, is_vague, runs_needed
+from harness.debug.confirmation import MEASURING, Answer, Tally, is_vague, runs_needed
 from harness.debug.course import has_written
 from harness.debug.rate import Rate
 from harness.debug.repeats import add_replays, is_same_system
+from harness.debug.shrink.shrinking import stretched
 from harness.debug.shrink.smallest import copy_run
 from harness.debug.todays_plan import todays_plan
-from harness.debug.wanted import Shown, Wanted, wanted_of
-from harness.reports.words import counted
+from harness.debug.walk_plans import waiting
+from harness.debug.wanted import Judged, Shown, Wanted, wanted_of
+from harness.reports.words import budget_words, counted
 from harness.runs.permission import confirm_run
 from harness.runs.plan.prepare import plan_of, prepare_again
 from harness.runs.triage.steps import SERIES, triage
-from harness.series.trials import run_once_only, run_trials
+from harness.series.crowding import Crowding
+from harness.series.driver import Budget
+from harness.series.trials import at_a_time, run_once_only, run_trials
 from harness.store.accepted import accepted_for
 from harness.store.scratch import scratch_in
 from harness.suite_results.accepted import Accepted
@@ -34,6 +41,10 @@ from harness.suite_results.campaign import RunSummary
 
 _WORDS = {Shown.SAME: "failed", Shown.RELATED: "failed in another way", Shown.PASSED: "passed"}
 _SEEDS = 10**7
+LONGEST_LOAD_S = 600
+ENOUGH_SEARCHES = 4
+START_S, SIMULATION_S = 3.0, 1.0
+"""The usual time that a run needs for its processes and its checks, and that of a simulation."""
 
 
 @dataclass(slots=True)
@@ -44,8 +55,9 @@ class Repetitions:
         example: a run with the violation or a related one. ``other`` has an unrelated one.
         doubt: why the last run that does not count has no answer.
         obstacle: why the runs prove no fix and give no rate, as sentences.
-        is_unchanged: whether the runs have seen the same options, files and programs as the
-            original.
+        is_unchanged: whether the runs have tested the same options and code as the original.
+        is_fresh: whether this command has made the original, so that the code is the same.
+        patience_s: how long the original waits for a recovery. Only such an outage is proven.
     """
 
     original: RunRecord
@@ -61,9 +73,13 @@ class Repetitions:
     is_interrupted: bool = False
     _has_written: bool = False
     _begun: int = 0
-    _pending: dict[int, int] = field(default_factory=dict)
-    """For the seed of each run that has not ended, the most runs at a time while it lasted."""
-    _at_once: int = MOST_RUNS
+    patience_s: float = 0.0
+    is_fresh: bool = False
+    _running: Crowding = field(init=False)
+    _jobs: int = 1
+
+    def __post_init__(self) -> None:
+        self._running = Crowding(self.say)
 
     @property
     def answer(self) -> Answer:
@@ -79,12 +95,25 @@ class Repetitions:
     def run(self, scratch: Path, accepted: Accepted, jobs: int) -> None:
         """Makes the runs. A Ctrl-C only ends them."""
         try:
-            self.obstacle = run_trials(self, self.plan, scratch, accepted, jobs=jobs, say=self.say)
+            self._jobs = at_a_time(self.plan, jobs)
+            self.say(f"This takes about {self._duration()}.")
+            damage = run_trials(self, self.plan, scratch, accepted, jobs=jobs, say=self.say)
+            self.obstacle = damage or self.obstacle
             if self.answer is Answer.FIXED:
                 self._check_fix(scratch, accepted)
         except KeyboardInterrupt:
             self.is_interrupted = True
             self.obstacle = "" if self.example else "The runs were interrupted."
+
+    def _duration(self) -> str:
+        """The time of the missing runs, if each takes as long as the original with its set-up."""
+        original = self.original
+        assert original.plan
+        longer_s = self.plan.spec.time_limit_s - original.plan.spec.time_limit_s
+        began_ns = min((phase.start for phase in original.phases), default=0)
+        run_s = (original.duration_ns - began_ns) / SECOND + max(0, longer_s)
+        run_s = SIMULATION_S if self.plan.simulated else run_s + START_S
+        return budget_words(ceil(ceil(self.tally.missing / self._jobs) * run_s))
 
     def _check_fix(self, scratch: Path, accepted: Accepted) -> None:
         """Makes the runs that can disprove a fix, but must not count for the rate."""
@@ -97,54 +126,78 @@ class Repetitions:
             self.obstacle = why_no_write(record) if record else run.sentence
 
     def next(self) -> Plan | None:
-        if len(self._pending) >= min(self.tally.missing, self._at_once):
+        if len(self._running) >= self.tally.missing or not self._running.has_room:
             return None
         earlier = Rate.stored_in(self.original).tried
         seed = derive(self.plan.spec.seed, f"trial/{earlier}/{self._begun}").randrange(_SEEDS)
         self._begun += 1
-        pending = self._pending | {seed: 0}
-        self._pending = {one: max(most, len(pending)) for one, most in pending.items()}
+        self._running.begin(seed)
         return replace(self.plan, spec=replace(self.plan.spec, seed=seed))
 
     def learn(self, plan: Plan, run: RunSummary, record: RunRecord | None) -> bool:
         tally, judged = self.tally, self.wanted.judge(record)
-        at_once = self._pending.pop(plan.spec.seed, 1)
+        is_unclear = judged.shown is Shown.UNCLEAR
+        was_crowded = self._running.end(plan.spec.seed, record, is_unclear=is_unclear)
         if run.exit_code is ExitCode.USAGE:
             raise UsageError(run.sentence)
         if run.exit_code is ExitCode.ENVIRONMENT and tally.rate.unclear and not tally.rate.tried:
             raise EnvironmentFailure(run.sentence)
-        if (
-            judged.shown is Shown.UNCLEAR
-            and at_once > 1
-            and record
-            and was_overloaded(record.results)
-        ):
-            self._make_room(at_once // 2)
+        if was_crowded or run.cut or self._has_lacked_time(plan, judged):
             return False
         tally.add(judged)
         if record and judged.shown in _WORDS:
-            self.is_unchanged &= is_same_system(self.original, record)
-            self._has_written |= has_written(record)
-            if judged.shown is Shown.SAME or (judged.shown is Shown.RELATED and not self.example):
-                self.example = record
-            in_part = f", but in a part of its rounds only: {judged.shortfall}"
-            is_partial = judged.shown is Shown.PASSED and judged.rounds < tally.rounds
-            self.say(
-                f"{tally.rate.tried:>3}  {_WORDS[judged.shown]}{in_part if is_partial else ''}"
-            )
+            self._note(record, judged)
         else:
             self.doubt = f"{judged.shortfall}." if judged.shortfall else run.sentence
-            self.say(f"A run does not count: {self.doubt}")
+            self.say(f"     A run does not count: {self.doubt}")
             self.other = record if judged.shown is Shown.OTHER else self.other
         if not self.is_unchanged:
             return bool(tally.failed) or not tally.missing
-        return not (tally.missing or self._pending)  # A rate needs the slower runs too.
+        return not (tally.missing or len(self._running))  # A rate needs the slower runs too.
 
-    def _make_room(self, at_once: int) -> None:
-        """The runs may have starved each other, so the system has not had its chance."""
-        if at_once < self._at_once:
-            self._at_once = at_once
-            self.say(f"The machine was overloaded. Trying {counted(at_once, 'run')} at a time.")
+    def _note(self, record: RunRecord, judged: Judged) -> None:
+        if self.is_unchanged and not self.is_fresh:
+            self.is_unchanged = is_same_system(self.original, record)
+        self._has_written |= has_written(record)
+        if judged.shown is Shown.SAME or (judged.shown is Shown.RELATED and not self.example):
+            self.example = record
+        words, rounds = _WORDS[judged.shown], self.tally.rounds
+        if judged.shown is Shown.PASSED and judged.rounds < rounds:
+            words += (
+                f", and counts as {judged.rounds}/{rounds} of a pass. Its other rounds went "
+                f"differently ({judged.shortfall}), which is no violation, but tests less."
+            )
+        self.say(f"{self.tally.rate.tried:>3}  {words}")
+
+    def _has_lacked_time(self, plan: Plan, judged: Judged) -> bool:
+        """Gives the further runs more time, if a run has shown that they need it."""
+        if judged.shown is Shown.SAME and self.patience_s > plan.spec.recovery_timeout_s:
+            if self.plan.spec.recovery_timeout_s < self.patience_s:
+                self.plan, waited_s = (
+                    waiting(self.plan, self.patience_s),
+                    plan.spec.recovery_timeout_s,
+                )
+                self.is_unchanged = False
+                self.obstacle = (
+                    f"A run did not serve within {waited_s:g} s, as before the fix. But it did "
+                    "recover in the runs that waited longer."
+                )
+                self.say(f"A run did not serve within {waited_s:g} s. Further runs wait longer.")
+            return True
+        if not judged.slowness:
+            return False
+        if plan.spec.time_limit_s < self.plan.spec.time_limit_s:
+            return True
+        factor = max(2, ceil(judged.slowness))
+        if self.tally.needed is None or factor * plan.spec.time_limit_s > LONGEST_LOAD_S:
+            return False
+        # Fewer writes are no proof, because a defect may need a certain amount of data.
+        self.plan, self.is_unchanged = stretched(self.plan, factor), False
+        self.say(
+            f"The system is slower: {judged.shortfall}. So further runs last {factor} times as "
+            f"long, which takes about {self._duration()}."
+        )
+        return True
 
 
 @dataclass(frozen=True, slots=True)
@@ -170,7 +223,7 @@ def confirm(
         HarnessError: the run has no violation, or its system does not start.
     """
     original = triage(original)
-    wanted = replace(wanted_of(original, task="confirm"), varies=True)
+    wanted = _wanted(original)
     plan, notes, has_changed = todays_plan(_plan(original, yes=yes))
     confirm_run(prepare_again(plan))
     for note in notes:
@@ -184,6 +237,8 @@ def confirm(
         if is_vague(rate):
             say("Fewer may be enough if you first run this command without the fix.")
     runs, failed = Repetitions(original, wanted, plan, tally, say, not has_changed), None
+    if short_s := original.repeats.patience_s:  # The rate is that of runs which waited less.
+        runs.plan, runs.patience_s = waiting(plan, short_s), plan.spec.recovery_timeout_s
     with scratch_in(out) as scratch:
         runs.run(scratch, accepted, jobs)
         if (example := runs.example or runs.other) and example.plan:
@@ -205,11 +260,43 @@ def measure(
 ) -> Repetitions:
     """Repeats a run that has just failed. The caller stores the rate."""
     plan = plan_of(small, yes=yes)
-    runs = Repetitions(small, wanted.as_in(small), plan, Tally(None, measuring=count), say)
+    runs = Repetitions(
+        small, wanted.as_in(small), plan, Tally(None, measuring=count), say, is_fresh=True
+    )
     accepted = _of_other_findings(small, accepted_for(plan.spec.config))
     with scratch_in(small.folder.parent) as scratch:
         runs.run(scratch, accepted, jobs)
     return runs
+
+
+@dataclass(slots=True)
+class _Together:
+    """The measurements of several findings, which the same runs can show."""
+
+    each: Sequence[Repetitions]
+
+    def next(self) -> Plan | None:
+        return self.each[0].next()
+
+    def learn(self, plan: Plan, run: RunSummary, record: RunRecord | None) -> bool:
+        return [one.learn(plan, run, record) for one in self.each][0]  # noqa: RUF015
+
+
+def measure_search(
+    found: Sequence[RunRecord], out: Path, accepted: Accepted, limit_s: float
+) -> None:
+    """Repeats a search of crash states, and stores the rate of each run that it has found."""
+    plan = _plan(found[0], yes=True)
+    measuring = partial(Repetitions, plan=plan, say=lambda _: None, is_fresh=True)
+    each = [measuring(one, _wanted(one), tally=Tally(None, 1, ENOUGH_SEARCHES)) for one in found]
+    with scratch_in(out) as scratch:
+        run_trials(_Together(each), plan, scratch, accepted, budget=Budget(time.time() + limit_s))
+    for runs in each:
+        add_replays(runs.original, runs.measured)
+
+
+def _wanted(original: RunRecord) -> Wanted:
+    return replace(wanted_of(original, task="confirm"), varies=True)
 
 
 def _plan(original: RunRecord, *, yes: bool) -> Plan:

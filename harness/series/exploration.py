@@ -110,16 +110,12 @@ class Exploration:
             name = label(choice.combination)
             self._log.say(f"{name} needs too much of this budget, so it was ended.", run)
             return False
-        if "time_limit_s" not in run.spec.given:  # The suite derives it from its budget.
-            run = replace(
-                run, sentence=run.sentence.replace("Raise --time-limit", "Raise --budget")
-            )
         if not (run.cut or run.is_lost or run.interrupted or self._remember(choice, run)):
             name = label(choice.combination)
             self._log.say(f"{name} does not fit this system, and is left out.", run)
             return False
         is_new = self._log.add(run, choice.combination)
-        is_fixed = bool(run.defect and fix_of(run.defect))  # A repeat could not show it.
+        is_fixed = any(map(fix_of, run.findings[:1]))  # A repeat could not show it.
         if is_new and not (is_fixed or mode_of(run.spec).restores_disks):
             self._repeats += [choice] * REPEATS
         return is_new

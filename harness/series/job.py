@@ -16,7 +16,6 @@ from tempfile import TemporaryDirectory
 
 from harness.analysis.overload import was_overloaded
 from harness.checker.checks.registry import TRACED
-from harness.checker.explain.headline import NO_LOSS
 from harness.core.checklist import ASSERTION, CHECKLIST
 from harness.core.clients.user_code import blamed
 from harness.core.errors import DiskFull, HarnessError
@@ -29,8 +28,7 @@ from harness.core.plan import RunSpec
 from harness.core.points import CRASH_POINT, visits_of
 from harness.core.protocols import HasLimits, HasTrace
 from harness.core.results.causes import Cause
-from harness.core.results.crash_findings import listed_findings
-from harness.core.results.defects import leading_violation
+from harness.core.results.defects import Defect, leading_violation
 from harness.core.results.extras import FULL_DISK
 from harness.core.results.outcome import RunOutcome
 from harness.core.run import RunRecord
@@ -43,6 +41,7 @@ from harness.debug.wanted import first_violation, violations, worst_violation
 from harness.engine import PreparedRun
 from harness.privacy.public import public, redactor_for
 from harness.reports import json_line
+from harness.reports.evidence import Evidence, evidence_of
 from harness.runs.deadline import Deadline
 from harness.runs.execute import going_on, run_once, run_quietly, with_known_syncs
 from harness.runs.judge.adequacy import MIN_WRITES
@@ -50,7 +49,7 @@ from harness.runs.plan.prepare import prepare
 from harness.runs.plan.workload import workload_kind
 from harness.runs.triage.steps import SERIES, triage
 from harness.series.starts import Start, ignores_time_limit
-from harness.store import load_run
+from harness.store import is_run_folder, load_run
 from harness.store.full_disk import reporting_full_disk
 from harness.store.results import pack
 from harness.suite_results.accepted import NOTHING, Accepted, with_id
@@ -100,6 +99,7 @@ def summary_of(record: RunRecord, spec: RunSpec, wall_s: float) -> RunSummary:
         interrupted=record.interrupted,
         kind=_kind(record),
         symptom=worst[1].kind if worst else "",
+        findings=how.defects,
         doubt=next(iter(how.open_doubts), None),
         otherwise=how.otherwise if has_only_signs else None,
         overloaded=was_overloaded(record.results),
@@ -164,25 +164,17 @@ def _visits(record: RunRecord) -> dict[str, Counter[str]]:
     return {kind: counts for kind, counts in visits.items() if counts}
 
 
-def _with_findings(record: RunRecord, run: RunSummary) -> RunSummary:
-    """Adds the findings that the search or the triage has told apart."""
-    further, defects = {}, {one.place: one for one in record.ending.defects}
-    folders = {one.folder for one in record.ending.defects}
-    for found in listed_findings(record.results):
-        cause = public(found.cause, redactor_for(run.spec))
-        if not found.folder:
-            run = replace(run, cause=run.cause or cause)
-        elif found.folder in folders or not folders:  # Otherwise it is a part of another finding.
-            other = _in_suite(summary_of(load_run(record.folder / found.folder), run.spec, 0))
-            further[found.folder] = replace(other, cause=cause, defect=defects.get(found.folder))
-    run = replace(run, further=further)
-    beside = {place: run.showing(one) for place, one in defects.items() if one.is_beside}
-    return replace(run, further=further | beside)
-
-
-def _in_suite(run: RunSummary) -> RunSummary:
-    """Fits a run's sentence to a suite, in which another run may have lost data."""
-    return replace(run, sentence=run.sentence.removesuffix(NO_LOSS))
+def in_suite(record: RunRecord, defect: Defect) -> Defect:
+    """A finding of a run with its headline and its evidence, because the run may not be kept."""
+    if defect.folder and is_run_folder(record.folder / defect.folder):
+        record = load_run(record.folder / defect.folder)
+    sentence = defect.sentence or " ".join((record.ending.sentence, *record.not_shown))
+    if not (record.plan and (shown := leading_violation(defect, record.results))):
+        return replace(defect, sentence=sentence)
+    tell = partial(evidence_of, record, shown[1], defect.harm)
+    lines = record.extras.attempt("evidence", tell, Evidence())
+    evidence = public(tuple(filter(None, lines)), redactor_for(record.plan.spec, record.secrets))
+    return replace(defect, sentence=sentence, evidence=evidence)
 
 
 @dataclass(frozen=True, slots=True)
@@ -385,15 +377,15 @@ class SuiteJob(Job):
         shape = "" if tried.is_accepted else self._needed_faults(record, tried)
         if not (record.ending.defects or record.ending.doubts):
             record = triage(record, NOTHING, SERIES)
-        cause = (record.ending.cause or Cause()).id
-        own = record.ending.own
         record.missing.pop(FULL_DISK, None)  # The suite reports a full disk once.
-        sentence = " ".join((_in_suite(tried).sentence, *record.not_shown))
-        packed = pack(record.folder)
-        tried = replace(
-            tried, sentence=sentence, cause=cause, shape=shape, packed=packed, defect=own
+        return replace(
+            tried,
+            sentence=" ".join((tried.sentence, *record.not_shown)),
+            cause=(record.ending.cause or Cause()).id,
+            shape=shape,
+            packed=pack(record.folder),
+            findings=tuple(in_suite(record, one) for one in record.ending.defects),
         )
-        return _with_findings(record, tried)
 
     def _needed_faults(self, record: RunRecord, tried: RunSummary) -> str:
         """Shrinks a failure, and returns the kinds of faults that are enough to cause it.

@@ -1,4 +1,4 @@
-"""Reduces a failed walk on real nodes, and tests what it needs, with trials side by side."""
+"""Reduces a failed run on real nodes, and tests what it needs, with trials side by side."""
 
 from __future__ import annotations
 
@@ -9,6 +9,7 @@ from pathlib import Path
 
 from harness.checker.causes.likely import known_facts, shared_guess
 from harness.core.findings import Family, family_of
+from harness.core.nemeses.names import fault_name
 from harness.core.plan import VM, Plan
 from harness.core.results.defects import Defect, Harm
 from harness.core.results.reduction import Reduction, SmallStep
@@ -16,15 +17,16 @@ from harness.core.results.setup import Repeats
 from harness.core.run import RunRecord
 from harness.core.units import SECOND
 from harness.core.verdict import FRESH_READS
-from harness.core.walks import story_of, tallies_of, walks_of
+from harness.core.walks import story_of, tallies_of
 from harness.debug.confirmation import is_vague
 from harness.debug.rate import Rate
 from harness.debug.repeats import note_shrunk, note_unreduced
+from harness.debug.shrink.plain_runs import plain_plans
 from harness.debug.shrink.shrink import first_failure
 from harness.debug.shrink.shrinking import Failure
 from harness.debug.shrink.smallest import as_result, copy_run, write_views
-from harness.debug.shrink.walk_variations import MOST_ROUNDS, Variations
-from harness.debug.walk_plans import steps_in, with_steps
+from harness.debug.shrink.walk_variations import Variations
+from harness.debug.walk_plans import steps_in, waiting, with_steps
 from harness.debug.wanted import Shown, Wanted
 from harness.nemesis.walk.steps import stride_of
 from harness.privacy.public import public, redactor_for
@@ -33,7 +35,7 @@ from harness.reports.told_steps import proof_events, told_steps
 from harness.reports.words import joined, path_words
 from harness.runs.triage.steps import SERIES, triage
 from harness.series.driver import Budget
-from harness.series.reducer import TESTS_SHARE, Effort, Order, Reducer
+from harness.series.reducer import OVERTIME, Effort, Order, Reducer
 from harness.series.trials import run_trials
 from harness.store.run import save_judgement
 from harness.store.scratch import scratch_in
@@ -66,12 +68,12 @@ class Reduced:
 
 
 def is_reducible(record: RunRecord) -> bool:
-    """Whether a run is a walk on real nodes."""
+    """Whether a run was on real nodes, and is no search of crash states."""
     plan = record.plan
-    return bool(plan and not (plan.simulated or plan.runtime == VM) and walks_of(record.faults))
+    return bool(plan and not (plan.simulated or plan.runtime == VM or plan.searches_crashes))
 
 
-def reduce_walk(
+def reduce_run(
     order: Order,
     effort: Effort,
     out: Path,
@@ -83,9 +85,9 @@ def reduce_walk(
     first = first_failure(original, wanted)
     recovery_s = first.plan.spec.recovery_timeout_s
     patience_s = min(recovery_s, _patience_s(original, wanted))
-    first = replace(first, plan=_waiting(first.plan.allowed(effort.yes), patience_s))
-    reducer = Reducer(first, order, effort, observer)
-    budget, is_interrupted = Budget(time.time() + (1 + TESTS_SHARE) * effort.limit_s), False
+    first = replace(first, plan=waiting(first.plan.allowed(effort.yes), patience_s))
+    reducer = Reducer(first, plain_plans(first), order, effort, observer)
+    budget, is_interrupted = Budget(time.time() + OVERTIME * effort.limit_s), False
     damage = ""
     with scratch_in(out) as scratch:
         try:
@@ -94,26 +96,29 @@ def reduce_walk(
             )
         except KeyboardInterrupt:
             is_interrupted = True
-        reducer.settle_for_others()
-        wanted = reducer.wanted
-        failure, trials = reducer.search.failure, len(reducer.search.trials.every)
-        if not (needs := reducer.needs()):
+        reducer.close()
+        wanted, best, needs = reducer.wanted, reducer.best, reducer.needs()
+        trials = len(reducer.search.trials.every)
+        # The user of `harness shrink` gets what there is, if they have ended it early.
+        is_ended = is_interrupted or damage or 0 < effort.most <= trials
+        if not (best and needs and (needs.rate.failed or (is_ended and not needs.rate.tried))):
             obstacle = damage or f"{reducer.obstacle()} {reducer.time_advice()}".rstrip()
             reduction = Reduction(INTERRUPTED if is_interrupted else obstacle)
             note_unreduced(original, reduction)
-            return Reduced(reduction, None, failure, trials, is_interrupted)
-        plan = as_result(_waiting(_repeating(failure), recovery_s), path_words(original.folder))
-        record = copy_run(reducer.smallest.folder, plan, out, order.began)
+            return Reduced(reduction, None, first, trials, is_interrupted)
+        failure = best.failure
+        plan = waiting(_repeating(failure, needs.rounds), recovery_s)
+        plan = as_result(plan, path_words(original.folder))
+        record = copy_run(reducer.record_of(failure).folder, plan, out, order.began)
     rate, notes = needs.rate, [*_round_words(failure)]
-    if patience_s < recovery_s and family_of(wanted.kind) == Family.OUTAGE:
-        rate = Rate()  # With more time the cluster may recover, which would look like a fix.
-        waited = f"These runs waited {patience_s:g} s for a recovery, not {recovery_s:g} s."
-        notes += waited, MEASURE_FIRST
-    elif is_vague(rate):
+    is_impatient = patience_s < recovery_s and family_of(wanted.kind) == Family.OUTAGE
+    if is_impatient:
+        notes.append(f"These runs waited {patience_s:g} s for a recovery, not {recovery_s:g} s.")
+    if is_vague(rate):
         notes += "Too few runs have failed to confirm a fix quickly.", MEASURE_FIRST
     if is_interrupted:
         notes.append(INTERRUPTED)
-    elif not (needs.cause and needs.rate.tried) and (advice := reducer.time_advice()):
+    elif is_vague(rate) and (advice := reducer.time_advice()):
         notes.append(advice)
     reduction = Reduction(
         folder=str(record.folder.relative_to(out)),
@@ -123,6 +128,7 @@ def reduce_walk(
         evidence=(*needs.evidence(), *notes),
         failed=needs.rate.failed,
         tried=needs.rate.tried,
+        plain="" if failure.walk else _plain_words(plan),
     )
     if damage:
         rate, reduction = Rate(), Reduction(folder=reduction.folder, evidence=(damage,))
@@ -133,11 +139,19 @@ def reduce_walk(
         guess = public(guess, redactor_for(plan.spec, record.secrets))
         facts = reduction.facts.replace(f"{guess} ", "") if guess else reduction.facts
         reduction = replace(reduction, guess=guess, facts=facts)
-    record = replace(record, repeats=Repeats(reduction=reduction))
+    repeats = Repeats(reduction=reduction, patience_s=patience_s if is_impatient else 0)
+    record = replace(record, repeats=repeats)
     save(record.folder, record.repeats)
     write_views(record)
-    note_shrunk(original, record, rate)
+    note_shrunk(original, record, rate, is_same_code=order.began is not None)
     return Reduced(reduction, record, failure, trials, is_interrupted)
+
+
+def _plain_words(plan: Plan) -> str:
+    faults = " and ".join(map(fault_name, plan.spec.nemeses))
+    return (
+        f"{f'the fault {faults}' if faults else 'no fault'} in {plan.spec.time_limit_s:g} s of load"
+    )
 
 
 def _round_words(failure: Failure) -> Iterator[str]:
@@ -160,7 +174,7 @@ def _with_story(
         reduction = replace(reduction, length=len(Variations(failure).steps))
     known = known_facts(record, wanted.anomalies(record)[0])
     facts = [public(known, redactor_for(failure.plan.spec, record.secrets))]
-    if others := [words for _, words in proof_events(report) if words not in told]:
+    if steps and (others := [words for _, words in proof_events(report) if words not in told]):
         facts.insert(0, f"Outside these steps, {joined(tuple(others), 'and')}.")
     return replace(reduction, steps=tuple(steps), facts=" ".join(filter(None, facts)))
 
@@ -197,10 +211,7 @@ def _patience_s(original: RunRecord, wanted: Wanted) -> float:
     return max(LEAST_PATIENCE_S, round(PATIENCE * slow_ns / SECOND))
 
 
-def _waiting(plan: Plan, recovery_s: float) -> Plan:
-    return replace(plan, spec=replace(plan.spec, recovery_timeout_s=recovery_s), patience=1)
-
-
-def _repeating(failure: Failure) -> Plan:
+def _repeating(failure: Failure, rounds: int) -> Plan:
+    """Later runs take as many rounds as those that have measured the rate."""
     steps = steps_in(failure.plan, failure.walk)
-    return with_steps(failure.plan, failure.walk, steps, MOST_ROUNDS) if steps else failure.plan
+    return with_steps(failure.plan, failure.walk, steps, rounds) if steps else failure.plan

@@ -8,9 +8,9 @@ from harness.core.errors import UsageError
 from harness.core.plan import RunSpec
 from harness.reports.words import joined
 from harness.runs.plan.hosting import is_unmanaged
+from harness.runs.setup.project_files import named_paths
 from harness.suite_results.accepted import Accepted
 from harness.suite_results.campaign import Suite
-from harness.suite_results.novelty import Tested
 from harness.suite_results.subject import Subject
 
 
@@ -20,7 +20,7 @@ def check_still_accepted(suite: Suite, accepted: Accepted) -> None:
         raise UsageError(f"The finding {name} is no longer accepted. Remove --resume.")
 
 
-def check_unchanged(suite: Suite, then: Subject | None, now: Subject, tested: Tested) -> None:
+def check_unchanged(suite: Suite, then: Subject | None, now: Subject) -> None:
     """Until a run has a verdict, the user may still correct the code.
 
     Raises:
@@ -30,12 +30,13 @@ def check_unchanged(suite: Suite, then: Subject | None, now: Subject, tested: Te
     if any(made.tested for made in suite.combinations):
         if then:
             changed += then.changed_code(now)
-        elif suite.tested and suite.tested.files != tested.files:  # An earlier version has no more.
-            changed += ["a file that the options name"]
+        elif any(named_paths(made.spec) for made in suite.combinations):
+            changed += ["the version of the harness"]  # Its release did not store the code.
     if changed:
         raise UsageError(
             f"The suite cannot continue, because {joined(tuple(changed), 'and')} changed after it "
-            "began. To test the system as it is now, remove --resume."
+            "began. To test the system as it is now, remove --resume. Keep logs and other output "
+            "outside the project, or let git ignore them."
         )
 
 

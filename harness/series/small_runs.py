@@ -1,23 +1,30 @@
-"""Reduces the findings that the walks of a suite have shown, one after the other."""
+"""Reduces the findings of a suite one after the other, and measures how often they repeat."""
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Callable
 from dataclasses import dataclass
 from datetime import datetime
 from pathlib import Path
 
 from harness.core.errors import HarnessError
+from harness.core.plan import VM, RunSpec
 from harness.core.results.defects import Defect, leading_violation
 from harness.core.results.reduction import Reduction
 from harness.core.run import RunRecord
+from harness.core.units import SECOND
 from harness.core.walks import walks_of
+from harness.debug.confirmation import runs_needed
+from harness.debug.rate import Rate
 from harness.debug.wanted import Wanted
 from harness.privacy.public import public, redactor_for
 from harness.reports.exports.suites import title
 from harness.reports.words import counted
+from harness.series.confirmation import measure_search
+from harness.series.job import in_suite
 from harness.series.reducer import Effort, Order
-from harness.series.reduction import INTERRUPTED, is_reducible, reduce_walk
+from harness.series.reduction import INTERRUPTED, is_reducible, reduce_run
 from harness.store.latest import point_to_latest
 from harness.store.load import load_faults, load_run
 from harness.store.reductions import SmallRun
@@ -25,8 +32,8 @@ from harness.store.results import Results
 from harness.suite_results.accepted import Accepted
 from harness.suite_results.campaign import Failure
 
-LIMIT_S = 60.0
-"""The usual time for one finding."""
+LIMIT_S = 55.0
+"""The usual time for the trials of one finding."""
 
 
 @dataclass(slots=True)
@@ -49,39 +56,64 @@ class SmallRuns:
         """Afterwards, the link ``latest`` names the small run that the summary shows first."""
         suite = self.results.suite(self.suite)
         began = datetime.fromisoformat(suite.began)
+        searches = defaultdict[RunSpec, list[tuple[Failure, RunRecord]]](list)
         for failure in suite.failures:
-            is_done = failure.reduction is not None and not failure.reduction.obstacle
-            if not is_done and (walk := self._walk_of(failure)):
-                small = self._reduce(failure, *walk, began)
-                small = public(small, redactor_for(failure.first.spec, walk[0].secrets))
+            is_done = failure.has_rate or (failure.reduction and not failure.reduction.obstacle)
+            if is_done or not failure.defect:
+                continue
+            if run := self._run_of(failure):
+                small = self._reduce(failure, *run, began)
+                small = public(small, redactor_for(failure.first.spec, run[0].secrets))
                 self.results.add_small_run(self.suite, failure, small)
+            elif failure.first.folder and failure.first.spec.nemeses and not failure.first.beside:
+                record = load_run(self.out / failure.first.folder)
+                if record.plan and record.plan.searches_crashes and record.plan.runtime != VM:
+                    searches[record.plan.spec].append((failure, record))
+        for found in searches.values():
+            self._measure(found)
         reductions = (failure.reduction for failure in self.results.suite(self.suite).failures)
         if folder := next((one.folder for one in reductions if one and one.folder), ""):
             point_to_latest(self.out, self.out / folder)
 
-    def _walk_of(self, failure: Failure) -> tuple[RunRecord, Defect] | None:
-        """A kept walk with the finding. A search has already reduced what it has tested."""
+    def _run_of(self, failure: Failure) -> tuple[RunRecord, Defect] | None:
+        """A kept run with the finding. Steps explain most, and a search has reduced its own."""
         if not failure.defect or failure.defect.is_tested:
             return None
         ids = {defect.id for defect in failure.shown}
         folders = (self.out / folder for folder in failure.folders)
-        for folder in (folder for folder in folders if walks_of(load_faults(folder))):
+        for folder in sorted(folders, key=lambda folder: not walks_of(load_faults(folder))):
             record = load_run(folder)
             shown = [defect for defect in record.ending.defects if defect.id in ids]
             if shown and is_reducible(record):
                 return record.about(shown[0]), shown[0]
         return None
 
+    def _measure(self, found: list[tuple[Failure, RunRecord]]) -> None:
+        """The findings of one search share its repetitions."""
+        records = [record for _, record in found]
+        if self.is_interrupted or records[0].duration_ns > LIMIT_S * SECOND / 2:
+            return
+        self.say("Repeating the search, so that `harness confirm` can test a fix. Ctrl-C skips it.")
+        try:
+            measure_search(records, self.out, self.accepted, LIMIT_S)
+        except KeyboardInterrupt:
+            self.is_interrupted = True
+        except (HarnessError, OSError) as error:
+            self.say(f"The search could not run: {error}")
+        for failure, record in found:
+            if runs_needed(Rate.stored_in(load_run(record.folder))):
+                self.results.add_small_run(self.suite, failure, SmallRun(None))
+
     def _reduce(
-        self, failure: Failure, walk: RunRecord, defect: Defect, began: datetime
+        self, failure: Failure, run: RunRecord, defect: Defect, began: datetime
     ) -> SmallRun:
-        if self.is_interrupted or not (shown := leading_violation(defect, walk.results)):
+        if self.is_interrupted or not (shown := leading_violation(defect, run.results)):
             return SmallRun(Reduction(INTERRUPTED))
-        self.say(f"Reducing “{title(failure)}”. This takes about a minute, and Ctrl-C skips it.")
-        order = Order(walk, Wanted.like(shown[0].checker, shown[1]), failure.defect, began)
+        self.say(f"Reducing “{title(failure)}”. This takes up to a minute, and Ctrl-C skips it.")
+        order = Order(run, Wanted.like(shown[0].checker, shown[1]), failure.defect, began)
         try:
             effort = Effort(LIMIT_S, self.jobs, yes=True)
-            reduced = reduce_walk(order, effort, self.out, self.accepted)
+            reduced = reduce_run(order, effort, self.out, self.accepted)
         except KeyboardInterrupt:
             self.is_interrupted = True
             return SmallRun(Reduction(INTERRUPTED))
@@ -90,6 +122,7 @@ class SmallRuns:
         self.is_interrupted = reduced.is_interrupted
         if not (record := reduced.record):
             return SmallRun(reduced.reduction)
-        steps = counted(reduced.reduction.length or len(reduced.reduction.steps), "step")
-        self.say(f"Reduced it to {steps} in {counted(reduced.trials, 'trial')}.")
-        return SmallRun(reduced.reduction, record.ending.sentence, record.ending.own)
+        reduction, own = reduced.reduction, record.ending.own
+        size = reduction.plain or counted(reduction.length or len(reduction.steps), "step")
+        self.say(f"Reduced it to {size}, in {counted(reduced.trials, 'trial')}.")
+        return SmallRun(reduction, record.ending.sentence, own and in_suite(record, own))

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Hashable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from pathlib import Path
@@ -32,7 +32,7 @@ from harness.store.full_disk import reporting_full_disk
 from harness.store.results import Results, unpack
 from harness.suite_results.accepted import NOTHING, Accepted, fix_of
 from harness.suite_results.campaign import AcceptedFinding, Combination, Failure, RunSummary
-from harness.suite_results.grouping import Signs, each_id_once, group
+from harness.suite_results.grouping import each_id_once, gist, group
 
 
 class Progress(Protocol):
@@ -84,7 +84,8 @@ class SuiteLog:
     _waiting: list[tuple[RunSummary, int]] = field(default_factory=list)
     """The runs whose folders did not fit on the disk, each with the number of its combination."""
     _numbers: dict[RunSpec, int] = field(init=False)
-    _seen: set[Signs] = field(default_factory=set)
+    _seen: dict[str, dict[Hashable, Defect]] = field(default_factory=dict)
+    """The findings of each system, by their gist."""
     _shown: set[str] = field(default_factory=set)
     """The ids of the accepted findings that have shown."""
     _extra_s: list[float] = field(default_factory=list)
@@ -154,7 +155,6 @@ class SuiteLog:
             self._numbers[combination.spec] = self.results.add_combination(self.number, combination)
         number = self._numbers[combination.spec]
         whole, run = run, self._without_accepted(run)
-        findings = [one for one in (run, *run.further.values()) if one.kind or not run.judged]
         try:
             self.results.add(number, run, self._keep_folder(run, number))
         except DiskFull as error:
@@ -165,20 +165,16 @@ class SuiteLog:
         if family_of(whole.symptom) == Family.OUTAGE:
             self.stuck.append(run.spec.target)
         self.shrunk[run.kind] += bool(run.shape)
-        is_new = False
+        new = []
         if run.exit_code is ExitCode.VIOLATION:
-            for one in findings:
-                before = len(each_id_once(group(self._seen)))
-                signs = run.spec.target, one.word, one.kind, one.symptom, one.cause
-                self._seen.add(Signs(*signs, frozenset(run.faults), one.defect))
-                if len(each_id_once(group(self._seen))) > before:
-                    is_new = True
-                    self._read_failures()
-                    words = f"{label(combination)}, seed {run.spec.seed}: {one.sentence}"
-                    self.progress.log(public(words, redactor_for(run.spec)))
+            new = [one for one in run.unaccepted if self._is_new(run.spec.target, one)]
+            for defect in new:
+                self._read_failures()
+                words = f"{label(combination)}, seed {run.spec.seed}: {defect.sentence}"
+                self.progress.log(public(words, redactor_for(run.spec)))
         elif run.wall_s > (loaded_s := load_s(run.spec.time_limit_s, run.tally)) and not run.judged:
             self._extra_s.append(run.wall_s - loaded_s)
-        self._learn_syncs(run.spec, [*(one.defect for one in findings), *whole.accepted])
+        self._learn_syncs(run.spec, run.findings)
         if self.dead_ends.add(whole):
             self.code = worst_exit([self.code, run.exit_code])
             self.say(f"{label(combination)} gets no more runs. {run.sentence}", run)
@@ -187,7 +183,16 @@ class SuiteLog:
             self._short.append((number, run))
         self._settle_copies()
         self.progress.step(outcomes(self._words), f"{outcome(run.word):<6}  {label(combination)}")
-        return is_new
+        return bool(new)
+
+    def _is_new(self, system: str, defect: Defect) -> bool:
+        """Notes a finding, and says whether it is a further failure."""
+        seen = self._seen.setdefault(system, {})
+        if gist(defect) in seen:
+            return False
+        before = len(each_id_once(group(seen.values())))
+        seen[gist(defect)] = defect
+        return len(each_id_once(group(seen.values()))) > before
 
     def _settle_copies(self) -> None:
         """If a power loss at a write with too few copies has lost nothing, the count is wrong."""
@@ -215,16 +220,13 @@ class SuiteLog:
 
     def _keep_folder(self, run: RunSummary, number: int) -> Path | None:
         """Writes the folder of a failed run, unless enough are kept. May raise DiskFull."""
-        findings = [one for one in (run, *run.further.values()) if one.kind] or [run]
-        kept = (self.results.kept(self.number, finding) for finding in findings)
-        if not run.packed or min(kept) >= self.keep:
+        if not run.packed or self.results.kept(self.number, run) >= self.keep:
             return None
         folder = self.results.place(number, run.spec)
         with reporting_full_disk(folder):
             unpack(run.packed, folder)
-        places = *run.further, *(one.place for one in run.accepted)
         # Reports contain the paths of their folders.
-        for name in dict.fromkeys(("", *(place.partition("#")[0] for place in places))):
+        for name in dict.fromkeys(("", *(one.folder for one in run.findings))):
             record = load_run(folder / name)
             reports.write_if_possible(record)
             if FULL_DISK in record.missing:

@@ -74,10 +74,14 @@ def run_trials(
         guarded = _Guarded(experiment, partial(run_once_only, calm_plan(like), scratch, accepted))
         _run(guarded, like, _TrialJob(scratch, budget.until, accepted=accepted), 1, budget, say)
         return guarded.damage()
-    # A search of crash states uses all cores itself.
-    jobs = 1 if like.searches_crashes else jobs or PER_CORE * cores()
+    jobs = at_a_time(like, jobs)
     _run(experiment, like, _TrialJob(scratch, budget.until, accepted=accepted), jobs, budget, say)
     return ""
+
+
+def at_a_time(plan: Plan, jobs: int) -> int:
+    """The number of trials side by side. A search of crash states uses all cores itself."""
+    return 1 if plan.searches_crashes or inherits_damage(plan) else jobs or PER_CORE * cores()
 
 
 def run_once_only(

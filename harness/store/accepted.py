@@ -12,10 +12,11 @@ from typing import Any
 
 from harness.core.errors import UsageError, unknown
 from harness.core.nemeses.names import fault_name
-from harness.core.results.defects import ID_LENGTH, Harm
+from harness.core.results.defects import ID_LENGTH, Defect, Harm
 from harness.core.results.stored_formats import STORED
 from harness.core.util.files import replace_file
-from harness.suite_results.accepted import FILE, SCOPE, Accepted, Entry
+from harness.core.verdict import Anomaly
+from harness.suite_results.accepted import FILE, SCOPE, Accepted, Entry, Named
 
 ID = re.compile(f"[0-9a-f]{{{ID_LENGTH}}}")
 MAX_BYTES = 1_000_000
@@ -57,6 +58,20 @@ def add_entries(entries: Sequence[Entry]) -> None:
             f"{path}: Write each entry as a table [[finding]], and try again."
         ) from None
     replace_file(path.resolve(), text.encode())
+
+
+def judged(accepted: Accepted, found: Sequence[Named]) -> list[Defect]:
+    """The findings of a run, each with the user's reason or with what its scope lacks."""
+    from harness.store.upgrade import entries  # Runs without a finding start sooner.
+
+    return entries.judged(accepted, found)
+
+
+def with_symptom(entry: Entry, anomaly: Anomaly, symptom: str) -> Entry:
+    """An entry that has the symptom of a violation, if it has it in the words of any release."""
+    from harness.store.upgrade import entries  # Runs without a finding start sooner.
+
+    return entries.with_symptom(entry, anomaly, symptom)
 
 
 def _text(path: Path) -> str:

@@ -23,9 +23,7 @@ def set_checklist(
 
 
 def checklist(db: sqlite3.Connection, suite: int) -> Checklist:
-    """Earlier versions have no such table, and later ones may have further rows."""
-    if not db.execute("select 1 from sqlite_master where name = 'checklists'").fetchone():
-        return Checklist()
+    """Later versions may have further rows."""
     query = "select allowed, needed_budget_s from checklists where suite = ?"
     allowed, needed_budget_s = db.execute(query, (suite,)).fetchone() or ("", 0.0)
     query = (

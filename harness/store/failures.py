@@ -3,24 +3,24 @@
 from __future__ import annotations
 
 import sqlite3
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import lru_cache
 
-from harness.core.nemeses.names import parse_fault
 from harness.core.plan import RunSpec
-from harness.core.results.defects import Harm
+from harness.core.results.defects import Defect
+from harness.core.results.outcome import RunOutcome
 from harness.privacy.public import public_spec
 from harness.store.codec import parse
-from harness.store.defects import defects, key_beside
-from harness.store.old_findings import was_stored_as
+from harness.store.findings import Row, rows
+from harness.store.upgrade.results import was_stored_as
 from harness.suite_results.campaign import Combination, Example, Failure, Share
-from harness.suite_results.grouping import Group, Signs, each_id_once, group
+from harness.suite_results.grouping import Group, each_id_once, gist, group
 from harness.suite_results.novelty import Tally, Tested, origin
 
 RUNS = "from runs r join combinations c on c.number = r.combination"
-FINDINGS = "from findings r join combinations c on c.number = r.combination"
+_BROKEN = RunOutcome.BROKEN.word
 
 
 @lru_cache(maxsize=10_000)
@@ -47,37 +47,48 @@ def tested_of(text: str) -> Tested | None:
 
 @dataclass(frozen=True, slots=True)
 class _Failed:
-    """A failed run. ``spec`` is that of its combination."""
+    """A failed run as an example of one finding. ``spec`` is that of its combination."""
 
-    signs: Signs
     spec: RunSpec
-    is_old: bool
+    example: Example
     combination: int
-    seed: int
+    system: str
+    word: str
+    kind: str
     at: str
     shape: str
     found_s: float
-    sentence: str
-    folder: str
+    defect: Defect | None = None
 
-    @property
-    def harm(self) -> Harm:
-        signs = self.signs
-        return signs.defect.harm if signs.defect else Harm.of(signs.symptom)
+    def showing(self, row: Row) -> _Failed:
+        """Only the finding in the headline was shrunk."""
+        example, shape = row.example(self.spec), "" if row.defect.place else self.shape
+        return replace(self, example=example, kind=row.kind, shape=shape, defect=row.defect)
 
-    def rank(self, failure: Group) -> tuple[bool, bool, int, bool]:
+    def rank(self, cause: str) -> tuple[bool, bool, int, bool, str]:
         """The best example is lowest. Its report must state the same cause as the suite."""
-        signs = self.signs
-        has_other_cause = signs.cause != failure.cause and not self.is_old
-        is_beside = bool(signs.defect and signs.defect.is_beside)
-        return not self.folder, has_other_cause, self.harm.rank, is_beside
+        if not (defect := self.defect):
+            return not self.example.folder, False, 0, False, self.at
+        has_other_cause = defect.cause_id != cause
+        return not self.example.folder, has_other_cause, defect.harm.rank, defect.is_beside, self.at
 
-    @property
-    def example(self) -> Example:
-        """The run as a summary shows it."""
-        defect = self.signs.defect
-        beside = defect.id if defect and defect.is_beside else ""
-        return Example(replace(self.spec, seed=self.seed), self.sentence, self.folder, beside)
+
+@dataclass(frozen=True, slots=True)
+class _Found:
+    """The runs with one failure, each of them once. Only violations have a ``group``."""
+
+    runs: Sequence[_Failed]
+    group: Group | None = None
+
+    def continues(self, earlier: _Found, *, is_same_release: bool) -> bool:
+        if not (self.group and earlier.group):
+            return _name(self.runs[0]) == _name(earlier.runs[0])
+        if self.runs[0].system != earlier.runs[0].system:
+            return False
+        if self.group.continues(earlier.group):
+            return True
+        now, then = ({run.kind for run in found.runs} for found in (self, earlier))
+        return not is_same_release and was_stored_as(self.group, now, earlier.group, then)
 
 
 @dataclass(frozen=True, slots=True)
@@ -85,23 +96,24 @@ class _Suite:
     """A suite with its failures, and the number of conclusive runs for each spec."""
 
     tested: Tested | None
-    failures: list[tuple[Group, list[_Failed]]]
+    failures: list[_Found]
     conclusive: Counter[RunSpec]
 
     def tally(self, runs: Sequence[_Failed], specs: set[RunSpec]) -> Tally:
         """Counts how often a failure with these ``runs`` occurred with ``specs``."""
         found = [it for it in runs if it.spec in specs]
         total = sum(self.conclusive[it] for it in specs)
-        total += sum(it.signs.word != "invalid" for it in found)
+        total += sum(it.word != _BROKEN for it in found)
         return Tally(self.tested, min((it.at for it in runs), default=""), len(found), total)
 
-    def runs_of(self, later: Group) -> list[_Failed]:
+    def runs_of(self, later: _Found, tested: Tested | None) -> list[_Failed]:
         """The runs of this suite that had the failure of a later suite, each of them once."""
+        is_same = bool(self.tested and tested and self.tested.harness == tested.harness)
         found = {
-            (run.combination, run.seed): run
-            for earlier, runs in self.failures
-            if later.continues(earlier) or was_stored_as(later, earlier)
-            for run in runs
+            (run.combination, run.example.spec.seed): run
+            for earlier in self.failures
+            if later.continues(earlier, is_same_release=is_same)
+            for run in earlier.runs
         }
         return [*found.values()]
 
@@ -113,40 +125,35 @@ def failures(
     query = "select number, tested from suites where number <= ? order by number"
     *earlier, now = (_read(db, *row) for row in db.execute(query, (suite,)).fetchall())
     ran = {spec for it in earlier for spec in it.conclusive}
-    for found, runs in now.failures:
+    for found in now.failures:
+        runs, defect = found.runs, found.group.defect if found.group else None
         numbers = {it.combination for it in runs}
         specs = {it.spec for it in runs}
         # If old options show the failure too, then new options are not its reason.
         specs = specs & ran or specs
-        tallies = [it.tally(it.runs_of(found), specs) for it in earlier]
-        began = origin([*tallies, now.tally(runs, specs)])
-        ranked = sorted(runs, key=lambda run: (run.rank(found), run.at))
-        first = ranked[0]
-        shapes = Counter(it.shape for it in runs if it.shape and it.harm is first.harm)
+        tallies = [it.tally(it.runs_of(found, now.tested), specs) for it in earlier]
+        cause = found.group.cause if found.group else ""
+        ranked = sorted(runs, key=lambda run: run.rank(cause))
+        first, defects = ranked[0], [run.defect for run in runs if run.defect]
+        alike = (run for run in runs if run.rank(cause)[2] == first.rank(cause)[2])
+        shapes = Counter(run.shape for run in alike if run.shape)
         yield Failure(
-            system=found.system,
-            word=first.signs.word,
-            title=found.title,
-            cause=found.cause,
-            symptoms=dict(Counter(it.signs.symptom for it in runs if found.title).most_common()),
-            kind=first.signs.kind,
+            system=first.system,
+            word=first.word,
+            title=defect.title if defect else "",
+            cause=cause,
+            symptoms=dict(Counter(one.symptom for one in defects if defect).most_common()),
+            kind=first.kind,
             shape=max(shapes, key=shapes.__getitem__, default=""),
             seen=tuple(place for place, it in enumerate(combinations) if it in numbers),
-            share=Share(len(runs), _such_runs(first.signs.word, numbers, combinations)),
-            origin=began,
-            first=_with_advice(first.example, combinations[first.combination]),
+            share=Share(len(runs), _such_runs(first.word, numbers, combinations)),
+            origin=origin([*tallies, now.tally(runs, specs)]),
+            first=first.example,
             quickest=min(runs, key=lambda it: (not it.shape, it.found_s)).example,
-            defect=found.defect if found.title else None,
-            shown=tuple(dict.fromkeys(signs.defect for signs in found.signs if signs.defect)),
+            defect=defect,
+            shown=tuple(found.group.shown if found.group else defects[:1]),
             folders=tuple(run.example.folder for run in ranked if run.example.folder),
         )
-
-
-def _with_advice(example: Example, combination: Combination) -> Example:
-    """If the suite has chosen the length of a run, only a larger budget makes it longer."""
-    if combination.planned or "time_limit_s" in combination.spec.given:
-        return example
-    return replace(example, sentence=example.sentence.replace("--time-limit", "--budget"))
 
 
 def _such_runs(word: str, failed: set[int], combinations: Mapping[int, Combination]) -> int:
@@ -158,41 +165,57 @@ def _such_runs(word: str, failed: set[int], combinations: Mapping[int, Combinati
     """
     faults = {combinations[it].spec.asked_nemeses for it in failed}
     return sum(
-        it.conclusive if word == "invalid" else it.done
+        it.conclusive if word == _BROKEN else it.done
         for number, it in combinations.items()
         if number in failed or (not it.planned and it.spec.asked_nemeses in faults)
     )
 
 
-def _each_run_once(runs: Sequence[_Failed], failure: Group) -> list[_Failed]:
-    """The runs with a failure. If several findings of a run belong to it, the worst counts."""
-    worst: dict[tuple[int, int], _Failed] = {}
-    for run in (run for run in runs if run.signs in failure.signs):
-        key = run.combination, run.seed
-        worst[key] = min(worst.get(key, run), run, key=lambda one: one.rank(failure))
-    return [*worst.values()]
+def _name(run: _Failed) -> tuple[str, str, str]:
+    """Runs without a violation are one failure if they have the same outcome and the same doubt."""
+    return run.system, run.word, run.defect.id if run.defect else ""
+
+
+def _failed_runs(db: sqlite3.Connection, suite: int) -> Iterator[_Failed]:
+    """Each failed run in order of time, once for each of its findings."""
+    shown = defaultdict[tuple[int, int], list[Row]](list)
+    for row in rows(db, suite, accepted=False):
+        shown[row.combination, row.seed].append(row)
+    query = (
+        "select c.spec, r.seed, r.sentence, r.folder, c.number, c.system, r.word, r.kind, r.at, "
+        f"r.shape, ifnull(r.found_s, 0) {RUNS} where c.suite = ? and (r.kind != '' or r.word = ?) "
+        "order by r.at, r.seed"
+    )
+    for text, seed, sentence, folder, *fields in db.execute(query, (suite, _BROKEN)):
+        spec = _public_spec_of(text)
+        run = _Failed(spec, Example(replace(spec, seed=seed), sentence, folder), *fields)
+        yield from [*map(run.showing, shown[run.combination, seed])] or [run]
+
+
+def _grouped(runs: Sequence[_Failed]) -> Iterator[_Found]:
+    """The violations of one system. If a run shows a failure twice, its worst finding counts."""
+    shown = [(gist(run.defect), run.defect, run) for run in runs if run.defect]
+    firsts: dict[object, Defect] = {}
+    for key, defect, _ in shown:
+        firsts.setdefault(key, defect)
+    for failure in each_id_once(group(firsts.values())):
+        gists, worst = {*map(gist, failure.shown)}, dict[tuple[int, int], _Failed]()
+        for run in (run for key, _, run in shown if key in gists):
+            place = run.combination, run.example.spec.seed
+            worst[place] = min(worst.get(place, run), run, key=lambda it: it.rank(failure.cause))
+        yield _Found([*worst.values()], failure)
 
 
 def _read(db: sqlite3.Connection, suite: int, tested: str) -> _Suite:
-    rows = db.execute(
-        "select c.system, r.word, r.kind, r.symptom, r.cause, whole.faults, c.spec, c.number, "
-        f"r.seed, r.at, r.shape, ifnull(r.found_s, 0), r.sentence, r.folder, whole.operations "
-        f"{FINDINGS} join runs whole on (whole.combination, whole.seed) = (r.combination, r.seed) "
-        "where c.suite = ? order by r.at, r.seed",
-        (suite,),
+    violations, others = (
+        defaultdict[str, list[_Failed]](list),
+        defaultdict[object, list[_Failed]](list),
     )
-    runs, stored = [], defects(db, suite)
-    for *row, operations in rows:
-        spec = _public_spec_of(row[6])
-        is_old = not (row[5] or operations)  # Old results have only planned faults, and no cause.
-        planned = (parse_fault(name).family for name in spec.nemeses)
-        faults = frozenset(planned if is_old else row[5].split())
-        beside = stored.get((row[7], row[8], key_beside(row[4], row[12])))
-        defect = beside or stored.get((row[7], row[8], row[4]))
-        row[10] = "" if beside else row[10]  # Only the finding in the headline was shrunk.
-        signs = replace(Signs(*row[:5]), faults=faults, defect=defect)
-        runs.append(_Failed(signs, spec, is_old, *row[7:]))
-    groups = each_id_once(group(dict.fromkeys(it.signs for it in runs)))
+    for run in _failed_runs(db, suite):
+        is_violation = run.word == _BROKEN and run.defect
+        (violations[run.system] if is_violation else others[_name(run)]).append(run)
+    found = [one for runs in violations.values() for one in _grouped(runs)]
+    found += map(_Found, others.values())
     conclusive: Counter[RunSpec] = Counter()
     for spec, count in db.execute(
         f"select c.spec, count(*) {RUNS} where c.suite = ? and r.word in ('valid', 'invalid') "
@@ -200,5 +223,4 @@ def _read(db: sqlite3.Connection, suite: int, tested: str) -> _Suite:
         (suite,),
     ):
         conclusive[_public_spec_of(spec)] += count
-    found = [(it, _each_run_once(runs, it)) for it in groups]
     return _Suite(tested_of(tested), found, conclusive)

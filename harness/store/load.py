@@ -53,11 +53,11 @@ from harness.store.layout import (
     SampleLine,
 )
 from harness.store.node_logs import read_logs, read_tails
-from harness.store.old_verdicts import completed
 from harness.store.rehearsal import load_rehearsal
 from harness.store.roles import roles_from_samples, roles_from_traces
 from harness.store.setup import read_echoes
 from harness.store.transcripts import STATEMENTS, load_transcripts
+from harness.store.upgrade.verdicts import completed
 
 HEADER_BYTES = 1 << 20
 

@@ -31,9 +31,7 @@ def add_promises(db: sqlite3.Connection, combination: int, run: RunSummary) -> N
 
 
 def promises(db: sqlite3.Connection, suite: int) -> tuple[Promise, ...]:
-    """The promises of a suite, the broken ones first. Earlier versions have no such table."""
-    if not db.execute("select 1 from sqlite_master where name = 'promises'").fetchone():
-        return ()
+    """The promises of a suite, the broken ones first."""
     query = (
         "select system, name, description, word, sum(runs) from promises "
         "join combinations on number = combination where suite = ? "

@@ -11,7 +11,7 @@ from math import inf
 from harness.core.results.defects import Defect
 from harness.core.results.reduction import Reduction
 from harness.store.codec import parse, to_json
-from harness.suite_results.campaign import Failure, Share
+from harness.suite_results.campaign import Example, Failure, Share
 
 REDUCTIONS = """
 create table if not exists reductions (
@@ -25,12 +25,13 @@ class SmallRun:
     """The reduction of a finding, without secrets.
 
     Attributes:
+        reduction: None if only the rate of the finding's own run was measured.
         sentence: the headline of the small run. Empty if there is none.
         defect: its finding, which replaces that of the suite. It has another id if a test has named
             a missing sync, or if the same steps have shown the worse violation that explains it.
     """
 
-    reduction: Reduction
+    reduction: Reduction | None
     sentence: str = ""
     defect: Defect | None = None
 
@@ -44,8 +45,6 @@ def add_small_run(db: sqlite3.Connection, suite: int, failure: Failure, small: S
 
 def with_small_runs(db: sqlite3.Connection, suite: int, found: Iterable[Failure]) -> list[Failure]:
     """The failures with their small runs. Those that then have the same id become one."""
-    if not db.execute("select 1 from sqlite_master where name = 'reductions'").fetchone():
-        return [*found]
     rows = db.execute("select system, id, small_run from reductions where suite = ?", (suite,))
     stored = {(system, name): text for system, name, text in rows}
     joined: dict[object, Failure] = {}
@@ -58,12 +57,12 @@ def with_small_runs(db: sqlite3.Connection, suite: int, found: Iterable[Failure]
 
 
 def _reduced(failure: Failure, small: SmallRun) -> Failure:
-    known, failure = failure.defect, replace(failure, reduction=small.reduction)
-    if not (small.defect and known):
+    known, has_rate = failure.defect, not (small.reduction and small.reduction.obstacle)
+    failure = replace(failure, reduction=small.reduction, has_rate=has_rate)
+    if not (small.defect and small.reduction and known):
         return failure
-    first = replace(
-        failure.first, folder=small.reduction.folder, sentence=small.sentence, beside=""
-    )
+    folder, evidence = small.reduction.folder, small.defect.evidence
+    first = Example(failure.first.spec, small.sentence, folder, evidence=evidence)
     failure = replace(failure, first=first, shown=(*failure.shown, small.defect))
     harm = min(small.defect.harm, known.harm, key=lambda harm: harm.rank)
     return replace(failure, defect=replace(small.defect, harm=harm), title=small.defect.title)

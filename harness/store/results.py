@@ -39,11 +39,10 @@ from harness.core.results.settings import HIDDEN
 from harness.core.results.stored_formats import STORED
 from harness.core.util.files import PRIVATE, READ_BY_OTHERS, replace_file
 from harness.privacy.public import has_secret, public, public_spec, redactor_for
-from harness.store.accepted_runs import ACCEPTED_RUNS, accepted_findings, add_accepted
 from harness.store.checklists import CHECKLISTS, checklist, set_checklist
 from harness.store.codec import parse, to_json
-from harness.store.defects import DEFECTS, add_defects
-from harness.store.failures import FINDINGS, RUNS, failures, has_old_secrets, spec_of, tested_of
+from harness.store.failures import RUNS, failures, has_old_secrets, spec_of, tested_of
+from harness.store.findings import FINDINGS, accepted_findings, add_findings, kept
 from harness.store.full_disk import reporting_full_disk, reserve
 from harness.store.promises import PROMISES, add_promises, promises
 from harness.store.reductions import REDUCTIONS, SmallRun, add_small_run, with_small_runs
@@ -55,6 +54,7 @@ from harness.store.suite_files import (
     require_own_results,
     require_own_working_files,
 )
+from harness.store.upgrade.results import convert
 from harness.suite_results.campaign import (
     Combination,
     Covered,
@@ -83,14 +83,6 @@ create table if not exists runs (
   symptom text not null default '', cause text not null default '',
   faults text not null default '', operations integer not null default 0,
   primary key (combination, seed)) without rowid;
-create table if not exists further_findings (
-  combination integer not null, seed integer not null, kind text not null, symptom text not null,
-  cause text not null, sentence text not null, folder text not null);
-create view if not exists findings as
-  select combination, seed, at, word, shape, found_s, kind, symptom, cause, sentence, folder
-    from runs where kind != '' union all
-  select combination, seed, at, word, shape, found_s, f.kind, f.symptom, f.cause, f.sentence,
-    f.folder from further_findings f join runs using (combination, seed);
 create table if not exists points (
   combination integer not null, kind text not null, name text not null, visits integer not null,
   primary key (combination, kind, name)) without rowid;
@@ -99,7 +91,7 @@ create index if not exists of_suite on combinations (suite);
 create index if not exists twice on runs (at) where before != ''
 """
 """The tables of the current version. A change needs a new version of results.sqlite, with a
-converter, in :mod:`.results.stored_formats`. A table that only a suite reads needs none."""
+converter, in :mod:`.upgrade.results`. A table that only a suite reads needs none."""
 
 _SUMMARY = ("word", "sentence", "kind", "symptom", "cause", "shape", "wall_s", "digest", "before")
 """Columns of the table ``runs`` that store a field of :class:`RunSummary`.
@@ -442,12 +434,11 @@ class Results:
 
     def kept(self, suite: int, run: RunSummary) -> int:
         """The number of kept folders of runs that failed in the same way as ``run``."""
-        query = (
-            f"select count(*) {FINDINGS} where r.folder != '' and "
-            "(c.suite, c.system, r.kind, r.symptom, r.cause) = (?, ?, ?, ?, ?)"
-        )
-        values = (suite, run.spec.target, run.kind, run.symptom, run.cause)
-        return int(self._db.execute(query, values).fetchone()[0])
+        if run.unaccepted:
+            return min(kept(self._db, suite, defect) for defect in run.unaccepted)
+        query = f"select count(*) {RUNS} where r.folder != '' and (suite, system, kind) = (?, ?, ?)"
+        values = suite, run.spec.target, run.kind
+        return int(self._db.execute(query, values).fetchone()[0]) if run.kind else 0
 
     @_transaction
     def add(self, combination: int, tried: RunSummary, folder: Path | None = None) -> None:
@@ -470,10 +461,9 @@ class Results:
         if not self._db.execute(query, row).rowcount:
             return
         add_promises(self._db, combination, tried)
-        add_defects(self._db, combination, tried)
-        add_accepted(self._db, combination, tried, str(row["folder"]))
-        if tried.points or tried.further:
-            self._add_details(combination, tried, str(row["folder"]))
+        add_findings(self._db, combination, tried, str(row["folder"]))
+        if tried.points:
+            self._add_points(combination, tried)
 
     @_transaction
     def settle(self, combination: int, seed: int, word: str) -> None:
@@ -481,15 +471,12 @@ class Results:
         kind, run = "" if word == RunOutcome.PASSED.word else word, "(combination, seed) = (?, ?)"
         query = f"update runs set word = ?, kind = ?, cause = '' where {run}"
         self._db.execute(query, (word, kind, combination, seed))
-        self._db.execute(f"delete from defects where {run}", (combination, seed))
+        self._db.execute(
+            f"delete from findings where {run} and not is_accepted", (combination, seed)
+        )
 
-    def _add_details(self, combination: int, run: RunSummary, folder: str) -> None:
+    def _add_points(self, combination: int, run: RunSummary) -> None:
         redactor = redactor_for(run.spec)
-        query = "insert into further_findings values (?, ?, ?, ?, ?, ?, ?)"
-        for name, other in run.further.items():
-            texts = other.kind, other.symptom, other.cause, public(other.sentence, redactor)
-            place = folder and f"{folder}/{name.partition('#')[0]}".rstrip("/")
-            self._db.execute(query, (combination, run.spec.seed, *texts, place))
         query = (
             "insert into points values (?, ?, ?, ?) on conflict (combination, kind, name) "
             "do update set visits = visits + excluded.visits"
@@ -567,8 +554,8 @@ def _convert(db: sqlite3.Connection, version: int) -> None:
     """Brings a database to the current version, in one transaction."""
     with db:
         db.execute("begin immediate")
-        STORED[FILE].convert(db, version, FILE)
-        tables = PROMISES, DEFECTS, ACCEPTED_RUNS, CHECKLISTS, REDUCTIONS, SUBJECTS
+        convert(db, version)
+        tables = PROMISES, FINDINGS, CHECKLISTS, REDUCTIONS, SUBJECTS
         for statement in (*_SCHEMA.split(";"), *tables):
             db.execute(statement)
         db.execute(f"pragma user_version = {STORED[FILE].version}")

@@ -16,8 +16,7 @@ limit an entry:
 - ``avoid``: If no fix can be simulated, a suite that chooses its runs leaves these faults out
   instead. Its searches of crash states still try them. Failed starts are repaired instead, if the
   entry has their messages.
-- ``suspects``: Only version 0.7.0 wrote it, because a test changed the id of a dead server. The
-  entry also covers a tested finding with one of these syncs, and with the same message.
+- ``suspects``: See :mod:`harness.store.upgrade.entries`.
 - ``rate``: In how many of the runs that could show the finding it has shown, such as ``2/5``.
 - ``found-with``: A single run reports the finding as absent only if it has one of these values of
   ``--nemesis``.
@@ -34,10 +33,12 @@ from harness.core.modes import mode_of
 from harness.core.nemeses.names import fault_name
 from harness.core.plan import RunSpec
 from harness.core.results.causes import RACE
+from harness.core.results.crash_findings import Diagnosis
 from harness.core.results.defects import Absent, Defect, Harm, Sighting, id_of
 from harness.core.results.likeness import Likeness, is_milder, likeness
+from harness.core.run import RunRecord
 from harness.core.util.chances import chance_of_none
-from harness.core.verdict import Doubt, Sign
+from harness.core.verdict import Anomaly, Doubt, Sign
 
 FILE = "harness-accepted.toml"
 ANY = "any"
@@ -110,16 +111,6 @@ class Entry:
     def _is_exceeded_by(self, defect: Defect) -> bool:
         return bool(self.harm) and defect.harm.rank < Harm(self.harm).rank
 
-    def has_suspected(self, defect: Defect) -> bool:
-        """Whether a tested finding is the missing sync behind the exit that this entry accepts."""
-        if not (defect.is_tested and defect.sightings) or self._is_exceeded_by(defect):
-            return False
-        ids = {id_of(self.system, name) for name in self.suspects}
-        return defect.tested_id in ids and all(
-            seen.symptom in self.symptoms or seen.former_symptom in self.symptoms
-            for seen in defect.sightings
-        )
-
     @property
     def ids(self) -> set[str]:
         """The ids by which runs know its finding."""
@@ -187,9 +178,6 @@ class Accepted:
         defect = replace(defect, accepted="", outside="")
         ids = {defect.id, *defect.other_ids}
         entries = [entry for entry in self.entries if ids & entry.ids]
-        for entry in () if entries else self.entries:
-            if entry.has_suspected(defect):
-                return replace(defect, id=entry.id, accepted=entry.reason)
         covering = []
         for seen in defect.sightings if entries else ():
             misses = [entry.misses(defect, seen) for entry in entries]
@@ -239,6 +227,21 @@ class Accepted:
 
 
 NOTHING = Accepted()
+
+
+@dataclass(frozen=True, slots=True)
+class Named:
+    """A finding with the evidence from which it got its id.
+
+    Attributes:
+        origin: the finding of the same run from which it follows.
+    """
+
+    defect: Defect
+    record: RunRecord
+    anomaly: Anomaly
+    diagnosis: Diagnosis | None = None
+    origin: Named | None = None
 
 
 def system_of(spec: RunSpec) -> str:

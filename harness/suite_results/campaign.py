@@ -64,8 +64,7 @@ class RunSummary:
         points: the visits to fault points, by their kind and name. Only suites determine them.
         tally: what the run's walk has learnt, if it has one. Only suites determine it.
         checks: the name, the promise and the result of each check. Only suites determine them.
-        defect: the run's own finding. Only suites determine it.
-        further: its other findings, by :attr:`~harness.core.results.defects.Defect.place`.
+        findings: those of its violations, accepted or not. Suites give each its ``sentence``.
         judged: the run's ending, if the user's file has accepted some of its findings or doubts.
         doubt: its first open doubt, unless a violation decides. Only suites determine it.
         lacks_writes: whether reads were served, and many writes have all failed.
@@ -103,8 +102,7 @@ class RunSummary:
     points: Mapping[str, Mapping[str, int]] = field(default_factory=dict, kw_only=True)
     checks: tuple[tuple[str, str, str], ...] = field(default=(), kw_only=True)
     tally: Tally | None = field(default=None, kw_only=True)
-    defect: Defect | None = field(default=None, kw_only=True)
-    further: Mapping[str, RunSummary] = field(default_factory=dict, kw_only=True)
+    findings: tuple[Defect, ...] = field(default=(), kw_only=True)
     judged: Ending | None = field(default=None, kw_only=True)
     doubt: Doubt | None = field(default=None, kw_only=True)
     lacks_writes: bool = field(default=False, kw_only=True)
@@ -113,45 +111,38 @@ class RunSummary:
     @property
     def accepted(self) -> tuple[Defect, ...]:
         """The findings that the user has accepted."""
-        if self.judged is None:
-            return ()
-        every = *self.judged.defects, *map(doubt_as_finding, self.judged.doubts)
-        return tuple(one for one in every if one.accepted)
+        doubts = map(doubt_as_finding, self.judged.doubts if self.judged else ())
+        return tuple(one for one in (*self.findings, *doubts) if one.accepted)
+
+    @property
+    def unaccepted(self) -> tuple[Defect, ...]:
+        """The findings that fail a suite. Without a violation, this may be an open doubt."""
+        if self.doubt and self.exit_code is ExitCode.UNKNOWN:
+            return (replace(doubt_as_finding(self.doubt), sentence=str(self.doubt)),)
+        return tuple(one for one in self.findings if not one.accepted)
 
     @property
     def is_accepted(self) -> bool:
         """Whether the run has findings, and the user has accepted all of them."""
         return self.judged is not None and self.judged.is_accepted
 
-    def showing(self, defect: Defect) -> RunSummary:
-        """The run as an example of one of its findings."""
-        run = replace(self.further.get(defect.folder, self), defect=defect, further={})
-        if not defect.sentence:
-            return run
-        kind = f"{defect.violation[0]}: {defect.symptom}" if defect.violation else defect.symptom
-        return replace(
-            run, kind=kind, symptom=defect.symptom, cause=defect.cause_id, sentence=defect.sentence
-        )
-
     def without_accepted(self) -> RunSummary:
-        """The run as it counts for a series. An empty ``kind`` means that it has no own failure."""
-        if (how := self.judged) is None or not (how.defects or how.is_accepted):
-            return self._showing_doubt()
-        blank = replace(self, kind="", symptom="", cause="", shape="", defect=None, further={})
-        if how.is_accepted:
-            code, word = how.command_exit_code, how.shown_word
-            sentence = how.obstacle or self.sentence
-            blank = replace(blank, word=word, exit_code=code, sentence=sentence, found_by=())
-            return replace(blank, kind=word if code else "", found_ns=None)._showing_doubt()
-        new = {one.place: self.showing(one) for one in how.defects if not one.accepted}
-        return replace(new.pop("", blank), further=new)
-
-    def _showing_doubt(self) -> RunSummary:
-        """Runs with the same doubt are one failure of a suite."""
-        if self.doubt is None or self.exit_code is not ExitCode.UNKNOWN:
+        """The run as it counts for a series."""
+        if not (self.judged and self.judged.is_accepted):
             return self
-        defect = doubt_as_finding(self.doubt)
-        return replace(self, sentence=str(self.doubt), cause=defect.title, defect=defect)
+        code, word = self.judged.command_exit_code, self.judged.shown_word
+        return replace(
+            self,
+            word=word,
+            exit_code=code,
+            sentence=self.judged.obstacle or self.sentence,
+            found_by=(),
+            found_ns=None,
+            kind=word if code else "",
+            symptom="",
+            cause="",
+            shape="",
+        )
 
     @property
     def is_lost(self) -> bool:
@@ -334,6 +325,7 @@ class Example:
     sentence: str
     folder: str = ""
     beside: str = ""
+    evidence: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -355,8 +347,9 @@ class Failure:
         quickest: the run of this suite that found the failure in the shortest time.
         defect: its id, cause and harm, and whether it is accepted. None without a violation.
         shown: the findings of its runs. Those without a tested cause may have other ids.
-        reduction: what the suite has made of a walk. With a small run, ``first`` is that run.
+        reduction: what the suite has made of a run. With a small run, ``first`` is that run.
         folders: those of its kept runs, in the order in which they suit as ``first``.
+        has_rate: whether ``first`` was repeated, so that ``harness confirm`` can test a fix.
     """
 
     system: str
@@ -375,10 +368,11 @@ class Failure:
     shown: tuple[Defect, ...] = ()
     reduction: Reduction | None = None
     folders: tuple[str, ...] = ()
+    has_rate: bool = False
 
     @property
     def doubt(self) -> Defect | None:
-        """The open doubt of undecided runs. Earlier versions did not store it."""
+        """The open doubt of undecided runs."""
         return next((one for one in self.shown if one.is_doubt), None)
 
     @property
@@ -466,7 +460,7 @@ class Suite:
     states: int = 0
     """The number of crash states that the searches have tried."""
     promises: tuple[Promise, ...] = ()
-    """Broken ones come first. Earlier versions did not store them."""
+    """Broken ones come first."""
     accepted: tuple[AcceptedFinding, ...] = ()
     """They are not among the failures."""
     absent: tuple[Absent, ...] = ()

@@ -34,8 +34,8 @@ class Tested:
 
     Attributes:
         commit: the git commit. Empty outside a repository.
-        changes: a digest of the uncommitted changes. Empty if there are none.
-        files: a digest of the files that the options name.
+        changes: like ``files``, but empty unless the repository has uncommitted changes.
+        files: the digest of the code.
         harness: the version of the harness, and a digest of its source.
     """
 

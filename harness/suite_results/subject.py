@@ -2,8 +2,27 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Mapping
 from dataclasses import dataclass, field
+from hashlib import sha256
+from typing import NamedTuple
+
+
+class Code(NamedTuple):
+    """The code of a system (:mod:`harness.runs.setup.tested_code`).
+
+    Attributes:
+        parts: the digests of files, by their paths, and of other parts, by their names.
+        images: those of images, by such names. An image that is not pulled yet is missing.
+    """
+
+    parts: Mapping[str, str]
+    images: Mapping[str, str]
+
+    @property
+    def digest(self) -> str:
+        return sha256(json.dumps(self, sort_keys=True).encode()).hexdigest()[:12]
 
 
 @dataclass(frozen=True, slots=True)
@@ -14,8 +33,7 @@ class Subject:
         config: the path of the harness.toml, which may not exist.
         described: a digest of its keys that apply to runs.
         typed: those of the options on the command line, by their flags.
-        code: those of files, by their paths, and of other parts, by their names in a sentence.
-        images: the ids of images, by such names. An image that is not pulled yet is missing.
+        code, images: see :class:`Code`.
     """
 
     config: str = ""

@@ -55,7 +55,7 @@ class Turn:
             wall_s=run.wall_s,
             sentence=run.sentence,
             symptom=run.symptom,
-            causes=tuple(finding.cause for finding in (run, *run.further.values())),
+            causes=(run.cause, *(one.cause_id for one in run.findings if one.place)),
             found_by=run.found_by,
             faults=tuple(dict.fromkeys(run.faults)),
             operations=run.operations,

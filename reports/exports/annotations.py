@@ -95,7 +95,7 @@ def _lines(level: str, reports: Sequence[Report]) -> list[str]:
         end = [shorten(words, LONGEST_CAUSE) for words in causes]
         end += [shorten(f"{one.label}: {one.text}", LONGEST_COMMAND) for one in report.commands[:1]]
         end += [f"and {more} more"] if number == PER_KIND and more > 0 else []
-        facts = [report.headline, *filter(None, [report.level_line])]
+        facts = [report.headline, *filter(None, [*report.evidence, report.level_line])]
         if report.proof is not None:
             facts += report.proof.lines
         if any(defect.accepted or defect.outside for defect in report.record.ending.defects):

@@ -15,7 +15,7 @@ from pathlib import Path
 from harness.analysis.crash_log import quoted
 from harness.core.effects import Effect
 from harness.core.findings import finding
-from harness.core.plan import FLAGS, VM, Plan
+from harness.core.plan import VM, Plan
 from harness.core.results.reduction import Reduction
 from harness.core.results.settings import HIDDEN
 from harness.core.results.setup import (
@@ -138,6 +138,7 @@ class _Issue:
         title = f"{self.plan.spec.subject(self.release or name)}: {harm}"
         yield f"# {self._prose(title)}"
         yield markdown.prose(shorten(self._relative(self.record.ending.sentence), 1000))
+        yield self._prose(f"{report.evidence.actor} {report.evidence.file}".strip())
         if report.reduction:
             yield from self._reduction(report.reduction)
         yield self._prose(report.wait_words)
@@ -149,7 +150,7 @@ class _Issue:
         if (story := report.story) and story.near and not report.has_small_run:
             yield f"**{story.heading}:** {self._prose(story.words)}"
         if report.causes:
-            cause = _without_advice(" ".join(report.causes))
+            cause = " ".join(report.causes)
             yield f"**{report.cause_label}:** {self._prose(cause)}"
             yield self._prose(report.trace)
 
@@ -237,11 +238,11 @@ class _Issue:
             yield self._prose(curve.method)
 
     def _remarks(self) -> list[str]:
-        """The remarks about the servers. Those of the checks, and options, concern the tester."""
+        """The remarks about the servers. Those of the checks concern the tester."""
         of_checks = [result.figures.get(REMARK) for result in self.record.results]
         causes = " ".join(self.report.causes)
         remarks = (remark for remark in short_remarks(self.record) if remark not in of_checks)
-        return [_without_advice(remark) for remark in remarks if remark not in causes]
+        return [remark for remark in remarks if remark not in causes]
 
     def _frequency(self) -> Iterator[str]:
         # The run that found the violation says nothing about how often it repeats.
@@ -343,11 +344,6 @@ class _Issue:
         if files := [file for file in self.setup.files if file.part == part]:
             yield "These files were used. Their hashes leave out recognised secrets."
             yield self._block(f"{file.digest or '-':<12}  {file.name}" for file in files)
-
-
-def _without_advice(words: str) -> str:
-    """Removes the last sentence if it names an option of the harness."""
-    return re.sub(rf"(?<=\.) [^.”]*(?:{'|'.join(FLAGS.values())})\b[^.”]*\.$", "", words)
 
 
 def _walk(report: Report, story: Story) -> Iterator[str]:

@@ -228,7 +228,8 @@ def cause_words(failure: Failure) -> str:
     # Early versions stored only the id of a cause.
     name = str(finding(failure.cause.removeprefix(PERHAPS)))
     by_id = sentence_about(failure.cause) or (name and f"{name[0].upper()}{name[1:]}.")
-    return failure.defect.cause or by_id
+    is_told = any(clean(failure.defect.cause) in words for words in failure.first.evidence)
+    return by_id if is_told else failure.defect.cause or by_id
 
 
 def small_run(failure: Failure) -> Reduction | None:
@@ -305,7 +306,8 @@ def report_of(example: Example, out: Path, name: str = REPORT_FILE) -> str:
 
 
 def _details(failure: Failure, suite: Suite, out: Path) -> Iterator[str]:
-    texts = shorten(failure.first.sentence), *steps(failure), cause(failure), *evidence(failure)
+    texts = [shorten(failure.first.sentence), *failure.first.evidence]
+    texts += [*steps(failure), cause(failure), *evidence(failure)]
     yield from (f"  {text}" for text in texts if text)
     rows = [*facts(failure, suite), ("bisect", bisect_command(failure, out))]
     rows += [("scope", outside(failure)), ("accept", accept_command(failure, out))]
@@ -324,8 +326,8 @@ def command_for(failure: Failure, example: Example, out: Path) -> str:
 
 
 def confirm_command(failure: Failure, out: Path) -> str:
-    """The command that tests a fix. Empty if the failure has no small run."""
-    return folder_command("confirm", out / failure.first.folder) if small_run(failure) else ""
+    """The command that tests a fix. Empty if no run of the failure was repeated."""
+    return folder_command("confirm", out / failure.first.folder) if failure.has_rate else ""
 
 
 def repeat_command(example: Example, out: Path) -> str:
@@ -360,6 +362,7 @@ def to_markdown(suite: Suite, out: Path) -> str:
             outside(one),
         )
         rows.append(f"- {inline('; '.join(filter(None, parts)))}")
+        rows += [f"  - {inline(words)}" for words in one.first.evidence]
         if lines := reduction.with_cause(one.reduction):
             rows += ["", textwrap.indent(fenced("\n".join(lines)), "  "), ""]
         if not small_run(one) and (words := cause(one)):
@@ -492,6 +495,7 @@ def to_data(suite: Suite, exit_code: int, out: Path | None = None) -> dict[str, 
                     name: {
                         "seed": one.spec.seed,
                         "sentence": one.sentence,
+                        "evidence": [*one.evidence],
                         "run": one.folder or None,
                         "command": spec_command(one.spec),
                         **files(one),

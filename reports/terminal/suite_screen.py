@@ -159,6 +159,7 @@ class Summary:
     def _failures(self, room: int) -> list[str]:
         """The other failures come before the violations, so they are the first to scroll away."""
         violations = self._violations
+        room += sum(_rows([*one.first.evidence]) for one in violations[:LISTED])
         room += SMALL_RUN_ROWS * sum(bool(suites.small_run(one)) for one in violations)
         others = [one for one in self.suite.failures if one not in violations]
         for detail in reversed(Detail):
@@ -187,9 +188,10 @@ class Summary:
         elif detail is Detail.CAUSE:
             yield from wrapped(cause or sentence, most=2)
         elif detail is Detail.REPORT:
-            yield from self._wrapped(f"  {cause or sentence}")
+            for text in (*failure.first.evidence, cause or sentence):
+                yield from self._wrapped(f"  {text}")
         elif detail is Detail.ALL:
-            for text in filter(None, (sentence, cause)):
+            for text in filter(None, (sentence, *failure.first.evidence, cause)):
                 yield from self._wrapped(f"  {text}")
             for name, text in suites.facts(failure, self.suite):
                 yield from self._wrapped(f"  {name:<8} {text}", 11)
@@ -204,7 +206,8 @@ class Summary:
 
     def _small_run(self, failure: Failure, detail: Detail) -> Iterator[str]:
         """The page has the symptoms and the faults of the original runs."""
-        yield from self._wrapped(f"  {shorten(failure.first.sentence)}")
+        for text in (shorten(failure.first.sentence), *failure.first.evidence):
+            yield from self._wrapped(f"  {text}")
         lines = suites.steps(failure, facts=detail > Detail.CAUSE)
         if failure.reduction and len(failure.reduction.steps) > MOST_STEPS:
             lines = [f"{reduction.heading(failure.reduction)}. The report lists them."]

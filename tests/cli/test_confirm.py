@@ -94,6 +94,27 @@ def test_each_measurement_counts_and_has_new_seeds(run, monkeypatch):
     assert len({*seeds, load_run(run).plan.spec.seed}) == 21
 
 
+@pytest.mark.parametrize(
+    ("bugs", "answer"), [((), Answer.FIXED), (("local-read-follower",), Answer.STILL_THERE)]
+)
+def test_a_slower_system_gets_the_time_for_as_many_writes(run, monkeypatch, bugs, answer):
+    """The defect shows only in a run with enough calls."""
+    (run / "repeats.json").write_text('{"counts": {"replays": [5, 5]}, "rounds": 1}')
+    make, said = trials.run_quietly, []
+
+    def slower(prepared, *arguments, **options):
+        plan = prepared.plan
+        has_bug = bugs and plan.spec.time_limit_s > 1
+        spec = replace(plan.spec, rate=400 if has_bug else 4, bugs=bugs if has_bug else ())
+        return make(prepare_again(replace(plan, spec=spec)), *arguments, **options)
+
+    monkeypatch.setattr(trials, "run_quietly", slower)
+    assert confirm(load_run(run), run.parent, 1, said.append).runs.answer is answer
+    assert said[1].startswith("This takes about ")
+    assert any(line.startswith("The system is slower") for line in said)
+    assert load_run(run).repeats.counts == {"replays": (5, 5)}
+
+
 def test_a_frequent_defect_does_not_raise_the_rate_of_a_rare_one(tmp_path):
     options = "--runtime=sim --nodes=3 --nemesis=partition:leader --time-limit=4 --keep-going"
     options += " --rate=40 --seed=1 --bug=early-ack --bug=local-read-follower"

@@ -18,10 +18,9 @@ from harness.core.results.defects import Defect, leading_violation
 from harness.core.run import RunRecord
 from harness.debug.wanted import Wanted
 from harness.runs.triage.steps import STORED, triage
-from harness.series.job import effective_faults
 from harness.store import load_run
 from harness.suite_results.accepted import NOTHING, Accepted, entries_for, system_of
-from harness.suite_results.grouping import Signs, each_id_once, group
+from harness.suite_results.grouping import each_id_once, group
 from tests.unit.reports import golden
 
 pytestmark = pytest.mark.slow
@@ -47,19 +46,18 @@ def accepting(stored: RunRecord) -> Accepted:
 
 
 def lines_of(folder: Path) -> Iterator[str]:
-    signs = []
+    found = []
     for run in sorted(folder.iterdir()):
         stored = load_run(run)
-        faults = frozenset(effective_faults(stored.faults))
         for one in findings_of(stored):
-            signs.append(Signs("", "invalid", "", one.symptom, one.cause_id, faults, one))
+            found.append(one)
             kinds = ", ".join(dict.fromkeys(seen.kind for seen in one.sightings))
             yield f"  run {run.name}: {one.id} ({kinds}): {one.cause_id or 'no cause'}"
         for one in findings_of(stored, accepting(stored)):
             if not one.accepted:
                 yield f"  run {run.name}: the old entries do not cover {one.id}"
-    for failure in each_id_once(group(signs)):
-        yield f"  finding {failure.defect.id}: {failure.title}"
+    for failure in each_id_once(group(found)):
+        yield f"  finding {failure.defect.id}: {failure.defect.title}"
 
 
 @pytest.fixture(scope="module")

@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from harness.debug.walk_plans import with_steps
-from harness.debug.wanted import Shown, wanted_of
+from harness.debug.wanted import Judged, Shown, wanted_of
 from harness.nemesis.walk.steps import CrashInWrites, Flood, Heal, Miss, Remove, Stop
 from harness.runs.execute import run_quietly
 from harness.runs.plan.prepare import plan_of, prepare_again
@@ -28,12 +28,12 @@ def again(failed, out, steps=None, rounds=1, **changes):
 
 
 def test_a_fix_passes_in_each_round(failed, tmp_path):
-    assert again(failed, tmp_path, rounds=3) == (Shown.PASSED, 3, "")
+    assert again(failed, tmp_path, rounds=3) == Judged(Shown.PASSED, 3)
 
 
 def test_a_later_failover_does_not_count(failed, tmp_path):
     judged = again(failed, tmp_path, election_timeout_ms=(100, 20_000, 20_000))
-    assert judged == (Shown.UNCLEAR, 0, "in step 1, the majority did not serve")
+    assert judged == Judged(Shown.UNCLEAR, 0, "in step 1, the majority did not serve")
 
 
 @pytest.mark.parametrize(
@@ -53,7 +53,7 @@ def test_a_step_that_misses_its_aim_is_named(failed, tmp_path, step, shortfall):
 def test_a_hop_inside_a_change_of_the_members_must_serve_too(failed, tmp_path):
     removal = Remove(nodes=(1,), way="remove", hops=(hop(1, 2, limit_ms=1),))
     judged = again(failed, tmp_path, [removal, Heal()])
-    assert judged == (Shown.UNCLEAR, 0, "in step 1, the majority did not serve")
+    assert judged == Judged(Shown.UNCLEAR, 0, "in step 1, the majority did not serve")
 
 
 def test_an_aim_that_the_failed_run_has_missed_too_is_not_required(tmp_path):

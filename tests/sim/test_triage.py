@@ -126,4 +126,4 @@ def test_no_loss_is_claimed_only_after_a_restart_of_all_nodes(nemesis: str, tmp_
     spec = replace(SPEC, bugs=("local-read-follower",), nemeses=(nemesis,) * (nemesis != "none"))
     record = run_quietly(prepare(replace(spec, intensity="normal", time_limit_s=4.0)), tmp_path)
     assert "returned old data" in record.ending.sentence
-    assert ("No loss was seen" in record.ending.sentence) == (nemesis == "kill:all")
+    assert ("This run saw no loss" in record.ending.sentence) == (nemesis == "kill:all")

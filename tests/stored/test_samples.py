@@ -45,6 +45,7 @@ from tests.stored.make import (
     has_rare_steps,
     plain,
 )
+from tests.support.summaries import with_finding
 
 ARCHIVES = sorted(Path(__file__).parent.glob("*.tar.xz"))
 WITH_REAL_NODES = [
@@ -359,7 +360,8 @@ def test_a_suite_is_resumed(samples: Path, monkeypatch: pytest.MonkeyPatch) -> N
     (failure,) = (it for it in answer["failures"] if it["kind"] != "inadequate")
     since = before.get("origin", before)["since"]  # The first release had no origin.
     assert (failure["kind"], failure["since"]) == (before["kind"], since)
-    assert failure["first"]["run"] == before["first"]["folder"]
+    assert (samples / "suite" / before["first"]["folder"]).is_dir()
+    assert failure["first"]["run"].startswith(before["first"]["folder"].rpartition("-")[0])
     assert failure["found"] == 3
 
 
@@ -373,6 +375,6 @@ def test_a_stored_failure_is_known_to_the_next_suite(samples: Path) -> None:
         number = results.begin([Combination(spec)], 0, 1, Tested("abc"))
         (place,) = results.combinations(number)
         run = RunSummary(spec, "invalid", ExitCode.VIOLATION, "", kind=before.kind)
-        results.add(place, replace(run, symptom="lost write", cause=UNREPLICATED))
+        results.add(place, with_finding(replace(run, symptom="lost write", cause=UNREPLICATED)))
         (now,) = results.suite(number).failures
     assert (now.origin.novelty, now.since) == (Novelty.KNOWN, before.since)

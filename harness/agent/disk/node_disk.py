@@ -11,6 +11,7 @@ from dataclasses import replace
 from typing import Any, NamedTuple
 
 from harness.agent.disk import states
+from harness.agent.disk.breakage import breakage, packed
 from harness.agent.disk.contact import Contact
 from harness.agent.disk.content import Content
 from harness.agent.disk.failure import BadPage, Failure
@@ -77,6 +78,10 @@ class NodeDisk(Device):
         self._marks: MarkWatch | None = None
         self._lost: dict[str, tuple[int, int]] = {}
         """Path → the bytes that the last power loss has undone, and the moment of the oldest."""
+        self._broken: dict[Inode, str] = {}
+        """The files that the last power loss has left in a state that their server never wrote."""
+        self._suspects: list[Inode] = []
+        """Such files of all power losses, and damaged ones. The newest is last."""
         self._undone: list[str] = []
         """The other changes that it has undone."""
         self._operations: list[tuple[str, str, str]] = []
@@ -94,6 +99,10 @@ class NodeDisk(Device):
     def listing(self) -> list[tuple[str, int]]:
         """(path, size) of each file."""
         return [(path, it.content.size) for path, it in self.tree.files().items()]
+
+    def suspects(self) -> dict[str, str]:
+        """The files that faults have broken last, as they are now. See :func:`packed`."""
+        return packed(self._suspects)
 
     def inodes(self) -> dict[str, int]:
         """The number of each file's inode."""
@@ -291,6 +300,8 @@ class NodeDisk(Device):
         renamed = {inode for change in undone for inode in change.inodes()}
         lasting = _without_scratch_files(undone)
         remains = loss.inflict(tree)
+        self._broken = {file: how for file in remains if (how := breakage(file, remains[file]))}
+        self._suspects += self._broken
         self._operations = _kinds_of(lasting, remains)
         for file, left in remains.items():
             if file.names and (writes := [step for step in left.lost if step.size]):
@@ -317,11 +328,12 @@ class NodeDisk(Device):
         paths = sorted(
             contents, key=lambda path: (path not in blank, contents[path].size, written[path])
         )
+        states = {file.path: how for file, how in self._broken.items() if file.names}
+        states |= {path: "only zeros" if contents[path].size else "empty" for path in blank}
         files = []
         for path in paths:
             words = f"{_count(written[path], 'byte')} of {path}"
-            state = "only zeros" if contents[path].size else "empty"
-            files.append(f"{words} (now {state})" if path in blank else words)
+            files.append(f"{words} (now {states[path]})" if path in states else words)
         early = [path for path, (_, moment) in self._lost.items() if moment <= self._served]
         # The newest changes belong to the last acknowledged writes, so they are always named.
         undone = [*dict.fromkeys(self._undone)]
@@ -333,6 +345,7 @@ class NodeDisk(Device):
             "syncs": self.sync_count,
             "rereads": self.rereads,
             "operations": self._operations,
+            "broken": [(_printable(it), states[it]) for it in paths if it in states][:_KINDS],
             "emptied": [_printable(path) for path in paths if path in blank][:_KINDS],
         }
 
@@ -369,6 +382,7 @@ class NodeDisk(Device):
         size = file.content.size
         self._backup = self.tree.snapshot(), self._damaged
         self._damaged = [*self._damaged, DamagedFile(file, damage, size)]
+        self._suspects.append(file)
         self._overwrite(file, damage, size if damage.wrong else damage.at)
         return damage.words
 

@@ -54,9 +54,8 @@ def likely_cause(record: RunRecord, anomaly: Anomaly | None = None, *further: Ro
 
 
 def known_facts(record: RunRecord, anomaly: Anomaly) -> str:
-    """What the log of a dead server says, and what became of the copies of a write."""
-    rows = Row(Basis.STATED, servers.exits), Row(Basis.HINT, copies.story)
-    return choose(record, anomaly, rows).words.removeprefix(causes.UNKNOWN).strip()
+    """What became of the copies of a write."""
+    return (copies.story(replace(record, faults=record.ordinary_faults), anomaly) or Cause()).words
 
 
 def shared_guess(small: RunRecord, anomaly: Anomaly, known: Defect | None) -> str:
@@ -68,17 +67,6 @@ def shared_guess(small: RunRecord, anomaly: Anomaly, known: Defect | None) -> st
     if own and known and own.cause_id == known.cause_id and own.cause_id not in ("", causes.EXITS):
         return own.cause or causes.sentence_about(own.cause_id)
     return ""
-
-
-def withdrawn_cause(record: RunRecord, anomaly: Anomaly) -> str:
-    """The id from the rules that version 0.6.0 trusted more. Accepted findings may have it."""
-    return choose(record, anomaly, _WITHDRAWN).id
-
-
-def refuted_cause(record: RunRecord, anomaly: Anomaly) -> str:
-    """The id that version 0.6.0 guessed from times, although the copies contradict it."""
-    is_refuted = copies.was_on_majority(record, anomaly)
-    return choose(record, anomaly, _EARLY_ANSWERS).id if is_refuted else ""
 
 
 def diagnosed(record: RunRecord, diagnosis: Diagnosis) -> Cause:
@@ -148,7 +136,7 @@ def _first_violation(record: RunRecord, anomaly: Anomaly) -> Cause | None:
 
 
 _LOST_OR_DOUBLED = (Family.LOST, Family.DIFFERENT, Family.DOUBLED, Family.DELIVERY)
-_EARLY_ANSWERS = (
+EARLY_ANSWERS = (
     Row(Basis.TIMES, losses.discarded_writes, refuted_by="majority-commit", reads_keys=True),
     Row(Basis.TIMES, losses.not_on_disk, refuted_by="leader-completeness", reads_keys=True),
     Row(
@@ -173,7 +161,7 @@ RULES = (
     Row(Basis.TIMES, races.race, (Family.APPLICATION,)),
     Row(Basis.TIMES, watches.compacted_too_much, reads_keys=True),
     Row(Basis.TIMES, losses.without_majority, reads_keys=True),
-    *(replace(row, blames_early_answer=True) for row in _EARLY_ANSWERS),
+    *(replace(row, blames_early_answer=True) for row in EARLY_ANSWERS),
     Row(Basis.TIMES, requests.applied_twice, reads_keys=True),
     Row(Basis.TIMES, requests.sent_again, reads_keys=True),
     Row(Basis.TIMES, servers.exits),
@@ -198,9 +186,3 @@ RULES = (
     Row(Basis.HINT, copies.story),
 )
 """The traces come before the history, because a node errs before a client can see it."""
-
-_WITHDRAWN = (
-    Row(Basis.COPIES, copies.fate),
-    Row(Basis.TIMES, requests.applied_twice),
-    Row(Basis.TIMES, requests.sent_again),
-)

@@ -199,6 +199,10 @@ def _lagging_follower(
     isolated = any(cut_off_since(record, it, at_ns) is not None for it in (*leaders, node))
     if len(leaders) != 1 or node in leaders or role is None or isolated:
         return ""
+    # Roles are only sampled, so a node that has just restarted may already lead.
+    leader_then = role_at(record, min(leaders), at_ns)
+    if not (leader_then and leader_then.role == "leader" and (role.sure or leader_then.sure)):
+        return ""
     return (
         f"The answer came from {node}, which was not the leader. Its copy was behind that of "
         f"{min(leaders)}, the leader during the whole time."

@@ -15,7 +15,7 @@ from harness.core.results.titles import harm_words
 from harness.core.run import RunRecord
 from harness.core.verdict import LEVELS, Anomaly, CheckResult, Verdict, gravest
 
-NO_LOSS = " No loss was seen."
+NO_LOSS = " This run saw no loss."
 
 _OPENING = {"A", "After", "At", "In", "No", "On", "Process", "Processes", "The", "Two"}
 """First words of a sentence that are written in lower case after a colon.

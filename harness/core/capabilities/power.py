@@ -21,6 +21,7 @@ class LostFiles(NamedTuple):
         rereads: how often it has turned to read a file of its own since then.
         operations: the kinds of operations that were undone, the oldest first.
         emptied: the files that it has left empty or with only zeros, the smallest first.
+        broken: the path and the state of these, and of files that it has left with half a write.
     """
 
     words: str
@@ -30,6 +31,7 @@ class LostFiles(NamedTuple):
     rereads: int = 0
     operations: tuple[Undone, ...] = ()
     emptied: tuple[str, ...] = ()
+    broken: tuple[tuple[str, str], ...] = ()
 
 
 class OtherFile(NamedTuple):

@@ -53,7 +53,7 @@ class Diagnosis:
         repair: for a missing sync, the name of the operations that need it.
         is_of_new_node: whether the server did not serve, but had never acknowledged a write.
         added_syncs: those that simulate the fix in a live run (:class:`harness.core.plan.Plan`).
-        former_key: the key in version 0.6.0, if that was another one.
+        former_key: for a missing sync of a folder, the operation that needs it.
     """
 
     title: str

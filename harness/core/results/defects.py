@@ -71,7 +71,6 @@ class Sighting:
         nemesis: the value of ``--nemesis``.
         faults: those that took effect. Without a cause, only those before the violation count.
         rule: the rule of Raft or of storage that the traces show as broken, if any.
-        former_symptom: the symptom in version 0.7.0, if that was another one. It had fewer words.
     """
 
     symptom: str
@@ -82,7 +81,6 @@ class Sighting:
     isolation: str = ""
     faults: tuple[str, ...] = ()
     rule: str = ""
-    former_symptom: str = ""
 
     @property
     def kind(self) -> str:
@@ -117,16 +115,18 @@ class Defect:
         sightings: the finding is accepted only if the user's file covers all of them.
         outside: why the finding is not accepted, although the user's file has its id.
         is_beside: whether another finding has the headline of its run.
-        sentence: its own headline. Empty for the finding of the run's most severe violation.
+        sentence: its own headline. In a run's ending, it is empty for the most severe violation.
         violation: the check that shows it, and the position among this check's anomalies.
-        other_ids: those that it has beside other findings, or had in earlier versions.
-            Entries with them cover it too.
+        other_ids: those that it has beside other findings, or without a test. Entries with them
+            cover it too.
         detail: the rule or the symptom that tells it from another finding with the same cause.
         missing_syncs: those that simulate the fix of a tested finding. For a guess, those that may
             have kept its server from starting.
         tested_id: the id of its tested cause. It differs from ``id`` if a server has died.
         account: what its own page needs. None if its run has no other finding.
         is_doubt: whether it stands for a doubt. Its id is enough to accept it.
+        message: the last words of a dead server, without their time and their folders.
+        evidence: in a suite, the sentences that the report of its run states first.
     """
 
     id: str
@@ -149,11 +149,18 @@ class Defect:
     tested_id: str = ""
     account: Account | None = field(default=None, repr=False)
     is_doubt: bool = field(default=False, repr=False)
+    message: str = field(default="", repr=False)
+    evidence: tuple[str, ...] = field(default=(), repr=False)
+
+    @property
+    def first(self) -> Sighting:
+        """How its most severe violation has shown."""
+        return self.sightings[0] if self.sightings else Sighting(self.symptom)
 
     @property
     def cause_id(self) -> str:
         """The id of its cause. Empty if that is unknown."""
-        return self.sightings[0].cause if self.sightings else ""
+        return self.first.cause
 
     @property
     def place(self) -> str:
@@ -192,6 +199,12 @@ def exit_key(message: str) -> str:
 def id_of(system: str, key: str) -> str:
     """The id of a defect. Users commit ids, so the keys that callers pass must never change."""
     return sha256(f"{system}\n{key}".encode(errors="replace")).hexdigest()[:ID_LENGTH]
+
+
+def guessed(system: str, seen: Sighting, cause: str = "") -> Defect:
+    """The finding of a violation whose cause was not tested. ``cause`` describes the guess."""
+    name = id_of(system, guess_key(seen.cause or harm_name(seen.kind)))
+    return Defect(name, "", Harm.of(seen.kind), seen.kind, cause, sightings=(seen,))
 
 
 def leading_violation(

@@ -80,7 +80,7 @@ def likeness(known: Sighting, new: Sighting, *, in_one_run: bool = False) -> Lik
         known, new = replace(known, cause=""), replace(new, cause="")
     if _differ(_cause(known), _cause(new)):
         return Likeness.OTHER
-    if _has_same_symptom(known, new):
+    if known.symptom == new.symptom:
         return Likeness.SAME_KIND
     origin, family = family_of(known.kind), family_of(new.kind)
     if origin == family:
@@ -143,7 +143,7 @@ def is_of_followers(seen: Sighting) -> bool:
 
 def has_other_detail(known: Sighting, new: Sighting) -> bool:
     """Whether two violations name different messages or rules."""
-    return _differ(known.detail, new.detail) and not _has_same_symptom(known, new)
+    return _differ(known.detail, new.detail)
 
 
 def depth_of(kind: str) -> int:
@@ -151,13 +151,6 @@ def depth_of(kind: str) -> int:
     family = family_of(kind)
     steps = ({Family.DIRTY}, {Family.NO_SNAPSHOT}, {Family.WRITE_SKEW}, _ANSWERS)
     return next((depth for depth, families in enumerate(steps, 1) if family in families), 0)
-
-
-def _has_same_symptom(known: Sighting, new: Sighting) -> bool:
-    """Either may have been stored by an earlier version."""
-    if known.symptom in (new.symptom, new.former_symptom or new.symptom):
-        return True
-    return new.symptom == (known.former_symptom or known.symptom)
 
 
 def _cause(seen: Sighting) -> str:

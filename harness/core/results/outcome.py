@@ -6,6 +6,8 @@ from enum import Enum
 
 from harness.core.verdict import ExitCode
 
+MORE_TIME = "Raise --time-limit, or the --budget of a suite"
+"""The advice of a run that was too short."""
 ACCEPTED = "accepted"
 """The word for a run that would have passed without its findings, all of which are accepted."""
 

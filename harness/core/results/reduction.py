@@ -1,4 +1,4 @@
-"""What the reduction of a failed walk has found out."""
+"""What the reduction of a failed run has found out."""
 
 from __future__ import annotations
 
@@ -30,8 +30,9 @@ class Reduction:
         cause: a sentence with the steps that the violation needs. Empty if no test has shown any.
         evidence: sentences about the tests.
         failed, tried: how many of its repetitions have failed.
-        facts: sentences about the copies of its write, or about the log of its dead server.
+        facts: sentences about the copies of its write.
         guess: the likely cause, if no test has shown one.
+        plain: its faults and its length, if it has no steps.
     """
 
     obstacle: str = ""
@@ -46,3 +47,4 @@ class Reduction:
     facts: str = ""
     length: int = 0
     guess: str = ""
+    plain: str = ""

@@ -44,6 +44,7 @@ class Setup:
         drivers: the Python packages that the client imports, with their versions.
         guest_kernel: the release of the kernel in the emulated machine, if there was one.
         has_detector: whether one of these programs is known to have a sanitizer.
+        code: the digest of the tested code. Only a failed run on real nodes has it.
         echoes: the file, offset and length at which the run's folder repeats a secret. So reports
             can hide it, although it is not stored here.
     """
@@ -57,6 +58,7 @@ class Setup:
     echoes: tuple[tuple[str, int, int], ...] = ()
     guest_kernel: str = ""
     has_detector: bool = False
+    code: str = ""
 
     def matches(self, other: Setup) -> bool:
         """Whether no file and no program has changed. A helper may run in only one of the runs."""
@@ -75,6 +77,7 @@ class Repeats:
         reduction: for a walk on real nodes, its own small run, or the one that was made of it.
         rounds: how often the replays took the steps of their walk at most, or 1 without a walk. It
             is 0 if version 0.7.0 has counted them.
+        patience_s: how long the replays waited for a recovery, if the run itself waits longer.
         finding: the id of the finding that they are about. Empty for that of the run's headline.
     """
 
@@ -84,3 +87,4 @@ class Repeats:
     reduction: Reduction | None = None
     rounds: int = 0
     finding: str = ""
+    patience_s: float = 0.0

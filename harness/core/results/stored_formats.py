@@ -93,25 +93,6 @@ def _add_durations(plan: Any) -> Any:
     return plan
 
 
-def _add_causes(db: Any) -> Any:
-    """Converts results.sqlite to version 2. Old runs have no cause, and their code is unknown."""
-    for table, column in (("suites", "tested"), ("runs", "symptom"), ("runs", "cause")):
-        db.execute(f"alter table {table} add column {column} text not null default ''")
-    db.execute(
-        "update runs set symptom = substr(kind, instr(kind, ': ') + 2) where instr(kind, ': ')"
-    )
-    db.execute("drop index if exists failed")
-    return db
-
-
-def _add_coverage(db: Any) -> Any:
-    """Converts results.sqlite to version 3. Users have listed the combinations of old suites."""
-    for table, column in (("suites", "explores"), ("suites", "hints"), ("runs", "faults")):
-        db.execute(f"alter table {table} add column {column} text not null default ''")
-    db.execute("alter table runs add column operations integer not null default 0")
-    return db
-
-
 STORED = {
     "plan.json": StoredFormat(
         4, {3: _keep_plain_keys}, oldest_version=_version_of_plan, complete=_add_durations
@@ -133,16 +114,10 @@ STORED = {
     "harness-accepted.toml": StoredFormat(),
     "trace.jsonl": StoredFormat(version=2),
     "clock-readings.jsonl": StoredFormat(),
-    "results.sqlite": StoredFormat(4, {1: _add_causes, 2: _add_coverage}),
+    "results.sqlite": StoredFormat(5),
 }
 """The stored formats by file name.
 
 A converter takes and returns a JSON object, which is a whole ``.json`` file or one line of a
-``.jsonl`` file. A converter for ``results.sqlite`` takes and returns a database connection that is
-within a transaction.
-
-Version 2 of ``results.sqlite`` adds which code each suite tested, and each run's symptom and cause.
-Failures from version 1 still count as known, but have no commit. Version 3 adds whether a suite
-chose its own workloads and faults, and each run's faults and operation count. Version 4 adds visits
-to crash points, and further findings of a run.
+``.jsonl`` file. :mod:`harness.store.upgrade.results` converts ``results.sqlite``.
 """

@@ -49,7 +49,7 @@ def _harm(defect: Defect) -> str:
     ) != UNKNOWN_HARM:
         return harm
     # A check that lists no violations has only its own name and its reason.
-    is_bare = defect.sentence and not defect.violation
+    is_bare = defect.is_beside and defect.sentence and not defect.violation
     return defect.sentence.removesuffix(".") if is_bare else str(kind)
 
 
@@ -59,7 +59,7 @@ def _fact(defect: Defect) -> str:
         return TITLES.get(defect.cause_id, defect.cause_id)
     own = (seen for seen in defect.sightings if seen.kind == defect.symptom)
     if detail := next((seen.detail for seen in own), ""):
-        return detail
+        return defect.message or detail
     return str(finding(defect.symptom)) if _is_vague(defect.symptom) else ""
 
 

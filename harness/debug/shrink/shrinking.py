@@ -462,6 +462,12 @@ def _cut_out(
     return replace(plan, spec=replace(plan.spec, time_limit_s=load_ns / SECOND))
 
 
+def stretched(plan: Plan, factor: int) -> Plan:
+    """The plan in slow motion."""
+    load_ns = _load_ns(plan)
+    return _cut_out(plan, 0, factor * load_ns, factor * load_ns, lambda at_ns: factor * at_ns)
+
+
 def _load_ns(plan: Plan) -> int:
     return round(plan.spec.time_limit_s * SECOND)
 

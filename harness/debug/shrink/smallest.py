@@ -16,7 +16,7 @@ from harness.core.plan import Plan
 from harness.core.run import RunRecord
 from harness.core.util.files import copy_files
 from harness.debug.shrink.shrinking import Failure, without_idle_nemeses
-from harness.reports import steps
+from harness.reports import reduction, steps
 from harness.runs.triage.steps import SERIES, triage
 from harness.store import load_run
 from harness.store.run import RunFolder
@@ -64,7 +64,8 @@ def copy_run(source: Path, plan: Plan, out: Path, began: datetime | None = None)
 def write_views(record: RunRecord) -> None:
     """Writes the report of a small run, and its ``steps.txt``."""
     reports.write(record, record.folder)
-    content = "\n".join(steps.lines(record)) + "\n"
+    few = reduction.with_cause(record.repeats.reduction)
+    content = "\n".join([*few, "", *steps.lines(record)]).lstrip("\n") + "\n"
     (record.folder / "steps.txt").write_text(content, encoding="utf-8")
 
 

@@ -18,7 +18,7 @@ from typing import NamedTuple
 from harness.core.plan import Plan
 from harness.core.results.crash_findings import Diagnosis
 from harness.core.util.chances import chance_of_none
-from harness.debug.confirmation import LONGEST_MEASUREMENT
+from harness.debug.confirmation import LONGEST_MEASUREMENT, runs_needed
 from harness.debug.rate import Rate
 from harness.debug.shrink.walk_shrinking import REPETITION
 from harness.debug.shrink.walk_trials import WalkTrial, WalkTrials, rate_of
@@ -30,6 +30,8 @@ from harness.reports.words import counted, joined
 REPETITIONS = 5
 """The least number of runs that measure how often the small walk fails."""
 MOST_RUNS = LONGEST_MEASUREMENT
+FEW_PASSES = 8
+"""If a fix would need more passes, further runs measure the rate."""
 UNLIKELY, VERY_UNLIKELY = 0.05, 0.01
 """The first chance of a coincidence is enough for a claim. Spare time is used for the second.
 
@@ -113,7 +115,10 @@ class Needs:
         test = next(filter(self._has_room, due), None)
         if test and self._trials.counts(test.plan).begun < rate.begun:
             return self._trials.begin(test.plan, "a test")
-        if rate.begun < (MOST_RUNS if test else REPETITIONS):
+        is_vague = (
+            rate.failed and (runs_needed(rate + Rate(rate.pending)) or MOST_RUNS) > FEW_PASSES
+        )
+        if rate.begun < (MOST_RUNS if test or is_vague else REPETITIONS):
             return self._trials.begin(same, REPETITION)
         return None
 

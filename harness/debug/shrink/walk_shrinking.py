@@ -35,8 +35,6 @@ UNSUSPECTED, SPARED, CERTAIN = 0.3, 0.02, 0.9
 """A factor for the chance of a step that is not suspected, and the bounds of all chances."""
 USUAL_RATE, RARE_RATE = 0.8, 0.3
 """The assumed chances that one round of all needed steps fails."""
-LUCKY = 4
-"""If this many repetitions end and none fails, the search returns to the plan before."""
 GUESS, REPETITION = "the likely steps", "a repetition"
 
 
@@ -61,7 +59,7 @@ class WalkSearch:
 
     Attributes:
         failure: the smallest one so far. Its plan has the steps that were really taken.
-        has_repeated: whether that is the failure of a trial.
+        examples: the failures of trials that were the smallest one in their time.
         is_rare: whether a run with all needed steps has passed them once.
         is_closed: if this is set, it chooses no more plans, and keeps the steps of its failure.
     """
@@ -70,10 +68,15 @@ class WalkSearch:
         self, first: Failure, each: int, observer: Observer, *, repeats: bool = False
     ) -> None:
         self.failure, self.trials = first, WalkTrials(first.walk)
-        self.has_repeated = self.is_rare = self.is_closed = False
-        self._each, self._observer, self._repeats = each, observer, repeats
+        self.is_rare = self.is_closed = False
+        self.each, self._observer, self._repeats = each, observer, repeats
         self._bases: dict[WalkTrial, Failure] = {}
-        self._larger: list[Failure] = []
+        self.examples: list[Failure] = []
+
+    @property
+    def has_repeated(self) -> bool:
+        """Whether a trial has failed."""
+        return bool(self.examples)
 
     @property
     def variations(self) -> Variations:
@@ -98,25 +101,15 @@ class WalkSearch:
         trial.is_prompt = found is not None and not Variations(found).is_late
         is_repetition = self.has_repeated and trial in self.trials.of(self.variations.same())
         if not found:
-            self.is_rare |= self._repeats and is_repetition and shown is not Shown.SAME
-            self._undo_lucky_change()
+            self.is_rare |= self._repeats and trial.change == REPETITION and shown is not Shown.SAME
         elif is_repetition and _size(found) == _size(self.failure):
-            self.failure = min(self.failure, found, key=_length)
+            place = [one is self.failure for one in self.examples].index(True)
+            self.failure = self.examples[place] = min(self.failure, found, key=_length)
         elif not self.is_closed and self._is_progress(trial, found):
-            if self.has_repeated and _size(found) < _size(self.failure):
-                self._larger.append(self.failure)
-            self.failure, self.has_repeated, trial.is_chosen = found, True, True
+            self.failure, trial.is_chosen = found, True
+            self.examples.append(found)
             self.is_rare |= Variations(found).is_late
             self._observer(trial.change, found)
-
-    def _undo_lucky_change(self) -> None:
-        """A step that a violation does not need may still make it far more likely."""
-        if not (self._repeats and self._larger):
-            return
-        counts = self.trials.counts(self.variations.same())
-        if counts.begun - counts.pending >= LUCKY and not counts.failed:
-            self.failure, self.is_closed = self._larger.pop(), True
-            self._observer("back, because it did not fail again", self.failure)
 
     def _is_progress(self, trial: WalkTrial, found: Failure) -> bool:
         if not self.has_repeated and not steps_in(self.failure.plan, self.failure.walk):
@@ -130,7 +123,7 @@ class WalkSearch:
         failure, varied = self.failure, self.variations
         steps = varied.steps
         if not steps:  # A run that was cut short has none, and one of 0.5.0 has others.
-            yield "recorded steps", failure.plan, self._each
+            yield "recorded steps", failure.plan, self.each
             return
         if failure.plan.simulated:
             yield "no walk", varied.only(()), 1
@@ -140,7 +133,7 @@ class WalkSearch:
             yield REPETITION, varied.same(), len(self.trials.of(varied.same())) + 1
         chances = self._chances(steps)
         unlikely = sorted(steps, key=chances.__getitem__)
-        for runs in range(1, self._each + 1):
+        for runs in range(1, self.each + 1):
             for change, plan in _changes(varied, unlikely, _best_count(unlikely, chances)):
                 yield change, plan, runs
             yield from (("a simpler step", plan, runs) for plan in self._simpler(varied))
@@ -162,7 +155,7 @@ class WalkSearch:
             [step for step in varied.steps if step.number in numbers]
             for numbers in (*self.failure.likely, *last)
         ]
-        turns = [(steps, runs) for runs in range(1, self._each + 1) for steps in guesses if steps]
+        turns = [(steps, runs) for runs in range(1, self.each + 1) for steps in guesses if steps]
         turns.sort(key=lambda turn: len(turn[0]) * varied.rounds(len(turn[0])) * turn[1])
         for steps, runs in turns:
             yield GUESS, varied.only(steps), runs

@@ -24,6 +24,7 @@ class WalkTrial:
         is_chosen: whether its failure became the smallest one. It then says nothing about the rate.
         is_prompt: whether it is known to have failed in its first round.
         is_other: whether its violation may be that of another defect.
+        wall_s: how long it took.
     """
 
     plan: Plan
@@ -33,6 +34,7 @@ class WalkTrial:
     is_chosen: bool = False
     is_prompt: bool = False
     is_other: bool = False
+    wall_s: float = 0.0
 
 
 def rate_of(trials: Iterable[WalkTrial]) -> Rate:
@@ -94,7 +96,8 @@ class WalkTrials:
     def _key(self, plan: Plan) -> _Key:
         steps = tuple(map(_as_planned, needless_heal_removed(steps_in(plan, self.walk))))
         others = tuple(step.id for step in plan.schedule if step.id != self.walk)
-        return _Key(steps, rounds_in(plan, self.walk), (others, plan.nodes, plan.added_syncs))
+        load = () if steps else (plan.spec.nemeses, plan.spec.time_limit_s)
+        return _Key(steps, rounds_in(plan, self.walk), (others, load, plan.nodes, plan.added_syncs))
 
 
 def needless_heal_removed(steps: list[Step]) -> list[Step]:

@@ -70,6 +70,7 @@ class Recorder:
                 undone=lost.operations,
                 has_synced=bool(lost.syncs),
                 emptied=lost.emptied,
+                broken=lost.broken,
             )
             if files := lost.of_first_start:
                 kind = Effect.FIRST_START_LOST

@@ -188,7 +188,7 @@ def _assumptions(last: Timeline, diagnosis: Diagnosis, kinds: set[str]) -> Itera
     else:
         yield f"Assumption: {', and '.join(needs)}."
     if diagnosis.is_of_new_node:
-        yield "No data was at stake. With --settled, the first start is left out."
+        yield "No data was at stake."
 
 
 def _crash(

@@ -13,6 +13,7 @@ from harness.core.cluster.node_logs import save_times
 from harness.core.events import FaultChanged, LoadBegan, PhaseBegan
 from harness.core.points import LONE_STARTS
 from harness.core.results.crash_findings import CRASH_FILE, CRASH_STATES, START_FILE
+from harness.core.results.outcome import MORE_TIME
 from harness.core.run import RunRecord
 from harness.core.server_assertions import ASSERTIONS
 from harness.core.service_events import Measured
@@ -169,9 +170,9 @@ def _summary(
             f"{counted(undecided, 'state')} had no verdict: {tally.undecided[0].reason}."
         )
     if not doubt and tally.tried < min(FEWEST_STATES, tally.states or 1):
-        doubt = f"there was time for only {counted(tally.tried, 'crash state')}. Raise --time-limit"
+        doubt = f"there was time for only {counted(tally.tried, 'crash state')}. {MORE_TIME}"
     if not doubt and is_named and (goal := _shortfall(tally, is_cluster=is_cluster)):
-        doubt = f"the search {reason}. Raise --time-limit, so that it {goal}"
+        doubt = f"the search {reason}. {MORE_TIME}, so that it {goal}"
     if not (doubt or tally.is_complete):
         remarks.append("To try the other states, raise --time-limit.")
     figures = {

@@ -10,6 +10,7 @@ from itertools import count, groupby
 from harness.core.capabilities.crash_states import KILL, NAMES, UNSYNCED, CrashState
 from harness.core.results.causes import NEVER_SYNCS
 from harness.core.results.crash_findings import Diagnosis
+from harness.core.results.outcome import MORE_TIME
 from harness.core.units import SECOND
 from harness.core.util.rng import derive
 from harness.core.verdict import UNJUDGED, CheckResult, Verdict
@@ -116,7 +117,7 @@ class Search:
         spec, start_s = self.servers.run.plan.spec, min(self.servers.times_s[START], default=0)
         is_slow = "nemeses" not in spec.given and start_s * FEWEST_STARTS > spec.time_limit_s
         if is_slow:
-            self.tally.obstacle = f"each start takes {start_s:.0f} s. Raise --time-limit"
+            self.tally.obstacle = f"each start takes {start_s:.0f} s. {MORE_TIME}"
         return is_slow
 
     async def _can_return(self, ready: int) -> bool:

@@ -38,6 +38,7 @@ from harness.core.history.steps import only_reads
 from harness.core.nemeses.names import parse_fault
 from harness.core.operations import History, Operation, Outcome, is_answer
 from harness.core.plan import RunSpec
+from harness.core.results.outcome import MORE_TIME
 from harness.core.run import Adequacy, RunRecord
 from harness.core.transactions import TXN
 from harness.runs.judge import transaction_adequacy
@@ -135,7 +136,7 @@ def _about_faults(record: RunRecord, figures: dict[str, int]) -> Iterator[str]:
         if len(faults) < fewest:
             yield (
                 f"--nemesis all had time for only {counted(len(faults), 'fault')}, fewer than "
-                f"{fewest}. Raise --time-limit"
+                f"{fewest}. {MORE_TIME}"
             )
     for name in asked:
         family, _, aim, _ = parse_fault(name)

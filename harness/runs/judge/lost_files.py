@@ -4,12 +4,10 @@ from __future__ import annotations
 
 from math import inf
 
-from harness.analysis.operation_context import STALLS, end_of, named_by, shows_data
+from harness.analysis.operation_context import end_of, named_by, shows_data
 from harness.checker.explain.disk_faults import accepted_damage
-from harness.core import findings
 from harness.core.faults import Effect
 from harness.core.history.columns import FOREVER
-from harness.core.operations import Outcome
 from harness.core.run import RunRecord
 from harness.core.verdict import Anomaly
 
@@ -52,26 +50,4 @@ def _power_losses(record: RunRecord, anomaly: Anomaly) -> list[str]:
         for node in span.nodes:
             found.setdefault(node, f"The power loss of {node} ({fault}) undid {span.detail}.")
     nodes = [it for it in found if it in anomaly.nodes] or [*found]
-    return [found[it] for it in sorted(nodes[:SHOWN])] + _first_start(record, anomaly, until)
-
-
-def _first_start(record: RunRecord, anomaly: Anomaly, until: float) -> list[str]:
-    """Names the option with which a run gets past servers that do not survive an early loss."""
-    if anomaly.kind not in (*STALLS, findings.DOES_NOT_START_AGAIN, findings.SERVER_CRASHED):
-        return []
-    node = next(iter(anomaly.nodes), None)
-
-    def has_started_since(since_ns: float) -> bool:
-        return anomaly.kind == findings.DOES_NOT_START_AGAIN and any(
-            call.node == node and call.start > since_ns and call.outcome is Outcome.OK
-            for call in record.history.operations
-            if not call.call.function.local
-        )
-
-    return [
-        f"{span.nodes[0]} had not synced {span.detail} since its first start ({fault.id}). "
-        "To look for other bugs, pass --settled."
-        for fault in record.faults
-        for span in fault.spans(Effect.FIRST_START_LOST, node=node)
-        if span.start_ns <= until and not has_started_since(span.end_ns or inf)
-    ][:1]
+    return [found[it] for it in sorted(nodes[:SHOWN])]

@@ -22,10 +22,9 @@ from harness.runs.triage.sightings import lasting_words
 from harness.suite_results.accepted import with_id
 
 
-def accept(record: RunRecord, context: Context) -> RunRecord:
-    """Judges each part of a finding separately, and then joins those with the same id."""
-    defects = (one if one.outside else context.accepted.judge(one) for one in record.ending.defects)
-    ending = replace(record.ending, defects=_each_once(defects))
+def accept(record: RunRecord, _context: Context) -> RunRecord:
+    """Joins the parts of each finding. The user's file has judged them separately."""
+    ending = replace(record.ending, defects=_each_once(record.ending.defects))
     if ending.is_accepted and FULL_DISK in record.missing:
         words = record.missing[FULL_DISK]
         ending = replace(ending, otherwise=ExitCode.ENVIRONMENT, otherwise_sentence=words)

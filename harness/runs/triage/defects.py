@@ -1,16 +1,16 @@
-"""The step that lists the findings of a run, and gives them their ids."""
+"""The step that lists the findings of a run, gives them ids, and asks if they are accepted."""
 
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial
 
 from harness.core.findings import SERVER_CRASHED
 from harness.core.results.causes import EXITS, RACE, Account, Cause
 from harness.core.results.crash_findings import Diagnosis, ListedFinding, listed_findings
-from harness.core.results.defects import Defect, Harm, exit_key, guess_key, harm_name, id_of
+from harness.core.results.defects import Defect, Harm, Sighting, exit_key, guessed, harm_name, id_of
 from harness.core.results.titles import titled
 from harness.core.run import RunRecord
 from harness.core.verdict import Anomaly, gravest
@@ -19,9 +19,8 @@ from harness.runs.triage.cause import own_diagnosis, without_secrets
 from harness.runs.triage.context import Context
 from harness.runs.triage.headline import sentence_of
 from harness.runs.triage.separation import Part, separate
-from harness.runs.triage.sightings import as_compared, former_symptom_of
-from harness.suite_results.accepted import is_specific, system_of
-from harness.suite_results.grouping import Signs
+from harness.runs.triage.sightings import as_compared, readable, symptom_of
+from harness.suite_results.accepted import Named, is_specific, system_of
 
 
 def list_findings(record: RunRecord, context: Context) -> RunRecord:
@@ -29,12 +28,24 @@ def list_findings(record: RunRecord, context: Context) -> RunRecord:
     if not (worst := gravest(record.results)):
         return record
     own = Part(worst[1], record.ending.cause or Cause())
-    defects = _of_run(record, own, own_diagnosis(record), context)
+    named = _of_run(record, own, own_diagnosis(record), context)
     for found in listed_findings(record.results):
-        defects += _of_folder(record, found, context) if found.folder else []
-    defects = _one_for_each_test(defects)
-    ending = replace(record.ending, defects=without_secrets(tuple(map(titled, defects)), record))
-    return replace(record, ending=ending)
+        named += _of_folder(record, found, context) if found.folder else []
+    defects = _one_for_each_test([one.defect for one in named])
+    shared = without_secrets(tuple(map(titled, defects)), record)
+    named = [replace(one, defect=defect) for one, defect in zip(named, shared, strict=True)]
+    return replace(record, ending=replace(record.ending, defects=tuple(_judged(named, context))))
+
+
+def _judged(named: Sequence[Named], context: Context) -> list[Defect]:
+    """A finding that is already outside its scope stays so."""
+    defects = [one.defect for one in named]
+    if not (context.accepted.entries and named[0].record.plan):
+        return defects
+    from harness.store.accepted import judged  # Checking a file does not need the store.
+
+    pairs = zip(defects, judged(context.accepted, named), strict=True)
+    return [before if before.outside else after for before, after in pairs]
 
 
 def _one_for_each_test(defects: list[Defect]) -> list[Defect]:
@@ -51,48 +62,47 @@ def _renamed(defect: Defect, name: str) -> Defect:
     return replace(defect, id=name, other_ids=tuple(sorted(other_ids)))
 
 
-def _of_folder(search: RunRecord, found: ListedFinding, context: Context) -> list[Defect]:
+def _of_folder(search: RunRecord, found: ListedFinding, context: Context) -> list[Named]:
     from harness.store.load import is_run_folder, load_run  # Checking a file does not need them.
 
     cause, folder = Cause(found.cause, evidence=(found.sentence,)), search.folder / found.folder
     record = load_run(folder) if is_run_folder(folder) else None
     if record and (worst := gravest(record.results)):
-        defects = _of_run(record, Part(worst[1], cause), found.diagnosis, context)
+        named = _of_run(record, Part(worst[1], cause), found.diagnosis, context)
     else:  # Without its evidence, no entry covers it.
         part = Part(Anomaly(found.symptom, found.sentence), cause)
-        defects = [replace(_defect(search, part, found.diagnosis), sightings=())]
-    return [replace(defect, folder=found.folder) for defect in defects]
+        defect = replace(_defect(search, part, found.diagnosis), sightings=())
+        named = [Named(defect, search, part.anomaly, found.diagnosis)]
+    return [replace(one, defect=replace(one.defect, folder=found.folder)) for one in named]
 
 
 def _of_run(
     record: RunRecord, worst: Part, diagnosis: Diagnosis | None, context: Context
-) -> list[Defect]:
-    if record.plan and not diagnosis:
-        examine_copies = partial(worst.with_withdrawn_cause, record)
-        worst = record.extras.attempt("likely cause", examine_copies, worst, budgeted=False)
-    own = _defect(record, worst, diagnosis)
+) -> list[Named]:
+    own = Named(_defect(record, worst, diagnosis), record, worst.anomaly, diagnosis)
     # In a crash state, the repair of a tested cause has removed all violations.
-    if record.plan is None or (own.is_tested and record.crash):
+    if record.plan is None or (own.defect.is_tested and record.crash):
         return [own]
     # If the others decide the exit code, a limit of time would leave it to the machine's load.
-    is_accepted = bool(context.accepted.judge(own).accepted)
+    is_accepted = bool(_judged([own], context)[0].accepted)
     examine = partial(separate, record, worst, context)
     name = "comparison of violations" if record.ending.cause else "likely cause"
     parts = record.extras.attempt(name, examine, None, budgeted=not is_accepted)
     if parts is None:
-        doubt = "its other violations could not be examined"
-        return [replace(own, outside=doubt) if is_accepted else own]
-    defects = [_defect(record, parts[0], diagnosis)]
+        doubt = "its other violations could not be examined" if is_accepted else ""
+        return [replace(own, defect=replace(own.defect, outside=doubt))]
+    named = [replace(own, defect=_defect(record, parts[0], diagnosis))]
     for part in parts[1:]:
-        defect = _defect(record, part)
-        twins = [one for one in defects if one.id == defect.id]
-        if part.origin is not None and not defects[part.origin].is_tested:
-            defect = _as_consequence(defect, defects[part.origin])
+        defect, origin = _defect(record, part), None if part.origin is None else named[part.origin]
+        twins = [one.defect for one in named if one.defect.id == defect.id]
+        if origin and not origin.defect.is_tested:
+            defect = _as_consequence(defect, origin.defect)
         elif twins and (part.rule or all(_effect(one) != _effect(defect) for one in twins)):
             defect = _told_apart(record, defect, part)
-        defect = replace(defect, account=Account(part.cause))
-        defects.append(replace(defect, is_beside=True, sentence=sentence_of(record, part.anomaly)))
-    return defects
+        sentence = sentence_of(record, part.anomaly)
+        defect = replace(defect, account=Account(part.cause), is_beside=True, sentence=sentence)
+        named.append(Named(defect, record, part.anomaly, origin=origin))
+    return named
 
 
 def _effect(defect: Defect) -> tuple[str, str]:
@@ -104,52 +114,47 @@ def _effect(defect: Defect) -> tuple[str, str]:
 def _as_consequence(defect: Defect, origin: Defect) -> Defect:
     """It joins its origin after each has been compared with the accepted findings.
 
-    An exit with another message stands for itself, but 0.7.0 gave it the id of its origin.
+    An exit with another message stands for itself.
     """
-    if defect.sightings[0].exit_message and origin.sightings[0].exit_message:
-        former = {*defect.other_ids, origin.id, *origin.other_ids} - {defect.id}
-        return replace(defect, other_ids=tuple(sorted(former)))
+    if defect.first.exit_message and origin.first.exit_message:
+        return defect
     return replace(_renamed(defect, origin.id), detail=origin.detail)
 
 
 def _told_apart(record: RunRecord, defect: Defect, part: Part) -> Defect:
     """Two findings can have the same cause, or none, but must not have the same id."""
     assert record.plan
-    detail = _detail(part)
-    return replace(
-        defect,
-        id=id_of(system_of(record.plan.spec), f"{part.cause.id}: {detail}"),
-        detail=detail,
-        # An entry of version 0.5.0 names no rule, so it would cover both.
-        other_ids=() if part.rule else (defect.id, *defect.other_ids),
-    )
+    name = id_of(system_of(record.plan.spec), _key_beside(part))
+    other_ids = () if part.rule else (defect.id, *defect.other_ids)
+    return replace(defect, id=name, detail=_detail(part), other_ids=other_ids)
 
 
 def _detail(part: Part) -> str:
-    return part.rule or former_symptom_of(part.anomaly)
+    return part.rule or symptom_of(part.anomaly)
+
+
+def _key_beside(part: Part) -> str:
+    """The key of a violation beside another finding with the same cause."""
+    return f"{part.cause.id}: {_detail(part)}"
 
 
 def _defect(record: RunRecord, part: Part, diagnosis: Diagnosis | None = None) -> Defect:
-    spec = record.plan.spec if record.plan else None
-    system = system_of(spec) if spec else ""
-    signs = Signs(system, record.ending.word, "", part.anomaly.kind, part.cause.id)
-    key = guess_key(part.cause.id or harm_name(as_compared(record, part.anomaly).kind))
-    defect = replace(signs.guess(" ".join(part.cause.evidence[:1])), id=id_of(system, key))
+    system = system_of(record.plan.spec) if record.plan else ""
+    compared = Sighting(as_compared(record, part.anomaly).kind, part.cause.id)
+    name, kind = guessed(system, compared).id, part.anomaly.kind
+    defect = Defect(name, "", Harm.of(kind), kind, " ".join(part.cause.evidence[:1]))
     if diagnosis:
-        # A race has one id, whether a search has tested it, or another run has guessed it.
-        key = key if diagnosis.key == RACE else diagnosis.key
-        harm = Harm.NEW_NODE if diagnosis.is_of_new_node else defect.harm
-        defect = Defect(
-            *(id_of(system, key), "", harm, signs.symptom, diagnosis.words),
+        defect = replace(
+            defect,
+            # A race has one id, whether a search has tested it, or another run has guessed it.
+            id=name if diagnosis.key == RACE else id_of(system, diagnosis.key),
+            harm=Harm.NEW_NODE if diagnosis.is_of_new_node else defect.harm,
+            cause=diagnosis.words,
             is_tested=diagnosis.is_tested,
             faults=diagnosis.faults,
         )
-    if spec is None:
+    if record.plan is None:
         return defect
-    keys = [key] if diagnosis else [key, *_other_keys(part)]
-    if diagnosis and diagnosis.former_key:
-        keys.append(diagnosis.former_key)
-    former = {id_of(name, one) for name in (system, spec.target) for one in keys} - {defect.id}
     places = (
         (result.checker, result.anomalies.index(part.anomaly))
         for result in record.results
@@ -159,22 +164,14 @@ def _defect(record: RunRecord, part: Part, diagnosis: Diagnosis | None = None) -
     defect = replace(
         defect,
         sightings=(seen,),
-        other_ids=tuple(sorted(former)),
+        other_ids=() if diagnosis else (id_of(system, _key_beside(part)),),
         violation=next(places, None),
         missing_syncs=missing_syncs(record, part.anomaly, diagnosis),
         tested_id=defect.id if is_specific(defect, seen) else "",
+        message=readable(part.anomaly),
     )
     # Only traces name the same cause in each run. A test may lack the time, and guesses vary.
     is_traced = bool(record.traces) and part.cause.id not in ("", EXITS, SERVER_CRASHED)
     if seen.exit_message and not is_traced:
         return _renamed(defect, id_of(system, exit_key(seen.exit_message)))
     return defect
-
-
-def _other_keys(part: Part) -> Iterator[str]:
-    """The keys that a violation has beside another finding, or had in earlier versions."""
-    from harness.store.old_findings import old_keys  # Checking a file does not need the store.
-
-    yield f"{part.cause.id}: {_detail(part)}"
-    causes = part.cause.id, part.former_cause, part.withdrawn_cause
-    yield from old_keys(part.anomaly.kind, _detail(part), *causes)

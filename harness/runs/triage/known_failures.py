@@ -19,6 +19,7 @@ from harness.core.walks import ordinary_faults
 from harness.engine.liveness.repairs import KnownFailures
 from harness.runs.plan.all_faults import loses_unsynced
 from harness.runs.triage.sightings import sighting_in
+from harness.store.accepted import with_symptom
 from harness.suite_results.accepted import Accepted, Entry
 
 
@@ -39,5 +40,6 @@ def _accepted_symptom(
     seen = sighting_in(plan, names, anomaly, EXITS)
     defect = Defect("", "", Harm.NO_SERVICE)
     limited = (replace(entry, symptoms=entry.failed_starts) for entry in entries)
+    limited = (with_symptom(entry, anomaly, seen.symptom) for entry in limited)
     is_accepted = seen.exit_message and not all(entry.misses(defect, seen) for entry in limited)
     return seen.symptom if is_accepted else ""

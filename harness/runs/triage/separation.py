@@ -16,7 +16,6 @@ from math import inf
 from typing import TYPE_CHECKING
 
 from harness.analysis.operation_context import in_traces
-from harness.checker.causes.likely import refuted_cause, withdrawn_cause
 from harness.core import findings
 from harness.core.findings import Severity
 from harness.core.results.causes import Cause
@@ -48,29 +47,16 @@ class Part:
 
     Attributes:
         rule: the id of the rule that the traces show as broken, if any.
-        former_cause: the cause that version 0.5.0 gave it, if that was another one.
-        withdrawn_cause: the same for version 0.6.0.
         origin: the position of the part from which it follows, if it is only a consequence.
     """
 
     anomaly: Anomaly
     cause: Cause
     rule: str = ""
-    former_cause: str = ""
-    withdrawn_cause: str = ""
     origin: int | None = None
 
     def sighting(self, record: RunRecord) -> Sighting:
         return replace(sighting_of(record, self.anomaly, self.cause.id), rule=self.rule)
-
-    def with_withdrawn_cause(self, record: RunRecord) -> Part:
-        from harness.store.old_findings import was_preferred  # Checking a file needs no store.
-
-        withdrawn = withdrawn_cause(record, self.anomaly)
-        refuted = "" if self.cause.id else refuted_cause(record, self.anomaly)
-        if not was_preferred(withdrawn, self.cause.id or refuted, self.anomaly.kind):
-            withdrawn = ""
-        return replace(self, withdrawn_cause=withdrawn or refuted)
 
 
 def separate(record: RunRecord, worst: Part, context: Context) -> list[Part]:
@@ -79,7 +65,7 @@ def separate(record: RunRecord, worst: Part, context: Context) -> list[Part]:
     others = [
         _traced(record, anomaly, worst.cause, of_logs, context)
         if record.traces and worst.cause.id
-        else Part(anomaly, cause_of(record, anomaly, context)).with_withdrawn_cause(record)
+        else Part(anomaly, cause_of(record, anomaly, context))
         for anomaly in _examined(record)
         if not any(anomaly is part.anomaly for part in parts)
     ]
@@ -143,18 +129,15 @@ def _traced(
     if Harm.of(anomaly.kind) is Harm.NO_SERVICE or anomaly.kind == findings.NO_PRE_VOTE:
         cause = cause_of(record, anomaly, context)
         is_known = cause.id in (worst.id, of_logs and of_logs.id)
-        return Part(anomaly, Cause() if is_known else cause, former_cause=worst.id)
+        return Part(anomaly, Cause() if is_known else cause)
     if anomaly in in_traces(record):
         return Part(anomaly, of_logs or cause_of(record, anomaly, context))
     return Part(anomaly, worst)
 
 
 def _implies(record: RunRecord, known: Part, part: Part) -> bool:
-    """An entry that 0.6.0 wrote lacks the symptoms that its cause has implied."""
     origin, seen = known.sighting(record), part.sighting(record)
-    then = replace(origin, cause=known.withdrawn_cause), replace(seen, cause=part.withdrawn_cause)
-    is_implied = implies(origin, seen) or (bool(part.withdrawn_cause) and implies(*then))
-    return is_implied and _had_faults_for(record, known, part)
+    return implies(origin, seen) and _had_faults_for(record, known, part)
 
 
 def _has_led_to(record: RunRecord, known: Part, part: Part) -> bool:

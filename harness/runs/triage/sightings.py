@@ -8,6 +8,8 @@ from dataclasses import replace
 from itertools import islice
 from math import inf
 
+from harness.analysis.crash_log import quoted
+from harness.analysis.rare_lines import message_of
 from harness.checker.causes.requests import refused_repetition
 from harness.core.findings import READ_FAILED_WRITE
 from harness.core.nemeses.names import fault_name
@@ -19,16 +21,20 @@ from harness.suite_results.accepted import nemesis_of
 
 MOST_WORDS = 40
 """A symptom has at most this many words of a server's message."""
-_FORMER_WORDS = 16
+LONGEST_TITLE = 200
+_DATA = "/data/"
+"""How the path of a node's data folder ends, also in most containers."""
 _DATES = r"\b(Jan|Feb|Mar|Apr|May|Jun|Jul|Aug|Sep|Oct|Nov|Dec|Mon|Tue|Wed|Thu|Fri|Sat|Sun)\b"
 _PATH = re.compile(r"[\w.+@=~-]*(/[\w.+@=~-]*)+")
 _CHANGING = re.compile(rf"\S*…\S*|\w*\d\w*|{_DATES}")
 """The parts of a message that differ between runs: cut words, numbers and dates."""
-_FORMER_CHANGING = re.compile(f"{_PATH.pattern}|{_CHANGING.pattern}")
 _HEX_DIGITS = re.compile(r"(?<![\w'’.-])[b-f](?![\w'’-])|(?:(?<=[,=] )|(?<==))[a-f]{1,2}\b")
 """A small hexadecimal number may have only letters. Except after a sign, two may be a word."""
-_FIXED_NAME = re.compile(r"[a-z_.-]+|\w+\.[a-z]+")
-"""The name of a file that is neither numbered nor random."""
+_PART = re.compile(r"[^\W_]+")
+_NAME = re.compile(r"[a-z]+|([A-Z][a-z]{2,})+|[a-z]{2,}[A-Z][a-z]{3,}|[A-Z]+")
+"""A part of a file's name that a person has chosen, unlike ``tmpXyZabc``."""
+_NUMBERED = re.compile(r"(?i)(?=.*[g-z])([a-z]{3,})\d+")
+_HASH = re.compile(r"(?i)[0-9a-f]{4,}")
 _WORD = re.compile(r"\w+|(?<= )([<>]=?|[!=]=)(?= )")
 
 
@@ -48,16 +54,14 @@ def sighting_of(record: RunRecord, anomaly: Anomaly, cause: str) -> Sighting:
 def sighting_in(plan: Plan, faults: Iterable[str], anomaly: Anomaly, cause: str) -> Sighting:
     """The same for a run that has no record yet, after the faults with these names."""
     spec = plan.spec
-    symptom, former = symptom_of(anomaly), former_symptom_of(anomaly)
     return Sighting(
-        symptom,
+        symptom_of(anomaly),
         cause,
         nemesis_of(spec),
         spec.workload_name,
         len(plan.nodes),
         spec.isolation,
         tuple(sorted(faults)),
-        former_symptom="" if former == symptom else former,
     )
 
 
@@ -77,20 +81,35 @@ def symptom_of(anomaly: Anomaly) -> str:
 
 
 def lasting_words(message: str) -> str:
-    """The words of a message that are the same in all runs. Of a path, only the file stays."""
-
-    def name(path: re.Match[str]) -> str:
-        last = path[0].rpartition("/")[2]
-        return last if _FIXED_NAME.fullmatch(last) else "."
-
-    without_paths = _PATH.sub(name, message)
+    """The words of a message that are the same in all runs."""
+    without_paths = _PATH.sub(lambda path: _lasting_names(_in_data_folder(path[0])), message)
     words = _WORD.finditer(_HEX_DIGITS.sub(".", _CHANGING.sub(".", without_paths)))
     return " ".join(word[0] for word in islice(words, MOST_WORDS))
 
 
-def former_symptom_of(anomaly: Anomaly) -> str:
-    """The symptom in version 0.7.0. Users have committed it, and ids that follow from it."""
-    is_message = Harm.of(anomaly.kind) is Harm.NO_SERVICE
-    text = _FORMER_CHANGING.sub(" ", anomaly.detail) if is_message else anomaly.detail
-    words = re.findall(r"\w+", text)[:_FORMER_WORDS]
-    return ": ".join(filter(None, (anomaly.kind, " ".join(words))))
+def readable(anomaly: Anomaly) -> str:
+    """The message of a dead server, without its time and the folders of this machine."""
+    if Harm.of(anomaly.kind) is not Harm.NO_SERVICE:
+        return ""
+    message = message_of(anomaly.message or anomaly.detail)
+    message = _PATH.sub(lambda path: _in_data_folder(path[0]), message)
+    return " in ".join(filter(None, (quoted(message, LONGEST_TITLE), anomaly.place)))
+
+
+def _in_data_folder(path: str) -> str:
+    """The part of a path below a node's data folder. Of any other path, only the file."""
+    _, found, below = path.rpartition(_DATA)
+    return below if found else path.rpartition("/")[2]
+
+
+def _lasting_names(path: str) -> str:
+    """The names in a path, without their numbers and their random parts."""
+
+    def lasting(part: re.Match[str]) -> str:
+        if numbered := _NUMBERED.fullmatch(part[0]):
+            return numbered[1]
+        is_hash = _HASH.fullmatch(part[0]) and re.search(r"\d", path)
+        return part[0] if _NAME.fullmatch(part[0]) and not is_hash else ""
+
+    names = (name.strip("_") for name in re.split(r"\W", _PART.sub(lasting, path)))
+    return ".".join(filter(None, names)) or "."

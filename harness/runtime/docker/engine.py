@@ -14,7 +14,7 @@ import socket
 import time
 import traceback
 from collections import defaultdict
-from collections.abc import Collection, Generator, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Generator, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
 from datetime import datetime
@@ -145,6 +145,13 @@ class EngineInfo:
     kind: str
     architecture: str
     rootless: bool
+
+
+def matcher_of(patterns: list[str]) -> Callable[[Any], bool]:
+    """Says whether a relative path fits the patterns of a ``.dockerignore``."""
+    from docker.utils.build import PatternMatcher
+
+    return PatternMatcher(patterns).matches
 
 
 class Engine:

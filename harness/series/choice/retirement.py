@@ -8,9 +8,10 @@ from harness.core.checklist import FAILED_IN
 from harness.core.modes import mode_of
 from harness.core.nemeses.names import fault_name
 from harness.core.plan import RunSpec
+from harness.core.results.defects import Defect, Sighting, guessed
 from harness.core.verdict import ExitCode
 from harness.reports.words import counted
-from harness.suite_results.grouping import Signs, group
+from harness.suite_results.grouping import group
 from harness.suite_results.turns import Turn
 
 ENOUGH = 3
@@ -59,9 +60,9 @@ class Retirement:
             self.reasons.setdefault(choice, f"{ENOUGH} runs in a row had no verdict")
         # A search continues after a finding, so a known failure hides nothing there.
         is_hiding = codes == {ExitCode.VIOLATION} and not mode_of(turn.spec).restores_disks
-        if is_hiding and len(group(map(_signs, latest))) == 1:
+        if is_hiding and len(group(map(_finding, latest))) == 1:
             self.reasons.setdefault(choice, f"{ENOUGH} runs in a row had the same failure")
 
 
-def _signs(turn: Turn) -> Signs:
-    return Signs("", "invalid", "", turn.symptom, turn.causes[0], frozenset(turn.faults))
+def _finding(turn: Turn) -> Defect:
+    return guessed("", Sighting(turn.symptom, turn.causes[0], faults=turn.faults))

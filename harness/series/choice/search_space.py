@@ -81,6 +81,21 @@ def fits_client(workload: str, system: System) -> bool:
     return system.client is ClientKind.BUILT_IN  # A program does not list its functions.
 
 
+def fitting_systems(spec: RunSpec) -> Iterator[tuple[str, System]]:
+    """Yields each workload that fits, with the system as this workload sees it."""
+    if "workload" in spec.given:
+        return
+    plugins.with_plugins(spec)
+    for name in dict.fromkeys((*WEIGHTS, *plugins.found("workloads"))):
+        with suppress(HarnessError):
+            system = System(replace(spec, workload=name))
+            if fits_client(name, system):
+                workload = make_workload(system.spec, system.target)
+                if system.can_run(workload):
+                    system.checks(workload)
+                    yield name, system
+
+
 class SearchSpace:
     """The choices that the user's options leave open. The first of each list is the usual one.
 
@@ -90,7 +105,7 @@ class SearchSpace:
 
     def __init__(self, spec: RunSpec) -> None:
         self.spec = spec
-        systems = dict(self._systems())
+        systems = dict(fitting_systems(spec))
         self.system = next(iter(systems.values()), None) or System(spec)
         self.workloads = [*systems] or [spec.workload]
         self.levels = self._levels()
@@ -132,20 +147,6 @@ class SearchSpace:
             return False
         has_payloads = WorkloadTraits.of(plugins.workload(workload)).has_payloads
         return not system.servers.outlive_run and (has_payloads or system.client is ClientKind.SQL)
-
-    def _systems(self) -> Iterator[tuple[str, System]]:
-        """Yields each workload that fits, with the system as this workload sees it."""
-        if "workload" in self.spec.given:
-            return
-        plugins.with_plugins(self.spec)
-        for name in dict.fromkeys((*WEIGHTS, *plugins.found("workloads"))):
-            with suppress(HarnessError):
-                system = System(replace(self.spec, workload=name))
-                if fits_client(name, system):
-                    workload = make_workload(system.spec, system.target)
-                    if system.can_run(workload):
-                        system.checks(workload)
-                        yield name, system
 
     def _levels(self) -> list[str]:
         """Leaves out a repeatable read that is not snapshot isolation, as vendors dispute it."""

@@ -4,9 +4,10 @@
     <testcase classname="harness.raft.register" name="linearizable" time="0.013">
       <failure type="violation" message="Process 7 read 3 from k7, 212 ms after the write of 4 had been acknowledged.">✕ BROKEN                                                         (exit code 1)
   Process 7 read 3 from k7, 212 ms after the write of 4 had been acknowledged.
-  Likely cause (a guess): The answer came from n2, which had been cut off from
-  the majority for 1.3 s and was still leader of term 3, while n4 was leader
-  of term 4.
+  The answer came from n2, which had been cut off from the majority for 1.3 s
+  and was still leader of term 3, while n4 was leader of term 4. “write 4” had
+  been acknowledged by the leader n4.
+  Likely cause (a guess): Writes are acknowledged before a majority has them.
 
   process 2  ①├ write 3 ┤
   process 5                 ②├ write 4 ┤

@@ -1,6 +1,8 @@
 """Tests repairs, backups and the full disk of a real node."""
 
+import base64
 import random
+import zlib
 
 import pytest
 
@@ -100,3 +102,23 @@ def test_a_lost_sync_waits_for_a_matching_file(disk):
         disk.write(file, 0, SOUND)
     assert not disk.begin_sync(index)
     assert disk.begin_sync(log)
+
+
+def test_a_loss_says_what_it_has_left_in_a_file_and_keeps_it():
+    states = set()
+    for seed in range(200):
+        disk = NodeDisk(random.Random(seed))
+        log = create(disk.tree, "log", SOUND)
+        disk.settle_all()
+        disk.write(log, len(SOUND), SOUND * 50)
+        disk.lose_power()
+        left, broken = content(log), dict(disk.last_loss()["broken"])
+        tail = left.removeprefix(SOUND)
+        assert bool(broken) == (tail not in (b"", SOUND * 50))
+        if broken:
+            zeros = len(tail) - len(tail.rstrip(b"\0"))
+            assert (broken["log"] == f"padded with {zeros:,} zero bytes") == (zeros > 0)
+            assert ("zero" in broken["log"]) == (0 in tail)
+            assert zlib.decompress(base64.b64decode(disk.suspects()["log"])) == left
+            states.add(broken["log"].split()[0])
+    assert states == {"padded", "interrupted", "cut"}

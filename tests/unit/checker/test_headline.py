@@ -29,7 +29,7 @@ def found(*anomalies: Anomaly, **figures: int) -> CheckResult:
         (
             [found(OLD, stale_read=1, reads=4100, stale_by_ns=2400000)],
             "x returned old data: 1 of 4,100 reads was stale, by up to 2.4 ms. "
-            "Process 7 read 3 from key k7. No loss was seen.",
+            "Process 7 read 3 from key k7. This run saw no loss.",
         ),
         (
             [found(RISK, violations=53), found(LOST)],
@@ -37,17 +37,18 @@ def found(*anomalies: Anomaly, **figures: int) -> CheckResult:
         ),
         (
             [found(OLD, OLD, OLD)],
-            "x returned old data: process 7 read 3 from key k7 (2 more like it). No loss was seen.",
+            "x returned old data: process 7 read 3 from key k7 (2 more like it). "
+            "This run saw no loss.",
         ),
         (
             [found(RISK, violations=53)],
             "x put acknowledged data at risk: n7 acknowledged entry 8 (52 more like it). "
-            "No loss was seen.",
+            "This run saw no loss.",
         ),
-        ([found(Anomaly("odd", "It is 5."))], "x broke a promise: It is 5. No loss was seen."),
+        ([found(Anomaly("odd", "It is 5."))], "x broke a promise: It is 5. This run saw no loss."),
         (
             [found(Anomaly("not sequential", "Not sequential in a: process 1 read 2."))],
-            "x broke a promise. Not sequential in a: process 1 read 2. No loss was seen.",
+            "x broke a promise. Not sequential in a: process 1 read 2. This run saw no loss.",
         ),
         ([found()], "reason."),
     ],

@@ -10,6 +10,7 @@ from harness.core import findings
 from harness.core.faults import Effect, EffectSpan
 from harness.core.operations import Call, History
 from harness.core.verdict import Anomaly, CheckResult, Verdict
+from harness.reports.evidence import evidence_of
 from harness.runs.judge.remarks import remarks
 from tests.unit.reports.records import fault, ms, op, valid
 
@@ -55,6 +56,5 @@ def test_a_server_that_misses_its_first_files_gets_a_hint(kind, node):
     kinds = Effect.POWER_LOST, Effect.FIRST_START_LOST
     effects = tuple(EffectSpan(it, ("n1",), detail="id") for it in kinds)
     record = replace(valid(), faults=(replace(fault("W1", "power", 0, 1, ""), effects=effects),))
-    result = CheckResult("liveness", Verdict.INVALID, "", (Anomaly(kind, "", nodes=(node,)),))
     fits = (kind, node) == (findings.DOES_NOT_START_AGAIN, "n1")
-    assert ("--settled" in " ".join(remarks(record, [result]))) == fits
+    assert ("--settled" in evidence_of(record, Anomaly(kind, "", nodes=(node,))).option) == fits

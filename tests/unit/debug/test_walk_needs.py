@@ -191,19 +191,6 @@ def test_a_rarer_violation_needs_more_passes():
     assert [passes_needed(failed, 5, 0.01, 100) for failed in (5, 3, 1, 0)] == [4, 15, None, None]
 
 
-def test_a_smaller_plan_that_failed_only_by_luck_is_given_up():
-    luck = iter([True])
-
-    def fails(steps, _plan):
-        taken = {step.number for step in steps}
-        return 3 in taken and (2 in taken or next(luck, False))
-
-    search, needs = reduced(ELECTION, fails, jobs=1)
-    assert next(luck, None) is None
-    assert numbers(search) == [2, 3]
-    assert needs.rate.failed == needs.rate.tried >= 5
-
-
 def test_details_of_a_step_are_not_called_needed_without_a_test():
     def fails(steps, _plan):
         has_tail = any(getattr(step, "tail", 0) for step in steps)
@@ -263,8 +250,17 @@ def ended(kind="", cause=""):
     return replace(records.valid(), results=(result,), ending=ending, faults=())
 
 
-def reducer_after(monkeypatch, cause_of=lambda _: "", kind_of=lambda _: findings.LOST_WRITE):
-    """Reduces a lost write whose likely cause is "disk". A trial without steps passes."""
+def reducer_after(
+    monkeypatch, cause_of=lambda _: "", kind_of=lambda _: findings.LOST_WRITE, plain=()
+):
+    """Reduces a lost write whose likely cause is "disk".
+
+    ``plain`` has the results of the trials of a plain run. Other trials without steps pass.
+    """
+    plain_plan, results = (
+        prepare(RunSpec(runtime="sim", nodes=3, time_limit_s=5)).plan,
+        cycle(plain),
+    )
     monkeypatch.setattr(reducer, "failure_of", lambda _wanted, plan, _record: failure_of(plan))
     monkeypatch.setattr(reducer, "suspected_syncs", lambda *_, **__: ())
     monkeypatch.setattr(Course, "of", lambda *_: Course())
@@ -272,13 +268,53 @@ def reducer_after(monkeypatch, cause_of=lambda _: "", kind_of=lambda _: findings
     order = reducer.Order(original, wanted_of(original))
     first = failure_of(with_steps(real_plan(), "WK1", numbered(ELECTION)))
     first = replace(first, likely=((2,),))
-    reduction = reducer.Reducer(first, order, reducer.Effort(limit_s=10**6), lambda *_: None)
+    reduction = reducer.Reducer(
+        first, [plain_plan] if plain else [], order, reducer.Effort(limit_s=10**6), lambda *_: None
+    )
     while plan := reduction.next():
         steps = steps_in(plan, "WK1")
         record = ended(kind_of(steps), cause_of(steps)) if steps else ended()
-        run = SimpleNamespace(cut="", exit_code=record.ending.exit_code, sentence="")
+        if plan.schedule == plain_plan.schedule and next(results):
+            record = ended(findings.LOST_WRITE, "disk")
+        run = SimpleNamespace(wall_s=5, cut="", exit_code=record.ending.exit_code, sentence="")
         reduction.learn(plan, run, record)
+    reduction.close()
     return reduction
+
+
+def kept(reduction):
+    return [step.number for step in reduction.best.steps]
+
+
+def test_a_smaller_plan_that_failed_only_by_luck_is_given_up(monkeypatch):
+    luck = iter([True])
+
+    def kind_of(steps):
+        taken = {step.number for step in steps}
+        return findings.LOST_WRITE if 3 in taken and (2 in taken or next(luck, False)) else ""
+
+    reduction = reducer_after(monkeypatch, lambda _: "disk", kind_of)
+    assert next(luck, None) is None
+    assert kept(reduction) == [2, 3]
+    assert reduction.needs().rate.failed == reduction.needs().rate.tried >= 5
+
+
+def test_a_plain_run_that_repeats_needs_no_search(monkeypatch):
+    reduction = reducer_after(monkeypatch, lambda _: "disk", plain=[True])
+    rate = reduction.needs().rate
+    assert (kept(reduction), rate.failed, rate.tried) == ([], 5, 5)
+    assert not any(trial.numbers for trial in reduction.search.trials.every)
+
+
+def test_a_plain_run_that_seldom_fails_gives_way_to_steps(monkeypatch):
+    reduction = reducer_after(monkeypatch, lambda _: "disk", plain=[True, *[False] * 9])
+    assert kept(reduction) == [2]
+
+
+def test_a_run_that_has_failed_only_once_is_not_offered(monkeypatch):
+    reduction = reducer_after(monkeypatch, kind_of=lambda _: "", plain=[True, *[False] * 99])
+    assert reduction.needs().rate.failed == 0
+    assert reduction.obstacle().startswith("A shorter run failed once, but not in ")
 
 
 def test_a_reduction_does_not_slide_to_another_defect(monkeypatch):
@@ -330,4 +366,4 @@ def test_a_reduction_with_few_trials_says_how_long_it_would_need(monkeypatch):
     del reduction.search.trials.every[4:]
     monkeypatch.setattr(reducer.time, "monotonic", lambda: reduction._began + 120)
     reduction._effort = reducer.Effort(limit_s=60)
-    assert "only 4 trials. `harness shrink --budget 19m`" in reduction.time_advice()
+    assert "only 4 trials. `harness shrink --budget 18m`" in reduction.time_advice()

@@ -33,9 +33,10 @@ def test_one_line_for_each_run_that_did_not_pass() -> None:
     assert lines[0] == (
         "::error title=raft register partition%2Ckill%2Cclock%3A BROKEN::"
         + records.STALE.sentence
-        + "%0ALikely cause (a guess): "
-        + "The answer came from n2, which had been cut off from the majority "
-        "for 1.3 s and was still leader of term 3, while n4 was leader of term 4."
+        + "%0AThe answer came from n2, which had been cut off from the majority "
+        "for 1.3 s and was still leader of term 3, while n4 was leader of term 4. “write 4” had "
+        "been acknowledged by the leader n4.%0ALikely cause (a guess): "
+        + "Writes are acknowledged before a majority has them."
         "%0AReproduce this run: harness run --target raft --workload register --nemesis "
         "partition,kill,clock --runtime docker --bug stale-read --seed 7312946"
     )

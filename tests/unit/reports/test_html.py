@@ -87,7 +87,7 @@ def test_the_first_screen_of_a_violation() -> None:
     assert records.STALE.sentence in text
     assert "Every operation takes effect at an instant" in text
     assert "Stale read: A read lacks a write that had been acknowledged before" in text
-    assert "(a guess): The answer came from n2, which had been cut off from the majority" in text
+    assert 0 < text.index("The answer came from n2, which had been cut") < text.index("(a guess): ")
     assert "harness run --target raft" in text
     assert "harness check runs/" in text
     assert "harness replay" not in text.partition("Text for a bug report")[0]

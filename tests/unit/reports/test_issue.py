@@ -16,7 +16,6 @@ from markdown_it import MarkdownIt
 
 from harness.cli.run import run_command
 from harness.cli.shrink import shrink_command
-from harness.core.results.causes import Cause
 from harness.core.results.settings import Settings
 from harness.core.results.setup import (
     CALLS,
@@ -33,6 +32,7 @@ from harness.core.util.files import is_private
 from harness.debug.repeats import note_replays
 from harness.debug.wanted import worst_violation
 from harness.reports import build
+from harness.reports.evidence import Evidence
 from harness.reports.exports import issue, log_excerpt, markdown
 from harness.reports.pages.events import merged_events
 from harness.runs.setup import packages
@@ -107,7 +107,7 @@ def test_compose_gives_its_images_and_the_names_of_mounted_files() -> None:
 
 def test_the_text_has_nothing_that_only_concerns_the_tester() -> None:
     run, outage = records.stale_read(), "It overlaps an overload."
-    remarks = (outage, "n1 lost /out/a/nodes/n1/id. To look for other bugs, pass --settled.")
+    remarks = (outage, "n1 lost /out/a/nodes/n1/id.")
     run = replace(
         run,
         folder=Path("/out/b"),
@@ -115,11 +115,9 @@ def test_the_text_has_nothing_that_only_concerns_the_tester() -> None:
         setup=Setup(guest_kernel="6.1-guest"),
         faults=(replace(run.faults[0], kind="power", words="n1 power lost"),),
         results=tuple(replace(result, figures={"remark": outage}) for result in run.results),
-        ending=replace(
-            run.ending, remarks=remarks, cause=Cause(evidence=("A race. Try --settled.",))
-        ),
+        ending=replace(run.ending, remarks=remarks),
     )
-    text = issue.text(build(run))
+    text = issue.text(replace(build(run), evidence=Evidence(option="Pass --settled.")))
     assert not re.findall("overload|settled|/out|7.7-host|power n1 power", text)
     assert all(part in text for part in ("lost nodes/n1/id.", "6.1-guest", "--pack"))
 
@@ -179,12 +177,15 @@ def test_the_finding_alone_is_no_measurement() -> None:
 
 
 def test_only_conclusive_replays_of_the_same_system_count(tmp_path: Path) -> None:
-    run = replace(records.stale_read(), folder=tmp_path, setup=Setup(programs={"shopd": "old"}))
-    fixed = replace(records.valid(), setup=Setup(programs={"shopd": "new"}))
+    run = replace(
+        records.stale_read(), folder=tmp_path, setup=Setup(programs={"shopd": "old"}, code="a")
+    )
+    edited = replace(run, setup=replace(run.setup, code="b"))
+    fixed = replace(records.valid(), setup=Setup(programs={"shopd": "new"}, code="a"))
     newer = replace(records.valid(), settings=Settings({"server": "Shop 2"}))
     run = replace(run, settings=Settings({"server": "Shop 1"}))
     wanted = worst_violation(run)
-    replays = run, records.valid(), fixed, newer, records.environment()
+    replays = run, records.valid(), fixed, edited, newer, records.environment()
     note_replays(replace(run, repeats=Repeats({CALLS: (2, 3)})), wanted, replays)
     assert "In 3 of 5 replays" in Path("issue.md").read_text()
 

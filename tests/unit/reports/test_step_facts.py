@@ -75,6 +75,29 @@ def test_a_number_may_repeat_but_not_fall(tmp_path: Path, line: str, is_marked: 
     assert (fact.weight is Weight.OUT_OF_ORDER) is is_marked
 
 
+def test_a_step_has_no_dashes_and_no_traceback_that_a_fault_explains(tmp_path: Path) -> None:
+    def facts(exception: str) -> tuple[str, ...]:
+        lines = (
+            "-" * 40,
+            "Exception occurred during processing of request",
+            "Traceback (most recent call last):",
+            '  File "kv.py", line 3, in reply',
+            exception,
+            "-" * 40,
+        )
+        logged = {during(LAST) + number / 10_000: line for number, line in enumerate(lines)}
+        record, pause = (
+            walked(with_logs(tmp_path / exception[:3], n2=logged)),
+            fault("P1", "pause", 23, 24, ""),
+        )
+        pause = replace(pause, effects=(EffectSpan(Effect.PAUSED, ("n5",), (), ms(23_000)),))
+        told = step_of(replace(record, faults=(*record.faults, pause)), LAST).facts
+        return tuple(fact for fact in told if " logged " in fact)
+
+    assert facts("ConnectionResetError: [Errno 104] Connection reset by peer") == ()
+    assert facts("KeyError: 7")[-1] == "n2 logged “KeyError: 7”"
+
+
 def test_a_rare_line_is_chosen_among_many_usual_warnings(tmp_path: Path) -> None:
     log = {
         during(step, place / 100): f"WARN peer {name} is slow"

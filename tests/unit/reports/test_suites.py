@@ -26,8 +26,8 @@ from harness.series.suite_log import SuiteLog
 from harness.store.reductions import SmallRun
 from harness.store.results import Results
 from harness.suite_results.campaign import Combination, Example, RunSummary, Suite
-from harness.suite_results.grouping import Signs
 from harness.suite_results.novelty import Novelty, Tested
+from tests.support.summaries import with_finding
 
 SET, REGISTER = (RunSpec(target="shop", workload=it) for it in ("set", "register"))
 OUT = Path("runs")
@@ -58,7 +58,7 @@ class Project:
         places = dict(zip(specs, self.results.combinations(number), strict=True))
         for seed, run in enumerate(runs):
             seeded = replace(run, spec=replace(run.spec, seed=seed))
-            self.results.add(places[run.spec], seeded, self.out / f"run{seed}")
+            self.results.add(places[run.spec], with_finding(seeded), self.out / f"run{seed}")
         return self.results.suite(number)
 
     def summary(self, tested: Tested, *runs: RunSummary) -> str:
@@ -258,8 +258,7 @@ def test_a_finding_leads_with_its_worst_run(project: Project) -> None:
 
 
 def test_two_findings_never_share_an_id(project: Project) -> None:
-    stale = replace(STALE, defect=Signs("shop", "", "", STALE.symptom, "").guess())
-    runs = (replace(stale, faults=(fault,)) for fault in ("kill", "partition"))
+    runs = (replace(STALE, faults=(fault,)) for fault in ("kill", "partition"))
     assert [one.share.found for one in project.suite(OLD, *runs).failures] == [2]
 
 
@@ -267,7 +266,9 @@ def test_a_run_with_two_findings_of_a_later_failure_counts_once(project: Project
     one, other = (
         guessed(replace(STALE, cause=cause)) for cause in (causes.OLD_LEADER, causes.NEW_LEADER)
     )
-    project.suite(OLD, replace(one, further={"second": replace(other, folder=Path("second"))}))
+    project.suite(
+        OLD, replace(one, findings=(*one.findings, replace(other.findings[0], folder="b")))
+    )
     (failure,) = project.suite(NEW, STALE).failures
     assert failure.origin.novelty is Novelty.KNOWN
 
@@ -281,14 +282,6 @@ def test_only_later_runs_colour_the_page_of_a_suite(project: Project, year: int,
     assert ("before this suite" in page) == (tone == "good")
 
 
-@pytest.mark.parametrize(("seeds", "flag"), [(0, "--budget"), (1, "--time-limit")])
-def test_the_advice_names_the_users_option(project: Project, seeds: int, flag: str) -> None:
-    number = project.results.begin([Combination(SET)], 0, seeds)
-    (place,) = project.results.combinations(number)
-    project.results.add(place, replace(TOO_LITTLE, sentence="Raise --time-limit."))
-    assert project.results.suite(number).failures[0].first.sentence == f"Raise {flag}."
-
-
 STEPS = SmallStep(41, "n3 was killed.", ("n3 logged “<b>”",)), SmallStep(42, "n3 restarted.")
 NEEDS = "It needs a kill of n3 (step 41)."
 SMALL = Reduction(
@@ -297,9 +290,7 @@ SMALL = Reduction(
 
 
 def guessed(run: RunSummary) -> RunSummary:
-    return replace(
-        run, defect=Signs("shop", run.word, run.kind, run.symptom, run.cause).guess("X.")
-    )
+    return with_finding(run, "X.")
 
 
 def with_small_run(project: Project, small: SmallRun, *runs: RunSummary) -> Suite:
@@ -311,7 +302,7 @@ def with_small_run(project: Project, small: SmallRun, *runs: RunSummary) -> Suit
 
 def test_each_view_of_a_reduced_finding_has_its_steps_and_no_guess(project: Project) -> None:
     run = guessed(DISCARDED)
-    suite = with_small_run(project, SmallRun(SMALL, "Gone again.", run.defect), run)
+    suite = with_small_run(project, SmallRun(SMALL, "Gone again.", run.findings[0]), run)
     page = index.render(index.Index([], suite), OUT)
     junit = ET.fromstring(suites.to_junit(suite, (), OUT)).findtext(".//failure") or ""
     for text in ("\n".join(printed(suite)), suites.to_markdown(suite, OUT), junit, page):
@@ -324,7 +315,7 @@ def test_each_view_of_a_reduced_finding_has_its_steps_and_no_guess(project: Proj
 
 def test_many_steps_do_not_push_the_violation_off_the_screen(project: Project) -> None:
     run, steps = guessed(DISCARDED), tuple(SmallStep(n, "n3 was killed.") for n in range(60))
-    small = SmallRun(replace(SMALL, steps=steps), "Gone again.", run.defect)
+    small = SmallRun(replace(SMALL, steps=steps), "Gone again.", run.findings[0])
     text = "\n".join(printed(with_small_run(project, small, run)))
     assert text.index("Gone again.") < text.index("with 60 steps") < text.index(NEEDS)
 
@@ -332,7 +323,7 @@ def test_many_steps_do_not_push_the_violation_off_the_screen(project: Project) -
 def test_a_failed_reduction_keeps_the_original_and_says_so(project: Project) -> None:
     small = SmallRun(Reduction("The reduction was interrupted."))
     suite = with_small_run(project, small, guessed(DISCARDED))
-    assert "This walk was not reduced. The reduction was interrupted." in "".join(printed(suite))
+    assert "This run was not reduced. The reduction was interrupted." in "".join(printed(suite))
     assert suite.failures[0].first.folder == "run0"
 
 
@@ -340,10 +331,10 @@ def test_a_walk_with_the_missing_sync_of_a_search_is_no_second_finding(project: 
     seen = Sighting("lost element", "a missing sync of snap")
     title = f"lost data ({seen.cause})"
     sync = Defect("0123abc", title, Harm.LOST, seen.symptom, is_tested=True, sightings=(seen,))
-    search = replace(LOSS, cause=seen.cause, defect=sync)
+    search = replace(LOSS, cause=seen.cause, findings=(sync,))
     walk = guessed(replace(STALE, cause=causes.OLD_LEADER))
     assert len(project.suite(OLD, search, walk).failures) == 2
     small = SmallRun(SMALL, "Old.", replace(sync, harm=Harm.INCONSISTENT))
     (failure,) = with_small_run(project, small, search, walk).failures
     assert (failure.defect, failure.share.found) == (sync, 2)
-    assert walk.defect in failure.shown
+    assert walk.findings[0] in failure.shown

@@ -10,7 +10,7 @@ from harness.core import findings
 from harness.core.results import causes
 from harness.core.results.defects import Defect, Harm, Sighting
 from harness.core.results.titles import titled
-from harness.suite_results.grouping import Signs, group
+from harness.suite_results.grouping import group
 
 
 def defect(symptom: str, cause: str = "", *, is_tested: bool = False) -> Defect:
@@ -31,7 +31,10 @@ def defect(symptom: str, cause: str = "", *, is_tested: bool = False) -> Defect:
         (defect("no service"), "stopped serving"),
         (defect("not sequential"), "gave contradictory answers"),
         (replace(defect("negative stock"), violation=("shop", 0)), "negative stock"),
-        (replace(defect("audit"), violation=None, sentence="Two owners."), "Two owners"),
+        (
+            replace(defect("audit"), violation=None, sentence="Two owners.", is_beside=True),
+            "Two owners",
+        ),
         (replace(defect("does not start again"), harm=Harm.NEW_NODE), "a new node cannot start"),
     ],
 )
@@ -46,8 +49,5 @@ def test_each_built_in_kind_states_its_harm() -> None:
 
 def test_a_suite_names_the_worst_harm_of_any_run() -> None:
     stale, lost = defect("stale read", causes.UNREPLICATED), defect("lost write")
-    signs = [
-        Signs("x", "invalid", "", one.symptom, one.cause_id, defect=one) for one in (stale, lost)
-    ]
-    (failure,) = group(signs)
-    assert failure.title == failure.defect.title == "lost data"
+    (failure,) = group([stale, lost])
+    assert failure.defect.title == "lost data"

@@ -263,6 +263,96 @@ def test_three_messages_have_three_ids_and_their_old_entry_still_covers_them() -
     assert [code(record, old) for record in runs] == [0, 0, 1]
 
 
+PYTHON = """Traceback (most recent call last):
+  File "/srv/{run}/kv.py", line {run}, in {function}
+    self.state = json.load(file)
+                 ^^^^^^^^^^^^^^^
+  File "/usr/lib/python3.11/json/decoder.py", line 355, in raw_decode
+    raise JSONDecodeError("Expecting value", s, err.value) from None
+json.decoder.JSONDecodeError: Expecting value: line 1 column {run} (char 0)"""
+GO = """panic: runtime error: index out of range [{run}] with length 0
+
+goroutine {run} [running]:
+main.(*Store).{function}(0xc000{run}, {{0x1, 0x2}})
+\t/home/{run}/store.go:{run} +0x1d
+main.main()
+\t/home/{run}/main.go:9 +0x2a"""
+JAVA = """Exception in thread "main" java.io.EOFException
+\tat java.base/java.io.DataInputStream.readInt(DataInputStream.java:398)
+\tat shop.Store.{function}(Store.java:{run})"""
+STACKS = PYTHON, GO, JAVA
+
+
+def died(text: str, run_number: int = 1, function: str = "") -> RunRecord:
+    lines = text.format(run=run_number, function=function).splitlines()
+    exited = Exited(lines)
+    return run(exited.known_by(violation(causes.EXITS, causes.EXITS, detail=exited.line)))
+
+
+def is_one_finding(first: RunRecord, second: RunRecord) -> bool:
+    is_covered = code(second, accepting(first)) == 0
+    assert is_covered == (judge(first).ending.own.id == judge(second).ending.own.id)
+    return is_covered
+
+
+@pytest.mark.parametrize(
+    "files",
+    [
+        ("TERM", "SNAPSHOT"),
+        ("RaftState", "Snapshot"),
+        ("raft/meta.json", "kv/meta.json"),
+        ("wal-00{run}.bin", "snap-00{run}.bin"),
+        ("wal_00{run}", "index_00{run}"),
+        ("segment00{run}", "snapshot00{run}"),
+        ("MANIFEST-00{run}", "OPTIONS-00{run}"),
+    ],
+    ids=str,
+)
+def test_each_file_that_a_server_cannot_load_is_a_finding(files) -> None:
+    one, other = (f"fatal: cannot load /runs/{{run}}/n{{run}}/data/{file}: bad" for file in files)
+    assert is_one_finding(died(one), died(one, 2))
+    assert not is_one_finding(died(one), died(other))
+
+
+@pytest.mark.parametrize(
+    "names",
+    [(".tmpXyZabc", ".tmpQrStuV"), ("4fe1-dead-77.snap", "beef-09a2-c1.snap"), ("ab12", "c3f0")],
+    ids=str,
+)
+def test_the_random_part_of_a_name_makes_no_other_finding(names) -> None:
+    assert is_one_finding(*(died(f"fatal: cannot load /n1/data/{name}: bad") for name in names))
+
+
+@pytest.mark.parametrize("stack", STACKS, ids=["python", "go", "java"])
+def test_each_function_in_which_a_server_crashes_is_a_finding(stack) -> None:
+    first = died(stack, 1, "loadTerm")
+    assert "loadTerm" in judge(first).ending.own.title
+    assert is_one_finding(first, died(stack, 2, "loadTerm"))
+    assert not is_one_finding(first, died(stack, 1, "loadSnapshot"))
+
+
+@pytest.mark.parametrize(
+    ("text", "words"),
+    [
+        ("fatal: cannot load /n1/data/TERM: bad", "fatal cannot load bad"),
+        (PYTHON, "json decoder JSONDecodeError Expecting value line column char"),
+    ],
+    ids=["file", "stack"],
+)
+def test_an_entry_of_0_8_covers_its_message_but_gives_no_id_to_other_runs(text, words) -> None:
+    name, record = id_of("raft", f"exit: {words}"), died(text, 1, "load")
+    symptoms = (f"does not start again: {words}",)
+    old = Accepted((Entry(name, reason="x", symptoms=symptoms, faults=("partition",)),))
+    assert (code(record, old), code(died("fatal: no log"), old)) == (0, 1)
+    assert name not in (judge(record).ending.own.id, *judge(record).ending.own.other_ids)
+
+
+def test_a_title_keeps_the_words_of_the_server() -> None:
+    record = died("2027-01-05 17:05:42,729 FATAL cannot load /tmp/a1/n2/data/raft/TERM: 0 bytes")
+    title = "a server does not start again (FATAL cannot load raft/TERM: 0 bytes)"
+    assert judge(record).ending.own.title == title
+
+
 def test_two_messages_of_one_run_are_two_findings() -> None:
     crash = violation(findings.SERVER_CRASHED, detail="panic: no term")
     assert len(judge(run(crash, no_start("panic: no term"))).ending.defects) == 1
@@ -360,7 +450,8 @@ def test_a_suite_names_each_defect_of_one_run(tmp_path: Path) -> None:
         results.add(min(results.combinations(number)), summary, tmp_path / "run")
         failures = results.suite(number).failures
     assert [dict(one.symptoms) for one in failures] == [{kind: 1} for kind in kinds]
-    assert [one.defect for one in failures] == [*record.ending.defects]
+    assert [one.defect for one in failures] == [*summary.findings]
+    assert [one.id for one in summary.findings] == [one.id for one in record.ending.defects]
     assert {one.first.folder for one in failures} == {"run"}
 
 
@@ -456,13 +547,11 @@ def test_a_search_counts_with_the_findings_that_are_not_accepted() -> None:
     other = replace(TESTED, id="2222222", folder="findings/2")
     found = RunSummary(RunSpec(), "invalid", ExitCode.VIOLATION, "", kind="a kind")
     judged = replace(run(violation()).ending, defects=(other, own))
-    search = replace(found, further={other.folder: replace(found, cause="second")}, judged=judged)
-    counted = search.without_accepted()
-    assert (counted.exit_code, counted.kind) == (ExitCode.VIOLATION, "")
-    assert [one.cause for one in counted.further.values()] == ["second"]
+    counted = replace(found, findings=judged.defects, judged=judged).without_accepted()
+    assert (counted.exit_code, counted.unaccepted) == (ExitCode.VIOLATION, (other,))
     judged = replace(judged, defects=(replace(other, accepted="too"), own))
-    counted = replace(search, judged=judged).without_accepted()
-    assert (counted.exit_code, counted.word, counted.further) == (ExitCode.VALID, "accepted", {})
+    counted = replace(found, findings=judged.defects, judged=judged).without_accepted()
+    assert (counted.exit_code, counted.word, counted.unaccepted) == (ExitCode.VALID, "accepted", ())
 
 
 def test_the_screen_of_a_search_leads_to_the_finding_that_is_not_accepted() -> None:

@@ -9,9 +9,8 @@ import pytest
 
 from harness.agent.disk.marks import MARKS
 from harness.analysis.copies import NOT_FOUND, copies_on_disks
-from harness.checker.causes import likely
 from harness.checker.causes.choice import Basis, Row, choose
-from harness.checker.causes.likely import likely_cause, withdrawn_cause
+from harness.checker.causes.likely import likely_cause
 from harness.checker.service.copies import CopyCheck
 from harness.core import findings
 from harness.core.capabilities.marks import MARKS_FILE, DiskMarks, SeenMarks, Sighting, label_of
@@ -30,9 +29,9 @@ from harness.runs.execute import run_quietly
 from harness.runs.judge.copies import copies_remark
 from harness.runs.plan.options import spec_from
 from harness.runs.plan.prepare import prepare
-from harness.runs.triage.separation import Part
 from harness.store.copies import StoredCopies, save_marks
 from harness.store.load import load_run
+from harness.store.upgrade import entries
 
 NODES = "n1", "n2", "n3"
 ADDS = [Operation(n, n, Call("add", "k", n), Outcome.OK, 0, 10) for n in range(20)]
@@ -113,7 +112,7 @@ def test_the_copies_tell_causes_apart(first, leader, expected, tmp_path) -> None
     record = record_of(tmp_path, marks_of(first), leader)
     cause = likely_cause(record, anomaly)
     is_only_a_fact = expected in (causes.NEVER_STORED, causes.REMOVED, causes.NOT_RETURNED)
-    assert withdrawn_cause(record, anomaly) == expected
+    assert entries.withdrawn_cause(record, anomaly, "") == expected
     assert cause.id == ("" if is_only_a_fact else expected)
     assert cause.words.startswith(causes.UNKNOWN) == is_only_a_fact
     assert "“add 0” on k was acknowledged" in cause.words
@@ -205,5 +204,5 @@ def test_synced_copies_refute_a_guess_from_times(first, is_refuted, tmp_path, mo
     cause = choose(record, anomaly, [replace(guess, blames_early_answer=True)])
     assert cause.id == ("" if is_refuted else causes.NOT_ON_DISK)
     # An accepted finding may have the id of the guess.
-    monkeypatch.setattr(likely, "_EARLY_ANSWERS", [guess])
-    assert Part(anomaly, cause).with_withdrawn_cause(record).withdrawn_cause == causes.NOT_ON_DISK
+    monkeypatch.setattr(entries, "EARLY_ANSWERS", [guess])
+    assert entries.withdrawn_cause(record, anomaly, cause.id) == causes.NOT_ON_DISK

@@ -258,7 +258,7 @@ def test_only_new_runs_that_lose_unsynced_data_get_the_fix() -> None:
 
 def failed(spec: RunSpec, defect: Defect) -> RunSummary:
     signs = {"kind": "liveness", "symptom": defect.symptom, "cause": defect.title}
-    return RunSummary(spec, "invalid", ExitCode.VIOLATION, "", defect=defect, **signs)
+    return RunSummary(spec, "invalid", ExitCode.VIOLATION, "", findings=(defect,), **signs)
 
 
 def test_later_runs_of_a_suite_get_the_fix_of_a_tested_finding(tmp_path) -> None:

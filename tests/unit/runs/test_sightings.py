@@ -107,9 +107,3 @@ def test_two_assertions_are_two_defects(one: str, other: str) -> None:
         for text in (one, other)
     )
     assert first.detail != second.detail and likeness(first, second) is Likeness.OTHER
-
-
-def test_a_sighting_of_an_earlier_version_is_still_recognised() -> None:
-    new = seen(address_error("in get /src/kv.c:17"))
-    old = Sighting("server crashed: ERROR AddressSanitizer heap use after free on address at pc")
-    assert likeness(old, new) is likeness(new, old) is Likeness.SAME_KIND

@@ -21,18 +21,20 @@ def test_a_walk_is_reduced_although_another_run_was_first_and_quickest(tmp_path,
         harness("run", *OPTIONS.split(), "--keep-going", "--nemesis", nemesis, cwd=tmp_path)
         records.append(load_run((out / "latest").resolve()))
 
-    def reduce_walk(order, *_):
+    def reduce_run(order, *_):
         reduced.append(order.original.folder)
         raise HarnessError("The test needs no trials.")
 
-    monkeypatch.setattr(small_runs, "reduce_walk", reduce_walk)
+    monkeypatch.setattr(small_runs, "reduce_run", reduce_run)
     monkeypatch.setattr(small_runs, "is_reducible", lambda _: True)
     with closing(Results(out, make=True)) as results:
         suite = results.begin([Combination(one.plan.spec) for one in records], 1, 1)
         for place, record in zip(results.combinations(suite), records, strict=True):
             own = record.ending.own
             run = RunSummary(record.plan.spec, "invalid", ExitCode.VIOLATION, "", found_ns=place)
-            run = replace(run, kind="stale", symptom=own.symptom, cause=own.cause_id, defect=own)
+            run = replace(
+                run, kind="stale", symptom=own.symptom, cause=own.cause_id, findings=(own,)
+            )
             results.add(place, run, record.folder)
         (failure,) = results.suite(suite).failures
         assert out / failure.first.folder == out / failure.quickest.folder == records[0].folder

@@ -8,7 +8,7 @@ from harness.core.plan import Plan, RunSpec
 from harness.core.verdict import ExitCode
 from harness.debug.confirmation import FEW_UNCLEAR, Answer, Tally
 from harness.debug.wanted import Judged, Shown
-from harness.series import confirmation
+from harness.series import confirmation, crowding
 from harness.suite_results.campaign import RunSummary
 from tests.unit.reports import records
 
@@ -16,7 +16,7 @@ from tests.unit.reports import records
 def confirm_on_machine(monkeypatch, *, carries, is_overloaded):
     """Makes up to eight trials at a time. Returns the result, and the size of each batch."""
     record, batches = records.valid(), []
-    monkeypatch.setattr(confirmation, "was_overloaded", lambda _: is_overloaded)
+    monkeypatch.setattr(crowding, "was_overloaded", lambda _: is_overloaded)
     passed, starved = Judged(Shown.PASSED, rounds=1), Judged(Shown.UNCLEAR)
     wanted = SimpleNamespace(judge=lambda _: passed if batches[-1] <= carries else starved)
     plan = Plan(RunSpec(), "sim", ("n1",), ())

@@ -34,8 +34,7 @@ FILES = {
     "server.py": "import storage",
     "storage.py": "",
     "client.py": "class Shop:\n    def __init__(self, node): ...\n    read = write = print\n",
-    "server.log": "",
-    "notes.md": "",
+    "conf/storage.json": "",
 }
 
 
@@ -44,6 +43,7 @@ def suite(tmp_path, monkeypatch, capsys):
     """Returns the exit code, the number of runs and the output."""
     monkeypatch.chdir(tmp_path)
     for name, text in FILES.items():
+        Path(name).parent.mkdir(exist_ok=True)
         Path(name).write_text(text)
 
     def run(arguments="", ending=ExitCode.VALID):
@@ -65,7 +65,9 @@ def append(name, text="\n# edited\n"):
         file.write(text)
 
 
-@pytest.mark.parametrize("name", ["start.sh", "server.py", "storage.py", "client.py"])
+@pytest.mark.parametrize(
+    "name", ["start.sh", "server.py", "storage.py", "client.py", "conf/storage.json"]
+)
 def test_passes_of_other_code_do_not_count(suite, name):
     assert suite()[:2] == (0, 1)
     append(name)
@@ -75,10 +77,8 @@ def test_passes_of_other_code_do_not_count(suite, name):
     assert suite("--resume")[:2] == (0, 0)
 
 
-def test_logs_notes_and_the_options_of_the_command_may_change(suite):
+def test_the_options_of_the_command_and_the_times_of_files_may_change(suite):
     suite("--rate 5")
-    for name in ("server.log", "notes.md"):
-        append(name)
     append("harness.toml", "# More time.\nbudget = '1h'\n")
     os.utime("server.py", (0, 0))
     assert suite("--resume")[:2] == suite("--resume --rate 5 --keep 1")[:2] == (0, 0)
@@ -110,19 +110,17 @@ def test_code_may_be_corrected_until_a_run_has_a_verdict(suite):
     assert suite("--resume")[0] == ExitCode.USAGE
 
 
-def test_a_suite_of_an_earlier_version_compares_the_named_files(suite):
+def test_a_suite_whose_code_is_unknown_does_not_continue(suite):
     suite()
     with closing(sqlite3.connect("runs/results.sqlite")) as db:
         db.execute("drop table subjects")
-    append("start.sh")
-    assert suite("--resume")[0] == ExitCode.USAGE
-    Path("start.sh").write_text(FILES["start.sh"])
-    assert suite("--resume")[0] == 0
+    code, runs, text = suite("--resume")
+    assert (code, runs) == (ExitCode.USAGE, 0) and "the version of the harness changed" in text
 
 
 def test_an_image_that_the_first_run_has_pulled_must_stay(suite, monkeypatch):
     def have(images):
-        monkeypatch.setattr("harness.series.subjects.images_now", lambda _: images)
+        monkeypatch.setattr("harness.runs.setup.tested_code.images_now", lambda _: images)
 
     have({})
     monkeypatch.setattr("harness.cli.suite.images_now", lambda _: {"the image db": "1"})

@@ -27,17 +27,18 @@ from harness.series.suite_log import SuiteLog
 from harness.store.results import Results, pack, unpack
 from harness.suite_results.campaign import Combination, RunSummary
 from harness.suite_results.novelty import Novelty
+from tests.support.summaries import with_finding
 
 SPECS = tuple(RunSpec(target=name, nodes=3) for name in ("raft", "etcd", "etcd"))
 COMBINATIONS = [Combination(spec, str(place)) for place, spec in enumerate(SPECS)]
 
 
-def summary(spec: RunSpec, seed: int, kind: str, shape: str = "", found_s: int = 1) -> RunSummary:
+def summary(spec, seed: int, kind: str, shape: str = "", found_s: int = 1, **more) -> RunSummary:
     word, code = ("invalid", ExitCode.VIOLATION) if kind else ("valid", ExitCode.VALID)
     found_ns = found_s * 10**9 if kind else None
     made = replace(spec, seed=seed)
     run = RunSummary(made, word, code, f"seed {seed}", found_ns=found_ns, kind=kind, shape=shape)
-    return replace(run, symptom=kind.partition(": ")[2])
+    return with_finding(replace(run, symptom=kind.partition(": ")[2], **more))
 
 
 @pytest.fixture
@@ -119,8 +120,7 @@ def test_a_run_whose_faults_had_no_effect_is_no_example_of_their_harm(results: R
     number = results.begin([Combination(spec)], 0, 9)
     (place,) = results.combinations(number)
     for seed, (faults, cause) in enumerate([((), ""), (("power",), ""), (("power",), "no sync")]):
-        run = summary(spec, seed, "set: lost element")
-        results.add(place, replace(run, faults=faults, cause=cause, operations=9))
+        results.add(place, summary(spec, seed, "set: lost element", faults=faults, cause=cause))
     found = {
         one.cause: (one.share.found, one.first.spec.seed) for one in results.suite(number).failures
     }
@@ -133,7 +133,7 @@ def test_each_cause_has_its_own_folders(results: Results, tmp_path: Path) -> Non
     run = summary(SPECS[0], 0, "set: lost element")
     results.add(place, run, tmp_path / "kept")
     assert results.kept(number, run) == 1
-    assert results.kept(number, replace(run, cause="not on disk")) == 0
+    assert results.kept(number, summary(SPECS[0], 1, run.kind, cause="not on disk")) == 0
 
 
 def test_one_process_writes_and_others_read(results: Results, tmp_path: Path) -> None:
@@ -177,9 +177,10 @@ def test_each_finding_is_a_failure_and_visits_outlast_the_process(results, tmp_p
 
     number, spec = results.begin(COMBINATIONS, 0, 2), SPECS[0]
     for seed, causes in enumerate(("ab", "bc")):
-        own, other = (replace(summary(spec, seed, "set: lost"), cause=cause) for cause in causes)
+        own, other = (summary(spec, seed, "set: lost", cause=cause) for cause in causes)
         points = {"call": {"commit": 2, "begin": seed, "rollback": 0}}
-        open_log().add(replace(own, further={"2": other}, points=points), COMBINATIONS[0])
+        findings = *own.findings, replace(other.findings[0], folder="2")
+        open_log().add(replace(own, findings=findings, points=points), COMBINATIONS[0])
     suite = results.suite(number)
     assert {found.cause: found.share.found for found in suite.failures} == {"a": 1, "b": 2, "c": 1}
     assert dict(open_log().visits[scope_of(spec)]) == {"commit": 4, "begin": 1, "rollback": 0}

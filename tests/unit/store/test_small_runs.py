@@ -24,6 +24,6 @@ def test_the_shorter_run_wins_if_it_has_failed_again(monkeypatch, order, failed,
     monkeypatch.setattr(
         reductions, "replace", lambda old, **new: SimpleNamespace(**vars(old) | new)
     )
-    db = Mock(execute=Mock(side_effect=[Mock(), [("db", "another", "")]]))
+    db = Mock(execute=Mock(return_value=[("db", "another", "")]))
     (both,) = reductions.with_small_runs(db, 1, [finding(9, 5), finding(2, failed)][::order])
     assert len(both.reduction.steps) == steps

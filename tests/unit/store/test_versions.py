@@ -18,6 +18,7 @@ from harness.store import load_run
 from harness.store.codec import to_json
 from harness.store.results import Results
 from harness.store.suite_files import FILE
+from harness.store.upgrade import results as upgrade
 from harness.suite_results.campaign import Combination
 from harness.traces.reader import TraceDamage, read_trace
 from tests.unit.store.folders import run_folder
@@ -136,12 +137,15 @@ def test_new_files_are_not_converted(tmp_path: Path, monkeypatch: pytest.MonkeyP
     assert record.plan is not None
 
 
+ADD_CAUSES = upgrade._add_causes
+
+
 def results_of_version_1(out: Path) -> bytes:
     """Stores a suite as harness 0.1 did, without a version, and returns the bytes of the file."""
     with closing(Results(out, make=True)) as results:
         results.begin([Combination(RunSpec(target="old"))], 0, 1)
     with closing(sqlite3.connect(out / FILE)) as db:
-        db.executescript("drop view findings; drop table further_findings; drop table points")
+        db.executescript("drop table findings; drop table points")
         for column in ("tested", "explores", "hints"):
             db.execute(f"alter table suites drop column {column}")
         for column in ("symptom", "cause", "faults", "operations"):
@@ -158,23 +162,25 @@ def system(out: Path, *, make: bool) -> str:
         return combination.spec.target
 
 
-def rename_system(db: sqlite3.Connection) -> sqlite3.Connection:
-    """Converts results.sqlite to a version 2 that exists only in these tests.
+def also_converted_by(monkeypatch: pytest.MonkeyPatch, step) -> None:
+    """Adds a step to the conversion of version 1."""
 
-    The conversion changes the name of the tested system from ``old`` to ``new``.
-    """
-    for column in ("faults", "operations"):  # The real converters add them too.
-        db.execute(f"alter table runs add column {column}")
-    return db.execute(
-        """update combinations set spec = replace(spec, '"old"', '"new"')"""
-    ).connection
+    def add_causes(db: sqlite3.Connection) -> None:
+        ADD_CAUSES(db)
+        step(db)
+
+    monkeypatch.setattr(upgrade, "_add_causes", add_causes)
+
+
+def rename_system(db: sqlite3.Connection) -> None:
+    db.execute("""update combinations set spec = replace(spec, '"old"', '"new"')""")
 
 
 def test_older_results_are_read_without_a_change(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     before = results_of_version_1(tmp_path)
-    version_2(monkeypatch, FILE, rename_system)
+    also_converted_by(monkeypatch, rename_system)
     assert system(tmp_path, make=False) == "new"
     assert (tmp_path / FILE).read_bytes() == before
 
@@ -183,9 +189,9 @@ def test_older_results_are_converted_once_to_be_written(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     results_of_version_1(tmp_path)
-    version_2(monkeypatch, FILE, rename_system)
+    also_converted_by(monkeypatch, rename_system)
     assert system(tmp_path, make=True) == "new"
-    version_2(monkeypatch, FILE, lambda _: pytest.fail("this has the current version"))
+    also_converted_by(monkeypatch, lambda _: pytest.fail("this has the current version"))
     assert system(tmp_path, make=True) == system(tmp_path, make=False) == "new"
 
 
@@ -199,7 +205,7 @@ def test_a_failed_conversion_changes_nothing(
 
     results_of_version_1(tmp_path)
     with monkeypatch.context() as patch:
-        version_2(patch, FILE, failing)
+        also_converted_by(patch, failing)
         with pytest.raises(EnvironmentFailure, match="nonsense"):
             Results(tmp_path, make=True)
     assert system(tmp_path, make=True) == "old"

@@ -10,27 +10,26 @@ import pytest
 from harness.core import findings
 from harness.core.findings import COMMITTED_ENTRY_FORGOTTEN as FORGOTTEN
 from harness.core.results import causes
-from harness.core.results.defects import Defect, Harm, Sighting
-from harness.store.old_findings import was_stored_as
-from harness.suite_results.grouping import Signs, group
+from harness.core.results.defects import Defect, Harm, Sighting, guessed
+from harness.store.upgrade.results import was_stored_as
+from harness.suite_results.grouping import group
 
 
-def run(symptom: str, cause: str = "", system: str = "shop", faults: str = "") -> Signs:
-    return Signs(system, "invalid", f"check: {symptom}", symptom, cause, frozenset(faults.split()))
+def run(symptom: str, cause: str = "", faults: str = "") -> Defect:
+    return guessed("shop", Sighting(symptom, cause, faults=tuple(faults.split())))
 
 
-def searched(symptom: str, cause: str, harm: Harm, faults: str = "crash power") -> Signs:
-    defect = Defect(cause, cause, harm, symptom, "Sync it.", True, faults=(*faults.split(),))
-    return replace(run(symptom, cause, faults="crash"), defect=defect)
+def searched(symptom: str, cause: str, harm: Harm, faults: str = "crash power") -> Defect:
+    found = replace(run(symptom, cause, faults="crash"), id=cause, harm=harm, cause="Sync it.")
+    return replace(found, is_tested=True, faults=tuple(faults.split()))
 
 
-def refusal(cause: str, message: str, *syncs: str) -> Signs:
+def refusal(cause: str, message: str, *syncs: str) -> Defect:
     """A server does not start. ``syncs`` are the tested fix, or those that may be missing."""
     symptom, is_tested = findings.DOES_NOT_START_AGAIN, cause.startswith("a missing sync")
-    signs = searched(symptom, cause, Harm.NO_SERVICE)
-    seen = Sighting(f"{symptom}: {message}", cause)
-    defect = replace(signs.defect, is_tested=is_tested, sightings=(seen,), missing_syncs=syncs)
-    return replace(signs, defect=defect)
+    found = searched(symptom, cause, Harm.NO_SERVICE)
+    seen = replace(found.first, symptom=f"{symptom}: {message}")
+    return replace(found, is_tested=is_tested, sightings=(seen,), missing_syncs=syncs)
 
 
 NO_SYNC = searched("lost write", "a missing sync of log", Harm.LOST)
@@ -69,7 +68,7 @@ FAILURES = {
         [refusal("perhaps a kill", "no snapshot")],
     ],
     "an exit after the loss of other files": [
-        [replace(NO_SYNC, defect=replace(NO_SYNC.defect, missing_syncs=("sync log",)))],
+        [replace(NO_SYNC, missing_syncs=("sync log",))],
         [refusal(causes.EXITS, "no snapshot", "sync snap")],
     ],
     "two tested causes": [[NO_SYNC], [searched("lost write", "a missing sync of b", Harm.LOST)]],
@@ -123,16 +122,14 @@ FAILURES = {
     "different harms": [[LOSS], [TWICE], [run("no service"), run("no progress after the heal")]],
     "findings of plug-ins": [[LOSS], [run("order unpaid")], [run("order shipped twice")]],
     "a weaker level explains anomalies": [[run("G1c"), run("internal"), run("G2"), STALE]],
-    "two systems": [[DISCARDED], [run("lost element", causes.UNREPLICATED, "bank")]],
-    "no violation": [[Signs("shop", it, it, "", "")] for it in ("inadequate", "unknown")],
 }
 
 
 @pytest.mark.parametrize("name", FAILURES)
 def test_runs_are_grouped_in_any_order(name: str) -> None:
     expected = {frozenset(it) for it in FAILURES[name]}
-    for runs in permutations(signs for it in expected for signs in it):
-        assert {frozenset(it.signs) for it in group(runs)} == expected
+    for runs in permutations(found for it in expected for found in it):
+        assert {frozenset(it.shown) for it in group(runs)} == expected
 
 
 @pytest.mark.parametrize(
@@ -152,36 +149,35 @@ def test_runs_are_grouped_in_any_order(name: str) -> None:
         ([run("G-single-item-realtime")], [run("G2-item")], False),
         ([DISCARDED, LOSS, STALE], [FOLLOWER], False),
         ([DISCARDED, run("lost write")], [NOT_SYNCED], False),
-        ([run("lost element", system="bank")], [LOSS], False),
     ],
 )
 def test_a_failure_is_recognised_in_a_later_suite(
-    earlier: list[Signs], now: list[Signs], same: bool
+    earlier: list[Defect], now: list[Defect], same: bool
 ) -> None:
     (first,), (second,) = group(earlier), group(now)
-    assert (second.continues(first) or was_stored_as(second, first)) is same
+    kinds, earlier_kinds = ({f"check: {one.symptom}" for one in some} for some in (now, earlier))
+    assert (second.continues(first) or was_stored_as(second, kinds, first, earlier_kinds)) is same
 
 
 def test_the_title_is_the_worst_harm_and_no_guess() -> None:
-    assert group([STALE, LOSS])[0].title == "lost data"
-    assert group([LOSS, NOT_SYNCED])[0].title == "lost data"
-    assert group([run("lost write", "the vote changed")])[0].title == "lost data"
+    assert group([STALE, LOSS])[0].defect.title == "lost data"
+    assert group([LOSS, NOT_SYNCED])[0].defect.title == "lost data"
+    assert group([run("lost write", "the vote changed")])[0].defect.title == "lost data"
 
 
 def test_the_crash_of_a_search_is_no_cause_of_other_runs() -> None:
     (failure,) = group([VAGUE, run("lost write", faults="crash partition")])
-    assert (failure.cause, failure.title, len(failure.signs)) == ("", "lost data", 2)
+    assert (failure.cause, failure.defect.title, len(failure.shown)) == ("", "lost data", 2)
 
 
 def test_the_finding_has_the_tested_cause_and_the_worst_symptom() -> None:
     stale = searched("stale read", "a missing sync of log", Harm.LOST)
     (failure,) = group([UNSYNCED, replace(stale, symptom="lost element")])
-    assert (failure.defect.id, failure.defect.cause) == (stale.cause, "Sync it.")
+    assert (failure.defect.id, failure.defect.cause) == (stale.id, "Sync it.")
     assert failure.defect.is_tested and failure.defect.harm is Harm.LOST
 
 
 def test_a_server_that_does_not_start_hides_no_outage_of_running_servers():
-    faults = frozenset({"partition", "kill"})
-    exits = Signs("store", "invalid", "", findings.DOES_NOT_START_AGAIN, causes.EXITS, faults)
-    stall = Signs("store", "invalid", "", findings.NO_PROGRESS_AFTER_THE_HEAL, "", faults)
+    exits = run(findings.DOES_NOT_START_AGAIN, causes.EXITS, "partition kill")
+    stall = run(findings.NO_PROGRESS_AFTER_THE_HEAL, "", "partition kill")
     assert len(group([exits, stall])) == 2

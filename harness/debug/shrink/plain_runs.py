@@ -1,0 +1,62 @@
+"""Short runs with one ordinary fault, which often repeat a violation sooner than any steps."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+from dataclasses import replace
+
+from harness.core.errors import HarnessError
+from harness.core.plan import Plan
+from harness.debug.calm_run import inherits_damage
+from harness.debug.shrink.shrinking import Failure
+from harness.debug.shrink.walk_variations import Variations
+from harness.nemesis.walk.ways import CUT, HOLD, KILL, POWER, WAYS
+from harness.runs.plan.prepare import prepare
+
+LOAD_S, RATE = 5.0, 200.0
+LAST_STEPS, MOST_FAULTS = 4, 2
+_HARSHEST = {
+    POWER: "power:all",
+    KILL: "kill:all",
+    HOLD: "partition:leader",
+    CUT: "partition:leader",
+}
+"""For these ways, the variant of the ordinary fault that gives a violation the most chances."""
+
+
+def plain_plans(failure: Failure) -> list[Plan]:
+    """For a walk, the faults that its last steps resemble. For another run, its own faults."""
+    plan = failure.plan
+    choices: Sequence[tuple[str, ...]]
+    if failure.walk:
+        choices = [(fault,) for fault in dict.fromkeys(_resembled(failure))][:MOST_FAULTS]
+    else:
+        choices = [plan.spec.nemeses] if plan.spec.time_limit_s > LOAD_S else []
+    # The user has allowed only the run's own faults on servers that are in use.
+    choices = [] if plan.spec.is_remote or inherits_damage(plan) else choices
+    short = [one for nemeses in choices for one in _short(plan, nemeses)]
+    return short if failure.walk else [*short, plan]
+
+
+def _resembled(failure: Failure) -> list[str]:
+    """A harm to a server says more than a cut, which most steps have."""
+    steps = Variations(failure).steps[-LAST_STEPS:]
+    ways = [way for step in reversed(steps) for way in sorted(step.ways)]
+    ways.sort(key=lambda way: WAYS[way].like.startswith("partition"))
+    return [_HARSHEST.get(way, WAYS[way].like) for way in ways]
+
+
+def _short(plan: Plan, nemeses: Sequence[str]) -> Iterator[Plan]:
+    spec = replace(
+        plan.spec,
+        runtime=plan.runtime,
+        nemeses=tuple(nemeses),
+        intensity="brutal",
+        time_limit_s=LOAD_S,
+        rate=plan.spec.rate and max(RATE, plan.spec.rate),
+        branches=(),
+    )
+    with suppress(HarnessError):  # The system may not allow this fault, or it needs more time.
+        short = prepare(spec).plan.with_syncs(plan.added_syncs)
+        yield replace(short, patience=plan.patience)

@@ -1,0 +1,138 @@
+"""Converts ``results.sqlite``, and recognises failures that earlier releases named differently.
+
+| version | adds |
+|---|---|
+| 2 | which code each suite tested, and each run's symptom and cause |
+| 3 | whether a suite chose its own runs, and each run's faults and number of operations |
+| 4 | visits to crash points, and further findings of a run |
+| 5 | one table for all findings |
+"""
+
+from __future__ import annotations
+
+import sqlite3
+from collections.abc import Collection, Iterator
+from dataclasses import replace
+from typing import Any
+
+from harness.core import findings
+from harness.core.nemeses.names import fault_name, parse_fault
+from harness.core.plan import RunSpec
+from harness.core.results import causes
+from harness.core.results.defects import Defect, Sighting, guessed
+from harness.core.results.titles import titled
+from harness.store.codec import parse
+from harness.store.findings import FINDINGS, Row
+from harness.store.suite_files import FILE
+from harness.suite_results.accepted import nemesis_of
+from harness.suite_results.grouping import Group
+
+
+def convert(db: sqlite3.Connection, version: int) -> None:
+    """Brings a database of this version to the current one. The caller adds missing tables."""
+    for step in (_add_causes, _add_coverage, None, _join_findings)[version - 1 :]:
+        if step:
+            step(db)
+
+
+def _add_causes(db: sqlite3.Connection) -> None:
+    """Old runs have no cause, and their code is unknown."""
+    for table, column in (("suites", "tested"), ("runs", "symptom"), ("runs", "cause")):
+        db.execute(f"alter table {table} add column {column} text not null default ''")
+    db.execute(
+        "update runs set symptom = substr(kind, instr(kind, ': ') + 2) where instr(kind, ': ')"
+    )
+    db.execute("drop index if exists failed")
+
+
+def _add_coverage(db: sqlite3.Connection) -> None:
+    """Users have listed the combinations of old suites."""
+    for table, column in (("suites", "explores"), ("suites", "hints"), ("runs", "faults")):
+        db.execute(f"alter table {table} add column {column} text not null default ''")
+    db.execute("alter table runs add column operations integer not null default 0")
+
+
+def _join_findings(db: sqlite3.Connection) -> None:
+    found = [*_failed(db)]
+    for number, seed, text, sentence, folder in _table(db, "accepted"):
+        found.append(Row(number, seed, folder, "", sentence, _defect(text)))
+    db.execute("drop view if exists findings")
+    for table in ("further_findings", "defects", "accepted"):
+        db.execute(f"drop table if exists {table}")
+    db.execute(FINDINGS)
+    for row in found:
+        row.insert(db)
+
+
+def _failed(db: sqlite3.Connection) -> Iterator[Row]:
+    """A finding beside the headline was stored under its cause and its sentence."""
+    stored = {(number, seed, key): text for number, seed, key, text in _table(db, "defects")}
+    query = (
+        "select combination, seed, kind, symptom, cause, sentence, folder from runs "
+        "where kind != '' order by at, seed"
+    )
+    for row in (*db.execute(query).fetchall(), *_table(db, "further_findings")):
+        number, seed, kind, symptom, cause, sentence, folder = row
+        keys = (number, seed, f"{cause}\n{sentence}"), (number, seed, cause)
+        defect = next((_defect(stored[key]) for key in keys if key in stored), None)
+        if symptom and not (defect and defect.sightings):
+            system, seen = _sighting(db, number, seed, Sighting(symptom, cause))
+            defect = replace(defect or titled(guessed(system, seen)), sightings=(seen,))
+        if defect:
+            yield Row(number, seed, folder, kind, sentence, defect)
+
+
+def _sighting(
+    db: sqlite3.Connection, number: int, seed: int, seen: Sighting
+) -> tuple[str, Sighting]:
+    """The system of a run, and a sighting with its options. Version 2 has only planned faults."""
+    query = (
+        "select system, spec, faults, operations from runs join combinations "
+        "on number = combination where (combination, seed) = (?, ?)"
+    )
+    system, text, faults, operations = db.execute(query, (number, seed)).fetchone()
+    spec = parse(text.encode(), RunSpec, FILE)
+    planned = (parse_fault(name).family for name in spec.nemeses)
+    names = faults.split() if faults or operations else planned
+    return system, replace(
+        seen,
+        nemesis=nemesis_of(spec),
+        workload=spec.workload_name,
+        nodes=len(spec.node_names),
+        isolation=spec.isolation,
+        faults=tuple(sorted({*map(fault_name, names)})),
+    )
+
+
+def _defect(text: str) -> Defect:
+    return parse(text.encode(), Defect, FILE)
+
+
+def _table(db: sqlite3.Connection, name: str) -> list[Any]:
+    """The rows of a table that not all releases with version 4 have."""
+    exists = db.execute("select 1 from sqlite_master where name = ?", (name,)).fetchone()
+    return db.execute(f"select * from {name}").fetchall() if exists else []
+
+
+def was_stored_as(
+    failure: Group, kinds: Collection[str], earlier: Group, earlier_kinds: Collection[str]
+) -> bool:
+    """Whether a suite of another release has stored a failure under another name.
+
+    The kinds are those of the first violation in each run, with the check that found it.
+    """
+    if failure.worst.first.exit_message and earlier.worst.first.exit_message:
+        return any(_has_words_of(new, old) for new in failure.shown for old in earlier.shown)
+    if failure.cause and earlier.cause:
+        # Where the traces had a violation, it was stored in place of its cause.
+        firsts = {kind.partition(": ")[2] for kind in kinds}
+        firsts -= {causes.EXITS, findings.SERVER_CRASHED, findings.NO_PRE_VOTE}
+        return earlier.cause in {causes.OF_TRACES.get(first, first) for first in firsts}
+    # Version 1 has only the first finding of a run.
+    return not (earlier.cause or {*kinds}.isdisjoint(earlier_kinds))
+
+
+def _has_words_of(new: Defect, old: Defect) -> bool:
+    """Each release has kept more words of a dead server's message."""
+    words, old_words = iter(new.first.exit_message.split()), old.first.exit_message.split()
+    return bool(old_words) and all(word in words for word in old_words)

@@ -1,0 +1,197 @@
+"""The three lines with which each view of a finding begins. They have facts, and no guess."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from itertools import groupby
+from math import inf
+from typing import NamedTuple
+
+from harness.analysis.dead_servers import dead_since
+from harness.analysis.operation_context import (
+    STALLS,
+    circumstances,
+    culprit_of,
+    end_of,
+    leaders_at,
+    role_at,
+    standing,
+    write_of,
+)
+from harness.analysis.power_losses import names_file, undone_words
+from harness.analysis.reachability import isolations
+from harness.core import findings
+from harness.core.effects import DATA_LOSS, Effect, EffectSpan, damaged_name
+from harness.core.faults import FaultRecord
+from harness.core.operations import Operation, Outcome
+from harness.core.results.defects import Harm
+from harness.core.run import RunRecord
+from harness.core.units import show_ms
+from harness.core.verdict import Anomaly
+from harness.core.walks import short_name
+from harness.reports.words import clean, joined, shorten, without_middle
+
+LONGEST_CALL, LONGEST_PATH = 40, 60
+MOST_EVENTS = 3
+_EXITS = findings.DOES_NOT_START_AGAIN, findings.SERVER_CRASHED
+_EVENTS = {
+    Effect.POWER_LOST: "lost its power",
+    Effect.SHUT_DOWN: "was stopped",
+    Effect.DOWN: "was killed",
+    Effect.PAUSED: "was paused",
+    Effect.DISK_FAILING: "had a disk error",
+    Effect.DISK_EMPTIED: "lost its disk",
+    Effect.VOTE_LOST: "was removed from the members",
+}
+"""Of effects that begin together, the first one in this table is named."""
+
+
+class Evidence(NamedTuple):
+    """Sentences about a violation. Each may be empty.
+
+    Attributes:
+        actor: which node did what, in which role.
+        file: which file is damaged, and how.
+        option: which option would apply. It concerns only the tester.
+    """
+
+    actor: str = ""
+    file: str = ""
+    option: str = ""
+
+
+def evidence_of(record: RunRecord, anomaly: Anomaly, harm: Harm | None = None) -> Evidence:
+    """``harm`` is that of the violation's finding. Traces and searches have their own accounts."""
+    option = _option(record, anomaly, harm)
+    if not record.plan or anomaly.moments or anomaly.transactions or record.plan.searches_crashes:
+        return Evidence(option=option)
+    if read := culprit_of(record, anomaly) if anomaly.kind not in STALLS else None:
+        write = write_of(record, anomaly)
+        since_ns = write.start if write else read.start
+        node, until_ns, actor = read.node, end_of(read), _of_answer(record, read, write)
+    else:
+        node, since_ns = next(iter(anomaly.nodes), None), 0
+        until_ns = dead_since(record, anomaly) or anomaly.at_ns or record.duration_ns
+        actor = _of_service(record, anomaly, node, until_ns)
+    file = _file(record, anomaly, node, since_ns, until_ns) if node else ""
+    return Evidence(*(clean(words) for words in (actor, file, option)))
+
+
+def _of_answer(record: RunRecord, read: Operation, write: Operation | None) -> str:
+    assert record.plan
+    if not read.node or len(record.plan.nodes) < 2:
+        return ""
+    words = circumstances(record, read)[0]
+    if not (write and write.node):
+        return words + _before(record, read.node, end_of(read))
+    name = without_middle(write.words(), LONGEST_CALL)
+    role = role_at(record, write.node, end_of(write))
+    leader = "the leader " if role and role.role == "leader" else ""
+    words += f" “{name}” had been acknowledged by {leader}{write.node}."
+    nodes = dict.fromkeys((read.node, write.node))
+    between = (_events(record, node, write.start, end_of(read)) for node in nodes)
+    events = "; ".join(filter(None, between))
+    return f"{words} In between, {events}." if events else words
+
+
+def _of_service(record: RunRecord, anomaly: Anomaly, node: str | None, at_ns: int) -> str:
+    assert record.plan
+    if len(record.plan.nodes) < 2 or Harm.of(anomaly.kind) is not Harm.NO_SERVICE:
+        return ""
+    if node and anomaly.kind in _EXITS:
+        spans = (it for it in record.roles if it.node == node and it.start < at_ns)
+        last = max((it for it in spans if it.role != "down"), key=lambda it: it.end, default=None)
+        who = _who(record, node, last.start) if last else node
+        return f"{who} exited {show_ms(at_ns)} into the run.{_before(record, node, at_ns)}"
+    leaders = tuple(sorted({span.node for span in leaders_at(record, at_ns - 1)}))
+    led = ""
+    if any(span.role == "leader" for span in record.roles):
+        led = f"During the outage, {joined(leaders, 'and') or 'no node'} claimed to be the leader."
+    if not node or len(anomaly.nodes) == len(record.plan.nodes):
+        return led
+    served = f"{node} served no {anomaly.unserved or 'call'}.{_before(record, node, at_ns)}"
+    return f"{served} {led}".strip()
+
+
+def _before(record: RunRecord, node: str, at_ns: int) -> str:
+    """A further sentence about the last faults of a node."""
+    events = _events(record, node, 0, at_ns)
+    return events and f" Before that, {events}."
+
+
+def _who(record: RunRecord, node: str, at_ns: int) -> str:
+    """A node with its role and its links, as the subject of a sentence."""
+    facts = standing(record, node, at_ns)
+    return f"{node}, which {facts}," if facts else node
+
+
+def _events(record: RunRecord, node: str, since_ns: int, until_ns: int) -> str:
+    """A clause about the last faults of a node in a period. Empty if it had none."""
+    assert record.plan
+    by_time: dict[int, str] = {}
+    for kind, words in _EVENTS.items():
+        for _, span in _spans(record, node, kind):
+            if span.overlaps(since_ns, until_ns + 1):
+                by_time.setdefault(span.start_ns, words)
+    for cut in isolations(record.faults, record.plan.nodes):
+        if cut.node == node and since_ns < cut.until <= until_ns:
+            by_time.setdefault(cut.since, "was cut off")
+    told = [words for words, _ in groupby(by_time[at_ns] for at_ns in sorted(by_time))]
+    return f"{node} {', then '.join(told[-MOST_EVENTS:])}" if told else ""
+
+
+def _spans(
+    record: RunRecord, node: str, *kinds: Effect
+) -> Iterator[tuple[FaultRecord, EffectSpan]]:
+    return ((fault, span) for fault in record.faults for span in fault.spans(*kinds, node=node))
+
+
+def _file(record: RunRecord, anomaly: Anomaly, node: str, since_ns: int, until_ns: int) -> str:
+    """The file that the server's message names, or else the last one that a fault has broken."""
+    spans = _spans(record, node, Effect.POWER_LOST, *DATA_LOSS)
+    harms = [(fault, span) for fault, span in spans if since_ns <= span.start_ns <= until_ns]
+    broken = [(fault, span, *file) for fault, span in harms for file in reversed(span.broken)]
+    named = [one for one in broken if names_file(anomaly.detail, one[2])]
+    damages = [(fault, span) for fault, span in harms if span.kind in DATA_LOSS and span.detail]
+    if damages and not named:
+        fault, span = damages[-1]
+        return shorten(f"{node} got damage ({short_name(fault)}): {span.detail}.")
+    if not broken:
+        losses = [(fault, span) for fault, span in harms if span.detail]
+        for fault, span in losses[-1:]:
+            return shorten(
+                f"The power loss of {node} ({short_name(fault)}) undid {undone_words(span)}."
+            )
+        return ""
+    fault, _, path, how = (named or broken)[-1]
+    name, copy = without_middle(path, LONGEST_PATH), f"nodes/{node}/{damaged_name(path)}"
+    words = f"After the power loss of {node} ({short_name(fault)}), its file {name} was {how}."
+    is_kept = anomaly.kind in _EXITS and (record.folder / copy).is_file()
+    return f"{words} The run's folder has it as {copy}." if is_kept else words
+
+
+def _option(record: RunRecord, anomaly: Anomaly, harm: Harm | None) -> str:
+    """Names the option with which a run gets past servers that do not survive an early loss."""
+    advice = "To look for other bugs, pass --settled."
+    if harm is Harm.NEW_NODE:
+        return f"Only the first start of a node is affected. {advice}"
+    if anomaly.kind not in (*STALLS, *_EXITS):
+        return ""
+    node = next(iter(anomaly.nodes), None)
+
+    def has_started_since(since_ns: float) -> bool:
+        return anomaly.kind == findings.DOES_NOT_START_AGAIN and any(
+            call.node == node and call.start > since_ns and call.outcome is Outcome.OK
+            for call in record.history.operations
+            if not call.call.function.local
+        )
+
+    for fault in record.faults:
+        for span in fault.spans(Effect.FIRST_START_LOST, node=node):
+            if span.start_ns <= (anomaly.at_ns or inf) and not has_started_since(
+                span.end_ns or inf
+            ):
+                return (
+                    f"{span.nodes[0]} had not synced {span.detail} since its first start. {advice}"
+                )
+    return ""
