@@ -22,6 +22,7 @@ from harness.nemesis.walk.walker import OPERATOR_S, Walker, listed
 from harness.nemesis.walk.ways import questions_of
 
 _AUTOMATIC = "the system may add or drop members automatically. Switch this feature off"
+_SILENT = "it then stopped answering, and may have been replaced"
 
 
 async def require_members(walker: Walker) -> None:
@@ -30,14 +31,14 @@ async def require_members(walker: Walker) -> None:
         return
     since_ns = walker.now()
     is_automatic = MEMBERS not in walker.owed and all(map(walker.roster.may_be_automatic, lost))
+    doubt = reason = _AUTOMATIC if is_automatic else ""
     with demanding(walker, walker.majority):
         while (waited_s := (walker.now() - since_ns) / SECOND) < walker.parts.recovery_s:
             walker.conditions.write(walker.writer)  # It may apply old entries only with a new one.
             await asyncio.sleep(WAITING_S)
-            if walker.is_over or (lost := await _lost_changes(walker)) == []:
+            if walker.is_over or (answer := await _lost_changes(walker)) == []:
                 return
-    if not lost:  # It has stopped answering, so it may have been replaced. The next one is asked.
-        return
+            lost, doubt = answer or lost, reason if answer else _SILENT
     node, at = lost[0], f" at {walker.leader}" if walker.leader else ""
     shows, change = ("lacked", "addition") if walker.roster.is_member[node] else ("had", "removal")
     unmet = Unmet(
@@ -45,7 +46,7 @@ async def require_members(walker: Walker) -> None:
         walker.now(),
         f"members(){at} {shows} {node} for {waited_s:.0f} s",
         f"The {change} of {node} had been acknowledged, and members() had shown it.",
-        doubt=_AUTOMATIC if is_automatic else "",
+        doubt=doubt,
         kind=LOST_CHANGE,
     )
     end_walk(walker, MEMBERS, unmet)

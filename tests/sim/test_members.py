@@ -67,3 +67,18 @@ def test_it_is_blamed_if_it_has_kept_a_node_through_a_longer_absence(tmp_path, m
     let_later_leaders_forget(monkeypatch)
     last_steps = steps_in(plan_of(record), "WK1")[3:]
     assert gravest(walked(tmp_path, last_steps).results)[1].kind == findings.LOST_CHANGE
+
+
+def test_a_leader_that_lacks_a_change_and_then_falls_silent_does_not_pass(tmp_path, monkeypatch):
+    let_later_leaders_forget(monkeypatch)
+    ask, lacking = asking._voters_at, []
+
+    async def silent(walker, leader):
+        voters = () if lacking else await ask(walker, leader)
+        lacking.extend(walker.roster.lost_in(voters, ()) if voters else ())
+        return voters
+
+    monkeypatch.setattr(asking, "_voters_at", silent)
+    record = walked(tmp_path, [REMOVAL, Add(), TO_NEXT])
+    assert record.ending.exit_code is ExitCode.INADEQUATE
+    assert "stopped answering" in record.ending.sentence

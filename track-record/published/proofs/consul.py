@@ -30,6 +30,8 @@ async def snapshot_loop(stage: Stage) -> None:
     await stage.insist(new, "write", "healed", b"yes")
     try:
         await stage.call(old, "read", "healed")
-    except Exception:
-        return
+    except Exception as error:
+        if "lags behind" in str(error):
+            return
+        raise
     raise Missed(f"{old} has caught up.")
