@@ -80,7 +80,7 @@ async def restart(
         nodes,
         settled,
         RESTART_LIMIT_S,
-        insists=True,
+        insists_s=context.seen.longest_recovery_s / 2 or RESTART_LIMIT_S,
         may_start=lambda node: is_free(context, node) and not only_waits,
     )
     errors: dict[str, BaseException] = {}

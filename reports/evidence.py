@@ -7,13 +7,15 @@ from itertools import groupby
 from math import inf
 from typing import NamedTuple
 
-from harness.analysis.dead_servers import dead_since
+from harness.analysis.dead_servers import dead_since, exit_times
 from harness.analysis.operation_context import (
     STALLS,
     circumstances,
     culprit_of,
+    cut_off_since,
     end_of,
     leaders_at,
+    named_by,
     role_at,
     standing,
     write_of,
@@ -66,7 +68,8 @@ def evidence_of(record: RunRecord, anomaly: Anomaly, harm: Harm | None = None) -
     if not record.plan or anomaly.moments or anomaly.transactions or record.plan.searches_crashes:
         return Evidence(option=option)
     if read := culprit_of(record, anomaly) if anomaly.kind not in STALLS else None:
-        write = write_of(record, anomaly)
+        refused = (call for call in named_by(record, anomaly) if call.outcome is Outcome.FAIL)
+        write = write_of(record, anomaly) or next((it for it in refused if it != read), None)
         since_ns = write.start if write else read.start
         node, until_ns, actor = read.node, end_of(read), _of_answer(record, read, write)
     else:
@@ -85,9 +88,12 @@ def _of_answer(record: RunRecord, read: Operation, write: Operation | None) -> s
     if not (write and write.node):
         return words + _before(record, read.node, end_of(read))
     name = without_middle(write.words(), LONGEST_CALL)
-    role = role_at(record, write.node, end_of(write))
+    role, at_ns = role_at(record, write.node, write.start), end_of(write)
     leader = "the leader " if role and role.role == "leader" else ""
-    words += f" “{name}” had been acknowledged by {leader}{write.node}."
+    did = "acknowledged" if write.outcome is Outcome.OK else "refused"
+    is_cut_off = cut_off_since(record, write.node, at_ns) is not None
+    words += f" “{name}” had been {did} by {leader}{write.node}"
+    words += ", which was cut off." if is_cut_off else "."
     nodes = dict.fromkeys((read.node, write.node))
     between = (_events(record, node, write.start, end_of(read)) for node in nodes)
     events = "; ".join(filter(None, between))
@@ -133,6 +139,9 @@ def _events(record: RunRecord, node: str, since_ns: int, until_ns: int) -> str:
         for _, span in _spans(record, node, kind):
             if span.overlaps(since_ns, until_ns + 1):
                 by_time.setdefault(span.start_ns, words)
+    for exit_ns in exit_times(record).get(node, ()):
+        if since_ns <= exit_ns < until_ns:
+            by_time.setdefault(exit_ns, "exited and was restarted")
     for cut in isolations(record.faults, record.plan.nodes):
         if cut.node == node and since_ns < cut.until <= until_ns:
             by_time.setdefault(cut.since, "was cut off")

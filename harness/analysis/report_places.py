@@ -21,7 +21,7 @@ _FRAME = re.compile(
     r"((?P<file>[^\s()]+\.\w+)(:\d+)+(?!\S)|\((?P<binary>[^\s()]+\+0x\w+)\))"
 )
 _CALLS = (
-    re.compile(r'\s+File "(?P<file>[^"]+)", line \d+, in (?P<function>\S+)'),  # Python
+    re.compile(r'\s+File "(?P<file>[^"]+)", line \d+, in (?P<function>\w+|<module>)'),  # Python
     re.compile(r"\s+at (?P<function>[^\s(]+) ?\((?P<file>[^\s():]+)(:\d+)*\)"),  # Java, Node.js
 )
 _GO_ARGUMENTS = re.compile(r"\([^()]*\)$")

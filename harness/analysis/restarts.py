@@ -81,25 +81,26 @@ async def bring_all_back(
     serving: Callable[[Sequence[str]], Awaitable[Collection[str]]],
     limit_s: float,
     *,
-    insists: bool = False,
+    insists_s: float = 0,
     may_start: Callable[[str], bool] = lambda _: True,
 ) -> dict[str, Return]:
     """Starts the servers that are gone at the same time, and waits until each serves or exits.
 
     Args:
         serving: returns those of the nodes that serve. It is called at least once.
-        insists: whether a server that exits is started again until the time is over.
+        insists_s: for how long a server that exits is started again.
         may_start: whether a server may be started now. Otherwise it is only waited for.
     """
     loop = asyncio.get_running_loop()
-    deadline = loop.time() + limit_s
-    servers = [_Server(cluster, node, insists, may_start) for node in nodes]
+    deadline, give_up = loop.time() + limit_s, loop.time() + insists_s
+    servers = [_Server(cluster, node, insists_s > 0, may_start) for node in nodes]
     waiting = servers
     while True:
         await asyncio.gather(*[server.start() for server in waiting if await server.needs_start()])
         served = await serving([server.node for server in waiting])
         for server in waiting:
             await server.look(serves=server.node in served)
+            server.insists &= loop.time() < give_up
         waiting = [server for server in waiting if not server.is_decided]
         if not waiting or loop.time() >= deadline:
             return {server.node: server.result for server in servers}

@@ -159,7 +159,8 @@ class FaultRecord:
     def lasting(self, *kinds: Effect) -> list[EffectSpan]:
         """The effects of these kinds that lasted until the harness began to undo the fault."""
         last_ns = self.full_until_ns or FOREVER
-        return [it for it in self.spans(*kinds) if it.end_ns is None or it.end_ns >= last_ns]
+        begun = (it for it in self.spans(*kinds) if it.start_ns <= last_ns)
+        return [it for it in begun if it.end_ns is None or it.end_ns >= last_ns]
 
     @property
     def full_until_ns(self) -> int | None:

@@ -161,7 +161,10 @@ class Wanted:
         return Sighting(f"{self.kind}: {self.detail}" if self.detail else self.kind)
 
     def _likeness(self, new: Sighting, *, in_one_run: bool = False) -> Likeness:
-        return likeness(self._sighting, new, in_one_run=in_one_run)
+        known = self._sighting
+        if self.detail and new.symptom.startswith(f"{known.symptom} in "):
+            new = replace(new, symptom=known.symptom)  # Only the new run has a place in the code.
+        return likeness(known, new, in_one_run=in_one_run)
 
     def is_related_to(self, other: Wanted) -> bool:
         """Whether one of two violations can follow from the other, or both have one message."""

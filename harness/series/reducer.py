@@ -28,8 +28,10 @@ from harness.suite_results.campaign import RunSummary
 
 SEARCH_SHARE = 0.5
 """The search ends after this share of the time. The rest is for the rate and the cause."""
-CHOICE_SHARE = 0.65
-"""After this share, an example that has repeated is preferred to an untried one."""
+TESTABLE, LAST_TRIALS = 3, 3
+"""While more steps are left, it ends only when the time is down to this many trials in a row."""
+CHOICE_SHARE = 0.1
+"""This much later, an example that has repeated is preferred to an untried one."""
 STRICT_SHARE = 0.4
 """For this share of the time, the search insists on the original's symptom and cause."""
 OVERTIME = 1.6
@@ -205,16 +207,22 @@ class Reducer:
             self.settle_for_others()
         rates = (self.search.trials.counts(one.plan) for one in self._plain_examples)
         is_reliable = any(2 * rate.failed - rate.tried >= RELIABLE - 1 for rate in rates)
-        needs = self.needs() if share > SEARCH_SHARE else None
+        needs = self.needs() if share > self._search_share else None
         # While no example fails again, the search may still find one that does.
         is_settled = needs is not None and (needs.rate.failed > 0 or needs.rate.tried < RELIABLE)
         self.search.is_closed = is_reliable or is_settled
-        self._is_choosing = share > CHOICE_SHARE
+        self._is_choosing = share > self._search_share + CHOICE_SHARE
         # A step that a violation does not need may still make it far more likely.
         best, search = self.best, self.search
         if best and best.steps and search.trials.counts(best.same()).failed:
             is_tried = search.trials.counts(search.variations.same()).tried
             search.failure = best.failure if is_tried else search.failure
+
+    @property
+    def _search_share(self) -> float:
+        if len(self.search.variations.steps) <= TESTABLE:
+            return SEARCH_SHARE
+        return max(SEARCH_SHARE, 1 - LAST_TRIALS * self._trial_s / self._effort.limit_s)
 
     def _is_over(self) -> bool:
         """Whether a further trial would end too late."""

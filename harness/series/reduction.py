@@ -25,7 +25,8 @@ from harness.debug.shrink.plain_runs import plain_plans
 from harness.debug.shrink.shrink import first_failure
 from harness.debug.shrink.shrinking import Failure
 from harness.debug.shrink.smallest import as_result, copy_run, write_views
-from harness.debug.shrink.walk_variations import Variations
+from harness.debug.shrink.walk_needs import Needs
+from harness.debug.shrink.walk_variations import MOST_ROUNDS, Variations
 from harness.debug.walk_plans import steps_in, waiting, with_steps
 from harness.debug.wanted import Shown, Wanted
 from harness.nemesis.walk.steps import stride_of
@@ -107,7 +108,7 @@ def reduce_run(
             note_unreduced(original, reduction)
             return Reduced(reduction, None, first, trials, is_interrupted)
         failure = best.failure
-        plan = waiting(_repeating(failure, needs.rounds), recovery_s)
+        plan = waiting(_repeating(failure, needs), recovery_s)
         plan = as_result(plan, path_words(original.folder))
         record = copy_run(reducer.record_of(failure).folder, plan, out, order.began)
     rate, notes = needs.rate, [*_round_words(failure)]
@@ -204,14 +205,17 @@ def _patience_s(original: RunRecord, wanted: Wanted) -> float:
     """
     lengths_ns = sorted(scene.ended_ns - scene.began_ns for scene in story_of(original.faults)[:-1])
     is_strong = original.plan is not None and original.plan.spec.promise in FRESH_READS
-    if not lengths_ns or not (is_strong or Harm.of(wanted.kind) is Harm.NO_SERVICE):
+    if not (is_strong or Harm.of(wanted.kind) is Harm.NO_SERVICE):
         return float("inf")
+    # Without steps, only the first start shows how slow the servers are.
+    lengths_ns = lengths_ns or [-min((phase.start for phase in original.phases), default=0)]
     failovers_ns = (tally.failover_ns for tally in tallies_of(original.faults))
     slow_ns = max(lengths_ns[int(SLOW_STEP * len(lengths_ns))], *failovers_ns, 0)
     return max(LEAST_PATIENCE_S, round(PATIENCE * slow_ns / SECOND))
 
 
-def _repeating(failure: Failure, rounds: int) -> Plan:
-    """Later runs take as many rounds as those that have measured the rate."""
+def _repeating(failure: Failure, needs: Needs) -> Plan:
+    """Later runs take as many rounds as those that have measured the rate, or else the most."""
+    rounds = needs.rounds if needs.rate.tried else MOST_ROUNDS
     steps = steps_in(failure.plan, failure.walk)
     return with_steps(failure.plan, failure.walk, steps, rounds) if steps else failure.plan

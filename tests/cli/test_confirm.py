@@ -3,6 +3,7 @@
 import json
 import re
 import shutil
+from contextlib import chdir
 from dataclasses import replace
 from itertools import count
 
@@ -11,6 +12,7 @@ import pytest
 from harness.core.verdict import ExitCode
 from harness.core.walks import ROUNDS, story_of
 from harness.debug.confirmation import Answer
+from harness.debug.shrink.plain_runs import plain_plans
 from harness.nemesis.walk.steps import Heal, Stop
 from harness.reports import reduction
 from harness.reports.words import TESTED
@@ -165,15 +167,30 @@ def forgetful_walk(tmp_path, *steps):
     need("netns")
     system = {"server": SERVER, "client": str(STORE / "client.py"), "runtime": "netns"}
     restart = Stop(nodes=(0, 1, 2), way="kill", writes=1)
-    record = walked(tmp_path / "runs", [*steps, restart, Heal()], rate=10, **system)
+    with chdir(tmp_path):  # The files of the current folder count as the tested code.
+        record = walked(tmp_path / "runs", [*steps, restart, Heal()], rate=10, **system)
     assert record.ending.exit_code is ExitCode.VIOLATION
     return record
 
 
+@pytest.fixture
+def left_out(monkeypatch):
+    """Keeps a reduction from trying plain runs, and collects their faults."""
+    faults = []
+
+    def note(failure):
+        faults.extend(plan.spec.nemeses for plan in plain_plans(failure))
+        return []
+
+    monkeypatch.setattr("harness.series.reduction.plain_plans", note)
+    return faults
+
+
 @pytest.mark.netns
-def test_a_small_run_begins_its_reports_with_its_steps(tmp_path):
+def test_a_small_run_begins_its_reports_with_its_steps(tmp_path, left_out):
     walk = forgetful_walk(tmp_path)
     done = harness("shrink", str(walk.folder), "--runs", "1", "--json", cwd=tmp_path)
+    assert left_out == [("kill:all",)]
     small = load_run(tmp_path / last_json(done)["run"])
     assert done.returncode == ExitCode.VIOLATION
     assert small.plan.schedule[0].fault.params[ROUNDS] > 1
@@ -191,7 +208,7 @@ def test_a_small_run_begins_its_reports_with_its_steps(tmp_path):
 
 @pytest.mark.soak
 @pytest.mark.netns
-def test_a_walk_is_reduced_to_its_cause_and_then_confirmed(tmp_path):
+def test_a_walk_is_reduced_to_its_cause_and_then_confirmed(tmp_path, left_out):
     walk = forgetful_walk(tmp_path, *[Stop(nodes=(1,), way="stop"), Heal()] * 3)
     done = harness("shrink", str(walk.folder), "--pytest", "test_it.py", "--json", cwd=tmp_path)
     small = tmp_path / last_json(done)["run"]

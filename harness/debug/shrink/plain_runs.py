@@ -15,7 +15,7 @@ from harness.nemesis.walk.ways import CUT, HOLD, KILL, POWER, WAYS
 from harness.runs.plan.prepare import prepare
 
 LOAD_S, RATE = 5.0, 200.0
-LAST_STEPS, MOST_FAULTS = 4, 2
+LAST_STEPS = 4
 _HARSHEST = {
     POWER: "power:all",
     KILL: "kill:all",
@@ -26,11 +26,11 @@ _HARSHEST = {
 
 
 def plain_plans(failure: Failure) -> list[Plan]:
-    """For a walk, the faults that its last steps resemble. For another run, its own faults."""
+    """For a walk, the fault that its last steps resemble. For another run, its own faults."""
     plan = failure.plan
     choices: Sequence[tuple[str, ...]]
     if failure.walk:
-        choices = [(fault,) for fault in dict.fromkeys(_resembled(failure))][:MOST_FAULTS]
+        choices = [(fault,) for fault in _resembled(failure)[:1]]
     else:
         choices = [plan.spec.nemeses] if plan.spec.time_limit_s > LOAD_S else []
     # The user has allowed only the run's own faults on servers that are in use.

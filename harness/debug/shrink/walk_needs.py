@@ -118,7 +118,8 @@ class Needs:
         is_vague = (
             rate.failed and (runs_needed(rate + Rate(rate.pending)) or MOST_RUNS) > FEW_PASSES
         )
-        if rate.begun < (MOST_RUNS if test or is_vague else REPETITIONS):
+        is_short = rate.tried + rate.pending < REPETITIONS and rate.unclear <= rate.tried
+        if rate.begun < (MOST_RUNS if test or is_vague or is_short else REPETITIONS):
             return self._trials.begin(same, REPETITION)
         return None
 
@@ -225,11 +226,11 @@ class Needs:
         """A sentence for each test with a result, and one for the steps that have none."""
         if sync := self.missing_sync:
             yield f"When the disk added the missing sync, {self._passes(self._fixes[sync])}."
-        untested = []
+        untested, needless = list[int](), list[int]()
         for step, tests in self._tests.items():
             name = f"step {self._number(step)}"
             if self._has_failed(tests[-1]):
-                yield f"A run without {name} failed too."
+                needless.append(self._number(step))
                 continue
             if enough := [*map(self._varied.subject, self._enough(step))]:
                 yield f"A run failed too when {name} was only {', or '.join(enough)}."
@@ -240,9 +241,14 @@ class Needs:
                 yield f"{change}, {self._passes(test)}."
             if not proofs and self._number(step):
                 untested.append(self._number(step))
+        if needless:
+            yield f"A run without step {_either(needless)} failed too."
         if untested:
-            numbers = joined(tuple(map(str, sorted(untested))), "or", len(untested))
-            yield f"There were too few runs to tell whether it needs step {numbers}."
+            yield f"There were too few runs to tell whether it needs step {_either(untested)}."
 
     def _passes(self, test: _Test) -> str:
         return f"0 of {counted(self._outcome(test).passed, 'run')} failed"
+
+
+def _either(numbers: Sequence[int]) -> str:
+    return joined(tuple(map(str, sorted(numbers))), "or", len(numbers))

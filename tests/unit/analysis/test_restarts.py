@@ -96,5 +96,5 @@ def test_a_start_that_the_harness_cannot_make_is_no_exit(tmp_path):
 
 def test_an_insistent_restart_outlasts_exits_and_failed_starts(tmp_path):
     server = Scripted(tmp_path, "crashes", "fails", "serves")
-    returns = run(bring_all_back(server.cluster, ["n1"], server.serving, 10, insists=True))
+    returns = run(bring_all_back(server.cluster, ["n1"], server.serving, 10, insists_s=10))
     assert returns == {"n1": Serving(was_started=True)}

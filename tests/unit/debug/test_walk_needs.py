@@ -114,7 +114,7 @@ def test_a_step_that_the_search_had_no_time_for_is_not_called_needed():
     search, needs = reduced(ELECTION, fails, jobs=1, closes=True)
     assert numbers(search) == [1, 2, 3]
     assert needs.cause == "It needs a kill of n3 (step 3)."
-    assert "A run without step 1 failed too." in needs.evidence()
+    assert "A run without step 1 or 2 failed too." in needs.evidence()
     assert "A run failed too when step 3 was only a kill of n3." in needs.evidence()
 
 

@@ -16,6 +16,7 @@ from harness.core import checklist as rows
 from harness.core.checklist import CHECKLIST
 from harness.core.modes import COPY_SEARCH, mode_of
 from harness.core.results import causes
+from harness.core.results.defects import Sighting, guessed
 from harness.core.results.outcome import RunOutcome
 from harness.core.verdict import Doubt, ExitCode, Sign
 from harness.runs.plan.options import spec_from
@@ -201,6 +202,7 @@ def suite(client, tmp_path, monkeypatch, capsys):
             word = RunOutcome.of(code).word
             ran: Any = {"operations": 9, "faults": ("kill",)} if code in (0, 1, 4) else {}
             failed: Any = {"kind": word, "symptom": "harm" * (code == 1)} if code else {}
+            ran["findings"] = (guessed("", Sighting("harm")),) if code == 1 else ()
             ran["diskless"] = diskless and "power:all" in ",".join(spec.nemeses)
             if code == 4 and spec.services:
                 ran["faults"] = ()
