@@ -23,6 +23,7 @@ from harness.store.results import Results
 from harness.store.run import save_judgement
 from harness.suite_results.campaign import Combination, RunSummary
 from tests.cli.commands import start
+from tests.support.summaries import with_finding
 
 pytestmark = pytest.mark.browser
 
@@ -47,7 +48,7 @@ class Served:
         save_judgement(folder.path, ending, ())
         folder.close()
         tried = RunSummary(spec, "invalid", ExitCode.VIOLATION, sentence, found_ns=1, kind=kind)
-        tried = replace(tried, symptom=kind.partition(": ")[2])
+        tried = with_finding(replace(tried, symptom=kind.partition(": ")[2]))
         self.results.add(place, tried, folder.path)
         return folder.path
 

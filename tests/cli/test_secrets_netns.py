@@ -11,6 +11,7 @@ from pathlib import Path
 import pytest
 
 from harness.core.util.files import is_private
+from harness.store import load_run
 from tests.cli.commands import harness, harness_process, need
 from tests.cli.github import PROGRAMS, GitHub, install
 
@@ -118,8 +119,9 @@ def test_the_action_shares_no_secret_and_the_run_can_be_repeated(tmp_path: Path)
     summary = Path(job.env["GITHUB_STEP_SUMMARY"]).read_bytes()
     assert not leaks(uploaded | cached | {"log": job.log.encode(), "summary": summary})
 
-    (plan,) = job.workspace.glob("runs/*/*/plan.json")
-    assert plan.stat().st_mode & 0o777 == 0o600
+    plans = [*job.workspace.glob("runs/*/*/plan.json")]  # The suite adds a small run.
+    assert {plan.stat().st_mode & 0o777 for plan in plans} == {0o600}
+    (plan,) = (plan for plan in plans if not load_run(plan.parent).plan.shrunk_from)
     assert harness("replay", str(plan.parent), cwd=job.workspace).returncode == 1
 
 
