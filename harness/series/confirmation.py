@@ -279,7 +279,11 @@ class _Together:
         return self.each[0].next()
 
     def learn(self, plan: Plan, run: RunSummary, record: RunRecord | None) -> bool:
-        return [one.learn(plan, run, record) for one in self.each][0]  # noqa: RUF015
+        """Each finding counts the run. The first one decides when there are enough."""
+        first, *others = self.each
+        for other in others:
+            other.learn(plan, run, record)
+        return first.learn(plan, run, record)
 
 
 def measure_search(

@@ -360,8 +360,11 @@ def test_a_suite_is_resumed(samples: Path, monkeypatch: pytest.MonkeyPatch) -> N
     (failure,) = (it for it in answer["failures"] if it["kind"] != "inadequate")
     since = before.get("origin", before)["since"]  # The first release had no origin.
     assert (failure["kind"], failure["since"]) == (before["kind"], since)
-    assert (samples / "suite" / before["first"]["folder"]).is_dir()
-    assert failure["first"]["run"].startswith(before["first"]["folder"].rpartition("-")[0])
+    example = before["first"]["folder"]
+    assert (samples / "suite" / example).is_dir()
+    if "origin" not in before:  # In the first release's suite, the next seed becomes the example.
+        example = example.removesuffix("-1.1") + "-2.1"
+    assert failure["first"]["run"] == example
     assert failure["found"] == 3
 
 
