@@ -12,7 +12,8 @@ from harness.checker.search.engines import ENGINES, Engine, by_native, model_for
 from harness.checker.search.limits import Budget, LimitReached
 from harness.checker.search.problem import partition, to_problem
 from harness.checker.search.witness import insert_by_time, unconstrained
-from harness.core.history.columns import as_columns, between
+from harness.columns.rows import as_columns
+from harness.core.history.columns import between
 from harness.core.operations import History, Operation
 from harness.core.util.gc_control import gc_disabled
 from harness.core.util.native import COMPILED

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from harness.checker.model import Model
 from harness.checker.search.problem import Problem, to_problem
-from harness.core.history.columns import as_columns
+from harness.columns.rows import as_columns
 from harness.core.operations import Operation
 from harness.core.util.native import COMPILED
 

@@ -1,4 +1,4 @@
-"""Operations that the compiled core keeps as columns of numbers, and ways to select some of them.
+"""Operations that are kept as columns (:mod:`harness.columns`), and ways to select some of them.
 
 A Python object for each of a million operations costs a second and 300 MB. So code that runs for
 every history does not iterate over the operations. It uses the functions of this module, which are
@@ -8,8 +8,8 @@ Operations have the same *form* if they have the same function, outcome, error a
 arguments and results of the same types. For lists of up to three items, the type of each item
 counts, and for longer ones that of the first and which types occur. Empty texts, texts of numbers,
 true and false are types of their own. Final reads have other forms than the operations of the load,
-and answers with a position have other forms than those without one. Transactions that the core has
-read have the same form if they have the same kinds of steps, answers and keys.
+and answers with a position have other forms than those without one. Transactions whose steps are
+columns have the same form if they have the same kinds of steps, answers and keys.
 """
 
 from __future__ import annotations
@@ -22,17 +22,15 @@ from operator import attrgetter
 from typing import TYPE_CHECKING, Literal, TypeAlias, TypeGuard, overload
 
 from harness.core.history.steps import changed_keys
-from harness.core.operations import Call, Compact, Operation, Outcome, written
+from harness.core.operations import Compact, Operation, written
 from harness.core.util.gc_control import gc_disabled
-from harness.core.util.native import COMPILED
 from harness.core.values import Value
 
 if TYPE_CHECKING:
-    from quorum_harness_native import Rows
+    from harness.columns.rows import Rows
 
 Field: TypeAlias = Literal["index", "key", "written", "result"]
 
-_TYPES = (Operation, Call, Outcome.OK, Outcome.FAIL, Outcome.INFO)
 _FIELDS: Mapping[Field, Callable[[Operation], Value]] = {
     "index": attrgetter("index"),
     "key": attrgetter("call.key"),
@@ -71,10 +69,10 @@ class Columns(Compact):
         if isinstance(places, int):
             if places < len(self._made):
                 return self._made[places]
-            return self.make(self.rows.part(places, places + 1))[0]
+            return self.make(self.rows[places : places + 1])[0]
         if places.step != 1:
             return [*self][place]
-        return self.view(self.rows.part(places.start, places.start + len(places)))
+        return self.view(self.rows[place])
 
     def __iter__(self) -> Iterator[Operation]:
         return iter(self._made) if len(self._made) == len(self.rows) else self._in_chunks()
@@ -85,7 +83,7 @@ class Columns(Compact):
         while done < count:
             last = min(count, max(2 * done, _FIRST_CHUNK))
             if (made := len(self._made)) < last:
-                self._made[made:last] = self.make(self.rows.part(made, last))
+                self._made[made:last] = self.make(self.rows[made:last])
             yield from self._made[done:last]
             done = last
 
@@ -113,9 +111,9 @@ class Columns(Compact):
     def make(self, rows: Rows) -> list[Operation]:
         """The Python objects of some rows of the same table."""
         if self.objects is not None:
-            return [*map(self.objects.__getitem__, rows.places())]
+            return [*map(self.objects.__getitem__, rows.places.tolist())]
         with gc_disabled():
-            return rows.operations(_TYPES)
+            return rows.operations()
 
     def view(self, rows: Rows) -> Columns:
         """Other rows of the same table."""
@@ -162,25 +160,13 @@ def of_file(rows: Rows, kind: type) -> Sequence[Operation]:
     return operations
 
 
-def as_columns(operations: Sequence[Operation]) -> Columns | None:
-    """The operations as columns. None without the compiled core, or if they have unusual values."""
-    if isinstance(operations, Columns):
-        return operations
-    known: Columns | None = getattr(operations, "columns", None)
-    # A list may have been changed.
-    if known is not None and (isinstance(operations, tuple) or known.objects == operations):
-        return known
-    rows = None if COMPILED is None else COMPILED.Rows.of(operations)
-    return None if rows is None else Columns(rows, operations)
-
-
 def as_objects(operations: Sequence[Operation]) -> Sequence[Operation]:
     """Makes all objects at once, so that equal values are one object. The caller keeps them."""
     return operations.make(operations.rows) if isinstance(operations, Columns) else operations
 
 
 def _compares(operations: Sequence[Operation], field: Field = "result") -> TypeGuard[Columns]:
-    """Whether the core can compare the values in a field. It cannot compare transactions."""
+    """Whether the values in a field have codes. The steps of transactions have none."""
     return isinstance(operations, Columns) and (
         field in ("index", "key") or not operations.rows.has_transactions
     )
@@ -251,9 +237,7 @@ def having(
 ) -> Sequence[Operation]:
     """The operations with one of some values in a field. With ``not_``, all other operations."""
     if _compares(operations, field):
-        rows = operations.rows.having(field, [*values], not_)
-        if rows is not None:
-            return operations.view(rows)
+        return operations.view(operations.rows.having(field, [*values], not_=not_))
     wanted, value = {*values}, _FIELDS[field]
     return [it for it in operations if (value(it) in wanted) != not_]
 
@@ -261,7 +245,7 @@ def having(
 def by_key(operations: Sequence[Operation]) -> Mapping[Value, Sequence[Operation]]:
     """The operations of each key, in the order of the keys' first calls."""
     if isinstance(operations, Columns):
-        return {it[0].call.key: it for it in map(operations.view, operations.rows.by_key())}
+        return {key: operations.view(rows) for key, rows in operations.rows.by_key().items()}
     keys: dict[Value, list[Operation]] = {}
     for operation in operations:
         keys.setdefault(operation.call.key, []).append(operation)
@@ -295,14 +279,14 @@ def unwritten(reads: Sequence[Operation], changes: Sequence[Operation]) -> Seque
 def unread(changes: Sequence[Operation], reads: Sequence[Operation]) -> Sequence[Operation]:
     """The changes whose value none of the reads returned. Both must be of the same history."""
     if _compares(reads) and _compares(changes):
-        return changes.view(changes.rows.unread(reads.rows, False))
+        return changes.view(changes.rows.unread(reads.rows, listed=False))
     return having(changes, "written", {it.result for it in reads}, not_=True)
 
 
 def unlisted(changes: Sequence[Operation], reads: Sequence[Operation]) -> Sequence[Operation]:
     """Like :func:`unread`, for reads that return lists of values."""
     if _compares(reads) and _compares(changes):
-        return changes.view(changes.rows.unread(reads.rows, True))
+        return changes.view(changes.rows.unread(reads.rows, listed=True))
     lists = (it.result for it in reads if isinstance(it.result, tuple))
     return having(changes, "written", set[Value]().union(*lists), not_=True)
 
@@ -325,7 +309,7 @@ def unmatched(reads: Sequence[Operation], changes: Sequence[Operation]) -> Seque
 def counts(operations: Sequence[Operation], field: Field) -> Mapping[Value, int]:
     """How many operations have each value in a field. The order is arbitrary."""
     if _compares(operations, field):
-        return dict(operations.rows.counts(field))
+        return operations.rows.counts(field)
     return Counter(map(_FIELDS[field], operations))
 
 

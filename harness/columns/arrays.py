@@ -1,0 +1,97 @@
+"""Operations on arrays of whole numbers that NumPy lacks."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import TypeAlias
+
+import numpy as np
+from numpy.typing import NDArray
+
+Numbers: TypeAlias = NDArray[np.int64]
+Flags: TypeAlias = NDArray[np.bool_]
+
+LOWEST = -(2**63)
+"""A number below all others."""
+
+_DENSE = 8
+"""Numbers are dense if their range is at most this many times their count. A table then replaces
+sorting."""
+
+
+def numbers(items: Iterable[int], count: int = -1) -> Numbers:
+    """An array of whole numbers. It is made faster if their ``count`` is known."""
+    return np.fromiter(items, np.int64, count)
+
+
+def spread(sizes: Numbers) -> tuple[Numbers, Numbers]:
+    """The owner of each item, and its place there. For sizes 2 and 1: 0, 0, 1 and 0, 1, 0."""
+    owners = np.repeat(np.arange(len(sizes)), sizes)
+    return owners, np.arange(len(owners)) - (np.cumsum(sizes) - sizes)[owners]
+
+
+def ranked(items: Numbers) -> tuple[Numbers, int]:
+    """Numbers the different items from 0, in ascending order. Also returns how many there are."""
+    if not len(items):
+        return items, 0
+    low, high = int(items.min()), int(items.max())
+    if high - low > _DENSE * len(items):
+        distinct, ranks = np.unique(items, return_inverse=True)
+        return ranks, len(distinct)
+    offsets = items - low
+    present = np.zeros(high - low + 1, np.bool_)
+    present[offsets] = True
+    counted = np.cumsum(present)
+    return counted[offsets] - 1, int(counted[-1])
+
+
+def grouped(first: Numbers, *others: Numbers) -> tuple[Numbers, int]:
+    """Like :func:`ranked`, for the rows of several columns. Equal rows get the same number."""
+    groups, count = ranked(first)
+    for column in others:
+        ranks, size = ranked(column)
+        if size > 1:
+            groups, count = ranked(groups * size + ranks)
+    return groups, count
+
+
+def first_of_each(groups: Numbers, count: int) -> Numbers:
+    """The first place of each number below ``count``. It is ``len(groups)`` if there is none."""
+    first = np.full(count, len(groups))
+    np.minimum.at(first, groups, np.arange(len(groups)))
+    return first
+
+
+def in_order_of_appearance(items: Numbers) -> tuple[Numbers, Numbers]:
+    """Numbers the different items as they appear. Also returns the first place of each."""
+    groups, count = ranked(items)
+    first = first_of_each(groups, count)
+    order = np.argsort(first)
+    return inverse(order)[groups], first[order]
+
+
+def inverse(order: Numbers) -> Numbers:
+    """The place of each number in a permutation."""
+    places = np.empty_like(order)
+    places[order] = np.arange(len(order))
+    return places
+
+
+def order_of_groups(groups: Numbers, count: int) -> Numbers:
+    """The places, sorted by their groups. Those of one group stay in order."""
+    # NumPy sorts numbers of 16 bits in linear time.
+    return np.argsort(groups.astype(np.uint16) if count <= 1 << 16 else groups, kind="stable")
+
+
+def place_in(known: Numbers, wanted: Numbers) -> Numbers:
+    """The first place of each wanted number among the known ones, or -1."""
+    groups, count = ranked(np.concatenate((known, wanted)))
+    places = first_of_each(groups[: len(known)], count)[groups[len(known) :]]
+    return np.where(places < len(known), places, -1)
+
+
+def highest_before(times: Numbers, values: Numbers, limits: Numbers) -> Numbers:
+    """For each limit, the highest value whose time is below it, or :data:`LOWEST`."""
+    order = np.argsort(times, kind="stable")
+    highest = np.maximum.accumulate(np.append(LOWEST, values[order]))
+    return highest[np.searchsorted(times[order], limits)]

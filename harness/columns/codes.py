@@ -1,0 +1,129 @@
+"""Turns the values of a history into whole numbers, called codes.
+
+A code is four times a number, plus a tag. An ordinary whole number is its own number, so it needs
+no Python object. Any other value has its place in a list. Python takes true for 1, and so do the
+checks: two values are equal if their codes are equal after :func:`compared`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from contextlib import suppress
+
+import numpy as np
+
+from harness.columns.arrays import Flags, Numbers, numbers
+from harness.core.values import Value
+
+_INTEGER, _BOOLEAN, _OTHER = range(3)
+_TAG_BITS = 2
+_TAG = (1 << _TAG_BITS) - 1
+
+LIMIT = 2**60
+"""Whole numbers below this size are their own numbers."""
+NIL = _OTHER
+"""The code of None."""
+ABSENT = 3
+"""A code that no value has."""
+
+
+def of_integers(integers: Numbers) -> Numbers:
+    """The codes of whole numbers below :data:`LIMIT`."""
+    return integers << _TAG_BITS
+
+
+def is_integer(codes: Numbers) -> Flags:
+    """Which codes are those of whole numbers below :data:`LIMIT`. True and false are none."""
+    is_one: Flags = codes & _TAG == _INTEGER
+    return is_one
+
+
+def as_integers(codes: Numbers) -> Numbers:
+    """The inverse of :func:`of_integers`."""
+    return codes >> _TAG_BITS
+
+
+def compared(codes: Numbers) -> Numbers:
+    """The codes, with true as 1 and false as 0."""
+    return codes - (codes & _TAG == _BOOLEAN)
+
+
+class Codes:
+    """The values of one history. ``others`` has those that are no ordinary numbers."""
+
+    __slots__ = ("_known", "_types", "others")
+
+    def __init__(self) -> None:
+        self.others: list[Value] = [None]
+        self._known: dict[Value, int] = {None: NIL}
+        self._types = numbers(())
+
+    def code(self, value: Value) -> int:
+        """The code of a value.
+
+        Raises:
+            TypeError: the value is not hashable.
+        """
+        if isinstance(value, float) and value.is_integer():
+            value = int(value)
+        if isinstance(value, int) and -LIMIT < value < LIMIT:
+            return value << _TAG_BITS | (_BOOLEAN if isinstance(value, bool) else _INTEGER)
+        new = len(self.others) << _TAG_BITS | _OTHER
+        code = self._known.setdefault(value, new)
+        if code == new:
+            self.others.append(value)
+        return code
+
+    def encode(self, values: Sequence[Value]) -> Numbers:
+        """Like :meth:`code`, but faster for many values."""
+        types = {*map(type, values)}
+        if types <= {int, type(None)}:
+            with suppress(OverflowError):
+                found = numbers([LIMIT if it is None else it for it in values])  # type: ignore[misc]
+                is_nil = found == LIMIT
+                is_small = (found > -LIMIT) & (found < LIMIT)
+                if is_small.sum() + values.count(None) == len(found):
+                    return np.where(is_nil, NIL, of_integers(found))
+        if bool in types or tuple in types:  # The one is equal to a number, the other slow to hash.
+            return numbers(map(self.code, values), len(values))
+        known = {value: self.code(value) for value in dict.fromkeys(values)}
+        return numbers(map(known.__getitem__, values), len(values))
+
+    def value(self, code: int) -> Value:
+        """The inverse of :meth:`code`."""
+        number, tag = code >> _TAG_BITS, code & _TAG
+        return number if tag == _INTEGER else self.others[number] if tag == _OTHER else bool(number)
+
+    def decode(self, codes: Numbers) -> list[Value]:
+        """The inverse of :meth:`encode`."""
+        if is_integer(codes).all():
+            integers: list[Value] = as_integers(codes).tolist()
+            return integers
+        return [*map(self.value, codes.tolist())]
+
+    def lists(self, codes: Numbers) -> tuple[Numbers, Numbers]:
+        """The length of each value, and the codes of all their items. Only a list has items."""
+        lists = [it if isinstance(it, tuple) else () for it in self.decode(codes)]
+        return numbers(map(len, lists)), self.encode([it for some in lists for it in some])
+
+    def types(self, codes: Numbers) -> Numbers:
+        """Numbers that are equal for values of the same type, as forms define it."""
+        if len(self._types) < len(self.others):
+            known: dict[object, int] = {}
+            types = map(_type_of, self.others)
+            self._types = numbers(known.setdefault(it, len(known)) for it in types)
+        is_other = codes & _TAG == _OTHER
+        of_others = self._types[np.where(is_other, as_integers(codes), 0)] << _TAG_BITS | _OTHER
+        return np.where(is_other, of_others, np.where(is_integer(codes), _INTEGER, codes))
+
+
+_SHORT_LIST = 3
+
+
+def _type_of(value: Value) -> object:
+    if isinstance(value, tuple):
+        items: Iterable[Value] = value if len(value) <= _SHORT_LIST else value[:1]
+        return *map(_type_of, items), frozenset(map(type, value)), len(value) <= _SHORT_LIST
+    if isinstance(value, str):
+        return str, not value, value.removeprefix("-").isdecimal()
+    return value if isinstance(value, bool) else type(value)
