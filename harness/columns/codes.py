@@ -45,7 +45,8 @@ def as_integers(codes: Numbers) -> Numbers:
 
 def compared(codes: Numbers) -> Numbers:
     """The codes, with true as 1 and false as 0."""
-    return codes - (codes & _TAG == _BOOLEAN)
+    is_boolean: Flags = codes & _TAG == _BOOLEAN
+    return codes - is_boolean
 
 
 class Codes:

@@ -8,7 +8,6 @@ from typing import Literal
 
 import numpy as np
 
-from harness.columns import steps
 from harness.columns.arrays import (
     Flags,
     Numbers,
@@ -20,6 +19,7 @@ from harness.columns.arrays import (
     ranked,
 )
 from harness.columns.codes import compared
+from harness.columns.steps import READ
 from harness.columns.table import Label, Table, table_of
 from harness.core.history.columns import FOREVER, Columns, Field
 from harness.core.operations import Operation
@@ -115,11 +115,10 @@ class Rows:
 
     def changed_keys(self) -> list[Value]:
         """The keys that the steps of transactions change, each once."""
-        assert (all_steps := self.table.steps) is not None
-        own, _ = all_steps.of_rows(self.places)
-        return self.table.codes.decode(
-            np.unique(all_steps.key[own[all_steps.f[own] != steps.READ]])
-        )
+        steps = self.table.steps
+        assert steps is not None
+        own, _ = steps.of_rows(self.places)
+        return self.table.codes.decode(np.unique(steps.key[own[steps.f[own] != READ]]))
 
     def distinct(self, field: Field) -> Rows:
         """The first row with each value in a field."""
@@ -139,7 +138,7 @@ class Rows:
         return self[np.isin(self.column("written"), seen, invert=True)]
 
     def unmatched(self, changes: Rows) -> Rows:
-        """The rows that repeat a result, or ended before one of the ``changes`` began to write it."""
+        """The rows that repeat a result, or ended before a change began to write it."""
         results, ends = self.column("result"), self.column("end")
         began = np.append(changes.column("start"), FOREVER)
         too_early = (began[place_in(changes.column("written"), results)] > ends) | (ends == FOREVER)

@@ -74,9 +74,8 @@ class Table:
         length = np.clip(self.steps.length[steps], NO_LIST, 1)
         kinds, count = grouped(self.steps.f[steps], length, *types)
         for kind in range(count):
-            form, _ = grouped(
-                form, np.bincount(owners[kinds == kind], minlength=len(self)).clip(0, 1)
-            )
+            has_kind = np.bincount(owners[kinds == kind], minlength=len(self)).clip(0, 1)
+            form, _ = grouped(form, has_kind)
         return grouped(form)
 
     def operations(self, rows: Numbers) -> list[Operation]:
@@ -120,25 +119,21 @@ def table_of(operations: Sequence[Operation]) -> Table:
     """
     codes, calls = Codes(), [it.call for it in operations]
     known: dict[tuple[str, Outcome, str | None, str | None], int] = {}
-    label = numbers(
-        [
-            known.setdefault((it.call.f, it.outcome, it.error, it.node), len(known))
-            for it in operations
-        ]
-    )
+    common = [(it.call.f, it.outcome, it.error, it.node) for it in operations]
+    label = numbers([known.setdefault(it, len(known)) for it in common])
     labels = [Label(*it) for it in known]
     written: list[Value] = [it.value for it in calls]
     expected = np.full(len(calls), ABSENT)
+    is_cas = np.array([it.f == "cas" for it in labels], bool)
     pairs = {
         place: value
-        for place in np.flatnonzero(
-            np.array([it.f == "cas" for it in labels], bool)[label]
-        ).tolist()
+        for place in np.flatnonzero(is_cas[label]).tolist()
         if isinstance(value := written[place], tuple) and len(value) == 2
     }
     expected[numbers(pairs)] = codes.encode([old for old, _ in pairs.values()])
     for place, (_, new) in pairs.items():
         written[place] = new
+    positions = [it.position for it in operations]
     return Table(
         codes=codes,
         labels=labels,
@@ -151,7 +146,5 @@ def table_of(operations: Sequence[Operation]) -> Table:
         expected=expected,
         written=codes.encode(written),
         result=codes.encode([it.result for it in operations]),
-        position=numbers(
-            [NO_POSITION if it.position is None else it.position for it in operations]
-        ),
+        position=numbers([NO_POSITION if it is None else it for it in positions]),
     )

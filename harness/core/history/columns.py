@@ -72,7 +72,7 @@ class Columns(Compact):
             return self.make(self.rows[places : places + 1])[0]
         if places.step != 1:
             return [*self][place]
-        return self.view(self.rows[place])
+        return self.view(self.rows[places.start : places.start + len(places)])
 
     def __iter__(self) -> Iterator[Operation]:
         return iter(self._made) if len(self._made) == len(self.rows) else self._in_chunks()

@@ -20,8 +20,9 @@ from harness.checker.levels.sessions import as_sessions
 from harness.checker.model import Refused
 from harness.checker.objects import judge_all
 from harness.checker.search.limits import Budget, LimitReached
+from harness.columns.rows import as_columns
 from harness.core.history import columns
-from harness.core.history.columns import Columns, as_columns
+from harness.core.history.columns import Columns
 from harness.core.operations import Call, History, Operation, Outcome
 from harness.core.protocols import Evidence, Limits
 from harness.core.values import Record, Value

@@ -20,7 +20,8 @@ from harness.checker.checks.registry import CHECKERS
 from harness.checker.explain import violation
 from harness.checker.levels import prepared
 from harness.checker.models.registry import loss_checks
-from harness.core.history.columns import Columns, as_columns
+from harness.columns.rows import as_columns
+from harness.core.history.columns import Columns
 from harness.core.operations import FIRST_FINAL, Call, History, Operation, Outcome
 from harness.core.protocols import Evidence, Limits
 from harness.core.values import Value
