@@ -2,8 +2,7 @@
 
     python -m tests.oracles.fuzz_levels --count 30000 [--seed 1]
 
-It tests the compiled core, if it is installed, and the Python code. With ``--medium``, it compares
-the two with each other on longer histories. It prints the first history with a difference.
+It prints the first history with a difference.
 """
 
 from __future__ import annotations
@@ -12,12 +11,9 @@ import argparse
 import random
 import sys
 from collections.abc import Sequence
-from contextlib import AbstractContextManager, suppress
 from dataclasses import replace
-from unittest.mock import patch
 
 from harness.checker import parse_model
-from harness.checker.levels import prepared
 from harness.checker.levels.counterexample import counterexample
 from harness.checker.levels.decide import violation
 from harness.checker.model import Model, State
@@ -172,17 +168,9 @@ def disagreement(
         # An initial state that the operations may have written themselves proves nothing.
         doubtful = bool(possible) and all(it != model.init and is_own(it) for it in possible)
         expected = None if doubtful else bool(possible)
-        wrong = _mistake(operations, model, level, expected)
-        with without_core():
-            in_python = _mistake(operations, model, level, expected)
-        if wrong or in_python:
-            return f"{level}: {wrong}" if wrong else f"{level}, without the core: {in_python}"
+        if wrong := _mistake(operations, model, level, expected):
+            return f"{level}: {wrong}"
     return None
-
-
-def without_core() -> AbstractContextManager[object]:
-    """Within this context, the Python code decides the levels."""
-    return patch.object(prepared, "COMPILED", None)
 
 
 def _mistake(
@@ -221,34 +209,17 @@ def medium_case(seed: str) -> tuple[Sequence[Operation], Model]:
     return history.operations, parse_model(subject.model)
 
 
-def difference(operations: Sequence[Operation], model: Model) -> str | None:
-    """Returns the first level that the core and the Python code decide differently, or None."""
-    for level in LEVELS:
-        with suppress(LimitReached):
-            in_core = violation(operations, model, level, Budget(Limits(time_s=0.1))) is None
-            with without_core():
-                in_python = violation(operations, model, level, Budget(Limits(time_s=0.1))) is None
-                if in_core != in_python:
-                    return f"{level}: only the core finds that satisfied is {in_core}"
-    return None
-
-
 def main(arguments: Sequence[str] | None = None) -> int:
     """Runs the comparison. The exit code is 1 if there is a difference."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--count", type=int, default=30_000)
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--size", type=int, default=7)
-    parser.add_argument("--medium", action="store_true")
     options = parser.parse_args(arguments)
     for number in range(options.count):
         seed = f"{options.seed}/{number}"
-        if options.medium:
-            operations, model = medium_case(seed)
-            wrong = difference(operations, model)
-        else:
-            operations, model, initial_states = random_case(seed, options.size)
-            wrong = disagreement(operations, model, initial_states)
+        operations, model, initial_states = random_case(seed, options.size)
+        wrong = disagreement(operations, model, initial_states)
         if wrong:
             print(f"seed {seed}, {model.name}: {wrong}", *operations, sep="\n  ")
             return 1

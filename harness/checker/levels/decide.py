@@ -1,8 +1,8 @@
 """Decides whether one object's history satisfies a consistency level.
 
 This is the case if there is a legal order of its operations that keeps the precedences of the
-level. :mod:`harness.checker.levels.growing` decides this for most sets and lists. The compiled core
-decides all other histories. Without the core, :mod:`harness.checker.levels.version_graph` decides
+level. :mod:`harness.checker.levels.growing` decides this for most sets and lists.
+:mod:`harness.checker.levels.version_graph` decides
 most registers, and :mod:`harness.checker.levels.search` decides the rest.
 """
 
@@ -12,28 +12,17 @@ from collections.abc import Sequence
 from typing import NamedTuple
 
 from harness.checker.levels.growing import contradiction
-from harness.checker.levels.precedences import as_numbers
-from harness.checker.levels.prepared import Prepared, prepare
 from harness.checker.levels.search import has_order
 from harness.checker.levels.version_graph import shortest_cycle, version_graph
 from harness.checker.model import REGISTER, Kind, Model
 from harness.checker.models.initial_states import own_work
 from harness.checker.models.registers import UNKNOWN_REGISTERS
 from harness.checker.search.limits import Budget, LimitReached
-from harness.checker.search.problem import Problem
+from harness.checker.search.problem import Problem, to_problem
 from harness.core.operations import Operation
 
-STEPS = 500_000
-"""For a register, a limited search in the core gives up after this many steps without progress."""
-
-STEPS_IF_SHORT, STEPS_IF_LONG = 1_500_000, 25_000
-"""The same for other objects, with at most and with more than :data:`MOST` operations.
-
-Their steps call the model in Python, and more steps rarely decide a long history.
-"""
-
 MOST = 5_000
-"""Without the core, a limited search is made only for objects with at most this many operations.
+"""A limited search is made only for objects with at most this many operations.
 
 It keeps a set of operations for each state that it visits.
 """
@@ -56,7 +45,7 @@ def violation(
     model: Model,
     level: str,
     budget: Budget,
-    prepared: Prepared | None = None,
+    problem: Problem | None = None,
     *,
     limited: bool = False,
 ) -> Suspects | None:
@@ -66,8 +55,8 @@ def violation(
     legal order. These are the states that were observed early. If a read returns another value that
     was never written, no level allows it.
 
-    ``prepared`` is the result of ``prepare``, if the caller has it already. A ``limited`` search
-    gives up early (:data:`STEPS`, :data:`MOST`).
+    ``problem`` is the result of ``to_problem``, if the caller has it already. A ``limited`` search
+    gives up early (:data:`MOST`).
 
     Raises:
         LimitReached: the budget is used up, or a limited search gave up. Also raised if the result
@@ -76,18 +65,18 @@ def violation(
             another one may allow it.
     """
     budget.check()
-    _, core, problem = prepared = prepared or prepare(operations, model)
-    if problem is not None and (places := contradiction(problem, level)) is not None:
+    problem = problem or to_problem(operations, model)
+    if (places := contradiction(problem, level)) is not None:
         return Suspects([problem.operations[it] for it in places]) if places else None
-    found = _decide(prepared, level, budget, limited)
+    found = _decide(problem, level, budget, limited)
     if found is None or model.initial_states is None:
         return found
     is_own = own_work(operations, model)
     # Whether the candidates replace all initial states.
-    complete = core.is_register if core else problem is not None and {*problem.kinds} <= REGISTER
+    complete = {*problem.kinds} <= REGISTER
     for other in model.initial_states(operations):
         complete = complete or other.init is UNKNOWN_REGISTERS
-        more = _decide(prepare(operations, other), level, budget, limited)
+        more = _decide(to_problem(operations, other), level, budget, limited)
         if more is None:
             if is_own(other.init):
                 break
@@ -99,22 +88,7 @@ def violation(
     raise LimitReached("the unknown initial state")
 
 
-def _decide(prepared: Prepared, level: str, budget: Budget, limited: bool) -> Suspects | None:
-    """Like :func:`violation`, for one initial state."""
-    budget.check()
-    operations, core, problem = prepared
-    if core is None:
-        assert problem is not None
-        return _in_python(problem, level, budget, limited)
-    other_steps = STEPS_IF_SHORT if len(operations) <= MOST else STEPS_IF_LONG
-    steps = STEPS if core.is_register else other_steps
-    satisfied, places = core.decide(as_numbers(level), budget.check, steps if limited else None)
-    if satisfied is None:
-        raise LimitReached(f"{steps:,} steps")
-    return None if satisfied else Suspects([operations[it] for it in places], core.is_register)
-
-
-def _in_python(problem: Problem, level: str, budget: Budget, limited: bool) -> Suspects | None:
+def _decide(problem: Problem, level: str, budget: Budget, limited: bool) -> Suspects | None:
     graph = version_graph(problem, level)
     if graph is not None:
         if cycle := shortest_cycle(graph):

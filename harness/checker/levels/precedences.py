@@ -11,7 +11,6 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from collections.abc import Iterator, Mapping, Sequence
-from functools import cache
 from itertools import accumulate
 from typing import NamedTuple
 
@@ -58,19 +57,6 @@ RULES: Mapping[str, tuple[Rule, ...]] = {
     "writes-follow-reads": (Rule(SESSION, READS, WRITES, WRITES), MONOTONIC_WRITES),
     "monotonic-writes": (MONOTONIC_WRITES,),
 }
-
-
-@cache
-def as_numbers(level: str) -> list[tuple[bool, int, int, int]]:
-    """The rules of a level for the compiled core. Each set of kinds has one bit for each kind."""
-
-    def bits(kinds: frozenset[Kind]) -> int:
-        return sum(1 << kind for kind in kinds)
-
-    return [
-        (rule.scope == REAL_TIME, bits(rule.first), bits(rule.then), bits(rule.between))
-        for rule in RULES[level]
-    ]
 
 
 def renumbered_clients(operations: Sequence[Operation]) -> Mapping[int, int]:

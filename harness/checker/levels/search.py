@@ -1,4 +1,4 @@
-"""Searches for a legal order that keeps the precedences of a level, without the compiled core.
+"""Searches for a legal order that keeps the precedences of a level.
 
 The search is needed for histories in which a value was written twice, for histories with refused
 compare-and-sets, and for objects other than registers. It is depth first and tries the operations

@@ -6,7 +6,6 @@ from collections.abc import Hashable, Mapping, Sequence
 from dataclasses import replace
 
 from harness.checker.levels.precedences import renumbered_clients
-from harness.core.history.columns import Columns
 from harness.core.operations import Operation
 
 
@@ -14,11 +13,6 @@ def as_sessions(
     parts: Mapping[Hashable, Sequence[Operation]], whole: Sequence[Operation]
 ) -> dict[Hashable, Sequence[Operation]]:
     """Some parts of a history, with the process numbers of :func:`renumbered_clients`."""
-    views = {key: it for key, it in parts.items() if isinstance(it, Columns) and not it.objects}
-    if isinstance(whole, Columns) and len(views) == len(parts):
-        table = whole.rows.with_renumbered_clients()
-        if table is not None:
-            return {key: Columns(it.rows.within(table)) for key, it in views.items()}
     clients = renumbered_clients(whole)
     return {
         key: [replace(it, process=clients.get(it.index, it.process)) for it in some]

@@ -15,10 +15,10 @@ from harness.checker.levels.counterexample import (
     only_named,
 )
 from harness.checker.levels.decide import Suspects, violation
-from harness.checker.levels.prepared import Prepared, prepare
 from harness.checker.levels.window import window
 from harness.checker.model import Model
 from harness.checker.search.limits import Budget, LimitReached
+from harness.checker.search.problem import Problem, to_problem
 from harness.core.operations import Operation
 from harness.core.protocols import Limits
 from harness.core.results.extras import Extras
@@ -63,8 +63,8 @@ class Part:
         self._window: Part | None = Part(*found, limits) if found else None
 
     @cached_property
-    def _prepared(self) -> Prepared:
-        return prepare(self.operations, self._model)
+    def _problem(self) -> Problem:
+        return to_problem(self.operations, self._model)
 
     def violation(self, level: str, budget: Budget, *, limited: bool) -> Suspects | None:
         """See :func:`harness.checker.levels.decide.violation`."""
@@ -75,7 +75,7 @@ class Part:
             if limited:  # The search of the whole history would give up at the same place.
                 raise
         return violation(
-            self.operations, self._model, level, budget, self._prepared, limited=limited
+            self.operations, self._model, level, budget, self._problem, limited=limited
         )
 
 

@@ -18,7 +18,6 @@ from harness.checker.anomalies.losses import KINDS
 from harness.checker.checks import endings
 from harness.checker.checks.registry import CHECKERS
 from harness.checker.explain import violation
-from harness.checker.levels import prepared
 from harness.checker.models.registry import loss_checks
 from harness.columns.rows import as_columns
 from harness.core.history.columns import Columns
@@ -108,14 +107,6 @@ def test_a_digest_gives_the_same_finding(model, seeds=range(8)):
             expected = findings(History(operations))
             with patch.multiple(violation, MANY=0, MOST_SEEN=0):
                 assert all(findings(it) == expected for it in both_ways(operations)), seed
-
-
-def test_a_counter_has_the_same_levels_if_the_core_converts_it():
-    for seed in range(10):
-        one = History(faulty("counter", seed, length=12))
-        found = check(one, "counter").strength
-        with patch.object(prepared, "as_columns", return_value=None):
-            assert check(one, "counter").strength == found, seed
 
 
 def test_one_addition_stands_for_all_earlier_ones():

@@ -20,7 +20,7 @@ from harness.core.operations import FIRST_FINAL, MISMATCH, Call, History, Operat
 from harness.core.protocols import Evidence, Limits
 from harness.core.values import Value
 from harness.core.verdict import LEVELS, Anomaly, Verdict
-from tests.oracles.fuzz_levels import difference, disagreement, medium_case, random_case
+from tests.oracles.fuzz_levels import disagreement, random_case
 from tests.support.toolchain import needs_core
 
 VALID, INVALID = Verdict.VALID, Verdict.INVALID
@@ -186,12 +186,6 @@ def test_same_result_as_trying_all_orders() -> None:
     for number in range(50):
         operations, model, initial_states = random_case(f"unit/{number}", 6)
         assert disagreement(operations, model, initial_states) is None, number
-
-
-@needs_core
-def test_the_core_agrees_with_python() -> None:
-    for number in range(12):
-        assert difference(*medium_case(f"unit/{number}")) is None, number
 
 
 @needs_core
