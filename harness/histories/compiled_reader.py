@@ -34,7 +34,6 @@ different operations may not show in the sample, so it also needs a condition he
 from __future__ import annotations
 
 import re
-import unicodedata
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 from itertools import chain
@@ -62,7 +61,6 @@ from harness.histories.guesses.versions import may_have_versions
 from harness.histories.jsonl import Header
 from harness.histories.jsonl_reader import read_jsonl
 from harness.histories.reading import UNREAD_FIELDS, Assumption, Recorded
-from harness.histories.syntax.encodings import ESCAPED_ACCENT
 from harness.histories.syntax.jepsen_log import OPERATION
 from harness.histories.syntax.transaction_steps import is_transaction
 
@@ -173,11 +171,7 @@ def _has_plain_text(recording: Recording, syntax: Syntax) -> bool:
     sample = recording.sample.decode(errors="replace")
     if syntax == "jepsen-log" and any(it["f"] == "nil" for it in OPERATION.finditer(sample)):
         return False  # The core takes this name for a missing function.
-    return (
-        ESCAPED_ACCENT not in recording.sample
-        and unicodedata.is_normalized("NFC", f"{sample}\n{recording.special_texts}")
-        and not may_expire([*names, *_KEYWORD.findall(recording.special_texts)], sample)
-    )
+    return not may_expire([*names, *_KEYWORD.findall(recording.special_texts)], sample)
 
 
 def _needs_all_values(sample: History) -> bool:

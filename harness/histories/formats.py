@@ -30,6 +30,7 @@ from harness.histories.merging import MERGEABLE, JoinedText, read_parts
 from harness.histories.reading import Assumption, Doubt, Doubted, IgnoredAnswers, Reading, Recorded
 from harness.histories.source import (
     Text,
+    decoded,
     find_history,
     maybe_compressed,
     opened,
@@ -38,7 +39,6 @@ from harness.histories.source import (
 )
 from harness.histories.syntax.csv_history import is_table, read_csv
 from harness.histories.syntax.edn_history import read_edn
-from harness.histories.syntax.encodings import as_utf8, with_composed_letters
 from harness.histories.syntax.jepsen_log import LOGGED, OPEN_END, OPERATION, read_jepsen_log
 from harness.histories.syntax.json_history import read_json
 from harness.histories.syntax.other_files import describe_binary, describe_text
@@ -117,12 +117,10 @@ def read_merged(paths: Sequence[Path], format: str = "auto") -> Recorded:
     Raises:
         UsageError: see :func:`read_history`, or the files differ in format or lack times.
     """
-    texts, names, assumed = list[Text](), set[str](), list[Assumption]()
+    texts, names = list[Text](), set[str]()
     with within_memory(paths[0]):
         for path in paths:
-            raw, composed = with_composed_letters(as_utf8(read_bytes(path)))
-            assumed += composed
-            texts.append(text := Text(_decoded(raw, str(path)), str(path)))
+            texts.append(text := decoded(raw := read_bytes(path), path))
             known = recognise(text) if format == "auto" else format
             name = "jsonl" if _OWN_HEADER.match(raw) else known.partition(":")[0]
             names.add(name)
@@ -133,7 +131,7 @@ def read_merged(paths: Sequence[Path], format: str = "auto") -> Recorded:
                     f"{path}: --merge needs files of one format, which is json, csv or edn. "
                     f"This one is {name}."
                 )
-        recorded = read_text(JoinedText.of(texts), known).assuming(*assumed)
+        recorded = read_text(JoinedText.of(texts), known)
     if not recorded.history.timed:
         raise UsageError("--merge needs a time in each event, to order those of different files.")
     return recorded
@@ -141,10 +139,7 @@ def read_merged(paths: Sequence[Path], format: str = "auto") -> Recorded:
 
 def _with_printed_answers(path: Path, printed_path: Path) -> Recorded:
     """Reads a ``history.edn`` with the answers of polls that only its ``history.txt`` has."""
-    text, printed_text = (
-        Text(_decoded(as_utf8(read_bytes(file)), str(file)), str(file))
-        for file in (path, printed_path)
-    )
+    text, printed_text = (decoded(read_bytes(file), file) for file in (path, printed_path))
 
     def read_both(reading: Reading) -> None:
         read_jepsen_log(printed := Reading("jepsen-log", printed_text))
@@ -210,7 +205,7 @@ def _doubts(source: Text | bytes, recorded: Recorded, ignored: IgnoredAnswers) -
         plain = None if isinstance(source, Text) else _read_compiled(raw, Path(), recorded.format)
         return (plain or read_text(replace(text, content=changed), recorded.format)).history
 
-    text = source if isinstance(source, Text) else Text(as_utf8(source).decode(), "")
+    text = source if isinstance(source, Text) else decoded(source, Path())
     for assumption in recorded.assumptions:
         if assumption.other_reading is not None:
             yield from assumption.other_reading(Doubted(recorded.history, text, read))
@@ -225,14 +220,13 @@ def read_in_python(raw: bytes, path: Path, format: str = "auto") -> Recorded:
     """
     if other := describe_binary(raw):
         raise FormatError(f"{path}:1:1: expected a history, but {other}")
-    raw, merged = with_composed_letters(as_utf8(raw))
     if format == "jsonl" or (format == "auto" and _OWN_HEADER.match(raw)):
-        return read_jsonl(raw, str(path)).assuming(*merged)
-    text = Text(_decoded(raw, str(path)), str(path))
+        return read_jsonl(raw.removeprefix(BOM_UTF8), str(path))
+    text = decoded(raw, path)
     del raw
     known = recognise(text) if format == "auto" else format
     try:
-        return read_text(text, known).assuming(*merged)
+        return read_text(text, known)
     except FormatError as error:
         hint = f" (read as {known}; --format selects another format)" if format == "auto" else ""
         raise FormatError(f"{error}{hint}") from None
@@ -271,7 +265,7 @@ def _read(reading: Reading, syntax: Callable[[Reading], None]) -> None:
         raise reading.text.error(0, TOO_DEEP) from None
 
 
-_OWN_HEADER = re.compile(rb'\s*\{[^{}\n]*"format"\s*:')
+_OWN_HEADER = re.compile(rb'(?:\xef\xbb\xbf)?\s*\{[^{}\n]*"format"\s*:')
 _BLANK = re.compile(r"(?:[\s,]+|;[^\n]*)*+")
 _JSON = re.compile(r'[\[\s]*\{\s*"(?:[^"\\]|\\.)*+"\s*:')
 _NO_EDN = re.compile(r"#[\s#]|\[[^\[\]{}\"\n]*\][^\[\n]*\{")
@@ -320,14 +314,3 @@ def recognise(text: Text) -> str:
         return "csv"  # The reader reports that the names of the columns are missing.
     words = "expected a history (JSON, CSV, EDN, or a log of Jepsen or Porcupine)"
     raise text.error(start, f"{words}, found {first[:20]!r}")
-
-
-def _decoded(raw: bytes, path: str) -> str:
-    if b"\0" in raw[:4096]:
-        raise FormatError(f"{path}:1:1: expected a history, found a binary file")
-    try:
-        return raw.decode()
-    except UnicodeDecodeError as error:
-        words = f"expected UTF-8 text, found 0x{raw[error.start]:02x}"
-        # In Latin-1 each byte is a character, so the column counts bytes.
-        raise Text(raw.decode("latin-1"), path).error(error.start, words) from None

@@ -1,11 +1,12 @@
 """Finds and reads the bytes of a history: a file, a pipe or the folder of a Jepsen test.
 
-A file may be in UTF-8 or UTF-16. In a folder, the first of ``history.edn``, ``history.jsonl``,
-``history.json``, ``history.csv``, ``history.txt`` and ``jepsen.log`` that exists is read.
+In a folder, the first of ``history.edn``, ``history.jsonl``, ``history.json``, ``history.csv``,
+``history.txt`` and ``jepsen.log`` that exists is read.
 """
 
 from __future__ import annotations
 
+import json
 import sys
 from collections.abc import Iterator
 from contextlib import contextmanager, nullcontext
@@ -36,6 +37,9 @@ LATEST = "latest"
 """The name of Jepsen's link to the newest run of a test."""
 
 _CHUNK = 1 << 20
+_HEAD = 4096
+"""A file is binary if it has a zero within this number of first characters."""
+_BINARY = "expected a history, found a binary file"
 _COMPRESSED = {
     b"\x1f\x8b\x08": "gzip",
     b"\x28\xb5\x2f\xfd": "compression.zstd" if sys.version_info >= (3, 14) else "backports.zstd",
@@ -60,6 +64,25 @@ class Text:
     def line(self, at: int) -> int:
         """The line of an offset. The first line is 1."""
         return self.content.count("\n", 0, at) + 1
+
+
+def decoded(raw: bytes, path: Path) -> Text:
+    """The text of a file, in the encoding that ``json.loads`` would use. This is usually UTF-8.
+
+    Raises:
+        FormatError: the bytes are no text.
+    """
+    try:
+        content = raw.decode(json.detect_encoding(raw))
+    except UnicodeDecodeError as error:
+        words = f"expected UTF-8 text, found 0x{error.object[error.start]:02x}"
+        if b"\0" in raw[:_HEAD]:
+            raise FormatError(f"{path}:1:1: {_BINARY}") from None
+        # In Latin-1 each byte is a character, so the column counts bytes.
+        raise Text(error.object.decode("latin-1"), str(path)).error(error.start, words) from None
+    if "\0" in content[:_HEAD]:
+        raise FormatError(f"{path}:1:1: {_BINARY}")
+    return Text(content if "\n" in content else content.replace("\r", "\n"), str(path))
 
 
 @contextmanager

@@ -29,7 +29,7 @@ FILES = [
     ("jepsen-log", "0 :invoke :write 3\n0 :o"),
     ("json", f'{{"test": "x"}}\n{CALL}\n{CALL[:20]}'),
     ("json", f"[{CALL}"),
-    ("json", WRITE % "caf\u00e9" + WRITE % "cafe\u0301"),
+    ("json", WRITE % "x" + WRITE % "y"),
     ("jsonl", f"{HEADER}\n{CALL}\n{CALL[:20]}"),
 ]
 
