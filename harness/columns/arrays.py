@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from itertools import pairwise
 from typing import TypeAlias
 
 import numpy as np
@@ -24,6 +25,13 @@ def numbers(items: Iterable[int], count: int = -1) -> Numbers:
     return np.fromiter(items, np.int64, count)
 
 
+def offsets(sizes: Numbers) -> Numbers:
+    """Where parts of these sizes begin, and where the last one ends."""
+    found = np.zeros(len(sizes) + 1, np.int64)
+    np.cumsum(sizes, out=found[1:])
+    return found
+
+
 def spread(sizes: Numbers) -> tuple[Numbers, Numbers]:
     """The owner of each item, and its place there. For sizes 2 and 1: 0, 0, 1 and 0, 1, 0."""
     owners = np.repeat(np.arange(len(sizes)), sizes)
@@ -38,11 +46,11 @@ def ranked(items: Numbers) -> tuple[Numbers, int]:
     if high - low > _DENSE * len(items):
         distinct, ranks = np.unique(items, return_inverse=True)
         return ranks, len(distinct)
-    offsets = items - low
+    places = items - low
     present = np.zeros(high - low + 1, np.bool_)
-    present[offsets] = True
+    present[places] = True
     counted = np.cumsum(present)
-    return counted[offsets] - 1, int(counted[-1])
+    return counted[places] - 1, int(counted[-1])
 
 
 def grouped(first: Numbers, *others: Numbers) -> tuple[Numbers, int]:
@@ -81,6 +89,12 @@ def order_of_groups(groups: Numbers, count: int) -> Numbers:
     """The places, sorted by their groups. Those of one group stay in order."""
     # NumPy sorts numbers of 16 bits in linear time.
     return np.argsort(groups.astype(np.uint16) if count <= 1 << 16 else groups, kind="stable")
+
+
+def members(groups: Numbers, count: int) -> list[Numbers]:
+    """The places of each group, in order."""
+    order, bounds = order_of_groups(groups, count), offsets(np.bincount(groups, minlength=count))
+    return [order[first:last] for first, last in pairwise(bounds.tolist())]
 
 
 def place_in(known: Numbers, wanted: Numbers) -> Numbers:

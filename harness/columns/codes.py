@@ -7,8 +7,10 @@ checks: two values are equal if their codes are equal after :func:`compared`.
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from contextlib import suppress
+from itertools import count, filterfalse
 
 import numpy as np
 
@@ -52,12 +54,13 @@ def compared(codes: Numbers) -> Numbers:
 class Codes:
     """The values of one history. ``others`` has those that are no ordinary numbers."""
 
-    __slots__ = ("_known", "_types", "others")
+    __slots__ = ("_known", "_type_numbers", "_types", "others")
 
     def __init__(self) -> None:
         self.others: list[Value] = [None]
         self._known: dict[Value, int] = {None: NIL}
         self._types = numbers(())
+        self._type_numbers: dict[object, int] = defaultdict(count().__next__)
 
     def code(self, value: Value) -> int:
         """The code of a value.
@@ -90,6 +93,22 @@ class Codes:
         known = {value: self.code(value) for value in dict.fromkeys(values)}
         return numbers(map(known.__getitem__, values), len(values))
 
+    def encode_integers(self, integers: Numbers) -> Numbers:
+        """Like :meth:`encode`, for an array of whole numbers of any size."""
+        found = of_integers(integers)
+        large = np.flatnonzero((integers >= LIMIT) | (integers <= -LIMIT))
+        if len(large):
+            found[large] = numbers(map(self.code, integers[large].tolist()))
+        return found
+
+    def encode_texts(self, texts: Sequence[str]) -> Numbers:
+        """Like :meth:`encode`, but faster for texts."""
+        new = [*filterfalse(self._known.__contains__, dict.fromkeys(texts))]
+        first = len(self.others) << _TAG_BITS | _OTHER
+        self._known.update(zip(new, count(first, 1 << _TAG_BITS)))
+        self.others += new
+        return numbers(map(self._known.__getitem__, texts), len(texts))
+
     def value(self, code: int) -> Value:
         """The inverse of :meth:`code`."""
         number, tag = code >> _TAG_BITS, code & _TAG
@@ -110,9 +129,8 @@ class Codes:
     def types(self, codes: Numbers) -> Numbers:
         """Numbers that are equal for values of the same type, as forms define it."""
         if len(self._types) < len(self.others):
-            known: dict[object, int] = {}
-            types = map(_type_of, self.others)
-            self._types = numbers(known.setdefault(it, len(known)) for it in types)
+            new = map(_type_of, self.others[len(self._types) :])
+            self._types = np.append(self._types, numbers(map(self._type_numbers.__getitem__, new)))
         is_other = codes & _TAG == _OTHER
         of_others = self._types[np.where(is_other, as_integers(codes), 0)] << _TAG_BITS | _OTHER
         return np.where(is_other, of_others, np.where(is_integer(codes), _INTEGER, codes))

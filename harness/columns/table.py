@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import cached_property
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 import numpy as np
 
@@ -77,6 +77,16 @@ class Table:
             has_kind = np.bincount(owners[kinds == kind], minlength=len(self)).clip(0, 1)
             form, _ = grouped(form, has_kind)
         return grouped(form)
+
+    def in_order(self, rows: Numbers) -> Table:
+        """The table with its rows in another order."""
+        columns: dict[str, Any] = {
+            name: it[rows] for name, it in vars(self).items() if isinstance(it, np.ndarray)
+        }
+        steps = self.steps and replace(
+            self.steps, first=self.steps.first[rows], count=self.steps.count[rows]
+        )
+        return replace(self, **columns, steps=steps)
 
     def operations(self, rows: Numbers) -> list[Operation]:
         """The Python objects of some rows."""

@@ -5,26 +5,25 @@ from __future__ import annotations
 import re
 from codecs import BOM_UTF8
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from contextlib import ExitStack, suppress
+from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 from io import BytesIO
 from pathlib import Path
-from typing import BinaryIO, get_args
+from typing import BinaryIO
 
 from harness.core.errors import FormatError, UsageError
 from harness.core.operations import History
 from harness.core.util.depth import TOO_DEEP
 from harness.core.util.gc_control import gc_disabled
-from harness.core.util.native import COMPILED
 from harness.histories.assemble import EventError
-from harness.histories.compiled_reader import Syntax, read_own, read_plain
 from harness.histories.field_names import is_unimportant
 from harness.histories.guesses import kafka
 from harness.histories.guesses.ignored_answers import may_be_answers, other_answers
 from harness.histories.guesses.order import interpret
 from harness.histories.jsonl import Header
 from harness.histories.jsonl_reader import read_jsonl
+from harness.histories.long_files import is_long, read_own, with_columns
 from harness.histories.memory_cap import within_memory
 from harness.histories.merging import MERGEABLE, JoinedText, read_parts
 from harness.histories.reading import Assumption, Doubt, Doubted, IgnoredAnswers, Reading, Recorded
@@ -61,12 +60,8 @@ _READERS: Mapping[str, Callable[[Reading], None]] = {
     "awdit": read_awdit,
     "plume": read_plume,
 }
-_SYNTAX: Mapping[str, Syntax] = {it: it for it in get_args(Syntax)} | {"porcupine-kv": "edn"}
-"""The formats that the compiled core reads, each with its syntax."""
 _HEAD_BYTES = 4096
-"""The compiled core gets a file only if this much of it shows the syntax."""
-_SHARE_OF_CORE = 0.4
-"""The core's columns grow by doubling, and it cannot recover if there is no memory for that."""
+"""The fast reader gets a file only if this much of it shows the syntax."""
 _COPIES = 6
 """Python needs about this many times the size of a file, or more."""
 _KEPT_BYTES = 1 << 25
@@ -100,15 +95,11 @@ def read_history(path: Path, format: str = "auto") -> Recorded:
             return recorded
         words = f"the folder has several runs: {found.parent.resolve().name} was read"
         return recorded.assuming(Assumption("newest-run", words))
-    with ExitStack() as stack:
-        with within_memory(path):
-            file = stack.enter_context(opened(path))
-        with within_memory(path, _SHARE_OF_CORE):
-            if COMPILED is not None and (plain := _read_compiled(file, path, format)):
-                return plain
+    with within_memory(path), opened(path) as file:
+        if plain := _read_fast(file, path, format):
+            return plain
         file.seek(0)
-        with within_memory(path):
-            return read_in_python(read_whole(file, _COPIES), path, format)
+        return with_columns(read_in_python(read_whole(file, _COPIES), path, format))
 
 
 def read_merged(paths: Sequence[Path], format: str = "auto") -> Recorded:
@@ -150,8 +141,13 @@ def _with_printed_answers(path: Path, printed_path: Path) -> Recorded:
     return Recorded("edn", Header(), reading.history).assuming(*reading.assumptions)
 
 
-def _read_compiled(file: BinaryIO, path: Path, format: str) -> Recorded | None:
-    """Reads a file with the compiled core. None if it is not plain."""
+def _read_fast(file: BinaryIO, path: Path, format: str) -> Recorded | None:
+    """Reads a file with the fast reader. None if it is short or unusual."""
+    if not is_long(file):
+        return None
+    from harness.histories.fast.reader import read_plain
+    from harness.histories.fast.syntaxes import JSON, SYNTAXES
+
     start = len(BOM_UTF8) if file.read(len(BOM_UTF8)) == BOM_UTF8 else 0
     file.seek(start)
     head = file.read(_HEAD_BYTES)
@@ -160,15 +156,13 @@ def _read_compiled(file: BinaryIO, path: Path, format: str) -> Recorded | None:
         return read_own(file, str(path))
     text = Text(head.decode(errors="replace"), str(path))
     try:
-        syntax = _SYNTAX.get((recognise(text) if format == "auto" else format).partition(":")[0])
+        syntax = SYNTAXES.get((recognise(text) if format == "auto" else format).partition(":")[0])
     except FormatError:
         return None
-    first = OPERATION.match(text.content) if syntax == "jepsen-log" else None
-    prefix = (first["head"] or "").encode() if first else b""
-    plain = syntax and read_plain(
-        file, syntax, lambda raw: read_in_python(raw, path, format), prefix
-    )
-    if plain is None or _SYNTAX.get(plain.recorded.format.partition(":")[0]) != syntax:
+    if syntax is None:
+        return None
+    plain = read_plain(file, syntax, lambda raw: read_in_python(raw, path, format))
+    if plain is None or SYNTAXES.get(plain.recorded.format.partition(":")[0]) != syntax:
         return None
     # The doubts need the text only for ignored fields, repeated lines, and lists as sets.
     names = (name for assumption in plain.recorded.assumptions for name in assumption.fields)
@@ -177,20 +171,20 @@ def _read_compiled(file: BinaryIO, path: Path, format: str) -> Recorded | None:
     if (
         ignored
         or plain.repeats
-        or (syntax != "json" and "append" in plain.recorded.history.called())
+        or (syntax is not JSON and "append" in plain.recorded.history.called())
     ):
         large = not isinstance(file, BytesIO) and file.tell() > _KEPT_BYTES
         file.seek(0)
         source = path.resolve() if large else file.read()
     return replace(
-        plain.recorded, doubts=partial(_compiled_doubts, source, plain.recorded, ignored)
+        plain.recorded, doubts=partial(_doubts_without_text, source, plain.recorded, ignored)
     )
 
 
-def _compiled_doubts(
+def _doubts_without_text(
     source: bytes | Path, recorded: Recorded, ignored: Sequence[str]
 ) -> Iterable[Doubt]:
-    """The core keeps no values of ignored fields. If they may matter, Python reads the file."""
+    """The fast reader keeps no values of ignored fields. If they may matter, they are read now."""
     content = read_bytes(source) if isinstance(source, Path) else source
     if may_be_answers(ignored, content):
         return read_in_python(content, Path(), recorded.format).doubts()
@@ -202,7 +196,7 @@ def _doubts(source: Text | bytes, recorded: Recorded, ignored: IgnoredAnswers) -
 
     def read(changed: str) -> History:
         raw = BytesIO(changed.encode())
-        plain = None if isinstance(source, Text) else _read_compiled(raw, Path(), recorded.format)
+        plain = None if isinstance(source, Text) else _read_fast(raw, Path(), recorded.format)
         return (plain or read_text(replace(text, content=changed), recorded.format)).history
 
     text = source if isinstance(source, Text) else decoded(source, Path())
@@ -213,7 +207,7 @@ def _doubts(source: Text | bytes, recorded: Recorded, ignored: IgnoredAnswers) -
 
 
 def read_in_python(raw: bytes, path: Path, format: str = "auto") -> Recorded:
-    """Reads the content of a file without the compiled core. This defines what histories mean.
+    """Reads the content of a file with the general reader. This defines what histories mean.
 
     Raises:
         FormatError: see :func:`read_history`.

@@ -21,6 +21,8 @@ from harness.core.util.memory import resident
 PROC, CGROUPS = Path("/proc"), Path("/sys/fs/cgroup")
 _CONTROLLERS = {"": ("memory.max", "anon"), "memory": ("memory.limit_in_bytes", "total_rss")}
 """For cgroup v2 and v1: the file with the limit, and the figure for memory that is no cache."""
+_SHARE = 0.8
+"""The part of the free memory that a history may use."""
 _EVERY_S = 0.02
 """The CPU time between two measurements."""
 
@@ -55,8 +57,8 @@ def _figure(file: Path, name: str) -> int:
 
 
 @contextmanager
-def within_memory(path: Path, share: float = 0.8) -> Iterator[None]:
-    """Stops the work on a history when it has used a share of the free memory.
+def within_memory(path: Path) -> Iterator[None]:
+    """Stops the work on a history when it has used most of the free memory.
 
     Only the main thread can be stopped, because this needs a signal.
 
@@ -70,7 +72,7 @@ def within_memory(path: Path, share: float = 0.8) -> Iterator[None]:
         nonlocal free
         used = resident() - first
         free = free_bytes() + used if free is None else free
-        if used > share * free:
+        if used > _SHARE * free:
             signal.setitimer(signal.ITIMER_VIRTUAL, 0)
             raise MemoryError
 

@@ -59,7 +59,7 @@ class Assumption(NamedTuple):
         other_reading: what the file may mean if the assumption is wrong. It is called only after a
             violation, because it may read the file again.
         depends_only_on_forms: whether a sample with one operation of each form leads to the same
-            assumption as the whole file. Then the compiled core can read the file.
+            assumption as the whole file. Then the fast reader can read the file.
         may_hide_violation: whether the other reading must also be checked after a pass.
         fields: the names of the fields that it is about.
     """

@@ -23,11 +23,10 @@ from harness.core.results.outcome import RunOutcome
 from harness.core.results.setup import Repeats, Setup
 from harness.core.results.stored_formats import STORED
 from harness.core.run import Ending, Listed, PhaseSpan, RunRecord
-from harness.core.util.native import COMPILED
-from harness.histories.compiled_reader import read_own
 from harness.histories.guesses.order import for_model
 from harness.histories.jsonl import Header
 from harness.histories.jsonl_reader import read_jsonl
+from harness.histories.long_files import read_own
 from harness.histories.source import opened
 from harness.store.codec import decode, parse
 from harness.store.copies import StoredCopies
@@ -292,7 +291,7 @@ def _lines(path: Path, kind: type[T]) -> Iterator[T]:
 def _history(folder: Path, *, whole: bool = True) -> tuple[Header, History]:
     """The history with its header. Without ``whole``, only the header is read."""
     path = folder / HISTORY
-    if whole and COMPILED is not None and path.is_file():
+    if whole and path.is_file():
         with opened(path) as file:
             if plain := read_own(file, str(path)):
                 return plain.header, for_model(plain, "numbers").history

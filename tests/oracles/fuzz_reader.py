@@ -1,4 +1,4 @@
-"""Compares the compiled reader with the reader in Python, on random files or on recorded ones.
+"""Compares the fast reader with the general one, on random files or on recorded ones.
 
     python -m tests.oracles.fuzz_reader --count 100000 [--seed 1]
     python -m tests.oracles.fuzz_reader --folder FOLDER
@@ -21,6 +21,7 @@ from unittest.mock import patch
 
 from harness.core.errors import HarnessError
 from harness.core.history import columns
+from harness.histories import long_files
 from harness.histories.formats import read_history, read_in_python
 from harness.histories.source import read_bytes
 from harness.runs.judge.history import judge_history
@@ -219,17 +220,18 @@ def _verdict(path, recorded):
 
 
 @patch.object(columns, "SHORT", 0)
+@patch.object(long_files, "LONG_BYTES", 0)
 def compare(path, *, verdicts=True):
-    """Whether the compiled core has read a file. Raises AssertionError if Python differs."""
+    """Whether a file was read fast. Raises AssertionError if the general reader differs."""
     fast, found = _read(lambda: read_history(path))
     slow, wanted = _read(lambda: read_in_python(read_bytes(path), path))
     assert found == wanted, f"{found}\n{wanted}"
-    compiled = fast is not None and isinstance(fast.history.operations, columns.Columns)
-    if compiled and verdicts:
+    is_fast = fast is not None and isinstance(fast.history.operations, columns.Columns)
+    if is_fast and verdicts:
         # A new history, because its Python objects would hide mistakes of the columns.
         found, wanted = _verdict(path, read_history(path)), _verdict(path, slow)
         assert found == wanted, f"{found}\n{wanted}"
-    return compiled
+    return is_fast
 
 
 def main():
@@ -237,6 +239,7 @@ def main():
     parser.add_argument("--count", type=int, default=10_000)
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--folder", type=Path, help="compare the files in it instead")
+    parser.add_argument("--no-verdicts", action="store_true", help="only compare what is read")
     options = parser.parse_args()
 
     def files(folder):
@@ -248,15 +251,15 @@ def main():
             path.write_bytes(random_file(random.Random(f"{options.seed} {number}")))
             yield path
 
-    compiled = []
+    read_fast = []
     with tempfile.TemporaryDirectory() as folder:
         for path in files(folder):
             try:
-                compiled.append(compare(path))
+                read_fast.append(compare(path, verdicts=not options.no_verdicts))
             except AssertionError as error:
                 print(path, path.read_bytes()[:30_000].decode(errors="replace"), error, sep="\n")
                 return 1
-    print(f"No difference in {len(compiled):,} files. The core has read {sum(compiled):,}.")
+    print(f"No difference in {len(read_fast):,} files. {sum(read_fast):,} were read fast.")
     return 0
 
 

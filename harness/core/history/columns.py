@@ -154,9 +154,14 @@ def of_file(rows: Rows, kind: type) -> Sequence[Operation]:
     """All operations of a file. ``kind`` is the type for a short one: ``tuple`` or ``list``."""
     if len(rows) > SHORT:
         return Columns(rows)
-    objects = Columns(rows).make(rows)
+    return keeping(Columns(rows, Columns(rows).make(rows)), kind)
+
+
+def keeping(columns: Columns, kind: type) -> Sequence[Operation]:
+    """All operations of a table as a ``tuple`` or a ``list`` that keeps these columns."""
+    objects = columns.objects or ()
     operations = _List(objects) if kind is list else _Tuple(objects)
-    operations.columns = Columns(rows, objects)
+    operations.columns = columns
     return operations
 
 

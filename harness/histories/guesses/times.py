@@ -19,11 +19,11 @@ _SINCE_1970_S = (1_000_000_000, 4_000_000_000)
 Times outside this range count from another instant, such as the boot of the host.
 """
 _DAY_S = 86_400
-_MOST_NS = 2**62
+MOST_NS = 2**62
 _ISO = re.compile(r"(.*\d\d:\d\d:\d\d)(?:[.,](\d{1,9})\d*)?(.*)", re.DOTALL)
 _DECIMAL = re.compile(r"\d{1,19}(?:\.\d+)?", re.ASCII)
 _1970 = datetime(1970, 1, 1, tzinfo=UTC)
-_LARGEST = (2**31 - 1, 2**32 - 1, 2**53 - 1)
+LARGEST = (2**31 - 1, 2**32 - 1, 2**53 - 1)
 """The largest whole numbers of small types, and of JavaScript."""
 _NEVER = re.compile(r"\+?inf(inity)?|\d{20}|(0001-01-01|9999-12-31)[T ].*", re.IGNORECASE)
 
@@ -110,7 +110,7 @@ def _is_never(end: object, start: object, unset: Sequence[int]) -> bool:
         return False
     if end in unset:
         return not isinstance(start, int | float) or start > end
-    return end >= _MOST_NS or end in _LARGEST
+    return end >= MOST_NS or end in LARGEST
 
 
 def nanoseconds(reading: Reading) -> Iterator[Assumption]:
@@ -131,7 +131,7 @@ def nanoseconds(reading: Reading) -> Iterator[Assumption]:
     numbers = [time for time in times if isinstance(time, int | float)]
     scale, unit = unit_of(numbers)
     for entry, time in zip(reading.events, times, strict=True):
-        if isinstance(time, int | float) and abs(time) * scale < _MOST_NS:
+        if isinstance(time, int | float) and abs(time) * scale < MOST_NS:
             entry.time = round(time * scale)
         elif isinstance(time, str) and not numbers and (instant := _iso(time)) is not None:
             entry.time = instant

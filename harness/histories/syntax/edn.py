@@ -18,7 +18,7 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 from decimal import Decimal
 from itertools import islice
@@ -235,9 +235,14 @@ class Forms:
             case "{":
                 return pairs(items) if depth == 1 else record(pairs(items))
             case "#{":
-                return tuple(sorted(items, key=repr))
+                return as_set(items)
             case _:
                 return tuple(items)
+
+
+def as_set(members: Iterable[Value]) -> tuple[Value, ...]:
+    """The list that stands for a set."""
+    return tuple(sorted(members, key=repr))
 
 
 def read_value(words: str) -> Value:

@@ -89,10 +89,10 @@ def follow(history: Path, model: Model | str, level: str = "") -> None:
 
 
 def _follow_transactions(path: Path, search: LiveTransactions) -> None:
-    """Reads the whole file for each analysis. The compiled core then needs no Python objects."""
+    """Reads the whole file for each analysis. The fast reader then makes no Python objects."""
     # The check of linearizability starts sooner without these.
-    from harness.histories.compiled_reader import read_own
     from harness.histories.jsonl_reader import read_jsonl
+    from harness.histories.long_files import read_own
 
     size = 0.0
     due = 0.0

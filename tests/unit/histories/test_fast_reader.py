@@ -1,4 +1,4 @@
-"""The compiled reader must read plain files, and give what the reader in Python gives."""
+"""The fast reader must read plain files, and give what the general reader gives."""
 
 from __future__ import annotations
 
@@ -14,15 +14,12 @@ from pathlib import Path
 
 import pytest
 
-from harness.core.util.native import COMPILED
-from harness.histories.compiled_reader import read_plain
+from harness.histories import long_files
+from harness.histories.fast import chunks, syntaxes
+from harness.histories.fast.reader import read_plain
 from harness.histories.formats import read_history, read_in_python
 from tests.oracles.fuzz_reader import compare, random_file
 from tests.support.marks import in_soak
-from tests.support.toolchain import need_native
-from tests.unit.histories.inputs import Trickle
-
-need_native()
 
 TESTS = Path(__file__).parents[2]
 
@@ -52,13 +49,18 @@ SET = """\
 """
 
 
+@pytest.fixture(autouse=True)
+def every_file_is_long(monkeypatch):
+    monkeypatch.setattr(long_files, "LONG_BYTES", 0)
+
+
 @pytest.mark.parametrize("text", [EDN, JSON, LOG, SET], ids=["edn", "json", "log", "set"])
 @pytest.mark.parametrize(
     "saved",
     [bytes, gzip.compress, lambda it: b"\xef\xbb\xbf" + it.replace(b"\n", b"\r\n")],
     ids=["plain", "gzip", "windows"],
 )
-def test_the_core_reads_usual_files(tmp_path, text, saved):
+def test_usual_files_are_read_fast(tmp_path, text, saved):
     (path := tmp_path / "history").write_bytes(saved(text.encode()))
     assert compare(path)
 
@@ -92,13 +94,13 @@ def test_the_core_reads_usual_files(tmp_path, text, saved):
         "negative zero",
     ],
 )
-def test_python_reads_files_whose_meaning_depends_on_all_values(tmp_path, text):
+def test_the_general_reader_reads_files_whose_meaning_depends_on_all_values(tmp_path, text):
     (path := tmp_path / "history").write_text(text)
     assert not compare(path)
 
 
 @pytest.mark.parametrize(
-    ("call", "completion", "compiled"),
+    ("call", "completion", "is_fast"),
     [
         (":id 1", ":id 1", True),
         ("", ":error :cas-failed :debug 1", True),
@@ -107,29 +109,29 @@ def test_python_reads_files_whose_meaning_depends_on_all_values(tmp_path, text):
         (":table nil", "", False),
     ],
 )
-def test_python_reads_other_fields_only_if_their_values_may_matter(
-    tmp_path, call, completion, compiled
+def test_the_general_reader_reads_other_fields_only_if_their_values_may_matter(
+    tmp_path, call, completion, is_fast
 ):
     event = "{:process 0 :type %s :f :cas :key 7 :value [1 2] :time %d %s}\n"
     text = event % (":invoke", 1, call) + event % (":fail", 2, completion)
     (path := tmp_path / "history").write_text(text)
-    assert compare(path) == compiled
+    assert compare(path) == is_fast
 
 
 @pytest.mark.parametrize("seed", [0, in_soak(1), in_soak(2)])
 def test_random_files(tmp_path, seed):
     rng, path = random.Random(seed), tmp_path / "history"
-    compiled = 0
+    is_fast = 0
     for number in range(200):
         path.write_bytes(random_file(rng))
-        compiled += compare(path, verdicts=number < 20)
-        if number >= 99 and compiled > 20:  # The core leaves three of four files to Python.
+        is_fast += compare(path, verdicts=number < 20)
+        if number >= 99 and is_fast > 20:  # The general reader gets three of four files.
             break
-    assert compiled > 20
+    assert is_fast > 20
 
 
 @pytest.mark.parametrize("brackets", ["[%s]", "#{%s}", "(%s)", "json"])
-def test_python_gets_only_the_beginning_of_a_long_list(tmp_path, brackets):
+def test_the_general_reader_gets_only_the_beginning_of_a_long_list(tmp_path, brackets):
     numbers = [*range(3000, 0, -1), 2**40]
     if brackets == "json":
         event = '{"process": 0, "type": "%s", "value": %s, "f": "read"}\n'
@@ -138,7 +140,14 @@ def test_python_gets_only_the_beginning_of_a_long_list(tmp_path, brackets):
         syntax, text = "edn", SET.replace("#{9 10 1 100}", brackets % " ".join(map(str, numbers)))
     (path := tmp_path / "history").write_text(text)
     assert compare(path)
-    assert len(COMPILED.Recording.read(io.BytesIO(text.encode()), syntax, b"").sample) < 500
+    sizes = []
+
+    def interpret(sample):
+        sizes.append(len(sample))
+        return read_in_python(sample, path)
+
+    assert read_plain(io.BytesIO(text.encode()), syntaxes.SYNTAXES[syntax], interpret)
+    assert max(sizes) < 500
 
 
 def test_histories_of_runs(tmp_path):
@@ -160,16 +169,16 @@ def test_a_short_history_works_with_pickle_and_asdict(tmp_path, text):
 @pytest.mark.parametrize(
     ("text", "syntax"), [(EDN, "edn"), (SET, "edn"), (JSON, "json"), (LOG, "jepsen-log")]
 )
-def test_a_chunk_may_end_anywhere(text, syntax):
+def test_a_chunk_may_end_anywhere(text, syntax, monkeypatch):
     read = partial(read_in_python, path=Path("history"))
     wanted = read(text.encode()).history.operations
     for most in (1, 2, 7, 17, 40):
-        file = Trickle(text.encode(), most)
-        found = read_plain(file, syntax, read, b"INFO  jepsen.util - ")
+        monkeypatch.setattr(chunks, "_CHUNK", most)
+        found = read_plain(io.BytesIO(text.encode()), syntaxes.SYNTAXES[syntax], read)
         assert found is not None and found.recorded.history.operations == wanted
 
 
-def test_the_core_knows_whether_equal_lines_may_be_one_operation(tmp_path):
+def test_the_fast_reader_knows_whether_equal_lines_may_be_one_operation(tmp_path):
     path, seen = tmp_path / "history", set()
 
     def other_reading(recorded):
@@ -190,7 +199,7 @@ def test_the_core_knows_whether_equal_lines_may_be_one_operation(tmp_path):
         wanted = other_reading(read_in_python(path.read_bytes(), path))
         assert other_reading(read_history(path)) == wanted, seed
         found = read_plain(
-            io.BytesIO(path.read_bytes()), "json", lambda it: read_in_python(it, path)
+            io.BytesIO(path.read_bytes()), syntaxes.JSON, lambda it: read_in_python(it, path)
         )
         if found is not None and "latency_ms" not in extra:
             assert found.repeats == bool(wanted), seed
@@ -198,7 +207,7 @@ def test_the_core_knows_whether_equal_lines_may_be_one_operation(tmp_path):
     assert seen == {(False, False), (False, True), (True, True)}
 
 
-def test_python_reads_a_register_whose_value_looks_like_steps(tmp_path):
+def test_the_general_reader_reads_a_register_whose_value_looks_like_steps(tmp_path):
     (path := tmp_path / "history").write_text(
         '{"format": "quorum-harness-history"}\n{"process": 0, "type": "invoke", "f": "read"}\n'
         '{"process": 0, "type": "ok", "f": "read", "value": [["r", "x", 0]]}\n'
