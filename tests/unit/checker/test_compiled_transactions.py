@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 from dataclasses import replace
-from functools import partial
-from pathlib import Path
 
 import pytest
 
@@ -18,36 +16,14 @@ from harness.core.history import columns
 from harness.core.isolation import CAUSAL
 from harness.core.operations import Call, History, Operation, Outcome
 from harness.core.protocols import Limits
-from harness.histories.compiled_reader import read_plain
-from harness.histories.formats import read_history, read_in_python
+from harness.histories.formats import read_history
 from harness.runs.judge.path import judge
 from harness.runs.judge.run_checks import Choices
 from tests.oracles.fuzz_compiled_transactions import compare_analyses, compare_files, varied_history
 from tests.oracles.fuzz_reader import compare
 from tests.support.toolchain import need_native
-from tests.unit.histories.inputs import Trickle
 
 need_native()
-
-EDN = """\
-{:type :invoke, :process 0, :f :txn, :value [[:append :x 1] [:append :x 12] [:r 7 nil]]}
-{:type :info, :process :nemesis, :f :kill, :value [[:r "n1" 3]]}
-{:type :ok, :process 0, :f :txn, :value [[:append :x 1] [:append :x 12] [:r 7 []]]}
-{:type :invoke, :process 1, :f :txn, :value [[:r :x nil] [:r :x nil] [:r :x nil] [:r :x nil]]}
-{:type :ok, :process 1, :f :txn, :value [[:r :x [1 12]] [:r :x [1 1]] [:r :x [1 123]] [:r :x [1]]]}
-{:type :invoke, :process 1, :f :txn, :value [[:append 7 -5] [:r :x nil]]}
-{:type :fail, :process 1, :f :txn, :value [[:append 7 -5] [:r :x [1, 123, 4]]], :error :conflict}
-{:type :invoke, :process 0, :f :txn, :value [[:append 7 12345678901]]}
-"""
-JSON = """\
-[{"type": "invoke", "process": 0, "f": "txn", "value": [["r", "x", null], ["w", "x", 1]]},
- {"type": "ok", "process": 0, "f": "txn", "value": [["r", "x", null], ["w", "x", 1]]},
- {"type": "invoke", "process": 0, "f": "txn", "value": [
-   [ "r", "x", null ]
- ]},
- {"type": "ok", "process": 0, "f": "txn", "value": [["r","x",1]]}]
-"""
-LOG = "0\t:invoke\t:txn\t[[:append 1 1] [:r 1 nil]]\n0\t:ok\t:txn\t[[:append 1 1] [:r 1 [1]]]\n"
 
 
 @pytest.fixture(scope="module")
@@ -74,51 +50,6 @@ def test_random_histories_have_the_same_analysis():
 def test_random_files_have_the_same_history_and_verdict(tmp_path):
     seeds = [f"{it}" for it in range(80)]
     assert sum(compare_files(varied_history(it), it, tmp_path / "history") for it in seeds) > 20
-
-
-@pytest.mark.parametrize(
-    "text",
-    [EDN, EDN.replace(":f :txn, ", ""), JSON, LOG],
-    ids=["edn", "no function", "json", "log"],
-)
-def test_the_core_reads_usual_files(tmp_path, text):
-    (path := tmp_path / "history").write_text(text)
-    assert compare(path)
-
-
-@pytest.mark.parametrize(
-    ("old", "new"),
-    [
-        ("[:r 7 []]", "[:r 8 []]"),
-        (" [:r 7 []]", ""),
-        ("[1 123]", '[1 "a"]'),
-        ("[1 123]", "[1 0123]"),
-        ("[:r 7 nil]", "[:r 7 [1]]"),
-        ("[:r 7 nil]", "[:r 7 nils]"),
-        (":append 7 1", ":insert 7 1"),
-    ],
-)
-def test_python_reads_unusual_steps(tmp_path, old, new):
-    (path := tmp_path / "history").write_text(EDN.replace(old, new))
-    assert not compare(path)
-
-
-@pytest.mark.parametrize(("text", "syntax"), [(EDN, "edn"), (JSON, "json")], ids=["edn", "json"])
-def test_a_chunk_may_end_anywhere(text, syntax):
-    read = partial(read_in_python, path=Path("history"))
-    for most in (1, 2, 7, 17, 40):
-        found = read_plain(Trickle(text.encode(), most), syntax, read)
-        assert found is not None
-        assert found.recorded.history.operations == read(text.encode()).history.operations
-
-
-@pytest.mark.usefixtures("as_columns")
-def test_equal_transactions_are_equal_in_columns(tmp_path):
-    (path := tmp_path / "history").write_text(LOG * 2)
-    operations = read_history(path).history.operations
-    assert isinstance(operations, columns.Columns)
-    assert len(columns.distinct(operations, "result")) == 1
-    assert len(columns.having(operations, "written", [operations[0].call.value])) == 2
 
 
 @pytest.mark.usefixtures("as_columns")

@@ -14,6 +14,7 @@ from pathlib import Path
 
 import pytest
 
+from harness.core.operations import Call
 from harness.histories import long_files
 from harness.histories.fast import chunks, syntaxes
 from harness.histories.fast.reader import read_plain
@@ -74,9 +75,6 @@ def test_usual_files_are_read_fast(tmp_path, text, saved):
         EDN[:-9],
         EDN.replace("\n", "\r"),
         EDN.replace("a comment", ":ttl 5"),
-        "".join(
-            f"{{:process 0 :type {it} :f :write :key 1N :value 1}}" for it in (":invoke", ":ok")
-        ),
         JSON.replace("latency_ms", "bucket"),
         JSON.replace('"b"', "0"),
         LOG.replace("- 0\t:invoke", "- -0\t:invoke"),
@@ -88,7 +86,6 @@ def test_usual_files_are_read_fast(tmp_path, text, saved):
         "cut off",
         "old Mac",
         "comment",
-        "converted key",
         "other field",
         "names and numbers",
         "negative zero",
@@ -97,6 +94,13 @@ def test_usual_files_are_read_fast(tmp_path, text, saved):
 def test_the_general_reader_reads_files_whose_meaning_depends_on_all_values(tmp_path, text):
     (path := tmp_path / "history").write_text(text)
     assert not compare(path)
+
+
+def test_the_general_parser_reads_the_numbers_that_are_not_cut_out(tmp_path):
+    event = "{:process 0 :type %s :f :write :key 1N :value 0x1f}\n"
+    (path := tmp_path / "history").write_text(event % ":invoke" + event % ":ok")
+    assert compare(path)
+    assert read_history(path).history.operations[0].call == Call("write", 1, 31)
 
 
 @pytest.mark.parametrize(
