@@ -15,7 +15,7 @@ import msgspec
 import numpy as np
 from numpy.typing import NDArray
 
-from harness.columns.arrays import Flags, Numbers, numbers, spread
+from harness.columns.arrays import Flags, Numbers, spread
 from harness.columns.codes import Codes
 from harness.histories.fast import require
 from harness.histories.fast.syntaxes import Syntax
@@ -36,6 +36,9 @@ _MARGIN = bytes(3 * _WORD)
 """Gaps around the text, so that whole words can be read before and after each byte."""
 _NAMES = ("invoke", "ok", "fail", "info", "nemesis", "r", "w", "append", "read", "write", "txn")
 """These texts stay in the skeletons of JSON, because they tell the kinds of lines and steps."""
+_NAME_WORDS = np.array([int.from_bytes(f'{it}"'.encode(), "little") for it in _NAMES], "u8")
+_FIRST = np.array([256**it - 1 for it in range(_WORD + 1)], "u8")
+"""For each length up to a word, the bits of a word's first bytes."""
 _MOST_DIGITS, _MOST_BEFORE_POINT = 19, 15
 _DIGITS = np.array([0x0F0F0F0F0F0F0F0F >> 8 * it << 8 * it for it in range(_WORD, -1, -1)], "u8")
 """For each length up to a word, the bits with the values of a word's last digits."""
@@ -75,7 +78,7 @@ class Growing:
 
     def add(self, items: Numbers) -> None:
         """Appends numbers."""
-        self._items.frombytes(items.astype(np.int64, copy=False).tobytes())
+        self._items.frombytes(np.ascontiguousarray(items, np.int64).view(np.uint8).data)
 
     def done(self) -> Numbers:
         """All numbers. The array is empty afterwards."""
@@ -106,13 +109,22 @@ class Spans(NamedTuple):
         bounds[0], bounds[1:-1:2], bounds[2:-1:2], bounds[-1] = 0, self.starts, self.ends, length
         is_inside = np.zeros(len(bounds) - 1, np.bool_)
         is_inside[1::2] = True
-        return np.repeat(is_inside, np.diff(bounds))
+        return np.repeat(is_inside, bounds[1:] - bounds[:-1])
 
-    def cut(self, text: Bytes, kind: int) -> None:
-        """Replaces each part by a hole and gaps."""
-        if len(self.starts):
-            text *= ~self.mask(len(text))
-            text[self.starts] = kind
+    def places(self) -> Numbers:
+        """The places in all parts. This is faster than a mask if the parts are a small share."""
+        sizes = self.ends - self.starts
+        found = np.repeat(self.ends - np.cumsum(sizes), sizes)
+        found += np.arange(len(found))
+        return found
+
+
+class _Holes(NamedTuple):
+    """Holes of one kind: where they are in the text, and their tokens."""
+
+    kind: int
+    places: Numbers
+    tokens: Numbers
 
 
 class Cutter:
@@ -130,95 +142,101 @@ class Cutter:
         """Cuts whole lines."""
         buffer = bytearray().join((_MARGIN, hiding_escapes(lines), _MARGIN))
         text = np.frombuffer(buffer, np.uint8)
-        contents = {TEXT: self._texts(text)} if b'"' in lines else {}
-        contents |= self._numbers(text, has_sets=b"#" in lines and not self._syntax.is_json)
-        skeleton = bytes(buffer).translate(None, bytes([_GAP]))
-        contents = {kind: found for kind, found in contents.items() if len(found)}
-        if len(contents) == 1:
-            [tokens] = contents.values()
-        else:
-            kinds = np.frombuffer(skeleton.translate(None, bytes(range(STEPS, 256))), np.uint8)
-            tokens = np.empty(len(kinds), np.int64)
-            for kind, found in contents.items():
-                tokens[np.flatnonzero(kinds == kind)] = found
-        return Cut(with_escapes(skeleton), tokens)
+        found = [self._texts(text)] if b'"' in lines else []
+        found += self._numbers(text, has_sets=b"#" in lines)
+        for holes in found:
+            text[holes.places] = holes.kind
+        tokens = np.concatenate([it.tokens for it in found])
+        if sum(len(it.tokens) > 0 for it in found) > 1:
+            tokens = tokens[np.argsort(np.concatenate([it.places for it in found]), kind="stable")]
+        return Cut(with_escapes(bytes(buffer).translate(None, bytes([_GAP]))), tokens)
 
-    def _texts(self, text: Bytes) -> Numbers:
-        """Cuts the texts in quotes, and returns their codes."""
+    def _texts(self, text: Bytes) -> _Holes:
+        """Replaces the texts in quotes by gaps."""
         quotes = np.flatnonzero(text == ord('"'))
         require(len(quotes) % 2 == 0, "a quote without a partner")
         spans = Spans(quotes[::2], quotes[1::2] + 1)
         if self._syntax.is_json:
             spans = spans.where(np.flatnonzero(text.take(spans.ends) != ord(":")))
-            spans = spans.where(np.flatnonzero(~_is_name(_words(text)[spans.starts + 1])))
-        inside = spans.mask(len(text))
-        joined = text[inside].tobytes().decode()
-        text *= ~inside
-        text[spans.starts] = TEXT
+            spans = spans.where(np.flatnonzero(~_is_name(text, spans)))
+        inside = spans.places()
+        joined = text.take(inside).tobytes().decode()
+        text[inside] = _GAP
         require("\n" not in joined, "a text of several lines")
         texts = joined[1:-1].split('""') if joined else []
         if "\\" in joined or not joined.isprintable():
             texts = [*map(self._unescaped, texts)]
-        return self._codes.encode_texts(texts)
+        return _Holes(TEXT, spans.starts, self._codes.encode_texts(texts))
 
     def _unescaped(self, content: str) -> str:
         if "\\" not in content and content.isprintable():
             return content
         return self._syntax.text(with_escapes(f'"{content}"'.encode()).decode())
 
-    def _numbers(self, text: Bytes, *, has_sets: bool) -> dict[int, Numbers]:
-        """Cuts integers, floats and long lists, and returns the tokens of each kind."""
+    def _numbers(self, text: Bytes, *, has_sets: bool) -> list[_Holes]:
+        """Replaces integers, floats and long lists by gaps."""
         is_digit = text - np.uint8(ord("0")) < 10
         edges = np.flatnonzero(is_digit[1:] != is_digit[:-1])
-        edges += 1
-        digits = Spans(edges[::2], edges[1::2])
+        digits = Spans(edges[::2] + 1, edges[1::2] + 1)
         sizes = digits.ends - digits.starts
-        is_negative = text.take(digits.starts - 1) == ord("-")
-        spans = Spans(digits.starts - is_negative, digits.ends)
-        before, after = text.take(spans.starts - 1), text.take(spans.ends)
-        has_zero = text.take(digits.starts) == ord("0")
-        begins = _BEFORE_NUMBER[self._syntax.is_json].take(before) & ~(has_zero & (sizes > 1))
-        ends = _AFTER_NUMBER.take(after)
         integers = _integers(text, digits.ends, sizes)
-        is_whole = begins & ends & (sizes <= _MOST_DIGITS) & (integers >= 0)
-        if is_negative.any():
+        spans, before, after = digits, text.take(edges[::2]), text.take(digits.ends)
+        has_zero = text.take(digits.starts) == ord("0")
+        is_whole = (sizes <= _MOST_DIGITS) & (integers >= 0)
+        if (is_negative := before == ord("-")).any():
+            spans = Spans(digits.starts - is_negative, digits.ends)
+            before = text.take(spans.starts - 1)
             is_whole &= ~(has_zero & is_negative)
             integers[is_negative] *= -1
-        points = np.flatnonzero((begins & (after == ord(".")))[:-1])
-        is_float = (digits.starts[points + 1] == digits.ends[points] + 1) & ends[points + 1]
-        points = points[is_float & (sizes[points] <= _MOST_BEFORE_POINT)]
-        found = {FLOAT: _floats(text, Spans(spans.starts[points], spans.ends[points + 1]))}
+        begins = _BEFORE_NUMBER[self._syntax.is_json].take(before) & ~(has_zero & (sizes > 1))
+        ends = _AFTER_NUMBER.take(after)
+        is_whole &= begins & ends
+        found = []
         if not is_whole.all():
+            points = np.flatnonzero((begins & (after == ord(".")))[:-1])
+            is_float = (digits.starts[points + 1] == digits.ends[points] + 1) & ends[points + 1]
+            points = points[is_float & (sizes[points] <= _MOST_BEFORE_POINT)]
+            found.append(_floats(text, Spans(spans.starts[points], spans.ends[points + 1])))
+            is_left = ~is_whole
+            is_left[points] = is_left[points + 1] = False
+            is_digit[digits.where(is_left).places()] = False
             whole = np.flatnonzero(is_whole)
             spans, integers = spans.where(whole), integers[whole]
             before, after = before[whole], after[whole]
-        firsts, lengths = self._runs(spans, before, after)
+        text *= ~is_digit
+        firsts, lengths = self._runs(spans, before, after, 2 if has_sets else SHORT + 1)
         if has_sets:
-            is_set = text.take(spans.starts[firsts] - 2) == ord("#")
-            is_set &= before[firsts] == ord("{")
+            is_set = (before[firsts] == ord("{")) & (text[spans.starts[firsts] - 2] == ord("#"))
             _sort_sets(integers, firsts[is_set], lengths[is_set])
-        is_long = lengths > SHORT
-        if is_long.any():
-            firsts, lengths = firsts[is_long], lengths[is_long]
-            Spans(spans.starts[firsts], spans.ends[firsts + lengths - 1]).cut(text, LIST)
-            is_item = Spans(firsts, firsts + lengths).mask(len(integers))
-            found[LIST] = len(self.lengths) + np.arange(len(lengths))
-            self.lengths.add(lengths)
-            self.items.add(self._codes.encode_integers(integers[is_item]))
-            spans, integers = spans.where(~is_item), integers[~is_item]
-        spans.cut(text, INTEGER)
-        return found | {INTEGER: integers}
+        lists = Spans(firsts, firsts + lengths).where(lengths > SHORT)
+        return [*found, *self._lists(text, spans, integers, lists)]
 
-    def _runs(self, spans: Spans, before: Bytes, after: Bytes) -> tuple[Numbers, Numbers]:
-        """The first integer and the length of each list of several integers and nothing else."""
+    def _runs(
+        self, spans: Spans, before: Bytes, after: Bytes, least: int
+    ) -> tuple[Numbers, Numbers]:
+        """The first integer and the length of each list of ``least`` or more integers."""
         gaps, has_comma = spans.starts[1:] - spans.ends[:-1], after[:-1] == ord(",")
         has_blank = before[1:] == ord(" ")
         is_separator = has_comma if self._syntax.is_json else has_comma | has_blank
         joins = ((gaps == 1) & is_separator) | ((gaps == 2) & has_comma & has_blank)
+        for _ in range(least - 2):
+            joins = joins[:-1] & joins[1:]
         edges = np.flatnonzero(np.diff(joins, prepend=False, append=False))
-        firsts, lasts = edges[::2], edges[1::2]
+        firsts, lasts = edges[::2], edges[1::2] + least - 2
         is_list = _OPENING.take(before[firsts]) & _CLOSING.take(after[lasts])
         return firsts[is_list], (lasts - firsts + 1)[is_list]
+
+    def _lists(self, text: Bytes, spans: Spans, integers: Numbers, lists: Spans) -> list[_Holes]:
+        """The holes of long lists and of the other integers. ``lists`` divides ``integers``."""
+        if not len(lists.starts):
+            return [_Holes(INTEGER, spans.starts, integers)]
+        listed = Spans(spans.starts[lists.starts], spans.ends[lists.ends - 1])
+        text *= ~listed.mask(len(text))
+        is_item = lists.mask(len(integers))
+        holes = _Holes(LIST, listed.starts, len(self.lengths) + np.arange(len(lists.starts)))
+        self.lengths.add(lists.ends - lists.starts)
+        self.items.add(self._codes.encode_integers(integers[is_item]))
+        return [holes, _Holes(INTEGER, spans.starts[~is_item], integers[~is_item])]
 
 
 def _words(text: Bytes) -> NDArray[np.uint64]:
@@ -226,12 +244,10 @@ def _words(text: Bytes) -> NDArray[np.uint64]:
     return np.ndarray(len(text) - _WORD + 1, "<u8", text, strides=(1,))
 
 
-def _is_name(words: NDArray[np.uint64]) -> Flags:
-    found = np.zeros(len(words), np.bool_)
-    for name in _NAMES:
-        closed = f'{name}"'.encode()
-        found |= words & (256 ** len(closed) - 1) == int.from_bytes(closed, "little")
-    return found
+def _is_name(text: Bytes, spans: Spans) -> Flags:
+    """Which texts in quotes are :data:`_NAMES`."""
+    words = _words(text)[spans.starts + 1] & _FIRST.take(spans.ends - spans.starts - 1, mode="clip")
+    return np.isin(words, _NAME_WORDS)
 
 
 def _integers(text: Bytes, ends: Numbers, sizes: Numbers, done: int = 0) -> Numbers:
@@ -250,15 +266,13 @@ def _integers(text: Bytes, ends: Numbers, sizes: Numbers, done: int = 0) -> Numb
     return found
 
 
-def _floats(text: Bytes, spans: Spans) -> Numbers:
-    """Cuts floats, and returns their bits."""
-    if not len(spans.starts):
-        return numbers(())
-    listed = text[Spans(spans.starts, spans.ends + 1).mask(len(text))]
+def _floats(text: Bytes, spans: Spans) -> _Holes:
+    """Replaces floats by gaps."""
+    listed = text.take(Spans(spans.starts, spans.ends + 1).places())
     listed[np.cumsum(spans.ends + 1 - spans.starts) - 1] = ord(",")
-    spans.cut(text, FLOAT)
+    text[spans.places()] = _GAP
     floats = msgspec.json.decode(b"[%s]" % listed[:-1].tobytes())
-    return np.array(floats, np.float64).view(np.int64)
+    return _Holes(FLOAT, spans.starts, np.array(floats, np.float64).view(np.int64))
 
 
 def _sort_sets(integers: Numbers, firsts: Numbers, lengths: Numbers) -> None:

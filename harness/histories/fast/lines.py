@@ -31,6 +31,7 @@ _STEP = re.compile(rb'\[(?::(?:r|w|append) |"(?:r|w|append)",)%s(?:\[%s\])?\]' %
 _TRANSACTION = rb"(\[%s(?>(?:%%s)%s)*+\])" % (_STEP.pattern, _STEP.pattern)
 _TRANSACTIONS = {True: _TRANSACTION % rb", ?", False: _TRANSACTION % rb"[, ]*+"}
 """For JSON and for EDN, what looks like a transaction in a skeleton."""
+_KEPT_BYTES = 1 << 23
 _SKELETON_BYTES, _SHARE_OF_SKELETONS = 500_000, 50
 """It saves no time if the different skeletons have more than these bytes, plus one in so many of
 the file's bytes."""
@@ -208,6 +209,8 @@ class _Scanner:
 
 def scan(chunks: Iterable[bytes], syntax: Syntax) -> Lines:
     """Reads chunks of whole lines."""
+    # Once glibc has freed such a block, it keeps the memory of one chunk's arrays for the next.
+    np.empty(_KEPT_BYTES, np.uint8)
     scanner = _Scanner(syntax)
     for chunk in chunks:
         scanner.add(chunk)

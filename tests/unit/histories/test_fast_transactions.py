@@ -39,8 +39,8 @@ LOG = "0\t:invoke\t:txn\t[[:append 1 1] [:r 1 nil]]\n0\t:ok\t:txn\t[[:append 1 1
 
 @pytest.mark.parametrize(
     "text",
-    [EDN, EDN.replace(":f :txn, ", ""), JSON, LOG],
-    ids=["edn", "no function", "json", "log"],
+    [EDN, EDN.replace(":f :txn, ", ""), JSON, LOG, EDN.replace("[1 123]", '[0123 "a"]')],
+    ids=["edn", "no function", "json", "log", "other elements"],
 )
 def test_usual_files_are_read_fast(tmp_path, text):
     (path := tmp_path / "history").write_text(text)
@@ -52,8 +52,8 @@ def test_usual_files_are_read_fast(tmp_path, text):
     [
         ("[:r 7 []]", "[:r 8 []]"),
         (" [:r 7 []]", ""),
-        ("[1 123]", '[1 "a"]'),
-        ("[1 123]", "[1 0123]"),
+        ("[1 123]", "[1 {:a 2}]"),
+        ("[1 123]", "#{1 123}"),
         ("[:r 7 nil]", "[:r 7 [1]]"),
         ("[:r 7 nil]", "[:r 7 nils]"),
         (":append 7 1", ":insert 7 1"),
