@@ -87,6 +87,7 @@ isolation: $(VENV)/.installed-dev
 
 # Measures the figures of the manual, which takes hours. Each part is a target, such as
 # evidence-seeded. track-record/README.md says what they need.
+SPEED_SEEDS ?= 1 2 3
 EVIDENCE_regressions  := count_regressions.py --jobs 4
 EVIDENCE_history      := count_regressions.py --set history --jobs 4
 EVIDENCE_viewstamped  := count_viewstamped.py --jobs 4
@@ -94,12 +95,12 @@ EVIDENCE_blind-3      := count_published.py --list blind-3 --jobs 3
 EVIDENCE_tuned        := count_published.py --list tuned --jobs 4 --seed 1 2 3
 EVIDENCE_seeded       := count_seeded.py
 EVIDENCE_false-alarms := count_false_alarms.py
-EVIDENCE_speeds       := compare_speeds.py --limit 10 $(PORCUPINE)
+EVIDENCE_speeds       := compare_speeds.py --limit 10 --seed $(SPEED_SEEDS) --porcupine '$(PORCUPINE)'
 EVIDENCE := $(addprefix evidence-,history regressions viewstamped blind-3 tuned seeded false-alarms speeds)
 .PHONY: $(EVIDENCE) evidence-performance
 
 evidence:
-	$(if $(PORCUPINE),,$(error Pass a checkout of Porcupine as PORCUPINE=PATH))
+	$(if $(PORCUPINE),,$(error Pass a program that runs Porcupine as PORCUPINE=COMMAND))
 	$(MAKE) --no-print-directory --jobs 1 --keep-going $(EVIDENCE) evidence-performance
 
 $(EVIDENCE): evidence-%: $(VENV)/.installed-dev
@@ -118,8 +119,9 @@ evidence-servers:
 
 # Prints the figures of docs/performance.md.
 ONE_ETCD := --target etcd --nodes 1 --runtime netns
-BENCHMARKS := 'checker.files --operations 1000000 --only "edn · unique values"' \
-    'transactions --only edn' 'logs 1000000' 'watch 1000000' 'budget --target etcd' walk 'walk suite' \
+BENCHMARKS := 'checker --family unique --size 1000000 --limit 60' \
+    'checker --family list-append --size 100000 --limit 60' \
+    'logs 1000000' 'watch 1000000' 'budget --target etcd' walk 'walk suite' \
     crash_states 'crash_states $(ONE_ETCD)' cluster_states copies calls \
     'shapers --seconds 1 --rounds 3' threads 'threads $(ONE_ETCD)' 'simulation --runs 1' 'vm 1' \
     'engine --runs 3 --workload register' $(if $(POSTGRESQL),'load "$(POSTGRESQL)"')

@@ -1,1 +1,1 @@
-"""Benchmarks of the linearizability checker."""
+"""Measures the checkers on generated histories, beside other checkers."""

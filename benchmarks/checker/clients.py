@@ -1,14 +1,12 @@
-"""Generates histories for the benchmarks, by simulating clients that use a correct object.
-
-On request, one of the results is wrong, so that the checker has a violation to find.
-"""
+"""Generates histories by simulating clients that use a correct object."""
 
 from __future__ import annotations
 
+import heapq
 import random
 from collections.abc import Callable
 from dataclasses import dataclass
-from typing import Protocol
+from typing import NamedTuple, Protocol
 
 from harness.core.operations import Call, History, Operation, Outcome
 from harness.core.values import Value
@@ -16,12 +14,8 @@ from harness.core.values import Value
 Answer = tuple[Outcome, Value, str | None]
 """The outcome, the result and the error of a call."""
 
-FIRST = "first"
-"""The initial value of a register.
-
-Other values soon replace it, and it is never written again. So a read that returns it late in the
-history is wrong.
-"""
+_ONE_WAY_NS = 500_000
+"""The median time of a request or an answer on its way."""
 
 
 class Thing(Protocol):
@@ -30,102 +24,84 @@ class Thing(Protocol):
     The object has a state, so each history needs a new object.
     """
 
-    def ask(self, rng: random.Random, number: int, process: int) -> Call | None:
-        """The next call of a client. None if it has nothing to do now."""
+    def ask(self, rng: random.Random, number: int, process: int) -> Call:
+        """The next call of a client."""
 
     def take(self, call: Call, process: int) -> Answer:
         """Executes a call atomically and returns its answer."""
 
-    def lie(self, call: Call, answer: Answer) -> Answer | None:
-        """Returns a wrong answer to replace ``answer``, or None if there is none for this call."""
-
 
 @dataclass(frozen=True, slots=True)
 class Clients:
-    """Options for a generated history: its size, and what goes wrong.
+    """How the clients of a generated history behave.
 
     Attributes:
         operations: the number of operations, over all keys.
         clients: the number of concurrent clients.
-        lost: the number of operations without an answer. They are in the first half of the history,
-            so they stay concurrent with many later ones. Only operations that may change the state
-            are lost, and about half of them take effect.
-        lies: whether one result in the last tenth of the history is wrong.
+        lost: the number of operations that time out. Reads never do. About half take effect.
+        spread: the standard deviation of the logarithm of the latencies.
+        pause: the mean time between two calls of a client, in median round trips.
     """
 
     operations: int
     clients: int
     lost: int = 0
-    lies: bool = False
+    spread: float = 0.7
+    pause: float = 0.5
 
 
-@dataclass(slots=True)
-class _Client:
+class _Request(NamedTuple):
+    arrival: int
+    start: int
     process: int
-    index: int = -1
-    call: Call | None = None
-    start: int = 0
-    answer: Answer | None = None
+
+
+class _Done(NamedTuple):
+    start: int
+    process: int
+    end: int | None
+    call: Call
+    answer: Answer
 
 
 def history(make: Callable[[], Thing], how: Clients, seed: int = 1) -> History:
     """Generates a history. Equal arguments result in equal histories."""
-    rng = random.Random(f"{seed}/{how}")
-    thing = make()
-    half = max(1, how.operations // 2)
-    due = sorted(rng.sample(range(half), min(how.lost, half)), reverse=True)
-    clients = [_Client(process) for process in range(how.clients)]
-    done: list[Operation] = []
-    lied = not how.lies
-    called, now, idle = 0, 1, 0
-    while called < how.operations or any(client.call for client in clients):
-        now += 1
-        client = rng.choice(clients)
-        if client.call is None:
-            call = None
-            if called < how.operations:
-                call = thing.ask(rng, called, client.process)
-            if call is None:
-                idle += 1
-                assert idle < 1_000_000, "no client has anything to do"
-                continue
-            idle = 0
-            client.index, client.call, client.start = called, call, now
-            called += 1
-        elif due and client.index >= due[-1] and client.answer is None and _changes(client.call):
+    rng, thing = random.Random(f"{seed}/{how}"), make()
+
+    def latency() -> int:
+        return 1 + int(_ONE_WAY_NS * rng.lognormvariate(0, how.spread))
+
+    def request(process: int, after: int) -> _Request:
+        start = after + 1 + int(2 * _ONE_WAY_NS * how.pause * rng.expovariate(1))
+        return _Request(start + latency(), start, process)
+
+    due = sorted(rng.sample(range(how.operations), how.lost), reverse=True)
+    requests = sorted(request(process, 0) for process in range(how.clients))
+    done = []
+    for number in range(how.operations):
+        arrival, start, process = requests[0]
+        call, end = thing.ask(rng, number, process), arrival + latency()
+        if due and number >= due[-1] and call.f != "read":
             due.pop()
             if rng.random() < 0.5:
-                thing.take(client.call, client.process)
-            done.append(_done(client, None, (Outcome.INFO, None, None)))
-            client.call = None
-            client.process += how.clients
-        elif client.answer is None:
-            client.answer = thing.take(client.call, client.process)
+                thing.take(call, process)
+            done.append(_Done(start, process, None, call, (Outcome.INFO, None, None)))
+            process += how.clients
         else:
-            if not lied and called > 0.9 * how.operations:
-                wrong = thing.lie(client.call, client.answer)
-                if wrong is not None:
-                    lied, client.answer = True, wrong
-            done.append(_done(client, now, client.answer))
-            client.call = client.answer = None
-    assert lied, "no operation offered a lie"
-    return History(tuple(sorted(done, key=lambda operation: operation.index)))
+            done.append(_Done(start, process, end, call, thing.take(call, process)))
+        heapq.heapreplace(requests, request(process, end))
+    return History(tuple(_operation(index, each) for index, each in enumerate(sorted(done))))
 
 
-def _changes(call: Call) -> bool:
-    return call.f not in ("read", "get")
-
-
-def _done(client: _Client, end: int | None, answer: Answer) -> Operation:
-    assert client.call is not None
-    outcome, result, error = answer
+def _operation(index: int, done: _Done) -> Operation:
+    outcome, result, error = done.answer
     return Operation(
-        index=client.index,
-        process=client.process,
-        call=client.call,
+        index=index,
+        process=done.process,
+        call=done.call,
         outcome=outcome,
-        start=client.start,
-        end=end,
+        start=done.start,
+        end=done.end,
         result=result,
         error=error,
     )

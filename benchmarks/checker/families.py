@@ -1,143 +1,175 @@
-"""The families of histories on which the engines are compared."""
+"""The families of histories, and the shapes that a seed draws for them."""
 
 from __future__ import annotations
 
-import csv
-from collections import defaultdict
-from collections.abc import Callable, Iterator, Sequence
+import random
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
-from pathlib import Path
+from functools import partial
+from math import ceil, exp, log
 
-from benchmarks.checker import clients
-from benchmarks.checker.clients import Clients
-from benchmarks.checker.things import Counter, KeyValue, Members, Mutex, Queue, Register
-from harness.core.operations import History
-from harness.histories.formats import read_history
+from benchmarks.checker import clients, things, violations
+from benchmarks.checker.clients import Clients, Thing
+from harness.core.operations import History, Operation
+
+
+@dataclass(frozen=True, slots=True)
+class Shape:
+    """What the clients do. A family uses only the attributes that apply to its object.
+
+    Attributes:
+        size: the number of operations.
+        clients, spread, pause: see :class:`Clients`.
+        time_outs: the share of the operations that time out.
+        reads: the share of reads. A set is read ``100 * reads`` times, because its reads are long.
+        values: the number of different values, where they repeat.
+        cas: the share of compare-and-set among the updates.
+        keys: the number of keys that are in use at the same time.
+        skew, life: see :class:`things.Keys`.
+        backlog: the usual length of a queue.
+        steps: the largest number of steps in a transaction.
+        place: the share of a failing history that lies before the search for a wrong answer.
+    """
+
+    size: int
+    clients: int
+    spread: float
+    pause: float
+    time_outs: float
+    reads: float
+    values: int
+    cas: float
+    keys: int
+    skew: float
+    life: int
+    backlog: int
+    steps: int
+    place: float
 
 
 @dataclass(frozen=True, slots=True)
 class Family:
-    """Similar histories that are measured together and share one line of the table.
+    """Histories of one kind of object.
 
     Attributes:
-        name: the label in the table.
-        model: the model that the histories are checked against.
-        make: creates the histories. It runs in the process that measures.
-        long: whether ``--quick`` leaves the family out.
-        files: the files with the histories. If there are any, our checker reads them.
+        model: the model that they are checked against.
+        make: creates the object.
+        shown: the attributes of the shape that matter only for some families.
+        time_outs: the share of the shapes that have time-outs.
+        keys: the range of the number of keys.
+        violation: changes one answer, for the failing history.
     """
+
+    model: str
+    make: Callable[[Shape], Thing]
+    shown: Sequence[str]
+    time_outs: float = 0.5
+    keys: tuple[int, int] = (3, 50)
+    violation: Callable[[Sequence[Operation], int, Thing], Operation] = violations.stale_read
+
+
+def _unique(shape: Shape) -> Thing:
+    return things.Register(shape.reads)
+
+
+def _few_values(shape: Shape) -> Thing:
+    return things.Register(shape.reads, shape.values, shape.cas)
+
+
+def _many_keys(shape: Shape) -> Thing:
+    return things.Keyed(partial(_few_values, shape), things.Keys(shape.keys, shape.skew))
+
+
+def _counter(shape: Shape) -> Thing:
+    return things.Counter(shape.reads, tuple(range(1, shape.values)))
+
+
+def _set(shape: Shape) -> Thing:
+    return things.Members(100 * shape.reads / max(shape.size, 200))
+
+
+def _lists(shape: Shape) -> Thing:
+    keys = things.Keys(shape.keys, shape.skew, shape.life)
+    return things.Keyed(partial(things.KeyValue, reads=shape.reads), keys)
+
+
+def _database(change: str, shape: Shape) -> Thing:
+    keys = things.Keys(shape.keys, shape.skew, shape.life)
+    return things.Database(change, keys, shape.reads, shape.steps)
+
+
+_VALUES, _LISTS = ("reads", "values", "cas"), ("reads", "keys", "skew", "life")
+FAMILIES: Mapping[str, Family] = {
+    "unique": Family("cas-register", _unique, ["reads"]),
+    "cas": Family("cas-register", _few_values, _VALUES, time_outs=0),
+    "time-outs": Family("cas-register", _few_values, _VALUES, time_outs=1),
+    "keys": Family("cas-register", _many_keys, [*_VALUES, "keys", "skew"], keys=(20, 1000)),
+    "counter": Family("counter", _counter, ["reads", "values"]),
+    "set": Family("set", _set, ["reads"]),
+    "queue": Family(
+        "fifo-queue",
+        lambda shape: things.Queue(shape.backlog),
+        ["backlog"],
+        violation=violations.second_delivery,
+    ),
+    "lists": Family("kv-append", _lists, _LISTS),
+    "mutex": Family(
+        "mutex", lambda _: things.Mutex(), [], time_outs=0, violation=violations.second_holder
+    ),
+    "list-append": Family("list-append", partial(_database, "append"), [*_LISTS, "steps"]),
+    "rw-register": Family("rw-register", partial(_database, "w"), [*_LISTS, "steps"]),
+}
+
+
+@dataclass(frozen=True, slots=True)
+class Sample:
+    """A passing and a failing history, which differ in one answer."""
 
     name: str
-    model: str
-    make: Callable[[], list[History]]
-    long: bool = False
-    files: Sequence[Path] = ()
+    seed: int
+    size: int
 
+    @property
+    def family(self) -> Family:
+        return FAMILIES[self.name]
 
-def families(recorded: Path | None, porcupine: Path | None) -> Iterator[Family]:
-    """Yields all families, first those with correct results, then those with one wrong result.
+    @property
+    def shape(self) -> Shape:
+        """The shape, which is the same for all sizes."""
+        rng = random.Random(f"{self.name}/{self.seed}")
 
-    Recorded histories come before all others. They are those in the folder ``recorded``, and the
-    test data in the checkout ``porcupine``.
-    """
-    if porcupine is not None:
-        for part, model in (("jepsen", "cas-register:failed_cas=observed"), ("kv", "kv-append")):
-            paths = sorted((porcupine / "test_data" / part).iterdir())
-            yield _read(f"Porcupine's {part}", model, [it for it in paths if it.stat().st_size])
-    if recorded is not None:
-        yield from _recorded(recorded)
-    for lies in (False, True):
-        yield from _registers(lies)
-        yield from _lost(lies)
-        yield from _crowds(lies)
-        yield from _others(lies)
+        def scale(low: float, high: float) -> float:
+            return exp(rng.uniform(log(low), log(high)))
 
-
-def _of(
-    words: str, model: str, make: Callable[[], clients.Thing], how: Clients, seeds: int = 1
-) -> Family:
-    parts = [words, f"{how.operations:,} ops", f"{how.clients} clients"]
-    parts += [f"{how.lost} lost"] if how.lost else []
-    parts += ["one wrong answer"] if how.lies else []
-    parts += [f"× {seeds}"] if seeds > 1 else []
-    return Family(
-        " · ".join(parts),
-        model,
-        lambda: [clients.history(make, how, seed) for seed in range(seeds)],
-        long=how.operations > 10_000,
-    )
-
-
-CAS = "cas-register:initial=first"
-
-
-def _registers(lies: bool) -> Iterator[Family]:
-    yield _of("register, short", CAS, Register, Clients(60, 4, lies=lies), seeds=100)
-    for operations in (1_000, 10_000, 100_000, 1_000_000):
-        yield _of("register", CAS, Register, Clients(operations, 10, lies=lies))
-    for operations in (10_000, 100_000):
-        how = Clients(operations, 10, lies=lies)
-        yield _of("register, unique values", CAS, lambda: Register(0), how)
-        yield _of("cas", CAS, lambda: Register(cas=True), how)
-
-
-def _lost(lies: bool) -> Iterator[Family]:
-    for lost in (0, 10, 50, 100, 200):
-        yield _of("register", CAS, Register, Clients(1_000, 5, lost, lies))
-        yield _of(
-            "register, unique values", CAS, lambda: Register(0), Clients(1_000, 5, lost, lies)
+        return Shape(
+            size=self.size,
+            clients=round(scale(3, 30)),
+            spread=rng.uniform(0.2, 1.2),
+            pause=scale(0.05, 2),
+            time_outs=scale(0.0005, 0.02) if rng.random() < self.family.time_outs else 0,
+            reads=rng.uniform(0.2, 0.8),
+            values=round(scale(2, 20)),
+            cas=rng.uniform(0.1, 0.7),
+            keys=round(scale(*self.family.keys)),
+            skew=rng.uniform(0, 1.2),
+            life=round(scale(16, 128)),
+            backlog=round(scale(1, 100)),
+            steps=rng.randint(2, 6),
+            place=rng.uniform(0.2, 0.8),
         )
-    for lost in (0, 10, 50, 100):
-        yield _of("cas", CAS, lambda: Register(cas=True), Clients(1_000, 5, lost, lies))
-    yield _of("cas, unique values", CAS, lambda: Register(0, cas=True), Clients(1_000, 5, 50, lies))
 
+    def describe(self) -> str:
+        shape = self.shape
+        names = ("clients", "spread", "pause", "time_outs", *self.family.shown)
+        return ", ".join(f"{name} {getattr(shape, name):.3g}" for name in names)
 
-def _crowds(lies: bool) -> Iterator[Family]:
-    yield _of("values 0–99", CAS, lambda: Register(100), Clients(20_000, 12, lies=lies))
-    for number in (30, 100):
-        how = Clients(10_000, number, lies=lies)
-        yield _of("register", CAS, Register, how)
-        yield _of("register, unique values", CAS, lambda: Register(0), how)
-        yield _of("cas", CAS, lambda: Register(cas=True), how)
-
-
-def _others(lies: bool) -> Iterator[Family]:
-    yield _of("kv-append, 10 keys", "kv-append", KeyValue, Clients(2_000, 50, lies=lies))
-    yield _of("set", "set", Members, Clients(1_000, 10, 10, lies))
-    yield _of("counter", "counter", Counter, Clients(10_000, 10, lies=lies))
-    yield _of("counter", "counter", Counter, Clients(1_000, 10, 20, lies))
-    for backlog in (5, 500):
-        words, how = f"fifo, backlog {backlog}", Clients(10_000, 10, lies=lies)
-        yield _of(words, "fifo-queue", lambda size=backlog: Queue(size), how)  # type: ignore[misc]
-        bag = f"unordered queue, backlog {backlog}"
-        yield _of(
-            bag,
-            "unordered-queue",
-            lambda size=backlog: Queue(size, orderly=False),  # type: ignore[misc]
-            how,
-        )
-    few = Clients(2_000, 5, lies=lies)
-    yield _of("fifo, backlog 5, 5 values", "fifo-queue", lambda: Queue(5, values=5), few)
-    yield _of("mutex", "mutex", Mutex, Clients(10_000, 10, lies=lies))
-    yield _of("mutex", "mutex", Mutex, Clients(1_000, 10, 20, lies))
-    yield _of("owned mutex", "owned-mutex", Mutex, Clients(10_000, 10, lies=lies))
-
-
-def _recorded(folder: Path) -> Iterator[Family]:
-    """Yields the histories that ``EXPECTED.tsv`` lists, as one family for each folder and model."""
-    groups: defaultdict[tuple[str, str], list[Path]] = defaultdict(list)
-    with (folder / "EXPECTED.tsv").open(newline="") as file:
-        for row in csv.DictReader(file, delimiter="\t"):
-            if row["linearizable"] in ("yes", "no"):
-                groups[Path(row["file"]).parts[0], row["model"]].append(folder / row["file"])
-    for (part, model), paths in groups.items():
-        yield _read(part, model, paths)
-
-
-def _read(words: str, model: str, paths: Sequence[Path]) -> Family:
-    return Family(
-        f"recorded, {words} × {len(paths)}",
-        model,
-        lambda: [read_history(path).history for path in paths],
-        files=paths,
-    )
+    def histories(self) -> tuple[History, History]:
+        """The passing and the failing history."""
+        shape, make = self.shape, partial(self.family.make, self.shape)
+        lost = ceil(shape.time_outs * shape.size)
+        how = Clients(shape.size, shape.clients, lost, shape.spread, shape.pause)
+        passing = clients.history(make, how, self.seed)
+        operations = [*passing.operations]
+        wrong = self.family.violation(operations, int(shape.place * shape.size), make())
+        operations[wrong.index] = wrong
+        return passing, History(tuple(operations))

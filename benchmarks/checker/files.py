@@ -1,123 +1,95 @@
-"""Measures the whole command `harness check FILE` on long histories, each in a new process.
+"""Writes a history in one of three formats.
 
-    python -m benchmarks.checker.files [--operations 100000 1000000] [--only WORD] [--runs N]
-
-The formats are `edn` (as Jepsen writes it), `json` (JSON lines without a header), `json-ms` (the
-same with times in milliseconds, many of which are equal) and `own` (as `harness run` writes it).
-
-Each history has 10 clients. It is checked without a violation, with one stale read near the end,
-and with one lost write. For a mutex, this write is the acquire of a second holder. The last two
-columns compare the wall-clock time with that of the correct history.
-
-The exit code is 1 if a check ends with an unexpected exit code.
+``edn`` is Jepsen's format, ``json`` has JSON lines without a header, and ``own`` is what
+``harness run`` writes.
 """
 
 from __future__ import annotations
 
-import argparse
-import os
-import subprocess
-import sys
-import tempfile
-import time
-from collections.abc import Sequence
-from concurrent.futures import ProcessPoolExecutor
-from itertools import product
+import json
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
+from typing import NamedTuple
 
-from benchmarks.checker.long_histories import CORRECT, FORMATS, SHAPES, write
+from harness.core.operations import Complete, Completion, History, Invoke, Operation
+from harness.core.values import Value
+from harness.histories.jsonl import Header, HistoryWriter
 
-_HEADS = ("history", "wall s", "CPU s", "peak MB", "bytes per operation", "× correct", "+ s")
-
-
-def main(arguments: Sequence[str] | None = None) -> int:
-    """Prints the table."""
-    parser = argparse.ArgumentParser(
-        description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
-    )
-    parser.add_argument(
-        "--operations",
-        type=int,
-        nargs="+",
-        action="extend",
-        metavar="N",
-        help="The sizes of the histories. Default: 100000 1000000.",
-    )
-    parser.add_argument(
-        "--only",
-        action="append",
-        default=[],
-        metavar="WORD",
-        help="Measure only rows whose names contain this word. If repeated, all must match.",
-    )
-    parser.add_argument(
-        "--runs",
-        type=int,
-        default=1,
-        metavar="N",
-        help="How often each file is checked. The fastest run counts. Default: 1.",
-    )
-    parser.add_argument("--keep", type=Path, metavar="FOLDER", help="Keep the files here.")
-    options = parser.parse_args(arguments)
-    print("| " + " | ".join(_HEADS) + " |\n" + "|---" * len(_HEADS) + "|", flush=True)
-    passed = True
-    for size, format, shape in product(options.operations or (10**5, 10**6), FORMATS, SHAPES):
-        names = {it: f"{format} · {shape} · {size:,} ops · {it}" for it in SHAPES[shape].variants}
-        names = {it: name for it, name in names.items() if all(w in name for w in options.only)}
-        if not names:
-            continue
-        with tempfile.TemporaryDirectory() as temporary:
-            folder = options.keep or Path(temporary)
-            folder.mkdir(parents=True, exist_ok=True)
-            suffix = "edn" if format == "edn" else "jsonl"
-            paths = {
-                it: folder / f"{format}-{shape}-{size}-{it}.{suffix}".replace(" ", "-")
-                for it in names
-            }
-            # This process must stay small, because its memory counts for the processes it starts.
-            with ProcessPoolExecutor(1) as pool:
-                pool.submit(write, paths, format, SHAPES[shape], size).result()
-            # Without the model, two holders may be those of a semaphore.
-            given = ["--model", "mutex"] if shape == "mutex" else []
-            passed &= _print_rows(names, paths, size, given, options.runs)
-    return 0 if passed else 1
+_TIME_OUT_NS = 1_000_000
+"""The time between a call without an answer and the line that reports the time-out."""
 
 
-def _print_rows(
-    names: dict[str, str],
-    paths: dict[str, Path],
-    operations: int,
-    options: Sequence[str],
-    runs: int,
-) -> bool:
-    """Measures the variants of one history. Returns whether all exit codes were as expected."""
-    passed, correct = True, None
-    # The variants take turns, so that a slow period of the machine affects all of them.
-    rounds = [{it: _check(paths[it], options) for it in paths} for _ in range(max(runs, 1))]
-    for variant in paths:
-        code, wall, cpu, peak = min((it[variant] for it in rounds), key=lambda run: run[1])
-        cells = [names[variant], f"{wall:.2f}", f"{cpu:.2f}", f"{peak / 1e6:,.0f}"]
-        cells += [f"{peak / operations:,.0f}"]
-        cells += [f"{wall / correct:.1f}", f"{wall - correct:+.2f}"] if correct else ["", ""]
-        if variant == CORRECT:
-            correct = wall
-        if code != (0 if variant == CORRECT else 1):
-            passed = False
-            cells[0] += f" · UNEXPECTED EXIT CODE {code}"
-        print("| " + " | ".join(cells) + " |", flush=True)
-    return passed
+class _Event(NamedTuple):
+    time: int
+    returns: bool
+    operation: Operation
 
 
-def _check(path: Path, options: Sequence[str]) -> tuple[int, float, float, int]:
-    """Returns the exit code, the wall-clock and CPU time in seconds, and the peak RSS in bytes."""
-    began = time.perf_counter()
-    command = [sys.executable, "-m", "harness", "check", str(path), *options]
-    process = subprocess.Popen(command, stdout=subprocess.DEVNULL)
-    _, status, used = os.wait4(process.pid, 0)
-    wall = time.perf_counter() - began
-    process.returncode = os.waitstatus_to_exitcode(status)
-    return process.returncode, wall, used.ru_utime + used.ru_stime, used.ru_maxrss * 1024
+def _events(history: History) -> list[_Event]:
+    events = []
+    for operation in history.operations:
+        end = operation.start + _TIME_OUT_NS if operation.end is None else operation.end
+        events += [_Event(operation.start, False, operation), _Event(end, True, operation)]
+    return sorted(events, key=lambda event: (event.time, event.returns))
 
 
-if __name__ == "__main__":
-    sys.exit(main())
+def _fields(events: Sequence[_Event]) -> Iterator[dict[str, Value]]:
+    for index, (time, returns, operation) in enumerate(events):
+        call, has_result = operation.call, returns and operation.result is not None
+        fields: dict[str, Value] = {
+            "index": index,
+            "time": time,
+            "type": operation.outcome.value if returns else "invoke",
+            "process": operation.process,
+            "f": call.f,
+            "value": operation.result if has_result else call.value,
+        }
+        if call.key is not None:
+            fields["key"] = call.key
+        if returns and (operation.error or operation.end is None):
+            fields["error"] = operation.error or "timeout"
+        yield fields
+
+
+def _edn(value: Value) -> str:
+    if isinstance(value, tuple):
+        return f"[{' '.join(map(_edn, value))}]"
+    if isinstance(value, str):
+        return f":{value}"
+    return "nil" if value is None else str(value)
+
+
+def _write_edn(history: History, path: Path) -> None:
+    with path.open("w") as file:
+        for fields in _fields(_events(history)):
+            if "key" in fields:
+                fields["value"] = (fields.pop("key"), fields["value"])
+            pairs = ", ".join(f":{name} {_edn(value)}" for name, value in fields.items())
+            file.write(f"{{{pairs}}}\n")
+
+
+def _write_json(history: History, path: Path) -> None:
+    with path.open("w") as file:
+        file.writelines(f"{json.dumps(fields)}\n" for fields in _fields(_events(history)))
+
+
+def _write_own(history: History, path: Path) -> None:
+    path.unlink(missing_ok=True)
+    writer = HistoryWriter(path, Header(origin_monotonic_ns=1), held=True)
+    calls: dict[int, int] = {}
+    for index, (time, returns, operation) in enumerate(_events(history)):
+        if returns:
+            completion = Completion(operation.outcome, operation.result, operation.error)
+            writer.write(Complete(index, calls.pop(operation.index), time, completion))
+        else:
+            calls[operation.index] = index
+            writer.write(Invoke(index, operation.process, None, time, operation.call))
+    writer.close()
+
+
+WRITERS: Mapping[str, Callable[[History, Path], None]] = {
+    "edn": _write_edn,
+    "json": _write_json,
+    "own": _write_own,
+}
+SUFFIXES = {"edn": ".edn", "json": ".jsonl", "own": ".own.jsonl"}

@@ -1,163 +1,148 @@
-"""Measures the time and the memory that a search engine needs for a family of histories.
-
-Each measurement has its own process, so that earlier ones do not affect its memory use.
-"""
+"""Measures one checker on one file. All times are processor seconds."""
 
 from __future__ import annotations
 
 import gc
 import os
-import pickle
+import shlex
+import subprocess
 import sys
 import time
-import traceback
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass, replace
-from functools import partial
+from dataclasses import dataclass
+from math import inf
 from pathlib import Path
-from typing import ParamSpec, TypeVar
+from typing import NamedTuple
 
-from benchmarks.checker.families import Family
-from harness.checker.checks.linearizability import Judged, judge_all
-from harness.checker.model import Model
-from harness.checker.models.registry import parse_model
-from harness.checker.search.limits import Budget
-from harness.core.operations import Complete, Completion, History, Invoke
+import harness
+from harness.core.isolation import STRICT_SERIALIZABLE
 from harness.core.protocols import Limits
-from harness.histories.formats import read_history
-from harness.histories.jsonl import Header, HistoryWriter
+from harness.core.transactions import LIST_APPEND, RW_REGISTER
+from harness.core.verdict import ExitCode, Verdict
 
-P = ParamSpec("P")
-T = TypeVar("T")
+TRANSACTIONS = (LIST_APPEND, RW_REGISTER)
 
-DIED = "died"
+_RUNS, _ENOUGH_S = 5, 1.0
+"""A check is repeated until one of these is reached, as in ``porcupine.go``."""
 
-ENOUGH_S = 0.5
-"""The total time after which a history is not checked again, in seconds.
+_AMBIGUOUS = ("mutex", "fifo-queue")
+"""The command needs these models, because the file may show a semaphore or another queue."""
 
-Until then, each history is checked several times, and the shortest time counts.
-"""
-_RUNS, _RUNS_OF_SHORT = 5, 15
-_SHORT = 500
-"""A history with fewer operations than this is checked up to ``_RUNS_OF_SHORT`` times.
-
-Short checks need more repetitions, because a busy machine can slow down several of them in a row.
-"""
+_EXIT_CODES: dict[int, Verdict] = {
+    ExitCode.VALID: Verdict.VALID,
+    ExitCode.VIOLATION: Verdict.INVALID,
+    ExitCode.UNKNOWN: Verdict.UNKNOWN,
+    ExitCode.INADEQUATE: Verdict.UNKNOWN,
+}
+_WORDS = {"true": Verdict.VALID, "false": Verdict.INVALID, "unknown": Verdict.UNKNOWN}
 
 
 @dataclass(frozen=True, slots=True)
 class Measured:
-    """The results of one engine for one family of histories.
+    """The result of one checker. ``verdict`` is None if it crashed or printed no verdict."""
+
+    verdict: Verdict | None
+    seconds: float
+    peak_bytes: int = 0
+
+    @property
+    def decided(self) -> bool:
+        return self.verdict in (Verdict.VALID, Verdict.INVALID)
+
+
+def api(path: Path, model: str, limit_s: float, *, explain: bool) -> Measured:
+    """The shortest time from the loaded history to the result of the Python API."""
+    from harness.checker import check_isolation
+    from harness.store import read_history
+
+    least, spent, limits = inf, 0.0, Limits(time_s=limit_s)
+    for _ in range(_RUNS):
+        # The file is read again, so that no check profits from what an earlier one has cached.
+        history = read_history(path).history
+        gc.collect()
+        began = time.process_time()
+        if model in TRANSACTIONS:
+            verdict = check_isolation(history, STRICT_SERIALIZABLE, limits=limits).verdict
+        else:
+            verdict = harness.check(history, model, limits=limits, explain=explain).verdict
+        took = time.process_time() - began
+        least, spent = min(least, took), spent + took
+        if spent > _ENOUGH_S or verdict is Verdict.UNKNOWN:
+            break
+    return Measured(verdict, least)
+
+
+def command(path: Path, model: str, limit_s: float) -> Measured:
+    """The whole process ``harness check``, with no more options than a user needs."""
+    options = ["--timeout", str(limit_s)]
+    if model in TRANSACTIONS:
+        options += ["--promise", STRICT_SERIALIZABLE]
+    if model in _AMBIGUOUS:
+        options += ["--model", model]
+    run = _run([sys.executable, "-m", "harness", "check", str(path), *options])
+    return Measured(_EXIT_CODES.get(run.code), run.seconds, run.peak_bytes)
+
+
+def _porcupine(program: str, path: Path, model: str, limit_s: float) -> Measured:
+    run = _run([*shlex.split(program), model, str(limit_s), str(path)])
+    match run.output.split():
+        case [word, seconds] if word in _WORDS:
+            return Measured(_WORDS[word], float(seconds), run.peak_bytes)
+    return Measured(None, run.seconds)
+
+
+def _elle(program: str, path: Path, _model: str, _limit_s: float) -> Measured:
+    run = _run([*shlex.split(program), str(path)])
+    return Measured(_last_word(run.output), run.seconds, run.peak_bytes)
+
+
+def _adya(program: str, path: Path, _model: str, _limit_s: float) -> Measured:
+    run = _run([*shlex.split(program), "check", str(path)])
+    return Measured(_last_word(run.output.partition("\n")[0]), run.seconds, run.peak_bytes)
+
+
+def _last_word(text: str) -> Verdict | None:
+    words = text.split()
+    return _WORDS.get(words[-1].lstrip(":")) if words else None
+
+
+@dataclass(frozen=True, slots=True)
+class Peer:
+    """Another checker.
 
     Attributes:
-        verdicts: one letter for each history: ``v`` valid, ``i`` invalid, ``u`` unknown, ``m``
-            out of memory (only Porcupine).
-        search_ms: the CPU time of the searches, in milliseconds, summed over the histories.
-        all_ms: the wall-clock time of the whole checks, from the loaded histories to the verdicts.
-        bytes: the most memory that a check needed in addition to its loaded history.
+        models: the models that it checks.
+        format: the format that it reads.
+        measure: gets the program, the file, the model and the time limit.
+        whole: whether its time is that of the whole process, and not of the check alone.
     """
 
-    verdicts: str
-    search_ms: float
-    all_ms: float
-    bytes: int
+    models: Sequence[str]
+    format: str
+    measure: Callable[[str, Path, str, float], Measured]
+    whole: bool
 
 
-def in_child(function: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T | str:
-    """Calls a function in a child process. Returns its result, or ``DIED``."""
-    reading, writing = os.pipe()
-    child = os.fork()
-    if child == 0:
-        try:
-            os.close(reading)
-            with os.fdopen(writing, "wb") as file:
-                pickle.dump(function(*args, **kwargs), file)
-        except Exception:
-            traceback.print_exc()
-        finally:
-            sys.stdout.flush()
-            os._exit(0)
-    os.close(writing)
-    with os.fdopen(reading, "rb") as file:
-        data = file.read()
-    os.waitpid(child, 0)
-    return pickle.loads(data) if data else DIED
+PORCUPINE = "Porcupine"
+_OBJECTS = ("cas-register", "counter", "set", "fifo-queue", "kv-append", "mutex")
+PEERS = {
+    PORCUPINE: Peer(_OBJECTS, "json", _porcupine, whole=False),
+    "Elle": Peer([LIST_APPEND], "edn", _elle, whole=True),
+    "adya": Peer([LIST_APPEND], "edn", _adya, whole=True),
+}
 
 
-def stored(family: Family, folder: Path) -> Family:
-    """Writes generated histories to files in ``folder``, in the format of ``harness run``."""
-    if family.files:
-        return family
-    files = in_child(
-        lambda: [_write(it, folder / f"{number}.jsonl") for number, it in enumerate(family.make())]
-    )
-    if isinstance(files, str):
-        raise SystemExit(f"Could not write the histories of {family.name}.")
-    return replace(family, files=files)
+class _Run(NamedTuple):
+    code: int
+    output: str
+    seconds: float
+    peak_bytes: int
 
 
-def _write(history: History, path: Path) -> Path:
-    events = [(it.start, False, it) for it in history.operations]
-    events += [(it.end, True, it) for it in history.operations if it.end is not None]
-    events.sort(key=lambda event: event[:2])
-    writer = HistoryWriter(path, Header(origin_monotonic_ns=1), held=True)
-    calls: dict[int, int] = {}
-    for index, (at, returns, it) in enumerate(events):
-        if returns:
-            completion = Completion(it.outcome, it.result, it.error)
-            writer.write(Complete(index, calls.pop(it.index), at, completion))
-        else:
-            calls[it.index] = index
-            writer.write(Invoke(index, it.process, None, at, it.call))
-    writer.close()
-    return path
-
-
-def runs(history: History) -> int:
-    """The highest number of times that a history is checked."""
-    return _RUNS_OF_SHORT if len(history) < _SHORT else _RUNS
-
-
-def measure(family: Family, engine: str, limits: Limits) -> Measured:
-    """Measures an engine on a family. Call it with :func:`in_child`."""
-    least = partial(_least, parse_model(family.model), engine, limits)
-    found = [least(it) for it in family.files or family.make()]
-    return Measured(
-        "".join(it.verdicts for it in found),
-        sum(it.search_ms for it in found),
-        sum(it.all_ms for it in found),
-        max(it.bytes for it in found),
-    )
-
-
-def _least(model: Model, engine: str, limits: Limits, source: History | Path) -> Measured:
-    """Checks a history several times. Returns the shortest times and the most memory."""
-    search, whole, spent, most, done = float("inf"), float("inf"), 0.0, 0, 0
-    while True:
-        # A file is read again for each check, so that no check profits from cached conversions.
-        history = read_history(source).history if isinstance(source, Path) else source
-        gc.freeze()
-        Path("/proc/self/clear_refs").write_text("5")  # resets the peak
-        before = _peak()
-        began = time.perf_counter()
-        judged = judge_all(history, model, Budget(limits), engine, complete=False)
-        took = time.perf_counter() - began
-        most = max(most, _peak() - before)
-        verdict = _verdict(judged)
-        whole = min(whole, took)
-        search = min(search, sum(it.search_ns for it in judged) / 1e9 if verdict != "u" else took)
-        spent, done = spent + took, done + 1
-        if spent > ENOUGH_S or verdict == "u" or done == runs(history):
-            return Measured(verdict, search * 1e3, whole * 1e3, most)
-        del history, judged
-
-
-def _verdict(judged: Sequence[Judged]) -> str:
-    if any(item.culprit is not None for item in judged):
-        return "i"
-    return "u" if any(item.limit is not None for item in judged) else "v"
-
-
-def _peak() -> int:
-    """The highest resident memory of this process since the last reset, in bytes."""
-    return int(Path("/proc/self/status").read_text().partition("VmHWM:")[2].split()[0]) << 10
+def _run(arguments: Sequence[str]) -> _Run:
+    with subprocess.Popen(arguments, stdout=subprocess.PIPE, text=True) as process:
+        assert process.stdout is not None
+        output = process.stdout.read()
+        _, status, used = os.wait4(process.pid, 0)
+        process.returncode = os.waitstatus_to_exitcode(status)
+    return _Run(process.returncode, output, used.ru_utime + used.ru_stime, used.ru_maxrss * 1024)

@@ -1,8 +1,9 @@
-// Checks one history with Porcupine. It reads a request from standard input (see porcupine.py), and
-// prints the verdict, the shortest time in seconds, and the memory of the check in bytes.
+// Checks one history with Porcupine, for the option --porcupine of the benchmark. __main__.py
+// describes the arguments, the file and the output.
 package main
 
 import (
+	"bufio"
 	"encoding/json"
 	"fmt"
 	"hash/maphash"
@@ -11,7 +12,7 @@ import (
 	"os"
 	"runtime"
 	"runtime/debug"
-	"slices"
+	"strconv"
 	"strings"
 	"syscall"
 	"time"
@@ -19,7 +20,12 @@ import (
 	"github.com/anishathalye/porcupine"
 )
 
-// The functions, in the order of _FUNCTIONS in porcupine.py.
+const (
+	runs, enoughS = 5, 1.0  // as in measure.py
+	memoryBytes   = 4 << 30 // The verdict is unknown if the process needs more.
+	none          = -1      // the value null
+)
+
 const (
 	read = iota
 	write
@@ -28,87 +34,71 @@ const (
 	remove
 )
 
-// An operation has both its arguments and its result. Equal values have equal numbers, and nil is 0.
-type operation struct {
-	F, Key, Value, Expected int
-	Start, End              int64
-	Unknown, Failed         bool
-	Text                    string   // the value, for lists and FIFO queues
-	Members                 *big.Int // the result of reading a set, with one bit for each element
+var functions = map[string]int{
+	"read": read, "write": write, "cas": cas, "acquire": cas, "release": cas,
+	"add": add, "append": add, "enqueue": add, "dequeue": remove,
 }
 
-type request struct {
-	Model            string
-	Initial          operation
-	Operations       []operation
-	Runs             int
-	LimitS, EnoughS  float64
-	MemoryLimitBytes int64
+type event struct {
+	Type, F      string
+	Process, Key int
+	Time         int64
+	Value        any
+}
+
+// An operation has both its arguments and its result.
+type operation struct {
+	f, key, value, expected int
+	unknown, failed         bool
+	text                    string   // the elements of a list or a queue, each followed by a comma
+	members                 *big.Int // the result of reading a set, with one bit for each element
 }
 
 // register also serves for locks: acquiring and releasing are compare-and-set.
 func register(state int, op *operation) (bool, int) {
 	switch {
-	case op.F == read:
-		return op.Unknown || state == op.Value, state
-	case op.F == write:
-		return true, op.Value
-	case state == op.Expected:
-		return !op.Failed, op.Value
+	case op.f == read:
+		return state == op.value, state
+	case op.f == write:
+		return true, op.value
+	case state == op.expected:
+		return !op.failed, op.value
 	}
-	return op.Failed || op.Unknown, state
+	return op.failed || op.unknown, state
 }
 
 func counter(state int, op *operation) (bool, int) {
-	if op.F == add {
-		return true, state + op.Value
+	if op.f == add {
+		return true, state + op.value
 	}
-	return op.Unknown || state == op.Value, state
+	return state == op.value, state
 }
 
 func list(state string, op *operation) (bool, string) {
-	switch op.F {
-	case add:
-		return true, state + op.Text
-	case write:
-		return true, op.Text
+	if op.f == add {
+		return true, state + op.text
 	}
-	return op.Unknown || state == op.Text, state
+	return state == op.text, state
 }
 
-// The state of a FIFO queue is its elements, each followed by a comma.
 func fifo(state string, op *operation) (bool, string) {
 	switch {
-	case op.F == add:
-		return true, state + op.Text
-	case op.Unknown:
+	case op.f == add:
+		return true, state + op.text
+	case op.unknown:
 		return true, state[strings.IndexByte(state, ',')+1:]
-	case op.Text == "":
+	case op.text == "":
 		return state == "", state
 	}
-	rest, found := strings.CutPrefix(state, op.Text)
+	rest, found := strings.CutPrefix(state, op.text)
 	return found, rest
 }
 
 func set(state *big.Int, op *operation) (bool, *big.Int) {
-	if op.F == add {
-		return true, new(big.Int).SetBit(state, op.Value, 1)
+	if op.f == add {
+		return true, new(big.Int).SetBit(state, op.value, 1)
 	}
-	return op.Unknown || state.Cmp(op.Members) == 0, state
-}
-
-// The state of a queue without order is its sorted elements.
-func bag(state []int32, op *operation) (bool, []int32) {
-	place, found := slices.BinarySearch(state, int32(op.Value))
-	switch {
-	case op.F == add:
-		return true, slices.Concat(state[:place], []int32{int32(op.Value)}, state[place:])
-	case op.Value == 0:
-		return len(state) == 0, state
-	case found:
-		return true, slices.Concat(state[:place], state[place+1:])
-	}
-	return false, nil
+	return state.Cmp(op.members) == 0, state
 }
 
 func newModel[S any](initial S, step func(S, *operation) (bool, S)) porcupine.Model {
@@ -117,7 +107,7 @@ func newModel[S any](initial S, step func(S, *operation) (bool, S)) porcupine.Mo
 		Step: func(state, input, _ any) (bool, any) {
 			op := input.(*operation)
 			ok, next := step(state.(S), op)
-			if !ok || op.F == read {
+			if !ok || op.f == read {
 				return ok, state // Converting next to an interface would allocate memory.
 			}
 			return true, next
@@ -125,96 +115,153 @@ func newModel[S any](initial S, step func(S, *operation) (bool, S)) porcupine.Mo
 	}
 }
 
-// Counters, sets and queues without order have no Hash, because their state follows from the set of
-// linearized operations, which Porcupine hashes anyway.
-func modelFor(name string, initial operation) (model porcupine.Model) {
+// Counters and sets have no Hash, because their state follows from the set of linearized
+// operations, which Porcupine hashes anyway.
+func modelFor(name string) (model porcupine.Model) {
 	seed := maphash.MakeSeed()
 	hashText := func(state any) uint64 { return maphash.String(seed, state.(string)) }
 	switch name {
-	case "register":
-		model = newModel(initial.Value, register)
+	case "cas-register", "mutex":
+		model = newModel(none, register)
 		model.Hash = func(state any) uint64 { return uint64(state.(int)) * 0x9e3779b97f4a7c15 }
 	case "counter":
-		model = newModel(initial.Value, counter)
-	case "list":
-		model = newModel(initial.Text, list)
+		model = newModel(0, counter)
+	case "kv-append":
+		model = newModel("", list)
 		model.Hash = hashText
-	case "fifo":
-		model = newModel(initial.Text, fifo)
+	case "fifo-queue":
+		model = newModel("", fifo)
 		model.Hash = hashText
 	case "set":
-		model = newModel(initial.Members, set)
+		model = newModel(new(big.Int), set)
 		model.Equal = func(a, b any) bool { return a.(*big.Int).Cmp(b.(*big.Int)) == 0 }
-	case "bag":
-		model = newModel([]int32{}, bag)
-		model.Equal = func(a, b any) bool { return slices.Equal(a.([]int32), b.([]int32)) }
+	default:
+		panic("unknown model " + name)
 	}
 	return model
 }
 
+func numbers(value any) (all []int) {
+	switch value := value.(type) {
+	case float64:
+		all = append(all, int(value))
+	case []any:
+		for _, element := range value {
+			all = append(all, int(element.(float64)))
+		}
+	}
+	return all
+}
+
+// parse makes an operation from its last event, which repeats the argument or has the result.
+func parse(model string, answer event) *operation {
+	op := &operation{f: functions[answer.F], key: answer.Key, value: none}
+	op.unknown, op.failed = answer.Type == "info", answer.Type == "fail"
+	values := numbers(answer.Value)
+	switch {
+	case answer.F == "acquire":
+		op.expected, op.value = none, 1
+	case answer.F == "release":
+		op.expected, op.value = 1, none
+	case answer.F == "cas":
+		op.expected, op.value = values[0], values[1]
+	case model == "set" && op.f == read:
+		op.members = new(big.Int)
+		for _, value := range values {
+			op.members.SetBit(op.members, value, 1)
+		}
+	case model == "kv-append" || model == "fifo-queue":
+		for _, value := range values {
+			op.text += strconv.FormatInt(int64(value), 36) + ","
+		}
+	case len(values) > 0:
+		op.value = values[0]
+	}
+	return op
+}
+
+// load leaves out the operations that prove nothing. An unanswered one returns after all others.
+func load(model, path string) (history []porcupine.Operation) {
+	decoder := json.NewDecoder(bufio.NewReader(must(os.Open(path))))
+	starts := map[int]int64{}
+	for decoder.More() {
+		var line event
+		must(0, decoder.Decode(&line))
+		switch {
+		case line.Type == "invoke":
+			starts[line.Process] = line.Time
+			continue
+		case line.Type == "fail" && line.F != "cas", line.Type == "info" && line.F == "read":
+			continue
+		case line.Type == "info":
+			line.Time = math.MaxInt64
+		}
+		op := porcupine.Operation{Input: parse(model, line), Call: starts[line.Process], Return: line.Time}
+		history = append(history, op)
+	}
+	return history
+}
+
 func byKey(history []porcupine.Operation) (parts [][]porcupine.Operation) {
+	places := map[int]int{}
 	for _, op := range history {
-		key := op.Input.(*operation).Key
-		for len(parts) <= key {
+		key := op.Input.(*operation).key
+		place, known := places[key]
+		if !known {
+			place, places[key] = len(parts), len(parts)
 			parts = append(parts, nil)
 		}
-		parts[key] = append(parts[key], op)
+		parts[place] = append(parts[place], op)
 	}
 	return parts
 }
 
-func must(err error) {
+func must[T any](value T, err error) T {
 	if err != nil {
 		panic(err)
 	}
+	return value
 }
 
-// peak returns the highest resident memory of this process since the last reset, in bytes.
-func peak() (kib int64) {
-	status, err := os.ReadFile("/proc/self/status")
-	must(err)
-	_, rest, _ := strings.Cut(string(status), "VmHWM:")
-	_, err = fmt.Sscan(rest, &kib)
-	must(err)
-	return kib << 10
+// usage returns the processor seconds of this process, and its highest resident memory in bytes.
+func usage() (float64, int64) {
+	var used syscall.Rusage
+	must(0, syscall.Getrusage(syscall.RUSAGE_SELF, &used))
+	return float64(used.Utime.Nano()+used.Stime.Nano()) / 1e9, used.Maxrss << 10
+}
+
+func limitMemory() {
+	debug.SetMemoryLimit(memoryBytes / 10 * 9)
+	began, _ := usage()
+	for range time.Tick(50 * time.Millisecond) {
+		if now, peak := usage(); peak > memoryBytes {
+			fmt.Println("unknown", now-began)
+			os.Exit(0)
+		}
+	}
 }
 
 func main() {
-	var job request
-	must(json.NewDecoder(os.Stdin).Decode(&job))
-	model := modelFor(job.Model, job.Initial)
-	history := make([]porcupine.Operation, len(job.Operations))
-	for i := range job.Operations {
-		op := &job.Operations[i]
-		history[i] = porcupine.Operation{Input: op, Call: op.Start, Return: op.End}
-		if op.Key > 0 {
-			model.Partition = byKey
-		}
+	model, history := modelFor(os.Args[1]), load(os.Args[1], os.Args[3])
+	limit := must(time.ParseDuration(os.Args[2] + "s"))
+	if len(byKey(history)) > 1 {
+		model.Partition = byKey
 	}
-	debug.FreeOSMemory()
-	must(os.WriteFile("/proc/self/clear_refs", []byte("5"), 0)) // resets the peak
-	before, began := peak(), time.Now()
-	most := before + job.MemoryLimitBytes
-	debug.SetMemoryLimit(most / 10 * 9)
-	// The kernel ends the process at this limit if the loop below is too late.
-	hard := uint64(most + 1<<30)
-	must(syscall.Setrlimit(syscall.RLIMIT_DATA, &syscall.Rlimit{Cur: hard, Max: hard}))
-	go func() {
-		for peak() < most {
-			time.Sleep(20 * time.Millisecond)
-		}
-		fmt.Println("OutOfMemory", time.Since(began).Seconds(), peak()-before)
-		os.Exit(0)
-	}()
+	// With more cores, the garbage collector uses idle time, which would count against Porcupine.
+	runtime.GOMAXPROCS(1)
+	go limitMemory()
 
 	var verdict porcupine.CheckResult
-	least, spent, limit := math.Inf(1), 0.0, time.Duration(job.LimitS*float64(time.Second))
-	for run := 0; run < job.Runs && spent <= job.EnoughS && verdict != porcupine.Unknown; run++ {
+	least, spent := math.Inf(1), 0.0
+	for run := 0; run < runs && spent <= enoughS && verdict != porcupine.Unknown; run++ {
 		runtime.GC()
-		start := time.Now()
+		began, _ := usage()
 		verdict = porcupine.CheckOperationsTimeout(model, history, limit)
-		took := time.Since(start).Seconds()
-		least, spent = min(least, took), spent+took
+		ended, _ := usage()
+		least, spent = min(least, ended-began), spent+ended-began
 	}
-	fmt.Println(verdict, least, peak()-before)
+	words := map[porcupine.CheckResult]string{
+		porcupine.Ok: "true", porcupine.Illegal: "false", porcupine.Unknown: "unknown",
+	}
+	fmt.Println(words[verdict], least)
 }

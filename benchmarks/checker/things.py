@@ -1,19 +1,22 @@
-"""The objects that the benchmark's clients use.
-
-Each object is correct. For histories with a violation, it can also create one wrong result.
-"""
+"""The correct objects that the simulated clients use. ``reads`` is the share of reads."""
 
 from __future__ import annotations
 
 import random
-from collections import deque
+from collections import defaultdict, deque
+from collections.abc import Callable
 from dataclasses import dataclass, field
+from itertools import accumulate
+from typing import cast
 
-from benchmarks.checker.clients import FIRST, Answer
+from benchmarks.checker.clients import Answer, Thing
 from harness.core.operations import MISMATCH, Call, Outcome
 from harness.core.values import Value
 
 DONE: Answer = (Outcome.OK, None, None)
+
+Step = tuple[str, int, Value]
+"""A part of a transaction: the function, the key and the value."""
 
 
 def _ok(value: Value) -> Answer:
@@ -25,129 +28,92 @@ class Register:
     """A register.
 
     ``values`` is the number of different values that clients write. If it is 0, every write has a
-    new value. With ``cas``, half of the updates are compare-and-set.
+    new value. Otherwise, ``cas`` is the share of compare-and-set among the updates.
     """
 
-    values: int = 5
-    cas: bool = False
-    held: Value = FIRST
-    recent: list[Value] = field(default_factory=lambda: [FIRST])
-    begun: bool = False
+    reads: float = 0.5
+    values: int = 0
+    cas: float = 0
+    held: Value = None
 
     def ask(self, rng: random.Random, number: int, _process: int) -> Call:
-        """Returns a read in half of the cases, else a write or, with ``cas``, a compare-and-set."""
-        if self.values and not self.begun:
-            self.begun = True
-            return Call("write", None, FIRST)
-        value: Value = number if not self.values else rng.randrange(self.values)
-        draw = rng.random()
-        if draw < 0.5:
+        if rng.random() < self.reads:
             return Call("read")
-        if draw < 0.75 or not self.cas:
-            return Call("write", None, value)
-        expected = rng.randrange(self.values) if self.values else rng.choice(self.recent)
-        return Call("cas", None, (expected, value))
+        if not self.values:
+            return Call("write", None, number)
+        if rng.random() < self.cas:
+            return Call("cas", None, (rng.randrange(self.values), rng.randrange(self.values)))
+        return Call("write", None, rng.randrange(self.values))
 
     def take(self, call: Call, _process: int) -> Answer:
-        """Executes a call."""
         match call.f, call.value:
             case "read", _:
                 return _ok(self.held)
             case "cas", (expected, new):
                 if self.held != expected:
                     return Outcome.FAIL, None, MISMATCH
-                self._becomes(new)
+                self.held = new
             case _, value:
-                self._becomes(value)
+                self.held = value
         return DONE
-
-    def _becomes(self, value: Value) -> None:
-        self.held = value
-        self.recent = [*self.recent[-3:], value]
-
-    def lie(self, call: Call, _answer: Answer) -> Answer | None:
-        """Makes a read return the initial value, which was replaced long ago."""
-        return _ok(FIRST) if call.f == "read" else None
 
 
 @dataclass(slots=True)
 class KeyValue:
-    """A key-value store whose values are lists. Clients append to a list or read it.
+    """``keys`` lists. Clients append to a list or read it."""
 
-    The histories are similar to those of Porcupine's key-value tests. ``keys`` is the number of
-    lists.
-    """
-
-    keys: int = 10
+    keys: int = 1
+    reads: float = 0.5
     held: dict[Value, tuple[Value, ...]] = field(default_factory=dict)
 
-    def ask(self, rng: random.Random, number: int, process: int) -> Call:
-        """Returns an append or a read, equally often."""
+    def ask(self, rng: random.Random, number: int, _process: int) -> Call:
         key = rng.randrange(self.keys)
-        return Call("read", key) if rng.random() < 0.5 else Call("append", key, (process, number))
+        return Call("read", key) if rng.random() < self.reads else Call("append", key, number)
 
     def take(self, call: Call, _process: int) -> Answer:
-        """Executes a call."""
         held = self.held.get(call.key, ())
         if call.f == "read":
             return _ok(held)
         self.held[call.key] = (*held, call.value)
         return DONE
 
-    def lie(self, call: Call, answer: Answer) -> Answer | None:
-        """Makes a read miss the first element of the list."""
-        _, held, _ = answer
-        if call.f == "read" and isinstance(held, tuple) and len(held) > 1:
-            return _ok(held[1:])
-        return None
-
 
 @dataclass(slots=True)
 class Members:
     """A set that only grows."""
 
+    reads: float = 0.25
     held: dict[Value, None] = field(default_factory=dict)
 
     def ask(self, rng: random.Random, number: int, _process: int) -> Call:
-        """Returns one read for every three additions."""
-        return Call("read") if rng.random() < 0.25 else Call("add", None, number)
+        return Call("read") if rng.random() < self.reads else Call("add", None, number)
 
     def take(self, call: Call, _process: int) -> Answer:
-        """Executes a call."""
         if call.f == "read":
             return _ok(tuple(self.held))
         self.held[call.value] = None
         return DONE
 
-    def lie(self, call: Call, answer: Answer) -> Answer | None:
-        """Makes a read miss the first element of the set."""
-        _, held, _ = answer
-        if call.f == "read" and isinstance(held, tuple) and len(held) > 1:
-            return _ok(held[1:])
-        return None
-
 
 @dataclass(slots=True)
 class Counter:
-    """A number to which clients add."""
+    """A number to which clients add one of ``amounts``."""
 
+    reads: float = 0.5
+    amounts: tuple[int, ...] = (1, 2, 5)
     held: int = 0
 
     def ask(self, rng: random.Random, _number: int, _process: int) -> Call:
-        """Returns an addition or a read, equally often."""
-        return Call("read") if rng.random() < 0.5 else Call("add", None, rng.choice((1, 2, 5)))
+        if rng.random() < self.reads:
+            return Call("read")
+        return Call("add", None, rng.choice(self.amounts))
 
     def take(self, call: Call, _process: int) -> Answer:
-        """Executes a call."""
         if call.f == "read":
             return _ok(self.held)
         assert isinstance(call.value, int)
         self.held += call.value
         return DONE
-
-    def lie(self, call: Call, _answer: Answer) -> Answer | None:
-        """Makes a read return 0, as if nothing had been added."""
-        return _ok(0) if call.f == "read" else None
 
 
 @dataclass(slots=True)
@@ -162,70 +128,106 @@ class Queue:
     values: int = 0
     orderly: bool = True
     held: deque[Value] = field(default_factory=deque)
-    taken: list[Value] = field(default_factory=list)
+    taken: int = 0
 
     def ask(self, rng: random.Random, number: int, _process: int) -> Call:
-        """Returns an enqueue or a dequeue, so that the length stays close to ``backlog``."""
         if rng.random() < (0.75 if len(self.held) < self.backlog else 0.25):
             return Call("enqueue", None, rng.randrange(self.values) if self.values else number)
         return Call("dequeue")
 
     def take(self, call: Call, _process: int) -> Answer:
-        """Executes a call."""
         if call.f == "enqueue":
             self.held.append(call.value)
             return DONE
         if not self.held:
             return _ok(None)
         if not self.orderly:
-            self.held.rotate(-(len(self.taken) % len(self.held)))
-        self.taken.append(self.held.popleft())
-        return _ok(self.taken[-1])
-
-    def lie(self, call: Call, answer: Answer) -> Answer | None:
-        """Makes a dequeue return an element again: the first one that was ever dequeued.
-
-        If clients enqueue the same values repeatedly, such a result could be correct. In this case,
-        the dequeue reports an empty queue instead.
-        """
-        if call.f != "dequeue" or answer[1] is None:
-            return None
-        return _ok(None) if self.values else _ok(self.taken[0])
+            self.held.rotate(-(self.taken % len(self.held)))
+        self.taken += 1
+        return _ok(self.held.popleft())
 
 
 @dataclass(slots=True)
 class Mutex:
-    """A lock. Clients wait for it, and only the holder releases it."""
+    """A lock. Only the holder releases it, and an acquire fails while it is held."""
 
     holder: int | None = None
-    wanted: set[int] = field(default_factory=set)
 
-    def ask(self, rng: random.Random, _number: int, process: int) -> Call | None:
-        """Returns a release if the client holds the lock, else an acquire.
-
-        Sometimes it returns None, so that the client waits before it tries to acquire the lock.
-        """
-        if self.holder == process:
-            return Call("release")
-        if self.holder is not None or self.wanted or rng.random() < 0.5:
-            return None if rng.random() < 0.9 else self._want(process)
-        return self._want(process)
-
-    def _want(self, process: int) -> Call:
-        self.wanted.add(process)
-        return Call("acquire")
+    def ask(self, _rng: random.Random, _number: int, process: int) -> Call:
+        return Call("release" if self.holder == process else "acquire")
 
     def take(self, call: Call, process: int) -> Answer:
-        """Executes a call. An acquire fails if the lock is held."""
         if call.f == "release":
             self.holder = None
             return DONE
-        self.wanted.discard(process)
         if self.holder is not None:
             return Outcome.FAIL, None, "held"
         self.holder = process
         return DONE
 
-    def lie(self, call: Call, answer: Answer) -> Answer | None:
-        """Lets a client acquire the lock while another client holds it."""
-        return DONE if call.f == "acquire" and answer[0] is Outcome.FAIL else None
+
+class Keys:
+    """Draws keys by Zipf's law, with the exponent ``skew``.
+
+    ``count`` keys are in use at the same time. A new key replaces one after ``life`` uses, unless
+    ``life`` is 0.
+    """
+
+    def __init__(self, count: int, skew: float, life: int = 0) -> None:
+        self._weights = [*accumulate(rank**-skew for rank in range(1, count + 1))]
+        self._uses, self._life = [0] * count, life
+
+    def draw(self, rng: random.Random) -> int:
+        count = len(self._uses)
+        [rank] = rng.choices(range(count), cum_weights=self._weights)
+        generation = self._uses[rank] // self._life if self._life else 0
+        self._uses[rank] += 1
+        return generation * count + rank
+
+
+class Keyed:
+    """An independent object for each key."""
+
+    def __init__(self, make: Callable[[], Thing], keys: Keys) -> None:
+        self._keys = keys
+        self._things: defaultdict[Value, Thing] = defaultdict(make)
+
+    def ask(self, rng: random.Random, number: int, process: int) -> Call:
+        key = self._keys.draw(rng)
+        call = self._things[key].ask(rng, number, process)
+        return Call(call.f, key, call.value)
+
+    def take(self, call: Call, process: int) -> Answer:
+        return self._things[call.key].take(call, process)
+
+
+@dataclass(slots=True)
+class Database:
+    """Strictly serializable transactions of up to ``steps`` steps, like those of Elle.
+
+    ``change`` is ``append`` for lists, and ``w`` for registers.
+    """
+
+    change: str
+    keys: Keys
+    reads: float
+    steps: int
+    held: dict[int, Value] = field(default_factory=dict)
+
+    def ask(self, rng: random.Random, number: int, _process: int) -> Call:
+        steps: list[Step] = []
+        for place in range(rng.randint(1, self.steps)):
+            key, value = self.keys.draw(rng), number * self.steps + place
+            is_read = rng.random() < self.reads
+            steps.append(("r", key, None) if is_read else (self.change, key, value))
+        return Call("txn", None, tuple(steps))
+
+    def take(self, call: Call, _process: int) -> Answer:
+        answers: list[Step] = []
+        for f, key, value in cast("tuple[Step, ...]", call.value):
+            if f == "append":
+                self.held[key] = (*cast("tuple[int, ...]", self.held.get(key, ())), value)
+            elif f == "w":
+                self.held[key] = value
+            answers.append((f, key, self.held.get(key) if f == "r" else value))
+        return _ok(tuple(answers))

@@ -1,69 +1,85 @@
-"""Tests that the benchmarks of the checker work. They do not test any times."""
+"""Tests that the benchmark of the checkers works. They do not test any times."""
 
 from __future__ import annotations
 
-import subprocess
-import sys
+from collections import Counter
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
-from benchmarks.checker import files, long_histories
+from benchmarks.checker import measure, table
 from benchmarks.checker.__main__ import main
-from harness.checker.checks.linearizability import judge_all
-from harness.checker.models.registry import parse_model
-from harness.checker.search.limits import Budget
-from harness.core.protocols import Limits
-from harness.histories.formats import read_history
+from benchmarks.checker.families import FAMILIES, Sample
+from benchmarks.checker.files import SUFFIXES, WRITERS
+from benchmarks.checker.measure import PORCUPINE, Measured
+from benchmarks.checker.rows import Row
+from harness.core.operations import History
+from harness.core.verdict import Verdict
+from harness.store import read_history
 
 pytestmark = pytest.mark.slow
 
 
-@pytest.mark.parametrize(
-    ("format", "shape"),
-    [
-        ("edn", "1000 keys"),
-        ("json", "unique values"),
-        ("json-ms", "5 values"),
-        ("own", "cas"),
-        ("edn", "counter"),
-        ("own", "set"),
-        ("json", "mutex"),
-        ("own", "queue"),
-        ("edn", "lists"),
-    ],
-)
-def test_only_the_variants_with_wrong_reads_are_violations(
-    format: str, shape: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+def small(name: str) -> Sample:
+    """A sample with few clients, so that each search is short."""
+    samples = (Sample(name, seed, 300) for seed in range(100))
+    return next(sample for sample in samples if sample.shape.clients <= 4)
+
+
+@pytest.mark.parametrize("name", FAMILIES)
+def test_one_changed_answer_makes_a_history_fail(
+    name: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(long_histories, "_BATCH", 100)
-    kind = long_histories.SHAPES[shape]
-    paths = {variant: tmp_path / variant for variant in kind.variants}
-    long_histories.write(paths, format, kind, 300)
-    for variant, path in paths.items():
-        history = read_history(path).history
-        judged = judge_all(history, parse_model(kind.model), Budget(Limits()), "auto")
-        assert len(history) == 300 or kind.model != "cas-register"
-        assert any(it.culprit for it in judged) == (variant != long_histories.CORRECT)
+    monkeypatch.setattr(measure, "_RUNS", 1)
+    sample, path = small(name), tmp_path / "history.edn"
+    passing, failing = sample.histories()
+    pairs = zip(passing.operations, failing.operations, strict=True)
+    assert sum(one != other for one, other in pairs) == 1
+    for history, verdict in ((passing, Verdict.VALID), (failing, Verdict.INVALID)):
+        WRITERS["edn"](history, path)
+        assert measure.api(path, sample.family.model, 60, explain=False).verdict is verdict
 
 
-def test_the_whole_command_is_measured(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    only = ["--only", "edn · 5 values", "--only", "correct"]
-    assert files.main(["--operations", "300", "--keep", str(tmp_path), *only]) == 0
-    assert "| edn · 5 values · 300 ops · correct | " in capsys.readouterr().out
-    assert [path.name for path in tmp_path.iterdir()] == ["edn-5-values-300-correct.edn"]
-
-
-def test_a_generated_family_is_measured() -> None:
-    # A new process, because the benchmark forks and other tests may have left threads.
-    family = "cas · 1,000 ops · 5 clients · one wrong answer"
-    command = [sys.executable, "-m", "benchmarks.checker", "--engine", "auto", "--only", family]
-    output = subprocess.check_output(command, cwd=Path(__file__).parents[2], text=True, timeout=60)
-    assert f"| {family} | invalid | " in output
-
-
-def test_a_missing_porcupine_is_reported(
-    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+@pytest.mark.parametrize("format", WRITERS)
+@pytest.mark.parametrize("name", ["time-outs", "keys", "list-append"])
+def test_each_format_keeps_the_calls_and_their_outcomes(
+    name: str, format: str, tmp_path: Path
 ) -> None:
-    assert main(["--porcupine", str(tmp_path)]) == 2
-    assert "is not a checkout of Porcupine" in capsys.readouterr().err
+    def calls(history: History) -> Counter[object]:
+        return Counter((each.call, each.outcome) for each in history.operations)
+
+    history, path = small(name).histories()[0], tmp_path / f"history{SUFFIXES[format]}"
+    WRITERS[format](history, path)
+    assert calls(read_history(path).history) == calls(history)
+
+
+def test_the_seed_draws_the_shape_for_all_sizes() -> None:
+    shape = Sample("keys", 1, 100).shape
+    assert replace(shape, size=1000) == Sample("keys", 1, 1000).shape
+    assert shape != Sample("keys", 2, 100).shape
+
+
+def test_a_history_that_only_the_peer_decides_is_listed_and_lowers_the_median() -> None:
+    def row(name: str, ours: Measured, theirs: Measured) -> Row:
+        return Row(Sample(name, 1, 10), Verdict.VALID, ours, ours, None, {PORCUPINE: theirs})
+
+    quick, slow = Measured(Verdict.VALID, 1), Measured(Verdict.VALID, 6)
+    stopped = Measured(Verdict.UNKNOWN, 10)
+    rows = [row("set", quick, slow), row("cas", stopped, quick), row("queue", quick, stopped)]
+    lines = [*table.summary(rows, PORCUPINE)]
+    assert "Porcupine ÷ API: median 3.00," in lines[1]
+    assert lines[-1] == "  - cas · seed 1 · 10 · passing"
+
+
+def test_a_wrong_verdict_of_a_peer_fails_the_benchmark(capsys: pytest.CaptureFixture[str]) -> None:
+    options = ["--family", "unique", "--size", "200", "--limit", "60"]
+    assert main([*options, "--porcupine", "sh -c 'echo true 0.5'"]) == 1
+    errors = [line for line in capsys.readouterr().out.splitlines() if line.startswith("ERROR")]
+    assert errors == ["ERROR: unique · seed 1 · 200 · failing: Porcupine has a wrong verdict"]
+
+
+def test_a_folder_is_not_a_peer(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    with pytest.raises(SystemExit):
+        main(["--porcupine", str(tmp_path)])
+    assert "is not a program" in capsys.readouterr().err

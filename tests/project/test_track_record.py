@@ -10,9 +10,12 @@ import pytest
 import count_seeded
 import count_viewstamped
 import measurement
-from benchmarks.checker.measure import DIED, Measured
+from benchmarks.checker.families import Sample
+from benchmarks.checker.measure import PORCUPINE, Measured
+from benchmarks.checker.rows import Row
 from compare_speeds import compare
 from harness.core.results import causes
+from harness.core.verdict import Verdict
 from measurement import FOUND, MISSED, NOT_RUN, RESULTS, ROOT, Case, begin, load, store
 from published.catalogue import BLIND, bugs, counted_bugs
 from write_pages import BLOCK, PAGES, PARTS, cases_of, counted, filled, score
@@ -127,25 +130,26 @@ def test_a_failure_of_the_correct_store_is_a_warning_and_no_find(count):
     assert re.search(r"No longer blind: 1 of 15\..*also failed without a defect", page)
 
 
-def timed(verdicts, milliseconds=1):
-    return Measured(verdicts, milliseconds, milliseconds, 0)
+def timed(name, our_ms, their_ms, ours=Verdict.VALID, theirs=Verdict.VALID):
+    api, peers = Measured(ours, our_ms / 1000), {PORCUPINE: Measured(theirs, their_ms / 1000)}
+    return Row(Sample(name, 1, 10), Verdict.VALID, api, api, None, peers)
 
 
 def test_the_median_speed_leaves_out_what_a_checker_did_not_decide(begun):
     cases = [
-        compare("slower", timed("v", 2), timed("v", 1)),
-        compare("faster", timed("i"), timed("i", 3)),
-        compare("fastest", timed("v"), timed("v", 9)),
-        compare("they stop", timed("vv"), timed("vu", 900)),
-        compare("they lack memory", timed("v"), timed("m", 900)),
-        compare("we stop", timed("u", 900), timed("v")),
+        compare(timed("slower", 2, 1)),
+        compare(timed("faster", 1, 3)),
+        compare(timed("fastest", 1, 9)),
+        compare(timed("they stop", 1, 900, theirs=Verdict.UNKNOWN)),
+        compare(timed("both stop", 1, 900, Verdict.UNKNOWN, Verdict.UNKNOWN)),
+        compare(timed("we stop", 900, 1, ours=Verdict.UNKNOWN)),
     ]
     store("speeds", begun, cases)
     assert "3.0 times as fast in the median, and slower on 2 of 6" in filled(README.read_text())
-    assert "---|\n| slower | 2.00 | 1.00 |" in filled(CASES.read_text())
+    assert "---|\n| slower · seed 1 · 10 · passing | 2.00 | 1.00 |" in filled(CASES.read_text())
 
 
-@pytest.mark.parametrize(("ours", "message"), [(timed("vi"), "disagree"), (DIED, "no result")])
+@pytest.mark.parametrize(("ours", "message"), [(Verdict.INVALID, "wrong"), (None, "no result")])
 def test_a_checker_that_crashes_or_disagrees_gets_no_speed(ours, message):
     with pytest.raises(SystemExit, match=message):
-        compare("register", ours, timed("vv"))
+        compare(timed("register", 1, 1, ours))

@@ -6,7 +6,6 @@ from dataclasses import replace
 
 import pytest
 
-from benchmarks.transactions.__main__ import main as benchmark
 from benchmarks.transactions.histories import FORMATS, STALE_READ, VARIANTS, WRITE_SKEWS, write
 from harness.checker.search.limits import Budget, LimitReached
 from harness.checker.transactions.analysis import Analyser, analyse
@@ -127,12 +126,3 @@ def test_the_time_limit_ends_the_analysis():
     history = _serial(appends + [[("r", 1, None)]] * 10_000)
     with pytest.raises(LimitReached):
         Analyser(Compiled(history, Budget(Limits(time_s=0))), MAIN).run()
-
-
-@pytest.mark.soak
-def test_the_benchmark_notices_a_wrong_verdict(capsys):
-    options = ["--transactions", "600", "--only", "edn", "--only", "read skew"]
-    assert benchmark([*options, "--elle", "sh -c 'echo true'"]) == 1
-    rows = capsys.readouterr().out
-    assert "read skew | harness | " in rows
-    assert "read skew | Elle · WRONG VERDICT | " in rows
