@@ -264,7 +264,7 @@ class Model(_MaybeBuiltIn):
     traffic: Callable[[Action], Traffic] = no_traffic
     restrict: Callable[[Operation, Set[Value]], Operation] | None = None
     answer: Callable[[State], Sequence[str]] | None = None
-    monitor: Callable[[Any], Callable[[int], list[int] | None] | None] | None = None
+    monitor: Callable[[Any], Callable[[int], Any] | None] | None = None
     initial_states: Callable[[Sequence[Operation]], Iterator[Model]] | None = None
 
 

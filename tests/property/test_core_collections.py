@@ -1,4 +1,4 @@
-"""The compiled core and Python agree about histories of collections."""
+"""The default engine and the general search agree about histories of collections."""
 
 from __future__ import annotations
 
@@ -17,7 +17,6 @@ from harness.checker.search.engines import present
 from harness.checker.search.limits import Budget
 from harness.core.operations import Call, History, Operation, Outcome
 from harness.core.protocols import Limits
-from tests.support.toolchain import needs_core
 
 THINGS: dict[str, tuple[str, Callable[[], clients.Thing]]] = {
     "short fifo": ("fifo-queue", partial(Queue, 0)),
@@ -47,11 +46,11 @@ def random_history(make: Callable[[], clients.Thing], seed: int, most: int = 40)
     return History(tuple(operations))
 
 
-def is_linearizable(history: History, name: str, other_engine: str = "python") -> bool:
-    """Asserts that the core reports the same culprits as another engine, or legal orders."""
+def is_linearizable(history: History, name: str, other_engine: str = "antichain") -> bool:
+    """Asserts that the default engine reports the same culprits as another engine, or legal orders."""
     model = parse_model(name)
     ours, theirs = (
-        judge_all(history, model, Budget(Limits()), it) for it in ("native", other_engine)
+        judge_all(history, model, Budget(Limits()), it) for it in ("auto", other_engine)
     )
     assert [(it.culprit, it.limit) for it in ours] == [(it.culprit, None) for it in theirs]
     orders = {it.key: it.witness for it in ours if it.witness is not None}
@@ -60,9 +59,8 @@ def is_linearizable(history: History, name: str, other_engine: str = "python") -
     return len(orders) == len(ours)
 
 
-@needs_core
 @pytest.mark.parametrize("thing", THINGS)
-def test_the_core_agrees_with_python(thing: str) -> None:
+def test_the_default_engine_agrees_with_the_general_search(thing: str) -> None:
     name, make = THINGS[thing]
     verdicts = {is_linearizable(random_history(make, seed), name) for seed in range(20)}
     assert verdicts == {True, False}

@@ -21,7 +21,7 @@ from harness.checker.checks.linearizability import judge
 from harness.checker.model import Model
 from harness.checker.search import native
 from harness.checker.search.limits import Budget, LimitReached
-from harness.checker.search.monitors import monitored, queues, registers, sets
+from harness.checker.search.monitors import monitored, registers
 from harness.checker.search.problem import Problem, Solution, to_problem
 from harness.checker.search.wgl import wgl
 from harness.core.operations import History
@@ -195,115 +195,12 @@ MUTATIONS = [
         "pass",
         REGISTER,
     ),
-    Mutation("set: the reads are a chain", sets, "if small <= large else None", "", SET),
-    Mutation(
-        "set: elements that were read were added",
-        sets,
-        "if elements is None or not elements <= adds.keys():",
-        "elements = elements and elements & adds.keys()\n            if elements is None:",
-        SET,
-    ),
-    Mutation(
-        "set: real time",
-        sets,
-        "return order if intervals.keeps_time(order, ends) else None",
-        "return order",
-        SET,
-    ),
     Mutation(
         "register: every compare-and-set has a place",
         registers,
         "if order is None or len(order) < len(writes) + sum(map(len, readers.values())):",
         "if order is None:",
         REGISTER,
-    ),
-    Mutation(
-        "queue: unanswered dequeues removed missing elements",
-        queues,
-        "self._assign_unanswered(elements, last)\n",
-        "pass\n",
-        FIFO,
-    ),
-    Mutation(
-        "queue: the element with the earliest deadline first",
-        queues,
-        "deadlines.sort()",
-        "deadlines.sort(reverse=True)",
-        FIFO,
-        first_seed=1_600,
-    ),
-    Mutation(
-        "queue: P",
-        queues,
-        "elements[by_put[puts]].put_call < first[0][0]",
-        "elements[by_put[puts]].put_call < NEVER",
-        FIFO,
-    ),
-    Mutation(
-        "queue: Q",
-        queues,
-        "elements[by_take[takes]].take_call <= second[0][0]",
-        "elements[by_take[takes]].take_call <= NEVER",
-        FIFO,
-    ),
-    Mutation(
-        "queue: S", queues, "(min(it.put_end, it.take_end), place)", "(it.put_end, place)", FIFO
-    ),
-    Mutation(
-        "queue: R",
-        queues,
-        "(min(it.take_end, beyond(it.put_end)), place)",
-        "(it.take_end, place)",
-        FIFO,
-    ),
-    Mutation(
-        "queue: an element is dequeued once",
-        queues,
-        "if len(takers) > 1 and ends[takers[1]] < NEVER:",
-        "if False:",
-        BAG,
-    ),
-    Mutation(
-        "queue: an element is enqueued before it is dequeued",
-        queues,
-        "if ends[taker] < calls[enqueued]:",
-        "if False:",
-        BAG,
-    ),
-    Mutation(
-        "queue: no foreign element",
-        queues,
-        "if value not in self.enqueues and",
-        "if False and",
-        BAG,
-    ),
-    Mutation(
-        "queue: a gap for each dequeue that found it empty",
-        queues,
-        "if instant > ends[operation]:",
-        "if False:",
-        BAG,
-    ),
-    Mutation(
-        "queue: no gap until the last element is dequeued",
-        queues,
-        "busy_until[-1] = max(busy_until[-1], end)",
-        "busy_until[-1] = end",
-        BAG,
-    ),
-    Mutation(
-        "queue: elements come after their gaps",
-        queues,
-        "enqueued = max(enqueued, gap, element.put_call)",
-        "enqueued = max(enqueued, element.put_call)",
-        FIFO,
-    ),
-    Mutation(
-        "queue: no decision with both gaps and unanswered dequeues",
-        queues,
-        "if queue.ambiguous or (queue.empty and queue.unanswered):",
-        "if queue.ambiguous:",
-        FIFO,
     ),
 ]
 

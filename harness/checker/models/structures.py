@@ -36,8 +36,8 @@ from harness.checker.models.registers import (
     merge_unread,
     register_step,
 )
+from harness.checker.search.monitors.growing import growing_list, growing_set
 from harness.checker.search.monitors.queues import bag, fifo
-from harness.checker.search.monitors.sets import growing_set
 from harness.core.history.columns import distinct, having, of_form, unmatched
 from harness.core.operations import MISMATCH, PLAIN_READS, Operation, Outcome
 from harness.core.values import EXACT, Value, freeze, show
@@ -61,6 +61,7 @@ def appended_list(name: str, initial: State = ()) -> Model:
         describe=_show_list,
         traffic=lambda action: _list_traffic(action, initial),
         restrict=only_values,
+        monitor=growing_list,
     )
     return built_in(model, "list", initial or None)
 
@@ -460,7 +461,7 @@ def unordered_queue(name: str, initial: Sequence[Value] = ()) -> Model:
         step=_bag_step,
         commutes=True,
         answer=_any_element,
-        monitor=None if initial else bag,
+        monitor=bag,
     )
     return model if initial else built_in(model, "unordered-queue", None)
 

@@ -31,7 +31,7 @@ def monitored(problem: Problem, budget: Budget) -> Solution | None:
     budget.check()
     whole = decide(len(problem.events))
     if whole is not None:
-        return Solution(whole, None, len(whole), 1)
+        return Solution([*map(int, whole)], None, len(whole), 1)
     return Solution(None, _first(problem, decide, budget), len(problem.classes), 1)
 
 

@@ -6,11 +6,12 @@ from collections.abc import Callable, Iterable
 from typing import TypeAlias
 
 from harness.checker.search.problem import Problem
+from harness.columns.arrays import Numbers
 
 NEVER = float("inf")
 """The position of a return or a dequeue that did not happen."""
 
-Decide: TypeAlias = "Callable[[int], list[int] | None]"
+Decide: TypeAlias = "Callable[[int], Numbers | list[int] | None]"
 """A function that returns a legal order of the events before a position. None if there is none.
 
 Operations that return after this position are included only if another operation needs them, for

@@ -1,293 +1,181 @@
 """Decides whether the history of a queue is linearizable, if every element is enqueued once.
 
-The queue may be a FIFO queue or an unordered queue.
+The queue may be a FIFO queue or an unordered queue. An element is *certainly inside* from the
+return of its enqueue to the call of its dequeue. If it is known which dequeue removed each element,
+there is a legal order if and only if these conditions hold:
 
-An element is certainly in the queue from the return of its enqueue to the call of its dequeue. A
-dequeue that found the queue empty must take effect at a moment at which no element is certainly in
-the queue. For each such dequeue, the monitor chooses one of these moments, called a *gap*. It does
-not matter which one.
+1. No element is dequeued twice, or before its enqueue was called.
+2. Each dequeue that found the queue empty has a *gap*: a moment between its call and its return at
+   which no element is certainly inside.
+3. In a FIFO queue, no element overtakes another one. If the enqueue of x returned before that of y
+   was called, the dequeue of x is called before that of y returns.
 
-For a FIFO queue, the monitor then sorts the elements. Let e(x) and d(x) be the enqueue and the
-dequeue of an element x.
+They are clearly necessary. To see that they are enough, let each element y leave at the time T(y),
+when its enqueue, its dequeue and the dequeues of all such elements x have been called. By 1 and 3,
+this is before its dequeue returns. Order the elements by T, and then by the calls of their
+enqueues. So each x precedes y. Let y enter when the enqueues of all elements up to y have been
+called, but after the last gap before T(y). Its enqueue has not returned at this gap, or else y or
+an x would be certainly inside.
 
-x must precede y in these cases:
+An unanswered dequeue removed one element, or none. It can only have removed an *orphan*, which is
+an element that no answered dequeue returned. The conditions 2 and 3 give each orphan a deadline.
+Whichever gaps are chosen, an orphan whose enqueue returned earlier has no later deadline. So the
+orphans get the unanswered dequeues in this order. If any assignment works, this one does.
 
-    P   e(x) returned before e(y) was called
-    Q   d(x) returned before d(y) was called
-    S   d(x) returned before e(y) was called
-    R   e(x) returned before a gap, and d(y) was called after it
-
-Two numbers for each element are enough to test this. Let A(x) be the earlier one of the returns of
-e(x) and d(x). Let B(x) be the earlier one of the return of d(x) and the first gap after the return
-of e(x). Then x must precede y if and only if A(x) < call of e(y), or B(x) < call of d(y).
-
-**If the elements cannot be sorted, the history has no legal order,** whichever gaps were chosen.
-The reason is that the relation then has a cycle, and also a cycle of only two elements. To see
-this, take two pairs of a longer cycle that meet the same condition, x1 → x2 and x3 → x4. Of x1 and
-x3, the one with the smaller A (for the first condition) or B (for the second one) precedes both x2
-and x4. So the cycle can be made shorter. In a cycle of two elements, one must precede the other by
-P, and follow it by Q. No legal order satisfies both. (Other combinations cannot occur, because no
-element is certainly in the queue in a gap, and none is dequeued before it is enqueued.)
-
-**If the elements can be sorted, the history has a legal order.** Each operation takes effect as
-early as possible:
-
-- An enqueue waits until it and the enqueues of all earlier elements have been called.
-- A dequeue also waits until it and the dequeues of all earlier elements have been called.
-- If an element was still to be dequeued after a gap, its enqueue waits for the gap, because the
-  queue is empty then. All later elements wait for this gap, too.
-
-P, Q, S and R ensure that no operation waits longer than until its return.
-
-An unanswered dequeue removed one element, or none. It can only have removed an element that no
-answered dequeue returned. If such an element precedes (P) an element that was dequeued, it must
-have been removed before that dequeue returned. This is its deadline. The unanswered dequeues are
-assigned in order of call, each to the element with the earliest deadline. If any assignment works,
-this one does. The monitor does not decide histories that have both gaps and unanswered dequeues.
+In a prefix of a history, an orphan may also have a dequeue that returns it later.
+:mod:`~harness.checker.search.monitors.orphans` decides which of these still need an unanswered one.
 
 (Henzinger, Sezgin & Vafeiadis, "Aspect-oriented linearizability proofs", 2013, describe these
-violations for queues. Abdulla et al., "Efficient linearizability monitoring", 2025, find them in
-other ways.)
+conditions. Abdulla et al., "Efficient linearizability monitoring", 2025, test them in other ways.)
 """
 
 from __future__ import annotations
 
-from bisect import bisect_left, bisect_right
-from collections.abc import Sequence
-from dataclasses import dataclass
-from heapq import heapify, heappop
-from operator import attrgetter
+from collections.abc import Iterator
 
-from harness.checker.search.monitors.intervals import NEVER, Decide, Intervals
+import numpy as np
+
+from harness.checker.search.monitors.intervals import Decide
+from harness.checker.search.monitors.orphans import Passages, assignments
+from harness.checker.search.monitors.prefixes import Prefix, Prefixes
 from harness.checker.search.problem import Problem
+from harness.columns.arrays import Numbers, place_in, ranked
+from harness.columns.codes import NIL, compared
 from harness.core.operations import Outcome
-from harness.core.values import Value
 
-
-@dataclass(slots=True, eq=False)
-class _Element:
-    """An element of a queue: its enqueue and its dequeue, with their calls and returns.
-
-    Calls and returns are positions in the events. ``dequeue`` is -1 if there is none.
-    """
-
-    enqueue: int
-    put_call: int
-    put_end: float
-    dequeue: int = -1
-    take_call: float = NEVER
-    take_end: float = NEVER
+_NONE = -1
 
 
 def fifo(problem: Problem) -> Decide | None:
-    """The monitor for FIFO queues. None if it cannot decide this history."""
-    return _decide(problem, in_order=True)
+    """The monitor for FIFO queues. None if an element is enqueued twice, or is nil."""
+    queue = _Queue(problem, in_order=True)
+    return None if queue.is_ambiguous or len(queue.initial) else queue.decide
 
 
 def bag(problem: Problem) -> Decide | None:
-    """The monitor for unordered queues. None if it cannot decide this history."""
-    return _decide(problem, in_order=False)
-
-
-def _decide(problem: Problem, *, in_order: bool) -> Decide | None:
-    queue = _Queue(problem, in_order=in_order)
-    if queue.ambiguous or (queue.empty and queue.unanswered):
-        return None
-    return queue.decide
+    """The same for unordered queues. They may have any elements at first, also enqueued ones."""
+    queue = _Queue(problem, in_order=False)
+    return None if queue.is_ambiguous else queue.decide
 
 
 class _Queue:
-    def __init__(self, problem: Problem, *, in_order: bool) -> None:
-        self.in_order = in_order
-        self.intervals = Intervals(problem)
-        self.enqueues: dict[Value, int] = {}
-        self.dequeues: dict[Value, list[int]] = {}
-        self.empty: list[int] = []
-        self.unanswered: list[int] = []
-        self.ambiguous = False
-        for operation in self.intervals.by_call:
-            action = problem.table.actions[problem.classes[operation]]
-            if action.f == "enqueue":
-                # An element nil could not be told from an empty queue.
-                self.ambiguous |= action.value is None or action.value in self.enqueues
-                self.enqueues[action.value] = operation
-            elif action.outcome is Outcome.INFO:
-                self.unanswered.append(operation)
-            elif action.result is None:
-                self.empty.append(operation)
-            else:
-                self.dequeues.setdefault(action.result, []).append(operation)
+    """The operations of a queue by their roles, as places in the problem.
 
-    def decide(self, last: int) -> list[int] | None:
-        ends = self.intervals.ends(last)
-        elements = self._elements(last, ends)
-        if elements is None:
-            return None
-        instants = self._instants(elements, ends)
-        if instants is None:
-            return None
-        if self.in_order:
-            self._assign_unanswered(elements, last)
-            ordered = _sorted_elements(elements, sorted(set(instants.values())))
-            if ordered is None:
-                return None
-            elements = ordered
-        return self._schedule(elements, instants, ends)
-
-    def _elements(self, last: int, ends: Sequence[float]) -> list[_Element] | None:
-        """The elements that were certainly enqueued.
-
-        None if the history is illegal, because an element was dequeued twice, or was dequeued
-        without having been enqueued before.
-        """
-        calls = self.intervals.calls
-        found: list[_Element] = []
-        for value, takers in self.dequeues.items():
-            if value not in self.enqueues and any(ends[taker] < NEVER for taker in takers):
-                return None
-        for value, enqueued in self.enqueues.items():
-            if calls[enqueued] >= last:
-                if any(ends[taker] < NEVER for taker in self.dequeues.get(value, ())):
-                    return None
-                continue
-            element = _Element(enqueued, calls[enqueued], ends[enqueued])
-            takers = [taker for taker in self.dequeues.get(value, ()) if calls[taker] < last]
-            if takers:
-                # Dequeues that have not returned yet may never take effect, so the one that
-                # returned took the element.
-                takers.sort(key=ends.__getitem__)
-                if len(takers) > 1 and ends[takers[1]] < NEVER:
-                    return None
-                element.dequeue = taker = takers[0]
-                element.take_call, element.take_end = calls[taker], ends[taker]
-                if ends[taker] < calls[enqueued]:
-                    return None
-            if min(element.put_end, element.take_end) < NEVER:
-                found.append(element)
-        return found
-
-    def _instants(
-        self, elements: Sequence[_Element], ends: Sequence[float]
-    ) -> dict[int, float] | None:
-        """Chooses a moment at which the queue can be empty, for each dequeue that found it empty.
-
-        None if there is no such moment for one of these dequeues.
-        """
-        wanted = [operation for operation in self.empty if ends[operation] < NEVER]
-        if not wanted:
-            return {}
-        certain = sorted((it.put_end, it.take_call) for it in elements if it.put_end < it.take_call)
-        busy_from: list[float] = []
-        busy_until: list[float] = []
-        for begin, end in certain:
-            if busy_until and begin < busy_until[-1]:
-                busy_until[-1] = max(busy_until[-1], end)
-            else:
-                busy_from.append(begin)
-                busy_until.append(end)
-        instants: dict[int, float] = {}
-        for operation in wanted:
-            instant = self.intervals.calls[operation] + 0.5
-            within = bisect_left(busy_from, instant) - 1
-            if within >= 0 and instant < busy_until[within]:
-                instant = busy_until[within] + 0.5
-            if instant > ends[operation]:
-                return None
-            instants[operation] = instant
-        return instants
-
-    def _assign_unanswered(self, elements: Sequence[_Element], last: int) -> None:
-        """Assigns unanswered dequeues to the elements that must have been removed.
-
-        If there are too few unanswered dequeues, or they were called too late, the history has no
-        legal order. :func:`_sorted_elements` detects this afterwards.
-        """
-        calls = self.intervals.calls
-        taken = sorted((it for it in elements if it.take_end < NEVER), key=attrgetter("put_call"))
-        put_calls = [it.put_call for it in taken]
-        # The first return of a dequeue among taken[place:].
-        soonest = [NEVER] * (len(taken) + 1)
-        for place in range(len(taken) - 1, -1, -1):
-            soonest[place] = min(soonest[place + 1], taken[place].take_end)
-        deadlines: list[tuple[float, int, _Element]] = []
-        for number, element in enumerate(elements):
-            if element.take_end == NEVER:
-                until = soonest[bisect_right(put_calls, element.put_end)]
-                # A dequeue that has not returned yet does not count if it was called too late.
-                if until < element.take_call:
-                    deadlines.append((until, number, element))
-        free = [operation for operation in self.unanswered if calls[operation] < last]
-        deadlines.sort()
-        for (_, _, element), operation in zip(deadlines, free, strict=False):
-            element.dequeue, element.take_call = operation, calls[operation]
-
-    def _schedule(
-        self, elements: Sequence[_Element], instants: dict[int, float], ends: Sequence[float]
-    ) -> list[int]:
-        """All operations in a legal order, each as early as possible."""
-        gaps = sorted(set(instants.values()))
-        points: list[tuple[float, int, int]] = [
-            (instant, -1, operation) for operation, instant in instants.items()
-        ]
-        enqueued, dequeued, gap = -1.0, -1.0, -1.0
-        for number, element in enumerate(elements):
-            if not self.in_order:
-                enqueued, dequeued, gap = -1.0, -1.0, -1.0
-            latest = max(element.put_call, element.take_call)
-            before = bisect_left(gaps, latest)
-            gap = max(gap, gaps[before - 1] if before else -1.0)
-            enqueued = max(enqueued, gap, element.put_call)
-            dequeued = max(dequeued, enqueued, element.take_call)
-            points.append((enqueued, 2 * number, element.enqueue))
-            if dequeued < NEVER:
-                points.append((dequeued, 2 * number + 1, element.dequeue))
-        points.sort()
-        order = [operation for _, _, operation in points]
-        assert self.intervals.keeps_time(order, list(ends)), "P, Q, S and R ensure this"
-        return order
-
-
-def _sorted_elements(elements: Sequence[_Element], gaps: Sequence[float]) -> list[_Element] | None:
-    """Sorts the elements by the rules in the module's docstring. None if there is no such order.
-
-    Each step takes an element that no other remaining element must precede. If there are several,
-    the others can still be taken in later steps, so they are not checked again.
+    The elements are numbered. Those of ``puts`` come first, and then the ``initial`` ones.
     """
 
-    def beyond(end: float) -> float:
-        place = bisect_left(gaps, end)
-        return gaps[place] if place < len(gaps) else NEVER
+    def __init__(self, problem: Problem, *, in_order: bool) -> None:
+        self.in_order = in_order
+        self.prefixes = Prefixes(problem)
+        rows, initial = self.prefixes.rows, problem.table.model.init
+        assert isinstance(initial, tuple)
+        self.initial = compared(rows.table.codes.encode(initial))
+        is_put = rows.labelled(lambda it: it.f == "enqueue")
+        is_answered = rows.labelled(lambda it: it.outcome is Outcome.OK)
+        results = rows.column("result")
+        self.puts = np.flatnonzero(is_put)
+        self.takes = np.flatnonzero(~is_put & is_answered & (results != NIL))
+        self.empty = np.flatnonzero(~is_put & is_answered & (results == NIL))
+        self.unanswered = np.flatnonzero(~is_put & ~is_answered)
+        values, self.results = rows.column("written")[self.puts], results[self.takes]
+        self.enqueued = place_in(values, self.results)
+        """The enqueued element with the result of each of ``takes``."""
+        # An element nil could not be told from an empty queue.
+        self.is_ambiguous = NIL in values or None in initial or ranked(values)[1] < len(values)
 
-    first = [(min(it.put_end, it.take_end), place) for place, it in enumerate(elements)]
-    second = [(min(it.take_end, beyond(it.put_end)), place) for place, it in enumerate(elements)]
-    for heap in (first, second):
-        heapify(heap)
-    by_put = sorted(range(len(elements)), key=lambda place: elements[place].put_call)
-    by_take = sorted(range(len(elements)), key=lambda place: elements[place].take_call)
-    passed = [0] * len(elements)
-    ready: list[int] = []
-    ordered: list[_Element] = []
-    done = [False] * len(elements)
-    puts = takes = 0
-    while len(ordered) < len(elements):
-        for heap in (first, second):
-            while done[heap[0][1]]:
-                heappop(heap)
-        while puts < len(by_put) and elements[by_put[puts]].put_call < first[0][0]:
-            passed[by_put[puts]] += 1
-            if passed[by_put[puts]] == 2:
-                ready.append(by_put[puts])
-            puts += 1
-        # If an element stays in the queue, its take_call is NEVER. All elements with a finite B
-        # precede it.
-        while takes < len(by_take) and elements[by_take[takes]].take_call <= second[0][0]:
-            passed[by_take[takes]] += 1
-            if passed[by_take[takes]] == 2:
-                ready.append(by_take[takes])
-            takes += 1
-        if not ready:
+    def decide(self, last: int) -> Numbers | None:
+        prefix = self.prefixes.before(last)
+        empty = self.empty[prefix.ends[self.empty] < prefix.never]
+        for taken in self._matchings(prefix, empty):
+            passages = self._passages(prefix, taken, empty)
+            for assigned in assignments(passages) if passages else ():
+                if (calls := _schedule(assigned)) is not None:
+                    places = np.empty(prefix.never + 1, np.int64)
+                    places[prefix.calls] = np.arange(len(prefix.calls))
+                    return places[calls[calls > 0]]  # Initial elements have no enqueue.
+        return None
+
+    def _matchings(self, prefix: Prefix, empty: Numbers) -> Iterator[Numbers]:
+        """The element of each of ``takes``. If any choice allows a legal order, one of these does.
+
+        There is a choice only if the queue has elements at first. These must leave before the first
+        gap, so they go to the dequeues that are called before it and return first. Each choice is
+        for another time of this gap.
+        """
+        if not len(self.initial):
+            yield self.enqueued
+            return
+        calls, ends = prefix.calls[self.takes], prefix.ends[self.takes]
+        takers = np.flatnonzero(np.isin(self.results, self.initial))
+        takers = takers[np.argsort(ends[takers], kind="stable")]
+        earliest = prefix.calls[empty].min(initial=prefix.never)
+        latest = prefix.ends[empty].min(initial=prefix.never)
+        for gap in np.unique(np.append(calls[takers].clip(earliest, latest), earliest)):
+            copies: dict[int, list[int]] = {}
+            for element, value in enumerate(self.initial.tolist(), len(self.puts)):
+                copies.setdefault(value, []).append(element)
+            taken = self.enqueued.copy()
+            for taker in takers[calls[takers] <= gap]:
+                if left := copies[self.results[taker]]:
+                    taken[taker] = left.pop()
+            yield taken
+
+    def _passages(self, prefix: Prefix, taken: Numbers, empty: Numbers) -> Passages | None:
+        """The elements that certainly entered the queue. None if condition 1 does not hold."""
+        calls, ends, never = prefix
+        at_first = np.zeros_like(self.initial)
+        put_call, put_end = (np.append(it[self.puts], at_first) for it in (calls, ends))
+        has_returned = ends[self.takes] < never
+        answers, elements = self.takes[has_returned], taken[has_returned]
+        if _NONE in elements or np.bincount(elements).max(initial=0) > 1:
             return None
-        place = ready.pop()
-        done[place] = True
-        ordered.append(elements[place])
-    return ordered
+        take_call, take_end = np.full((2, len(put_call)), never)
+        # Dequeues that have not returned yet may never take effect, so one that returned wins.
+        is_pending = ~has_returned & (taken != _NONE)
+        np.minimum.at(take_call, taken[is_pending], calls[self.takes[is_pending]])
+        take_call[elements], take_end[elements] = calls[answers], ends[answers]
+        if (take_end < put_call).any():
+            return None
+        entered = np.minimum(put_end, take_end) < never
+        return Passages(
+            put_call=put_call[entered],
+            put_end=put_end[entered],
+            take_call=take_call[entered],
+            take_end=take_end[entered],
+            empty_call=calls[empty],
+            empty_end=ends[empty],
+            unanswered=np.sort(calls[self.unanswered]),
+            never=never,
+            in_order=self.in_order,
+        )
+
+
+def _schedule(passages: Passages) -> Numbers | None:
+    """The calls of all operations in a legal order. None if condition 2 or 3 does not hold."""
+    put_call, put_end, never = passages.put_call, passages.put_end, passages.never
+    free = np.flatnonzero(passages.inside(passages.take_call) == 0)
+    gaps = free[np.searchsorted(free, passages.empty_call)]
+    if (gaps >= passages.empty_end).any():
+        return None
+    # An orphan without a deadline stays, so that the order has no needless operations.
+    is_taken = passages.take_end < never
+    latest = max(gaps.max(initial=-1), put_call[is_taken & passages.in_order].max(initial=-1))
+    take_call = np.where(is_taken | (put_end <= latest), passages.take_call, never)
+    leaves = np.maximum(put_call, take_call)
+    if passages.in_order:
+        ahead = np.zeros(never + 1, np.int64)
+        ahead[put_end] = take_call
+        leaves = np.maximum(leaves, np.maximum.accumulate(ahead)[put_call])
+        if (leaves > passages.take_end).any():
+            return None
+    order = np.argsort(leaves * never + put_call, kind="stable")
+    put_call, take_call, leaves = put_call[order], take_call[order], leaves[order]
+    # Times are doubled, so that a gap follows the operations that take effect at its moment.
+    bounds = np.append(-1, np.sort(gaps))
+    enters = np.maximum(2 * put_call, 2 * bounds[np.searchsorted(bounds, leaves) - 1] + 1)
+    if passages.in_order:
+        enters = np.maximum.accumulate(enters)
+    gone = leaves < never
+    times = np.concatenate((2 * gaps + 1, enters, 2 * leaves[gone]))
+    calls = np.concatenate((passages.empty_call, put_call, take_call[gone]))
+    return calls[np.argsort(times, kind="stable")]
