@@ -29,7 +29,14 @@ from tests.support.packages import need_file
 
 PROGRAMS = ("getent", "git", "id", "make", "mkdir", "sed", "setpriv", "stat", "tc")
 """What the Dockerfile and its entry point expect, beside the programs of the nodes' base."""
-FOR_WHEELS = ("libdl.so.2", "libgcc_s.so.1", "libpthread.so.0", "librt.so.1")
+FOR_WHEELS = (
+    "libdl.so.2",
+    "libgcc_s.so.1",
+    "libpthread.so.0",
+    "librt.so.1",
+    "libstdc++.so.6",
+    "libz.so.1",
+)
 """Libraries that compiled wheels expect on every Linux."""
 CERTIFICATES = "/etc/ssl/certs/ca-certificates.crt"
 STDLIB = Path(sysconfig.get_path("stdlib"))
