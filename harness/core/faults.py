@@ -6,7 +6,7 @@ begins, and the record names these nodes.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any
 
@@ -15,9 +15,8 @@ from harness.core.effects import DATA_LOSS, UNTIL_UNDONE
 from harness.core.effects import Effect as Effect  # noqa: PLC0414
 from harness.core.effects import EffectSpan as EffectSpan  # noqa: PLC0414
 from harness.core.history.columns import FOREVER, called_within
-from harness.core.old_effects import OLD_EFFECTS
 from harness.core.operations import OR_PEER, Operation, Outcome
-from harness.core.values import Record, Value, thaw
+from harness.core.values import Value
 
 
 @dataclass(frozen=True, slots=True)
@@ -129,8 +128,8 @@ class FaultRecord:
         bit: whether the fault took effect. Read it through :attr:`took_effect`.
         healed: whether the fault was undone.
         error: why the fault could not be injected or undone.
-        effects: what the fault did to the cluster. None in records of earlier versions. Read them
-            through :meth:`spans`, which works for these records, too.
+        effects: what the fault did to the cluster. None until they are recorded. Read them
+            through :meth:`spans`.
     """
 
     id: str
@@ -148,8 +147,7 @@ class FaultRecord:
 
     def spans(self, *kinds: Effect, node: str | None = None) -> list[EffectSpan]:
         """The effects of these kinds, or of all kinds. With ``node``, only those on this node."""
-        every = self.timed(_derived(self)) if self.effects is None else self.effects
-        found = [it for it in every if not kinds or it.kind in kinds]
+        found = [it for it in self.effects or () if not kinds or it.kind in kinds]
         return [it for it in found if node is None or node in it.nodes]
 
     def nodes_with(self, *kinds: Effect) -> tuple[str, ...]:
@@ -287,43 +285,3 @@ def unless_contradicted(
 
 def _names(data: Value) -> tuple[str, ...]:
     return tuple(map(str, data)) if isinstance(data, tuple) else ()
-
-
-# -- records of earlier versions, which have no effects -------------------------------------------
-
-_ACTING_NS = 30_000_000
-"""A restarted server may write its first line this long before the fault counts as begun."""
-
-
-def _derived(fault: FaultRecord) -> Iterator[EffectSpan]:
-    """The effects that follow from a fault's name and data. Most times are left to the caller."""
-    data, figures = fault.resolved, fault.took_effect.figures
-    variant = data.get("how") or data.get("shape") or data.get("who")
-    kinds = OLD_EFFECTS.get(f"{fault.kind}:{variant}", OLD_EFFECTS.get(fault.kind, ()))
-    drops = _plain(data.get("drops")) if Effect.CUT in kinds else {}
-    links = tuple(sorted((it, to) for to in drops for it in drops[to]))
-    for kind in kinds:
-        if fault.kind == "snapshot":
-            yield EffectSpan(kind)
-        elif kind is Effect.MEMBERS_CHANGED and fault.kind == "membership":
-            yield EffectSpan(kind, fault.hit, start_ns=fault.asked_ns)
-        elif kind in DATA_LOSS:
-            yield from (_loss(fault, kind, node) for node in fault.hit)
-        elif kind is Effect.CUT and "cuts" in figures:
-            # Links that flapped are known to be cut only at the end.
-            yield EffectSpan(kind, (), links, fault.healing_ns or fault.ended_ns or 0)
-        elif fault.hit or links or kind in (Effect.LEADER_MOVED, Effect.MEMBERS_CHANGED):
-            yield EffectSpan(kind, fault.hit, links)
-    if fault.kind == "disk" and figures.get("gone"):
-        yield EffectSpan(Effect.RESTARTED, tuple(_plain(figures["gone"])))
-
-
-def _plain(data: Value) -> Any:
-    return thaw(data) if isinstance(data, Record | tuple) else {}
-
-
-def _loss(fault: FaultRecord, kind: Effect, node: str) -> EffectSpan:
-    start_ns = max(fault.asked_ns, (fault.began_ns or 0) - _ACTING_NS)
-    repaired = fault.healed.holds and node in _plain(fault.took_effect.figures.get("refused"))
-    place = _plain(fault.resolved.get("where")).get(node, "")
-    return EffectSpan(kind, (node,), (), start_ns, fault.ended_ns if repaired else None, place)

@@ -203,8 +203,8 @@ def planned_numbers(walk: FaultRecord) -> dict[int, int]:
     """The number of each scene → that of its step in the plan, which survives shrinking."""
     taken: Any = thaw(walk.took_effect.figures.get(STEPS, ()))
     numbers = {scene.step: scene.step for scene in story_of([walk])}
-    if all(isinstance(step, dict) and "does" in step for step in taken):  # Not so in 0.5.0.
-        numbers |= {scene: step["number"] for scene, step in zip(numbers, taken, strict=False)}
+    if len(taken) == len(numbers):  # A converted walk can have several steps for one scene.
+        numbers |= {scene: step["number"] for scene, step in zip(numbers, taken, strict=True)}
     return numbers
 
 

@@ -11,7 +11,6 @@ from harness.core.plan import Plan
 from harness.core.points import STEPS
 from harness.core.units import SECOND
 from harness.core.walks import AS_CHOSEN, ROUNDS
-from harness.nemesis.walk.old_steps import read_old_steps
 from harness.nemesis.walk.steps import Step, read_steps, stored_steps
 
 HELD_NS = SECOND // 2
@@ -24,10 +23,9 @@ def planned_walk(plan: Plan, walk: str) -> FaultStep | None:
 
 
 def steps_in(plan: Plan, walk: str) -> list[Step]:
-    """The steps that a plan gives to a walk. Empty if it chooses or translates its steps."""
+    """The steps that a plan gives to a walk. Empty if it chooses its steps."""
     planned = planned_walk(plan, walk)
-    given = planned.fault.params.get(STEPS, ()) if planned else ()
-    return [] if read_old_steps(given) else read_steps(given)
+    return read_steps(planned.fault.params.get(STEPS, ())) if planned else []
 
 
 def rounds_in(plan: Plan, walk: str) -> int:

@@ -56,7 +56,10 @@ from harness.store.rehearsal import load_rehearsal
 from harness.store.roles import roles_from_samples, roles_from_traces
 from harness.store.setup import read_echoes
 from harness.store.transcripts import STATEMENTS, load_transcripts
+from harness.store.upgrade.effects import with_effects
+from harness.store.upgrade.plans import todays_plan
 from harness.store.upgrade.verdicts import completed
+from harness.store.upgrade.walks import with_todays_steps
 
 HEADER_BYTES = 1 << 20
 
@@ -85,7 +88,7 @@ def load_run(folder: Path) -> RunRecord:
     register(meta.functions)  # The checks must know the workload's operations.
     plan = _plan(folder / PLAN)
     header, history = _history(folder)
-    faults = load_faults(folder)
+    faults = tuple(with_todays_steps(it, plan) if plan else it for it in load_faults(folder))
     samples = list(_lines(folder / SAMPLES, SampleLine))
     judgement = load_judgement(folder)
     duration_ns = _duration(meta, history, faults, samples)
@@ -230,7 +233,7 @@ def load_faults(folder: Path) -> tuple[FaultRecord, ...]:
         FormatError: the file is damaged, or of a newer version.
     """
     records = {line.record.id: line.record for line in _lines(folder / FAULTS, FaultLine)}
-    return tuple(sorted(records.values(), key=lambda record: (record.asked_ns, record.id)))
+    return with_effects(sorted(records.values(), key=lambda record: (record.asked_ns, record.id)))
 
 
 def find_traces(folder: Path) -> dict[str, Path]:
@@ -263,14 +266,18 @@ def _content(path: Path, most: int = -1) -> bytes | None:
         raise UsageError(f"{path}: {error.strerror}") from error
 
 
+def parse_plan(raw: bytes, where: str) -> Plan:
+    """Reads a plan of any release.
+
+    Raises:
+        FormatError: it is damaged, or of a newer version.
+    """
+    return decode(Plan, todays_plan(parse(raw, dict, where, format=PLAN)), where)
+
+
 def _plan(path: Path) -> Plan | None:
-    """Reads a plan. One from before ``--sql-variety`` repeats its plain statements."""
-    if (data := _read(path, dict)) is None:
-        return None
-    plan = decode(Plan, data, str(path))
-    if "sql_variety" in data["spec"] or not (plan.spec.sql or plan.spec.isolation):
-        return plan
-    return replace(plan, spec=replace(plan.spec, sql_variety=()))
+    raw = _content(path)
+    return None if raw is None else parse_plan(raw, str(path))
 
 
 def _read(path: Path, kind: type[T], format: str = "") -> T | None:

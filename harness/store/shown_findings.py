@@ -9,11 +9,10 @@ from operator import itemgetter
 from pathlib import Path
 
 from harness.core.errors import UsageError
-from harness.core.plan import Plan, RunSpec
+from harness.core.plan import RunSpec
 from harness.core.results.defects import Defect, doubt_as_finding
-from harness.store.codec import parse
 from harness.store.layout import PLAN
-from harness.store.load import is_run_folder, list_runs, load_judgement
+from harness.store.load import is_run_folder, list_runs, load_judgement, parse_plan
 from harness.store.results import Results
 from harness.suite_results.accepted import system_of
 from harness.suite_results.campaign import Failure, Suite
@@ -56,9 +55,7 @@ def shown_findings(out: Path) -> list[Shown]:
         with suppress(UsageError, OSError):  # A damaged run must not hide the others.
             how = judgement.ending if (judgement := load_judgement(folder)) else None
             if how and (how.defects or how.doubts):
-                system = system_of(
-                    parse((folder / PLAN).read_bytes(), Plan, PLAN, format=PLAN).spec
-                )
+                system = system_of(parse_plan((folder / PLAN).read_bytes(), PLAN).spec)
                 for one in (*how.defects, *map(doubt_as_finding, how.doubts)):
                     found.append((folder.name[:STAMP], Shown(system, one, (one,))))
     # The folders of a suite's runs have its time, and the suite stays before them.

@@ -51,7 +51,6 @@ loss or a disk error, the next one is milder, so that this failure hides no othe
 the power again, except in the row that has failed.
 
 - ``episodes``: draws the steps.
-- ``old_steps``: translates the steps that version 0.5.0 has stored.
 - ``steps``: one class for each kind of step. A hop has a ``delivery`` of its messages.
 - ``walker``: the state that the steps share, with the ``links`` and the waits of ``conditions``.
 - ``demands``: insists on writes and requests, if the system has shown the ``abilities``.

@@ -28,7 +28,6 @@ from harness.nemesis.walk.abilities import REFUSALS
 from harness.nemesis.walk.demands import try_restart
 from harness.nemesis.walk.episodes import Episodes
 from harness.nemesis.walk.episodes.dealer import Dealer
-from harness.nemesis.walk.old_steps import BRIDGE, Translation, read_old_steps
 from harness.nemesis.walk.steps import (
     Disturbance,
     Heal,
@@ -38,7 +37,6 @@ from harness.nemesis.walk.steps import (
     stored_steps,
     stride_of,
 )
-from harness.nemesis.walk.steps.renamed import todays_way
 from harness.nemesis.walk.voters import judge_voters, require_members
 from harness.nemesis.walk.walker import STORM, Walker
 from harness.nemesis.walk.ways import CHANGES, EMPTY, NEED_DISKS, PORT, STALL, WAYS
@@ -68,13 +66,10 @@ class WalkFault:
 
     def __post_init__(self) -> None:
         try:
-            self._old = read_old_steps(self.steps)
-            self._given = [] if self._old else read_steps(self.steps or ())
+            self._given = read_steps(self.steps or ())
         except msgspec.ValidationError as error:
             raise UsageError(f"fault walk: steps: {error}") from error
-        self.ways = tuple(todays_way(way) for way in self.ways if way != BRIDGE)
         used = {*self.ways, *(way for step in self._given for way in step.ways)}
-        used |= {way for old in self._old for way in (old.way, old.others)} - {"", BRIDGE}
         if unknown := used - WAYS.keys():
             raise UsageError(f"fault walk: unknown way {min(unknown)!r}")
         self._walker: Walker | None = None
@@ -130,7 +125,7 @@ class WalkFault:
 
     def _steps(self, walker: Walker, ports: list[int], until_ns: int) -> Iterable[Step]:
         if self.steps is not None:
-            return Translation(walker).steps(self._old) if self._old else self._rounds(walker)
+            return self._rounds(walker)
         ways = self._usable_ways(walker.context)
         return Episodes(
             Dealer(Random(self.seed), walker, ways, ports, self._spent_ns, until_ns)

@@ -21,6 +21,7 @@ from harness.runs.execute import run_quietly
 from harness.runs.plan.prepare import prepare
 from harness.runs.plan.schedule import make_schedule
 from tests.sim import digests
+from tests.support.faults import recorded
 from tests.support.marks import in_soak
 
 VARIANTS = sorted(
@@ -61,7 +62,7 @@ def test_another_name_changes_nothing(name: str, tmp_path: Path) -> None:
     if name == "survivors:witness-flip":
         return  # It is younger than the effects, so no run has stored it without them.
     (fault,) = record.faults
-    old = replace(fault, effects=None)
+    old = recorded(fault)
     assert cut_links([old]) == cut_links([fault]) or name.startswith(("churn", "partition:clients"))
     for kind in (*DATA_LOSS, Effect.MEMBERS_CHANGED, Effect.VOTE_LOST, Effect.SYNC_LOST):
         assert {*old.nodes_with(kind)} == {*fault.nodes_with(kind)}

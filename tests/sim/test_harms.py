@@ -26,6 +26,7 @@ from harness.nemesis.walk.traps import IN_SYNC
 from harness.runs.execute import run_quietly
 from harness.runs.plan.prepare import plan_of, prepare_again
 from harness.runtime.sim.host import SimHost
+from harness.store.upgrade.walks import todays_walk
 from tests.support import walks
 from tests.support.walks import CIRCLE, hop
 
@@ -133,7 +134,7 @@ def test_the_steps_with_disks_of_earlier_versions_become_todays():
         {"does": "fail disk", "nodes": [1], "way": "full"},
         {"does": "disturbance", "nodes": [1], "way": "slow-sync", "for_ms": 9},
     ]
-    assert read_steps(freeze(stored)) == [
+    assert read_steps(freeze(todays_walk({"ways": [], "steps": stored})["steps"])) == [
         WAIT.but(way="kill", number=4),
         CrashInWrites(nodes=(1,), way="full"),
         Disturbance(nodes=(1,), way="wait", point=IN_SYNC, for_ms=9),

@@ -16,6 +16,7 @@ from dataclasses import replace
 from enum import Enum
 from functools import cache
 from io import BytesIO
+from itertools import filterfalse
 from pathlib import Path
 from typing import Any
 
@@ -27,6 +28,8 @@ from harness.core.results.causes import UNREPLICATED
 from harness.core.results.crash_findings import DATA_FILE
 from harness.core.results.stored_formats import STORED
 from harness.core.verdict import ExitCode
+from harness.core.walks import story_of, walks_of
+from harness.nemesis.walk.steps import read_steps
 from harness.runs.plan import plugins
 from harness.runs.plan.prepare import plan_of
 from harness.runs.triage.steps import STORED as STORED_RUN
@@ -184,8 +187,12 @@ def test_every_value_of_walks_and_accepted_findings_is_read(
         # This release let an entry for stale reads hide the lost writes of this run.
         assert then["checked"][later]["exit_code"] == ExitCode.VALID
         then["checked"][later]["exit_code"] = ExitCode.VIOLATION
-    assert then["entries"] and list(differences(then, now)) == []
+    # The steps and ways of a walk are converted. The next test replays them.
+    converted = re.compile(r"[^:]*\.(figures\.steps|params\.steps|params\.ways)\b")
+    assert then["entries"] and [*filterfalse(converted.match, differences(then, now))] == []
     for run in then["records"]:
+        for walk in walks_of(load_run(Path(run)).faults):
+            assert len(read_steps(walk.took_effect.figures["steps"])) >= len(story_of([walk])) > 0
         assert main(["report", run]) == 0
         assert 'id="' in Path(run, "report.html").read_text(), "This is only the plain page."
 

@@ -2,11 +2,12 @@
 
 from dataclasses import replace
 
-from harness.core.values import freeze
+from harness.core.values import freeze, thaw
 from harness.nemesis.walk.steps import Ending, Heal, Hop, stored_steps
 from harness.runs.execute import run_quietly
 from harness.runs.plan.options import spec_from
 from harness.runs.plan.prepare import prepare, prepare_again
+from harness.store.upgrade.walks import todays_walk
 
 
 def hop(*nodes, **more):
@@ -29,6 +30,7 @@ def with_steps(plan, steps):
     if isinstance(steps[0], dict):
         params["steps"] = freeze([{**old, "number": number} for number, old in enumerate(steps, 1)])
         params["ways"] = ("bridge", *(way for way in params["ways"] if way != "hold"))
+        params = {name: freeze(value) for name, value in todays_walk(thaw(freeze(params))).items()}
     else:
         params["steps"] = stored_steps(numbered(steps))
     return replace(plan, schedule=(replace(walk, fault=replace(walk.fault, params=params)),))

@@ -52,7 +52,7 @@ def windows(faults: Sequence[FaultRecord], nodes: Sequence[str], until_ns: int) 
     A period ends only if the voters, the healthy nodes or the links between them change, because
     only that can require another election.
     """
-    spans = [it for fault in _in_turn(faults) for it in _spans(fault)]
+    spans = [it for fault in faults for it in _spans(fault)]
     edges = {0, until_ns, *(int(at) for it in spans for at in (it.since, it.until) if at < inf)}
     found: list[Window] = []
     for since, until in itertools.pairwise(sorted(it for it in edges if 0 <= it <= until_ns)):
@@ -63,19 +63,6 @@ def windows(faults: Sequence[FaultRecord], nodes: Sequence[str], until_ns: int) 
             window = replace(window, since=found.pop().since)
         found.append(window)
     return found
-
-
-def _in_turn(faults: Sequence[FaultRecord]) -> Iterator[FaultRecord]:
-    """The faults, with old changes of the members moved behind those that they waited for.
-
-    The end of an earlier change may be that of a second attempt to undo it.
-    """
-    changes = [it for it in faults if it.effects is None and it.kind == "membership"]
-    for fault in faults:
-        latest_ns = fault.began_ns or fault.healing_ns or fault.asked_ns
-        ends = (at for it in changes if it is not fault for at in (it.healing_ns, it.ended_ns))
-        first_ns = max([fault.asked_ns, *(at for at in ends if at and at < latest_ns)])
-        yield replace(fault, asked_ns=first_ns) if fault in changes else fault
 
 
 def _spans(fault: FaultRecord) -> Iterator[_Span]:

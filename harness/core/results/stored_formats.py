@@ -1,4 +1,4 @@
-"""Versions of the stored formats, and converters from older versions (docs/compatibility.md).
+"""Versions of the stored formats (docs/compatibility.md).
 
 The field ``version`` is in the header of ``history.jsonl``, in each ``boot`` event of a trace, and
 in each object of the other JSON files. ``results.sqlite`` has its version in ``pragma
@@ -9,7 +9,6 @@ a suite has already tried.
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -26,13 +25,11 @@ class StoredFormat:
             and returns data of the next version.
         oldest_version: the oldest version that can express some data. It is stored instead, so
             that older harnesses can read the data.
-        complete: adds the fields that older data of the same version implies.
     """
 
     version: int = 1
     converters: Mapping[int, Callable[[Any], Any]] = field(default_factory=dict)
     oldest_version: Callable[[Any], int] | None = None
-    complete: Callable[[Any], Any] = lambda data: data
 
     def check(self, version: Any, where: str) -> None:
         """Raises an error if this harness cannot read data of this version.
@@ -60,7 +57,7 @@ class StoredFormat:
                 data = self.converters[step](data) if step in self.converters else data
         except (AttributeError, LookupError, TypeError, ValueError) as error:
             raise FormatError(f"{where}: expected data of version {version}: {error!r}") from error
-        return self.complete(data)
+        return data
 
 
 def _version_of_plan(plan: Any) -> int:
@@ -75,28 +72,8 @@ def _version_of_plan(plan: Any) -> int:
     return 2 if len(plan["spec"]["services"]) > 1 else 1
 
 
-def _keep_plain_keys(plan: Any) -> Any:
-    """Converts a plan to version 4. The stored files of older searches have plain keys."""
-    if plan.get("searches_crashes"):
-        plan["spec"]["plain_keys"] = True
-    return plan
-
-
-def _add_durations(plan: Any) -> Any:
-    """Release 0.5.0 kept ``for=`` among the parameters. Before it, only plug-ins used the name."""
-    with suppress(AttributeError, LookupError, TypeError):  # The decoder names the damaged field.
-        # The plan of a test has no versions. Releases 0.2.0 and 0.3.0 call themselves 0.1.0.
-        if plan.get("versions", {}).get("quorum-harness") not in ("0.1.0", "0.4.0"):
-            for fault in (step["fault"] for step in plan["schedule"]):
-                if type(for_ms := fault.get("params", {}).get("for_ms")) is int:
-                    fault.setdefault("for_ms", for_ms)
-    return plan
-
-
 STORED = {
-    "plan.json": StoredFormat(
-        4, {3: _keep_plain_keys}, oldest_version=_version_of_plan, complete=_add_durations
-    ),
+    "plan.json": StoredFormat(4, oldest_version=_version_of_plan),
     "meta.json": StoredFormat(),
     "history.jsonl": StoredFormat(),
     "faults.jsonl": StoredFormat(),
@@ -119,5 +96,6 @@ STORED = {
 """The stored formats by file name.
 
 A converter takes and returns a JSON object, which is a whole ``.json`` file or one line of a
-``.jsonl`` file. :mod:`harness.store.upgrade.results` converts ``results.sqlite``.
+``.jsonl`` file. Plans, faults, verdicts and ``results.sqlite`` of earlier releases are converted in
+:mod:`harness.store.upgrade`.
 """

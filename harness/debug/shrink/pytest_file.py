@@ -36,6 +36,7 @@ from harness.runs.plan.prepare import SystemRun, plan_of, prepare, prepare_again
 from harness.store.codec import parse as parse_json
 from harness.store.codec import to_json
 from harness.store.layout import PLAN
+from harness.store.load import parse_plan
 
 MOST_CALLS = 100
 """A longer script is of no use to a reader, and does not keep the times of its calls."""
@@ -175,7 +176,7 @@ def prepare_replay(file: Path, spec: RunSpec, attempt: int) -> SystemRun:
     Raises:
         UsageError: the file cannot be read, or its plan has other nodes.
     """
-    stored = parse_json(_read(file), Plan, str(file), format=PLAN)
+    stored = parse_plan(_read(file), str(file))
     plan = prepare(replace(spec, nemeses=(), lasting=(), branches=())).plan
     if plan.nodes != stored.nodes:
         raise UsageError(

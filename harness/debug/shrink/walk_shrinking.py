@@ -122,7 +122,7 @@ class WalkSearch:
         """Each change with its plan, and the number of runs that this may have had."""
         failure, varied = self.failure, self.variations
         steps = varied.steps
-        if not steps:  # A run that was cut short has none, and one of 0.5.0 has others.
+        if not steps:  # A run that was cut short has none.
             yield "recorded steps", failure.plan, self.each
             return
         if failure.plan.simulated:

@@ -17,7 +17,6 @@ from harness.nemesis.walk.steps.hop import Crash, Ending, Hop, Late
 from harness.nemesis.walk.steps.members import Add, Remove
 from harness.nemesis.walk.steps.operator import Act, Compact, Transfer
 from harness.nemesis.walk.steps.release import Release
-from harness.nemesis.walk.steps.renamed import todays_step
 from harness.nemesis.walk.steps.servers import EmptyDisk, Stop
 from harness.nemesis.walk.steps.service import Flood, Heal, Without
 
@@ -90,5 +89,4 @@ def stride_of(steps: Sequence[Step]) -> int:
 
 def read_steps(stored: Value) -> list[Step]:
     """Raises msgspec.ValidationError if the data are no steps."""
-    steps = msgspec.convert(thaw(stored), list[object])
-    return [*msgspec.convert([*map(todays_step, steps)], list[_Stored])]
+    return [*msgspec.convert(thaw(stored), list[_Stored])]

@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 from harness.analysis.reachability import cut_off, isolations, reachable
 from harness.core.faults import FaultRecord, Proof
 from harness.core.values import freeze
+from tests.support.faults import recorded
 
 NODES = ("n1", "n2", "n3", "n4", "n5")
 
@@ -17,7 +16,9 @@ def partition(**drops: list[str]) -> FaultRecord:
     For each receiver, ``drops`` has the senders whose packets are dropped.
     """
     proof = Proof(True, "")
-    return FaultRecord("P1", "partition", 0, 0, 9, "", {"drops": freeze(drops)}, proof, proof)
+    return recorded(
+        FaultRecord("P1", "partition", 0, 0, 9, "", {"drops": freeze(drops)}, proof, proof)
+    )
 
 
 def isolated(*faults: FaultRecord, nodes: tuple[str, ...] = NODES) -> list[str]:
@@ -65,7 +66,7 @@ def test_half_of_the_nodes_is_no_majority() -> None:
 
 
 def lasting(fault: FaultRecord, name: str, began: int, healing: int) -> FaultRecord:
-    return replace(fault, id=name, began_ns=began, healing_ns=healing, ended_ns=healing + 5)
+    return recorded(fault, id=name, began_ns=began, healing_ns=healing, ended_ns=healing + 5)
 
 
 def test_a_node_is_isolated_while_two_partitions_overlap() -> None:

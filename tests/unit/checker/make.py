@@ -14,6 +14,7 @@ from harness.core.protocols import Evidence, Limits
 from harness.core.run import Ending, RunRecord
 from harness.core.values import Value
 from harness.core.verdict import CheckResult, ExitCode
+from tests.support.faults import recorded
 
 OK, FAIL, INFO = Outcome.OK, Outcome.FAIL, Outcome.INFO
 
@@ -106,17 +107,19 @@ def fault(
     error: str | None = None,
 ) -> FaultRecord:
     """A fault. By default it took effect and was undone."""
-    return FaultRecord(
-        id,
-        kind,
-        90,
-        began,
-        ended,
-        "n1 | n2 n3",
-        resolved or {},
-        Proof(bit, "41 packets were dropped" if bit else "no packet was dropped"),
-        Proof(healed, "packets pass" if healed else "packets are still dropped"),
-        error,
+    return recorded(
+        FaultRecord(
+            id,
+            kind,
+            90,
+            began,
+            ended,
+            "n1 | n2 n3",
+            resolved or {},
+            Proof(bit, "41 packets were dropped" if bit else "no packet was dropped"),
+            Proof(healed, "packets pass" if healed else "packets are still dropped"),
+            error,
+        )
     )
 
 

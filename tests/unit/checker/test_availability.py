@@ -16,6 +16,7 @@ from harness.core.protocols import Evidence, Limits
 from harness.core.units import SECOND
 from harness.core.values import Value, freeze
 from harness.core.verdict import Verdict
+from tests.support.faults import recorded
 from tests.unit.checker.faults import NODES, PROOF, fault
 from tests.unit.checker.make import write_traces
 from tests.unit.checker.raft.lines import durable
@@ -114,7 +115,9 @@ def test_a_majority_needs_direct_links(drops: dict[str, list[str]], *, wrong: bo
 
 def during(since_s: float, until_s: float, kind: str, **resolved: Value) -> FaultRecord:
     since, until = round(since_s * SECOND), round(until_s * SECOND)
-    return FaultRecord("F1", kind, since, since, until, "", resolved, PROOF, PROOF, None, until)
+    return recorded(
+        FaultRecord("F1", kind, since, since, until, "", resolved, PROOF, PROOF, None, until)
+    )
 
 
 def is_violation(nodes: int, *faults: FaultRecord) -> bool:
@@ -148,7 +151,7 @@ def test_only_the_time_with_a_bare_majority_is_judged_during_rounds(
     rounds = during(2, 12, "laggard", nodes=("n1", "n2", "n3"))
     proof = PROOF.plus("", **{BARE_MAJORITY: ((SECOND, until_s * SECOND, away),)})
     assert not is_violation(3, rounds)
-    assert is_violation(3, replace(rounds, bit=proof)) is wrong
+    assert is_violation(3, recorded(rounds, bit=proof)) is wrong
 
 
 def test_periods_are_not_joined_across_a_loss_of_the_majority_or_a_new_cut() -> None:
@@ -182,20 +185,20 @@ def test_the_majority_is_one_of_the_voters_of_that_time(
 def test_nodes_may_vote_before_their_removal_is_confirmed_and_while_they_are_added() -> None:
     kill = during(2, 12, "kill", nodes=("n1",))
     removal = during(1, 13, "membership", how="remove", nodes=("n4",))
-    assert not is_violation(4, kill, replace(removal, began_ns=10 * SECOND))
-    assert not is_violation(4, kill, replace(removal, healing_ns=3 * SECOND))
+    assert not is_violation(4, kill, recorded(removal, began_ns=10 * SECOND))
+    assert not is_violation(4, kill, recorded(removal, healing_ns=3 * SECOND))
 
 
 def test_a_fault_that_was_not_undone_never_ends() -> None:
     kill = during(1, 2, "kill", nodes=("n1", "n3"))
     assert is_violation(3, kill)
-    assert not is_violation(3, replace(kill, healed=Proof(False, "")))
+    assert not is_violation(3, recorded(kill, healed=Proof(False, "")))
 
 
 def test_a_fault_that_only_waited_for_a_leader_is_no_excuse() -> None:
-    waited = replace(during(2, 12, "kill"), began_ns=None, bit=TOO_LATE)
+    waited = recorded(during(2, 12, "kill"), began_ns=None, bit=TOO_LATE)
     assert is_violation(3, waited)
-    assert not is_violation(3, replace(waited, kind="membership"))
+    assert not is_violation(3, recorded(waited, kind="membership"))
 
 
 def pieces(folder: Path, offsets: Iterable[int]) -> dict[str, Path]:
@@ -244,7 +247,7 @@ def test_a_majority_may_wait_for_a_node_that_catches_up(
         (
             ("n1", "n2"),
             (
-                replace(
+                recorded(
                     fault("partition", drops=freeze({"n1": ["n3"]})),
                     began_ns=1,
                     ended_ns=20 * SECOND,

@@ -33,6 +33,7 @@ from harness.core.run import RoleSpan, RunRecord
 from harness.core.values import freeze
 from harness.core.verdict import REPEATED, Anomaly, CheckResult, Verdict
 from tests.support.evidence import facts
+from tests.support.faults import recorded
 from tests.unit.reports import golden, records
 from tests.unit.reports.records import FAULTS, STALE, fault, ms, op
 
@@ -273,7 +274,7 @@ def test_several_kills_together_stop_all_nodes() -> None:
     rest = fault("K2", "kill", 30, 34, "three", nodes=NODES[2:])
     run = replace(keys("write", LATE, EARLY), faults=(first, rest))
     assert stated(run, lost) == (ids.NOT_ON_DISK, None, "K2")
-    later = replace(rest, began_ns=ms(37e3), ended_ns=ms(39e3))
+    later = recorded(rest, began_ns=ms(37e3), ended_ns=ms(39e3))
     assert not reported(replace(run, faults=(first, later)), lost)
 
 

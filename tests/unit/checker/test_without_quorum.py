@@ -14,6 +14,7 @@ from harness.core.protocols import Evidence, Limits
 from harness.core.units import SECOND
 from harness.core.values import Value, freeze
 from harness.core.verdict import CheckResult, Verdict
+from tests.support.faults import recorded
 
 NODES = ("n1", "n2", "n3")
 ISOLATED = {"n1": ("n2", "n3"), "n2": ("n1",), "n3": ("n1",)}
@@ -24,17 +25,19 @@ def fault(
     drops: Mapping[str, tuple[str, ...]], *, kind: str = "partition", **figures: Value
 ) -> FaultRecord:
     """Returns a fault that lasts from 10 s to 20 s."""
-    return FaultRecord(
-        "P1",
-        kind,
-        0,
-        10 * SECOND,
-        21 * SECOND,
-        "",
-        {"drops": freeze({node: list(senders) for node, senders in drops.items()})},
-        Proof(True, "", figures),
-        Proof(True, ""),
-        healing_ns=20 * SECOND,
+    return recorded(
+        FaultRecord(
+            "P1",
+            kind,
+            0,
+            10 * SECOND,
+            21 * SECOND,
+            "",
+            {"drops": freeze({node: list(senders) for node, senders in drops.items()})},
+            Proof(True, "", figures),
+            Proof(True, ""),
+            healing_ns=20 * SECOND,
+        )
     )
 
 

@@ -17,6 +17,7 @@ from harness.core.values import Value, freeze
 from harness.core.verdict import Anomaly, CheckResult, ExitCode, LaneSegment, Verdict
 from harness.reports.terminal.console import Console
 from harness.runs.triage.steps import triage
+from tests.support.faults import recorded
 
 FOLDER = Path("runs/register-partition+kill+clock/20261123T143000Z-7312946")
 HOSTILE = "</script><img src=x onerror=alert(1)>"
@@ -38,16 +39,18 @@ def fault(
     name: str, kind: str, start_s: float, end_s: float, words: str, **resolved: Value
 ) -> FaultRecord:
     """A fault that took effect and was undone."""
-    return FaultRecord(
-        id=name,
-        kind=kind,
-        asked_ns=round(start_s * SECOND),
-        began_ns=round(start_s * SECOND),
-        ended_ns=round(end_s * SECOND),
-        words=words,
-        resolved=resolved,
-        bit=Proof(True, "312 packets dropped between the groups", {"dropped": 312}),
-        healed=Proof(True, "all nodes reached each other 0.4 s later"),
+    return recorded(
+        FaultRecord(
+            id=name,
+            kind=kind,
+            asked_ns=round(start_s * SECOND),
+            began_ns=round(start_s * SECOND),
+            ended_ns=round(end_s * SECOND),
+            words=words,
+            resolved=resolved,
+            bit=Proof(True, "312 packets dropped between the groups", {"dropped": 312}),
+            healed=Proof(True, "all nodes reached each other 0.4 s later"),
+        )
     )
 
 

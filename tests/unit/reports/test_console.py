@@ -43,6 +43,7 @@ from harness.reports.terminal import live
 from harness.reports.terminal.console import Console
 from harness.reports.terminal.plain import fault_line, guarded
 from harness.reports.terminal.progress import Progress
+from tests.support.faults import recorded
 from tests.unit.reports import golden, records
 from tests.unit.reports.records import FAULTS, FOLDER, HOSTILE, PLAN, ROLES
 
@@ -76,7 +77,7 @@ def events(record: RunRecord) -> Iterator[RunEvent]:
         timed.append((at_ns, 0, OperationEnded(at_ns, item)))
     for fault in record.faults:
         began, ended = fault.began_ns or 0, fault.ended_ns or 0
-        timed.append((began, 1, FaultChanged(began, replace(fault, ended_ns=None))))
+        timed.append((began, 1, FaultChanged(began, recorded(fault, ended_ns=None))))
         timed.append((ended, 1, FaultChanged(ended, fault)))
     for second in range(60):
         at_ns = second * SECOND
@@ -105,7 +106,7 @@ def output_of(record: RunRecord, stream: Utf8, **env: str) -> str:
 
 
 def test_a_fault_that_was_not_injected_has_one_line() -> None:
-    stream, failed = Utf8(), replace(FAULTS[0], began_ns=None, ended_ns=None, error="no leader")
+    stream, failed = Utf8(), recorded(FAULTS[0], began_ns=None, ended_ns=None, error="no leader")
     console = Console(stream)
     for fault in (failed, replace(failed, ended_ns=1)):
         console(FaultChanged(0, fault))
@@ -204,8 +205,8 @@ def test_the_panel_while_running() -> None:
 
 
 def test_the_terminal_keeps_lines_about_failed_faults() -> None:
-    without_effect = replace(FAULTS[0], bit=Proof(False, "0 packets dropped"))
-    broken = replace(FAULTS[1], ended_ns=None, error="nft: permission denied")
+    without_effect = recorded(FAULTS[0], bit=Proof(False, "0 packets dropped"))
+    broken = recorded(FAULTS[1], ended_ns=None, error="nft: permission denied")
     assert "HAD NO EFFECT (0 packets dropped)" in fault_line(without_effect)
     assert fault_line(broken).endswith("FAILED: nft: permission denied")
     stream = Utf8(terminal=True)
@@ -350,7 +351,7 @@ def test_all_views_show_when_the_load_was_stopped() -> None:
 
 
 def test_the_panel_says_why_the_load_outlasts_its_limit() -> None:
-    active = {"F1": replace(FAULTS[0], ended_ns=None)}
+    active = {"F1": recorded(FAULTS[0], ended_ns=None)}
     stream = io.StringIO()
     Terminal(file=stream, width=80).print(
         live.panel(Progress(PLAN, 69 * SECOND, "load", faults=active))

@@ -17,6 +17,7 @@ from harness.core.values import freeze
 from harness.core.verdict import Anomaly, CheckResult, ExitCode, Verdict
 from harness.runs.judge.adequacy import adequacy
 from harness.runs.judge.verdict import ending
+from tests.support.faults import recorded
 from tests.unit.checker.make import FAIL, INFO, fault, operation, record
 
 DURING = operation("write", 1, 110, 120)
@@ -135,12 +136,12 @@ def test_no_operation_must_succeed_while_a_majority_is_killed(
 
 def test_answers_after_the_servers_were_started_again_do_not_count_as_during_a_fault() -> None:
     killed = fault("F1", kind="kill", resolved={"nodes": ("n1", "n2", "n3")})
-    run = record([*MANY, *ENOUGH, AFTER], [replace(killed, healing_ns=105)], nemeses=("kill",))
+    run = record([*MANY, *ENOUGH, AFTER], [recorded(killed, healing_ns=105)], nemeses=("kill",))
     assert adequacy(run).figures["ok_during"] == adequacy(run).figures["F1.ok"] == 0
     assert ending(run, (VALID,)).sentence.endswith(
         "21 successful operations, none of them answered during 1 fault."
     )
-    one = replace(killed, healing_ns=105, resolved={"nodes": ("n1",)})
+    one = recorded(killed, healing_ns=105, resolved={"nodes": ("n1",)})
     run = record([*MANY, *ENOUGH, AFTER], [one], nemeses=("kill",))
     assert adequacy(run).reasons == ("no operation succeeded while a fault was in force",)
 
@@ -287,7 +288,7 @@ def test_a_fault_may_have_no_effect_while_servers_are_killed() -> None:
 
 @pytest.mark.parametrize(("kind", "adequate"), [("partition", True), ("membership", False)])
 def test_other_faults_do_not_replace_a_named_nemesis(kind, adequate):
-    missing = replace(fault("M1", bit=False), kind=kind, began_ns=None)
+    missing = recorded(fault("M1", bit=False), kind=kind, began_ns=None)
     run = record([*MANY, *ENOUGH, AFTER], [*(fault(f"P{it}") for it in range(12)), missing])
     assert run.plan
     assert adequacy(replace(run, plan=replace(run.plan, runtime="netns"))).adequate is adequate

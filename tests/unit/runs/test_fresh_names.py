@@ -14,9 +14,9 @@ import harness
 from harness.core.fresh_names import STRIDE, UNCHANGED, FreshNames
 from harness.core.operations import Call
 from harness.core.plan import RunSpec
-from harness.core.results.stored_formats import STORED
 from harness.runs.plan import plugins
 from harness.runs.plan.system import System
+from harness.store.upgrade.plans import todays_plan
 
 SHORT = {"runtime": "none", "time_limit": 0.2, "concurrency": 2, "recovery_timeout": 0.1}
 NUMBERS = count(1)
@@ -151,5 +151,5 @@ def test_a_script_keeps_its_keys_only_on_servers_that_the_harness_starts():
 
 @pytest.mark.parametrize(("version", "is_plain"), [(1, True), (3, True), (4, False)])
 def test_an_old_search_is_replayed_with_the_keys_of_its_files(version, is_plain):
-    plan = STORED["plan.json"].convert({"spec": {}, "searches_crashes": True}, version, "")
+    plan = todays_plan({"spec": {}, "searches_crashes": True, "version": version})
     assert plan["spec"].get("plain_keys", False) is is_plain

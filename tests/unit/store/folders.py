@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
 from datetime import UTC, datetime
 from pathlib import Path
 
@@ -16,13 +15,16 @@ from harness.core.values import Value
 from harness.core.verdict import CheckResult, ExitCode, Verdict
 from harness.store import RunFolder
 from harness.store.run import save_judgement
+from tests.support.faults import recorded
 
 SPEC = RunSpec(seed=7, nodes=2)
 PLAN = Plan(SPEC, "netns", ("n1", "n2"), ())
 NOW = datetime(2026, 1, 2, 3, 4, 5, tzinfo=UTC)
 ORIGIN = 1_000_000
-BEGAN = FaultRecord("F1", "kill", 10, 20, None, "n1", {"nodes": ("n1",)}, *(Proof(False, "-"),) * 2)
-ENDED = replace(BEGAN, ended_ns=50, healing_ns=30, bit=Proof(True, "+"), healed=Proof(True, "+"))
+BEGAN = recorded(
+    FaultRecord("F1", "kill", 10, 20, None, "n1", {"nodes": ("n1",)}, *(Proof(False, "-"),) * 2)
+)
+ENDED = recorded(BEGAN, ended_ns=50, healing_ns=30, bit=Proof(True, "+"), healed=Proof(True, "+"))
 RESULT = CheckResult("linearizable", Verdict.VALID, "fine")
 ENDING = Ending("valid", ExitCode.VALID, "Fine.")
 LOG = "".join(f"line {number}\n" for number in range(100_000))

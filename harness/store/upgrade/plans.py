@@ -1,0 +1,43 @@
+"""Gives the JSON data of an earlier release's plan today's fields."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from typing import Any
+
+from harness.store.upgrade.walks import WALK, todays_walk
+
+
+def todays_plan(plan: Any) -> Any:
+    """Damaged data stay as they are, because the decoder then names the damaged field."""
+    for convert in _keep_plain_keys, _keep_plain_statements, _add_durations, _convert_walks:
+        with suppress(AttributeError, LookupError, TypeError):
+            convert(plan)
+    return plan
+
+
+def _keep_plain_keys(plan: Any) -> None:
+    """The stored files of searches before version 4 have plain keys."""
+    if plan.get("searches_crashes") and plan.get("version", 1) < 4:
+        plan["spec"]["plain_keys"] = True
+
+
+def _keep_plain_statements(plan: Any) -> None:
+    """A plan from before ``--sql-variety`` repeats its plain statements."""
+    if plan["spec"].get("sql") or plan["spec"].get("isolation"):
+        plan["spec"].setdefault("sql_variety", [])
+
+
+def _add_durations(plan: Any) -> None:
+    """Release 0.5.0 kept ``for=`` among the parameters. Before it, only plug-ins used the name."""
+    # The plan of a test has no versions. Releases 0.2.0 and 0.3.0 call themselves 0.1.0.
+    if plan.get("versions", {}).get("quorum-harness") not in ("0.1.0", "0.4.0"):
+        for fault in (step["fault"] for step in plan["schedule"]):
+            if type(for_ms := fault.get("params", {}).get("for_ms")) is int:
+                fault.setdefault("for_ms", for_ms)
+
+
+def _convert_walks(plan: Any) -> None:
+    for fault in (step["fault"] for step in plan["schedule"]):
+        if fault["kind"] == WALK:
+            fault["params"] = todays_walk(fault["params"])
