@@ -22,6 +22,9 @@ Each peer is a ready program:
              For example: java -jar elle-cli.jar --model list-append
   adya       gets `check` and the same file, and ends its first line with `true` or `false`.
 
+The limit is wall-clock time for the harness and processor time for porcupine.go, so a busy machine
+counts only against the harness. Elle and adya have no limit.
+
 The exit code is 1 if a checker crashes or has a wrong verdict.
 """
 
@@ -85,7 +88,7 @@ def _parser() -> argparse.ArgumentParser:
     add("--family", nargs="+", choices=FAMILIES, default=FAMILIES, help="Default: all.")
     add("--size", nargs="+", type=int, default=SIZES, help="Operations. Default: 10000 100000.")
     add("--seed", nargs="+", type=int, default=[1], help="Default: 1.")
-    add("--limit", type=float, default=10, help="Wall-clock seconds for a check. Default: 10.")
+    add("--limit", type=float, default=10, help="Seconds for a check. Default: 10.")
     add("--format", choices=WRITERS, default="edn", help="What the harness reads. Default: edn.")
     add("--no-command", dest="command", action="store_false", help="Measure only the API.")
     add("--keep", type=Path, metavar="FOLDER", help="Keep the histories here.")

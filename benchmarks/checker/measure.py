@@ -10,7 +10,6 @@ import sys
 import time
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
-from math import inf
 from pathlib import Path
 from typing import NamedTuple
 
@@ -55,7 +54,8 @@ def api(path: Path, model: str, limit_s: float, *, explain: bool) -> Measured:
     from harness.checker import check_isolation
     from harness.store import read_history
 
-    least, spent, limits = inf, 0.0, Limits(time_s=limit_s)
+    runs: list[Measured] = []
+    limits = Limits(time_s=limit_s)
     for _ in range(_RUNS):
         # The file is read again, so that no check profits from what an earlier one has cached.
         history = read_history(path).history
@@ -65,11 +65,10 @@ def api(path: Path, model: str, limit_s: float, *, explain: bool) -> Measured:
             verdict = check_isolation(history, STRICT_SERIALIZABLE, limits=limits).verdict
         else:
             verdict = harness.check(history, model, limits=limits, explain=explain).verdict
-        took = time.process_time() - began
-        least, spent = min(least, took), spent + took
-        if spent > _ENOUGH_S or verdict is Verdict.UNKNOWN:
+        runs.append(Measured(verdict, time.process_time() - began))
+        if sum(run.seconds for run in runs) > _ENOUGH_S or verdict is Verdict.UNKNOWN:
             break
-    return Measured(verdict, least)
+    return min(runs, key=lambda run: (not run.decided, run.seconds))
 
 
 def command(path: Path, model: str, limit_s: float) -> Measured:

@@ -14,6 +14,7 @@ import (
 	"runtime/debug"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -230,38 +231,37 @@ func usage() (float64, int64) {
 	return float64(used.Utime.Nano()+used.Stime.Nano()) / 1e9, used.Maxrss << 10
 }
 
-func limitMemory() {
+// giveUp ends the process at the limit of processor time or memory, unless there is a verdict.
+func giveUp(limitS float64, decided *atomic.Bool) {
 	debug.SetMemoryLimit(memoryBytes / 10 * 9)
 	began, _ := usage()
-	for range time.Tick(50 * time.Millisecond) {
-		if now, peak := usage(); peak > memoryBytes {
+	for !decided.Load() {
+		if now, peak := usage(); now-began > limitS || peak > memoryBytes {
 			fmt.Println("unknown", now-began)
 			os.Exit(0)
 		}
+		time.Sleep(50 * time.Millisecond)
 	}
 }
 
 func main() {
 	model, history := modelFor(os.Args[1]), load(os.Args[1], os.Args[3])
-	limit := must(time.ParseDuration(os.Args[2] + "s"))
 	if len(byKey(history)) > 1 {
 		model.Partition = byKey
 	}
 	// With more cores, the garbage collector uses idle time, which would count against Porcupine.
 	runtime.GOMAXPROCS(1)
-	go limitMemory()
+	var decided atomic.Bool
+	go giveUp(must(strconv.ParseFloat(os.Args[2], 64)), &decided)
 
-	var verdict porcupine.CheckResult
-	least, spent := math.Inf(1), 0.0
-	for run := 0; run < runs && spent <= enoughS && verdict != porcupine.Unknown; run++ {
+	passes, least, spent := false, math.Inf(1), 0.0
+	for run := 0; run < runs && spent <= enoughS; run++ {
 		runtime.GC()
 		began, _ := usage()
-		verdict = porcupine.CheckOperationsTimeout(model, history, limit)
+		passes = porcupine.CheckOperations(model, history)
 		ended, _ := usage()
+		decided.Store(true)
 		least, spent = min(least, ended-began), spent+ended-began
 	}
-	words := map[porcupine.CheckResult]string{
-		porcupine.Ok: "true", porcupine.Illegal: "false", porcupine.Unknown: "unknown",
-	}
-	fmt.Println(words[verdict], least)
+	fmt.Println(passes, least)
 }

@@ -30,7 +30,7 @@ class Setup:
     Attributes:
         folder: where the histories are written.
         programs: the command of each peer that takes part.
-        limit_s: the wall-clock time for one check.
+        limit_s: the time for one check.
         format: the format that the harness reads.
         command: whether to measure ``harness check`` too.
     """
