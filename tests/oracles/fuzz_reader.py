@@ -51,16 +51,25 @@ POOLS = [
     ["é", 'a"b', "x\\y\n", "ok", "timeout", "(nil)", "not found", "b'a'"],
     [[1, 2], [None, 1], [1, None], [], [1], [1, 2, 3], [1, "2", 3, 4], 1],
     [[[1, 2]], [[1]], [[1, 2], [3, 4]], [[None, 1], 2], [[1], [2], 3, 4], [[1, "r", 2]], []],
+    [[1, 2, 3, 4], [1, 2, 3, 4, 5], [-1, 2**62, 0, 7], [*range(20)], [*range(19), 5], [2], 1],
+    [Raw(f"#{{{it}}}", f"[{it}]") for it in ("", "7", "10, 9", "9, 10", "3,-1,20", "5, 4, 30, 2")],
+    ["0b7e", "9f1c", "OK", "a\\", "]}", '{"a": 1', "7 8", ";", None],
+    [keyword("a"), keyword("b1"), ":a", 0.5, -0.25, 12345678.123456789, 10**18],
 ]
 ODD = [
     *(2**64, 1e300, "e\u0301", "\u00e9", [True, 1], [[1, 2], 3], [["r", 1, None]], "1\u0663"),
     *(Raw("{:value 1}", '{"value": 1}'), Raw("#{10 9 100}", "[]"), Raw("#{:a 1}", "NaN")),
     *(Raw("007", "-0"), Raw("1N", "1E2"), Raw("\\a", '"\\u0061"'), Raw("(1 2)", "[1 ,2]")),
+    *(Raw('#{"b" "a"}', '["b", "a"]'), Raw('#"a"', "[1 2 3 4]"), Raw("{1 2 3 4}", "-0.0")),
     *(Raw('#inst "2020"', '"\\/"'), Raw("1/2", "0.10"), Raw("sym", '":a"'), Raw("##Inf", "1.")),
 ]
 ERRORS = [
     *(None, None, keyword("timeout"), keyword("mismatch"), keyword("not-found"), "no leader"),
     *([keyword("mismatch"), 1], Raw("{:type :timeout}", '{"code": 404}'), 404),
+    *(
+        Raw(it, json.dumps(it))
+        for it in ("after 5 ms", "after 6 ms", 'no "t" 0.10', "in [1 2 3 4]")
+    ),
 ]
 FUNCTIONS = [
     *[("read", "write", "cas")] * 4,
@@ -146,6 +155,44 @@ def random_events(rng):
     return events
 
 
+def random_transactions(rng):
+    """The events of a short history of transactions. A few of them are unusual."""
+    keys = rng.choice([[0, 1, 2], ["x", "y"], [keyword("x"), keyword("y"), -1], [1, "1", True]])
+    change, spell = rng.choice(["append", "append", "w"]), rng.choice([int, int, int, str])
+    odd, timed = rng.choice([0, 0, 0.02]), rng.random() < 0.7
+    events, pending, held = [], {}, {}
+
+    def answer(f, place, value):
+        if f == "r":
+            return held.get(place, rng.choice([None, []]) if change == "append" else None)
+        held[place] = [*held.get(place, []), value] if f == "append" else value
+        return value
+
+    def written(f, place, value):
+        step = [keyword(f), keys[place], value]
+        if rng.random() < odd:
+            step[rng.randrange(3)] = rng.choice([*ODD, *NUMBERS])
+        return step
+
+    for now in range(rng.choice([4, 20, 80])):
+        process = rng.randrange(3)
+        if steps := pending.pop(process, None):
+            kind = rng.choice(["ok"] * 6 + ["fail", "info"])
+            if kind == "ok":
+                steps = [(f, place, answer(f, place, value)) for f, place, value in steps]
+        else:
+            functions = rng.choices(["r", change], k=rng.randint(1, 5))
+            kind, steps = "invoke", pending.setdefault(process, [])
+            for at, f in enumerate(functions):
+                steps.append(
+                    (f, rng.randrange(len(keys)), None if f == "r" else spell(5 * now + at))
+                )
+        value = [written(*it) for it in steps if rng.random() >= odd]
+        event = {"process": process, "type": keyword(kind), "f": keyword("txn"), "value": value}
+        events.append(event | ({"time": now} if timed else {}))
+    return events
+
+
 def as_edn(value):
     match value:
         case Raw():
@@ -172,7 +219,7 @@ def as_json(value):
 
 def random_file(rng, events=None):
     """The content of a file in one of the formats. Some files are damaged."""
-    events = events or random_events(rng)
+    events = events or rng.choice([*[random_events] * 4, random_transactions])(rng)
     match rng.choice(["edn", "edn", "json", "json", "jsonl", "log"]):
         case "edn":
             tag = rng.choice(["", "", "#jepsen.history.Op"])
@@ -181,8 +228,11 @@ def random_file(rng, events=None):
             )
             text = left + between.join(tag + as_edn(it) for it in events) + right
         case "json":
-            left, between, right = rng.choice([("", "\n", "\n"), ("[\n", ",\r\n", "\n]")])
+            left, between, right = rng.choice(
+                [("", "\n", "\n"), ("[\n", ",\r\n", "\n]"), ("[", ", ", "]")]
+            )
             text = left + between.join(map(as_json, events)) + right
+            text = text.replace(", ", rng.choice([", ", ", ", ",", ",\n  "]))
         case "jsonl":
             header = {"format": "quorum-harness-history", "origin_monotonic_ns": rng.randrange(2)}
             text = "".join(f"{as_json(it)}\n" for it in [header, *events])
