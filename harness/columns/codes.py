@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from contextlib import suppress
-from itertools import count, filterfalse
+from itertools import count, repeat
 
 import numpy as np
 
@@ -103,11 +103,15 @@ class Codes:
 
     def encode_texts(self, texts: Sequence[str]) -> Numbers:
         """Like :meth:`encode`, but faster for texts."""
-        new = [*filterfalse(self._known.__contains__, dict.fromkeys(texts))]
+        found = numbers(map(self._known.get, texts, repeat(ABSENT)), len(texts))
+        places = np.flatnonzero(found == ABSENT)
+        unknown = [*map(texts.__getitem__, places.tolist())]
         first = len(self.others) << _TAG_BITS | _OTHER
-        self._known.update(zip(new, count(first, 1 << _TAG_BITS)))
+        new = dict(zip(dict.fromkeys(unknown), count(first, 1 << _TAG_BITS)))
+        self._known.update(new)
         self.others += new
-        return numbers(map(self._known.__getitem__, texts), len(texts))
+        found[places] = numbers(map(new.__getitem__, unknown), len(unknown))
+        return found
 
     def value(self, code: int) -> Value:
         """The inverse of :meth:`code`."""

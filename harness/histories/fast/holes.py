@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import re
 from array import array
+from itertools import count
 from typing import NamedTuple, TypeAlias
 
 import msgspec
@@ -34,9 +35,16 @@ _ESCAPES = ((b"\\\\", b"\x06"), (b'\\"', b"\x07"))
 _WORD = 8
 _MARGIN = bytes(3 * _WORD)
 """Gaps around the text, so that whole words can be read before and after each byte."""
-_NAMES = ("invoke", "ok", "fail", "info", "nemesis", "r", "w", "append", "read", "write", "txn")
-"""These texts stay in the skeletons of JSON, because they tell the kinds of lines and steps."""
-_NAME_WORDS = np.array([int.from_bytes(f'{it}"'.encode(), "little") for it in _NAMES], "u8")
+_KINDS = ("invoke", "ok", "fail", "info", "nemesis", "r", "w", "append")
+_FREQUENT = ("read", "write", "cas", "get", "put", "add", "txn", "n1", "n2", "n3", "n4", "n5")
+_NAMES = [int.from_bytes(f'{it}"'.encode(), "little") for it in (*_KINDS, *_FREQUENT)]
+"""These texts stay in the skeletons of JSON. Some tell the kinds of lines and steps, and the others
+only save time."""
+_SLOTS = next(size for size in count(1) if len({it % size for it in _NAMES}) == len(_NAMES))
+_NAME_IN_SLOT = np.zeros(_SLOTS, np.uint64)
+_NAME_IN_SLOT[[it % _SLOTS for it in _NAMES]] = _NAMES
+_UNCHANGED = bytes(range(256))
+"""With a table, ``translate`` deletes faster than without one."""
 _FIRST = np.array([256**it - 1 for it in range(_WORD + 1)], "u8")
 """For each length up to a word, the bits of a word's first bytes."""
 _MOST_DIGITS, _MOST_BEFORE_POINT = 19, 15
@@ -149,7 +157,7 @@ class Cutter:
         tokens = np.concatenate([it.tokens for it in found])
         if sum(len(it.tokens) > 0 for it in found) > 1:
             tokens = tokens[np.argsort(np.concatenate([it.places for it in found]), kind="stable")]
-        return Cut(with_escapes(bytes(buffer).translate(None, bytes([_GAP]))), tokens)
+        return Cut(with_escapes(bytes(buffer).translate(_UNCHANGED, bytes([_GAP]))), tokens)
 
     def _texts(self, text: Bytes) -> _Holes:
         """Replaces the texts in quotes by gaps."""
@@ -247,7 +255,8 @@ def _words(text: Bytes) -> NDArray[np.uint64]:
 def _is_name(text: Bytes, spans: Spans) -> Flags:
     """Which texts in quotes are :data:`_NAMES`."""
     words = _words(text)[spans.starts + 1] & _FIRST.take(spans.ends - spans.starts - 1, mode="clip")
-    return np.isin(words, _NAME_WORDS)
+    is_name: Flags = _NAME_IN_SLOT.take((words % _SLOTS).view(np.int64)) == words
+    return is_name
 
 
 def _integers(text: Bytes, ends: Numbers, sizes: Numbers, done: int = 0) -> Numbers:

@@ -31,6 +31,9 @@ def take_values(pairs: Sequence[tuple[Event, Event]]) -> Iterator[Assumption]:
         own = [(call, end) for call, end in pairs if call.f == f]
         answered = [(call, end) for call, end in own if end.type == "ok" and _is_data(f, end.value)]
         if not (late := [(call, end) for call, end in answered if call.value is None]):
+            # A text may be a status in the fast reader's sample, and data in another answer.
+            if any(call.value is None and isinstance(end.value, str) for call, end in own):
+                yield Assumption("no-value-in-answer")
             continue
         reads = [end.value for call, end in pairs if usual_name(call.f or "") == "read"]
         is_total = usual_name(f) == "add" and not any(isinstance(one, tuple) for one in reads)

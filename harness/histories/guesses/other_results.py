@@ -54,7 +54,7 @@ def _candidates(call: Entry, end: Entry) -> Iterator[tuple[str, str, _Taker]]:
     if not is_cas or end.type != "fail":
         return
     found = [name for name in names if plain_name(name) in _FOUND]
-    # The compiled core can read the file only if there are no candidates.
+    # The fast reader can read the file only if there are no candidates.
     is_unclear = reason_of(end.error) is Reason.UNCLEAR
     for name in (name for name in names if name not in found):
         named = usual.get(name) in ("error", "status", "code", "result")

@@ -219,6 +219,13 @@ def test_the_general_reader_reads_a_register_whose_value_looks_like_steps(tmp_pa
     assert not compare(path)
 
 
+def test_a_write_has_the_value_of_its_answer_although_the_first_answer_is_a_status(tmp_path):
+    write = '0 :invoke :write nil\n0 :ok :write "%s"\n'
+    (path := tmp_path / "history.txt").write_text(write % "OK" + write % "7 8")
+    assert not compare(path)
+    assert read_history(path).history.operations[1].call.value == "7 8"
+
+
 def test_nil_in_a_log_is_not_the_function_of_the_call(tmp_path):
     path = tmp_path / "history.txt"
     rows = (
