@@ -20,9 +20,8 @@ from dataclasses import dataclass
 
 from harness.checker.model import Choice, Model, Refused, State, replayed
 from harness.checker.models.registry import parse_model
-from harness.checker.search.engines import by_python
+from harness.checker.objects import judge
 from harness.checker.search.limits import Budget, LimitReached
-from harness.checker.search.problem import to_problem
 from harness.core.errors import UsageError
 from harness.core.operations import Event, Invoke, Operation, Outcome, operation
 from harness.core.protocols import Limits
@@ -152,16 +151,18 @@ class LiveCheck:
         If there are several, it is the one that returned first.
         """
         operations = self._keys[key]
-        budget = _SearchBudget(self._limits, len(operations))
+        budget = Budget(self._limits)
+        budget.last_step = MAX_VISITED + len(operations)
         budget.check()
         state = self._states[key] = self._replay(self._states.get(key, self._model.init), returned)
         if not isinstance(state, (Refused, Choice)):
             return None
-        problem = to_problem(tuple(operations.values()), self._model)
-        found = by_python(problem, budget)
-        if found.dead is not None:
-            return problem.of_event(found.dead)
-        order = [problem.operations[place] for place in found.order or ()]
+        found = judge(key, tuple(operations.values()), self._model, budget)
+        if found.limit is not None:
+            raise LimitReached(found.limit)
+        if found.witness is None:
+            return found.culprit
+        order = [operations[index] for index in found.witness]
         # Operations that took effect but have not returned yet would be replayed again when they
         # do.
         if not any(item.index in self._open for item in order):
@@ -180,24 +181,3 @@ class LiveCheck:
             return replayed(self._model, state, operations)
         except (ValueError, TypeError):
             return Refused("unreadable")  # the search reports the cause
-
-
-class _SearchBudget(Budget):
-    """A budget that also limits how many configurations a search visits."""
-
-    __slots__ = ("_left",)
-
-    def __init__(self, limits: Limits, operations: int) -> None:
-        super().__init__(limits)
-        self._left = MAX_VISITED + operations
-
-    def check(self) -> None:
-        """Stops the search when its steps, its time or the memory are used up.
-
-        Raises:
-            LimitReached: with the limit in words.
-        """
-        self._left -= 1
-        if self._left < 0:
-            raise LimitReached(f"{MAX_VISITED:,} search steps during the run")
-        super().check()

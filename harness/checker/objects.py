@@ -2,22 +2,33 @@
 
 from __future__ import annotations
 
-import time
+from array import array
 from collections.abc import Hashable, Sequence
+from contextlib import suppress
 from dataclasses import replace
+from functools import partial
 
-from harness.checker.model import Model
+import numpy as np
+
+from harness.checker.model import Kind, Model, Shape, any_state
 from harness.checker.models.initial_states import own_work
-from harness.checker.search.engines import ENGINES, Engine, by_native, model_for, solve
-from harness.checker.search.limits import Budget, LimitReached
-from harness.checker.search.problem import partition, to_problem
-from harness.checker.search.witness import insert_by_time, unconstrained
-from harness.columns.rows import as_columns
-from harness.core.history.columns import between
+from harness.checker.search.built_in import Posed, kinds_of, pose
+from harness.checker.search.engines import ENGINES, Engine, solve
+from harness.checker.search.limits import Budget, LimitReached, in_turns
+from harness.checker.search.monitors import monitored
+from harness.checker.search.orders import with_idle
+from harness.checker.search.problem import Problem, partition, to_problem
+from harness.checker.search.timeline import Solution, timeline
+from harness.checker.search.wgl import wgl
+from harness.columns.arrays import Numbers, numbers
+from harness.columns.rows import Rows, as_columns
+from harness.core.history.columns import Columns, between, by_key
 from harness.core.operations import History, Operation
 from harness.core.util.gc_control import gc_disabled
-from harness.core.util.native import COMPILED
 from harness.core.util.record import record
+
+FEW = 40
+"""Up to this number of Python objects, making columns of them takes longer than it saves."""
 
 
 @record
@@ -29,12 +40,8 @@ class Judged:
         culprit: the operation that cannot be linearized. None if there is a legal order or if it is
             unknown.
         limit: the limit that stopped the search. None if the search was completed.
-        visited: how many configurations (intermediate states of the search) were visited.
-        widest: the highest number of configurations that the search kept at once.
-        search_ns: the time of the search, in nanoseconds.
         assumed: the model with the assumed initial state, if one was assumed.
         doubtful: whether the assumed state may be the work of the operations themselves.
-        for_any_initial: whether it is known that no initial state gets past the culprit.
     """
 
     key: Hashable
@@ -42,12 +49,8 @@ class Judged:
     witness: Sequence[int] | None = None
     culprit: Operation | None = None
     limit: str | None = None
-    visited: int = 0
-    widest: int = 0
-    search_ns: int = 0
     assumed: Model | None = None
     doubtful: bool = False
-    for_any_initial: bool = False
 
 
 def judge_all(
@@ -58,19 +61,22 @@ def judge_all(
     Unless ``complete``, the other objects may be left out as soon as one has a violation.
 
     Raises:
-        UsageError: the model does not have one of the operations, or the native engine is missing.
+        UsageError: the model does not have one of the operations.
     """
-    search = ENGINES[engine]
+    chosen = ENGINES[engine]
     with gc_disabled():
         # Another initial state may still explain a violation.
         stops = not complete and model.initial_states is None
-        found = _in_core(history.operations, model, budget, search, stops=stops)
-        if found is None:
-            parts = partition(history, model).items()
-            found = [judge(key, operations, model, budget, search) for key, operations in parts]
+        columns = _columns(history.operations, model, chosen) if model.builtin else None
+        if columns is not None and (posed := pose(columns, model)):
+            found = _together(columns, posed, budget, chosen, stops=stops)
+        else:
+            is_readable = columns is not None and kinds_of(columns, model) is not None
+            parts = by_key(columns) if columns and is_readable else partition(history, model)
+            found = _in_turns([*parts.items()], model, budget, chosen, stops=stops)
         if model.initial_states is None:
             return found
-        return [_with_other_initial(it, model, budget, search) for it in found]
+        return [_with_other_initial(it, model, budget, chosen) for it in found]
 
 
 def judge(
@@ -78,74 +84,158 @@ def judge(
     operations: Sequence[Operation],
     model: Model,
     budget: Budget,
-    engine: Engine = solve,
+    engine: Engine = Engine.FASTEST,
 ) -> Judged:
     """The verdict for one object."""
+    columns = _columns(operations, model, engine) if model.builtin else None
+    if columns is not None and (posed := pose(columns, model)) and len(posed.effects.initial) == 1:
+        (found,) = _together(columns, posed, budget, engine, stops=False)
+        return replace(found, key=key, operations=operations)
+    return _in_turns([(key, operations)], model, budget, engine, stops=False)[0]
+
+
+def _columns(operations: Sequence[Operation], model: Model, engine: Engine) -> Columns | None:
+    """The operations as columns, if that is possible and helps."""
+    is_short = len(operations) <= FEW and not isinstance(operations, Columns)
+    if engine is Engine.WGL or (is_short and model.monitor is None):
+        return None
+    with suppress(TypeError, OverflowError):
+        return as_columns(operations)
+    return None
+
+
+def _together(
+    columns: Columns, posed: Posed, budget: Budget, engine: Engine, *, stops: bool
+) -> list[Judged]:
+    """The verdicts for all keys of registers or counters."""
+    parts = by_key(columns)
     try:
         budget.check()
+        solved = solve(posed.effects, budget, engine, stops=stops)
     except LimitReached as limit:
-        return Judged(key, operations, limit=limit.words)
-    found = _in_core(operations, model, budget, engine)
-    if found is not None and len(found) == 1:
-        return replace(found[0], key=key, operations=operations)
-    return _in_python(key, operations, model, budget, engine)
+        return [Judged(key, operations, limit=limit.words) for key, operations in parts.items()]
+    ordered, idle = posed.rows[solved.order], posed.idle.by_key()
+    indexes = array("q", ordered.column("index").tobytes())
+    bounds = np.searchsorted(posed.effects.owner[solved.order], np.arange(len(parts) + 1)).tolist()
+    found = []
+    for owner, (key, operations) in enumerate(parts.items()):
+        own = slice(bounds[owner], bounds[owner + 1])
+        if (place := solved.culprits.get(owner)) is not None:
+            (culprit,) = columns.make(posed.rows[place : place + 1])
+            found.append(Judged(key, operations, culprit=culprit))
+        elif owner in solved.limits:
+            found.append(Judged(key, operations, limit=solved.limits[owner].words))
+        elif key in idle:
+            found.append(Judged(key, operations, _witness(ordered[own], idle[key])))
+        else:
+            found.append(Judged(key, operations, indexes[own]))
+    return [it for it in found if it.culprit][:1] if stops and solved.culprits else found
 
 
-def _in_core(
-    operations: Sequence[Operation],
+def _in_turns(
+    parts: Sequence[tuple[Hashable, Sequence[Operation]]],
     model: Model,
     budget: Budget,
     engine: Engine,
     *,
-    stops: bool = False,
-) -> list[Judged] | None:
-    """The verdict for each key, or only for the first violated one if the check ``stops`` there.
-
-    None if the compiled core lacks the model or the values.
-    """
-    columns = as_columns(operations) if model.builtin and engine is by_native else None
-    if columns is None:
-        return None
-    result = COMPILED.judge(columns.rows, model.builtin, budget.check, stops)
-    if result is None:
-        return None
-    parts, error = result
-    if error is not None and not isinstance(error, LimitReached):
-        raise error
-    found = []
-    for key, rows, verdict in parts:
-        some = columns.view(rows)
-        if verdict is not None:
-            order, dead, for_any, visited, widest, ns = verdict
-            culprit = dead and columns.make(dead)[0]
-            found.append(
-                Judged(key, some, order, culprit, None, visited, widest, ns, None, False, for_any)
-            )
-        elif error is not None:
-            found.append(Judged(key, some, limit=error.words))
-        else:
-            found.append(_in_python(key, some, model, budget, engine))
-    return found
+    stops: bool,
+) -> list[Judged]:
+    """The verdicts for the objects of any model."""
+    objects = dict(enumerate(parts))
+    searches = {at: partial(_one, *it, model, engine) for at, it in objects.items()}
+    found = {}
+    for at, it in in_turns(searches, [len(it) for _, it in parts], budget):
+        found[at] = Judged(*objects[at], limit=it.words) if isinstance(it, LimitReached) else it
+        if stops and found[at].culprit:
+            return [found[at]]
+    return [found[at] for at in objects]
 
 
-def _in_python(
-    key: Hashable, operations: Sequence[Operation], model: Model, budget: Budget, engine: Engine
+def _one(
+    key: Hashable,
+    operations: Sequence[Operation],
+    model: Model,
+    engine: Engine,
+    budget: Budget,
+    until: Operation | None = None,
 ) -> Judged:
-    """The verdict for one object. Python converts the operations for the engine."""
-    try:
-        budget.check()
-        problem = to_problem(operations, model_for(engine, model))
-        began = time.thread_time_ns()
-        found = engine(problem, budget)
-    except LimitReached as limit:
-        return Judged(key, operations, limit=limit.words)
-    seen = (found.visited, found.widest, time.thread_time_ns() - began)
-    if found.order is None:
-        assert found.dead is not None
-        return Judged(key, operations, None, problem.of_event(found.dead), None, *seen)
-    order = [problem.operations[place] for place in found.order]
-    witness = tuple(insert_by_time(order, unconstrained(operations, problem.operations, model)))
-    return Judged(key, operations, witness, None, None, *seen)
+    """The verdict for one object, by its monitor or by a search.
+
+    With ``until``, the history ends just before the return of this operation.
+
+    Raises:
+        LimitReached: the budget is used up.
+    """
+    columns = (
+        _columns(operations, model, engine) if engine is Engine.FASTEST and model.monitor else None
+    )
+    kinds = None if columns is None else kinds_of(columns, model)
+    if columns is not None and kinds is not None:
+        rows = columns.rows[kinds > Kind.IDLE]
+        events = timeline(columns.view(rows), model, rows.column("start"), rows.column("end"))
+        last = None if until is None else int(events.ends[rows.column("index") == until.index][0])
+        if found := monitored(events, budget, last):
+            if found.dead is not None:
+                return Judged(key, operations, culprit=events.returning_at(found.dead))
+            idle = columns.rows[kinds == Kind.IDLE]
+            return Judged(key, operations, _witness(rows[np.asarray(found.order, int)], idle))
+    if engine is Engine.WGL:  # A wrong declaration must not mislead the second opinion.
+        model = replace(model, shape=lambda _: Shape(Kind.OTHER), project=any_state, commutes=False)
+    problem = to_problem(operations, model)
+    found = wgl(problem, budget) if engine is Engine.WGL else _solve(problem, budget, engine, until)
+    if found.dead is not None:
+        return Judged(key, operations, culprit=problem.returning_at(found.dead))
+    order = [problem.operations[place] for place in np.asarray(found.order, int).tolist()]
+    if left_out := _idle(operations, problem):
+        merged = with_idle(
+            numbers([it.start for it in order]), numbers([it.start for it in left_out])
+        )
+        order = [*map([*order, *left_out].__getitem__, merged.tolist())]
+    return Judged(key, operations, tuple(it.index for it in order))
+
+
+def _solve(problem: Problem, budget: Budget, engine: Engine, until: Operation | None) -> Solution:
+    effects, places = problem.effects(), np.arange(len(problem.classes))
+    if until is not None:
+        place = [it.index for it in problem.operations].index(until.index)
+        effects, places = effects.before(int(problem.ends[place]))
+    solved = solve(effects, budget, engine)
+    if solved.limits:
+        raise solved.limits[0]
+    if solved.culprits:
+        return Solution(None, int(effects.ends[solved.culprits[0]]))
+    return Solution(places[solved.order], None)
+
+
+def _idle(operations: Sequence[Operation], problem: Problem) -> list[Operation]:
+    """The operations that a witness must have, although they do not restrict the order."""
+    if len(operations) == len(problem.operations):
+        return []
+    known = {it.index for it in problem.operations}
+    others = (it for it in operations if it.index not in known and it.end is not None)
+    return [it for it in others if problem.model.action(it) is not None]
+
+
+def _witness(order: Rows, idle: Rows) -> Sequence[int]:
+    """The indexes of a legal order, with the operations that are legal at any place."""
+    indexes: Numbers = order.column("index")
+    if len(idle):
+        merged = with_idle(order.column("start"), idle.column("start"))
+        indexes = np.append(indexes, idle.column("index"))[merged]
+    return array("q", indexes.tobytes())
+
+
+def order_before(
+    operations: Sequence[Operation], culprit: Operation, model: Model, budget: Budget
+) -> Sequence[int] | None:
+    """A legal order of the operations that returned before the culprit. None if there is none.
+
+    Raises:
+        LimitReached: the budget is used up.
+    """
+    assert culprit.end is not None
+    called = between(operations, "start", high=culprit.end)
+    return _one(None, called, model, Engine.FASTEST, budget, culprit).witness
 
 
 def _with_other_initial(best: Judged, model: Model, budget: Budget, engine: Engine) -> Judged:
@@ -155,7 +245,7 @@ def _with_other_initial(best: Judged, model: Model, budget: Budget, engine: Engi
     be the work of the first operations is not used for this, because it would mislead.
     """
     culprit, operations = best.culprit, best.operations
-    if culprit is None or model.initial_states is None or best.for_any_initial:
+    if culprit is None or model.initial_states is None:
         return best
     before = between(operations, "start", high=culprit.end or 0)
     is_own, is_cause = own_work(operations, model), own_work(before, model)

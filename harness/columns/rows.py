@@ -21,7 +21,7 @@ from harness.columns.arrays import (
 from harness.columns.codes import compared
 from harness.columns.steps import READ
 from harness.columns.table import Label, Table, table_of
-from harness.core.history.columns import FOREVER, Columns, Field
+from harness.core.history.columns import FOREVER, Columns, Field, known_columns
 from harness.core.operations import Operation
 from harness.core.values import Value
 
@@ -158,10 +158,5 @@ class Rows:
 
 def as_columns(operations: Sequence[Operation]) -> Columns:
     """The operations as columns. See :func:`table_of` for the errors."""
-    if isinstance(operations, Columns):
-        return operations
-    known: Columns | None = getattr(operations, "columns", None)
-    # A list may have been changed.
-    if known is not None and (isinstance(operations, tuple) or known.objects == operations):
-        return known
-    return Columns(Rows(table_of(operations)), operations)
+    known = known_columns(operations)
+    return Columns(Rows(table_of(operations)), operations) if known is None else known

@@ -30,11 +30,9 @@ from harness.checker.model import (
     any_state,
     no_shape,
 )
-from harness.checker.search import native
-from harness.checker.search.engines import ENGINES, present
+from harness.checker.search import antichain, engines, windows
+from harness.checker.search.engines import ENGINES, Engine
 from harness.checker.search.limits import Budget
-from harness.checker.search.native import MISSING
-from harness.checker.search.problem import to_problem
 from harness.core.operations import MISMATCH, PLAIN_READS, Call, History, Operation, Outcome
 from harness.core.protocols import Limits
 from harness.core.values import Value
@@ -538,7 +536,7 @@ def disagreement(history: History, model: Model) -> str | None:
     expected = Verdict.VALID if judge(history, model) else Verdict.INVALID
     culprits: list[int | None] = []
     # Some engines have two names. The weaker levels do not depend on the engine.
-    for engine in {ENGINES[it]: it for it in present()}.values():
+    for engine in {ENGINES[it]: it for it in ENGINES}.values():
         levels: When = "never" if culprits else "always"
         result = check(history, model, engine=engine, limits=Limits(time_s=inf), levels=levels)
         if result.verdict is not expected:
@@ -574,33 +572,23 @@ def _may_give_way(
     )
 
 
+@patch.object(objects, "FEW", 0)
+@patch.object(engines, "TINY", 0)
+@patch.object(windows, "SIZE", 3)
+@patch.multiple(antichain, PATIENCE=1, _DISTANCES=(0, 1, 4), _DEPTH=2, _BATCH=1)
 def wrong_method(history: History, model: Model, culprit: int | None) -> str | None:
-    """Tests each search method of the compiled core alone. Returns the first error, or None.
+    """Tests the methods that only long histories need. Returns the first error, or None.
 
-    Normally the core chooses the methods, and needs only a few of them for such small histories.
-
-    ``culprit`` is the operation that cannot be linearized, or None if there is a legal order. The
-    search must stop at the return of this operation. Only the method ``refute`` may stop later.
-    Only ``antichain`` and ``walk`` must give a result.
+    These are the columns, the monitor for registers, the windows, the local proofs, and the new
+    beginning of a search that has forgotten its way. ``culprit`` is the operation that cannot be
+    linearized, or None if there is a legal order.
     """
-    if MISSING is not None:
-        return None
-    problem = to_problem(history.operations, model)
-    for method in ("antichain", "walk", "refute", "windows", "zones"):
-        found = native.search(problem, Budget(Limits()), method)
-        if found.dead is None:
-            if found.order is None and method in ("antichain", "walk"):
-                return f"{method}: no answer"
-            if found.order is not None and culprit is not None:
-                return f"{method}: an order although there is none"
-            continue
-        returns = [
-            problem.operations[event >> 1].index for event in problem.events[: found.dead + 1]
-        ]
-        if culprit is None:
-            return f"{method}: no order although there is one"
-        if culprit not in returns or (method != "refute" and culprit != returns[-1]):
-            return f"{method}: not the first return that no legal order gets past"
+    for engine in (Engine.FASTEST, Engine.SEARCH):
+        found = objects.judge(None, history.operations, model, Budget(Limits(time_s=inf)), engine)
+        if (found.culprit and found.culprit.index) != culprit:
+            return f"{engine}, as if long: {found.culprit} is not the first violation, {culprit}"
+        if culprit is None and (wrong := verify_witness(history, model, {None: found.witness})):
+            return f"{engine}, as if long: {wrong}"
     return None
 
 

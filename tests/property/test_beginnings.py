@@ -15,7 +15,7 @@ from hypothesis import given
 
 from harness.checker import check, parse_model, verify_witness
 from harness.checker.model import State
-from harness.checker.search.engines import present
+from harness.checker.search.engines import ENGINES
 from harness.core.operations import History, Operation, Outcome
 from harness.core.verdict import Verdict
 from tests.oracles.fuzz_checker import EXTRA, SUBJECTS, CallGenerator, arbitrary, judge
@@ -140,4 +140,4 @@ def test_a_possible_initial_state_is_found(
     rng: random.Random,
 ) -> None:
     history = arbitrary(rng, replace(subject, start=rng.choice(initial_states)), 7)
-    assert difference(history, name, all_states, present()) is None
+    assert difference(history, name, all_states, [*ENGINES]) is None

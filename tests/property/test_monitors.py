@@ -9,6 +9,7 @@ from __future__ import annotations
 import random
 from collections.abc import Callable
 from dataclasses import dataclass, replace
+from functools import partial
 from pathlib import Path
 from types import ModuleType
 
@@ -19,15 +20,15 @@ from hypothesis import strategies as st
 from harness.checker import parse_model, verify_witness
 from harness.checker.checks.linearizability import judge
 from harness.checker.model import Model
-from harness.checker.search import native
+from harness.checker.search.effects import NONE
 from harness.checker.search.limits import Budget, LimitReached
 from harness.checker.search.monitors import monitored, registers
-from harness.checker.search.problem import Problem, Solution, to_problem
+from harness.checker.search.problem import Problem, to_problem
+from harness.checker.search.timeline import Solution
 from harness.checker.search.wgl import wgl
 from harness.core.operations import History
 from harness.core.protocols import Limits
 from tests.oracles.fuzz_checker import SUBJECTS, UNIQUE, random_history
-from tests.support.toolchain import need_native
 
 pytestmark = pytest.mark.slow
 
@@ -43,10 +44,20 @@ def random_trial(seed: int, name: str, size: int = 16) -> History:
     )
 
 
+def by_monitor(problem: Problem, budget: Budget, module: ModuleType = registers) -> Solution | None:
+    """The result of the model's monitor, or of the one for registers."""
+    if problem.model.monitor is not None:
+        return monitored(problem, budget)
+    (decided,), (culprit,), order = module.registers(problem.effects(), budget)
+    if not decided:
+        return None
+    return Solution(order, None) if culprit == NONE else Solution(None, problem.ends[culprit])
+
+
 def difference(
     history: History,
     model: Model,
-    monitor: Callable[[Problem, Budget], Solution | None] = monitored,
+    monitor: Callable[[Problem, Budget], Solution | None] = by_monitor,
 ) -> str | None:
     """Returns what is wrong with a monitor's result, or None if the result is correct.
 
@@ -67,15 +78,8 @@ def difference(
         return f"valid: {known.order is not None}, should be {found.order is not None}"
     if known.order is None:
         return None if known.dead == found.dead else f"ends at {known.dead}, not at {found.dead}"
-    answer = judge(
-        None,
-        history.operations,
-        model,
-        Budget(Limits()),
-        lambda *_: replace(found, order=known.order),
-    )
-    assert answer.witness is not None
-    return verify_witness(history, model, {None: answer.witness})
+    order = [problem.operations[place].index for place in known.order]
+    return verify_witness(History(problem.operations), model, {None: order})
 
 
 @pytest.mark.parametrize("name", UNIQUE)
@@ -102,19 +106,6 @@ def test_monitors_do_not_decide_if_a_value_is_written_twice(name: str) -> None:
     assert twice > 200
 
 
-def test_the_compiled_register_monitor_agrees_with_the_search() -> None:
-    need_native()
-
-    def compiled(problem: Problem, budget: Budget) -> Solution | None:
-        found = native.search(problem, budget, "zones")
-        return None if found.order is None and found.dead is None else found
-
-    model = parse_model(REGISTER)
-    answers = [difference(random_trial(seed, REGISTER), model, compiled) for seed in range(600)]
-    assert set(answers) <= {None, "none"}
-    assert answers.count(None) >= 540
-
-
 def test_the_set_monitor_decides_histories_with_repeated_elements() -> None:
     model = parse_model("set")
     for seed in range(200):
@@ -135,72 +126,48 @@ For each broken condition, the monitor must give a wrong result for at least one
 class Mutation:
     """A condition in the code of a monitor, and a change that breaks it.
 
-    The change replaces the text ``right`` in ``module`` by the text ``wrong``. Then the monitor
-    gives wrong results for some histories of ``model``.
+    The change replaces the text ``right`` in the monitor for registers by the text ``wrong``.
     """
 
     condition: str
-    module: ModuleType
     right: str
     wrong: str
-    model: str
-    first_seed: int = 0
-    """The first seed to try.
-
-    If the error is rare, this seed is close to the first one that shows it, which saves time.
-    """
 
 
 REGISTER, SET, FIFO, BAG = UNIQUE
 MUTATIONS = [
     Mutation(
-        "register: forward zones do not overlap",
-        registers,
-        "if other.first < one.last:",
-        "if False:",
-        REGISTER,
+        "the order respects real time",
+        "np.maximum.accumulate(calls) > ends",
+        "False",
     ),
     Mutation(
-        "register: no backward zone within a forward one",
-        registers,
-        "if before >= 0 and forward[before].last > block.first:",
-        "if False:",
-        REGISTER,
+        "an unanswered write took effect if it was read",
+        "is_marked]] = True",
+        "is_marked]] |= False",
     ),
     Mutation(
-        "register: the order within a block respects real time",
-        registers,
-        "if not self.intervals.keeps_time(block.order, ends):",
-        "if False:",
-        REGISTER,
+        "the initial value comes first",
+        "np.minimum.at(zones[count:], effects.owner, calls)",
+        "zones[count:] = len(effects) * 2",
     ),
     Mutation(
-        "register: an unanswered write took effect if it was read",
-        registers,
-        "writes.append(writer)\n",
-        "pass\n",
-        REGISTER,
+        "only one cas replaces a value",
+        "[parents[chained]] > 1",
+        "[parents[chained]] > 9",
     ),
     Mutation(
-        "register: the value that an unanswered cas expects was written too",
-        registers,
-        "observed.append(at[cls])",
-        "pass",
-        REGISTER,
+        "an observed value has a source", "(kind != WRITE) & ~has_source", "has_source & False"
     ),
     Mutation(
-        "register: the initial value comes first",
-        registers,
-        "block.first = -1",
-        "pass",
-        REGISTER,
+        "both blocks of a conflict are suspects",
+        "np.minimum.accumulate(ends[::-1])[::-1] < calls",
+        "False",
     ),
     Mutation(
-        "register: every compare-and-set has a place",
-        registers,
-        "if order is None or len(order) < len(writes) + sum(map(len, readers.values())):",
-        "if order is None:",
-        REGISTER,
+        "a zone may start with its last call",
+        "np.minimum(first_return, last_call)",
+        "np.minimum(first_return, 99)",
     ),
 ]
 
@@ -208,22 +175,13 @@ MUTATIONS = [
 @pytest.mark.soak
 @pytest.mark.parametrize("mutation", MUTATIONS, ids=[item.condition for item in MUTATIONS])
 def test_a_broken_condition_is_noticed(mutation: Mutation) -> None:
-    assert mutation.module.__file__ is not None
-    source = Path(mutation.module.__file__).read_text()
+    source = Path(registers.__file__).read_text()
     assert source.count(mutation.right) == 1, "the code has changed, so update the mutation"
-    broken = ModuleType(mutation.module.__name__)
+    broken = ModuleType(registers.__name__)
     exec(compile(source.replace(mutation.right, mutation.wrong), "broken", "exec"), broken.__dict__)
-    model = parse_model(mutation.model)
-    name = "register" if model.monitor is None else model.monitor.__name__
-    model = replace(model, monitor=getattr(broken, name))
-
-    def is_noticed(seed: int) -> bool:
-        try:
-            return difference(random_trial(seed, mutation.model), model) not in (None, "none")
-        except (AssertionError, IndexError, KeyError):
-            return True
-
-    assert any(is_noticed(seed) for seed in range(mutation.first_seed, SEEDS))
+    model, monitor = parse_model(REGISTER), partial(by_monitor, module=broken)
+    answers = (difference(random_trial(seed, REGISTER), model, monitor) for seed in range(SEEDS))
+    assert any(it not in (None, "none") for it in answers)
 
 
 def test_a_long_queue_is_decided_quickly() -> None:

@@ -13,7 +13,7 @@ from harness.checker import parse_model
 from harness.checker.checks.linearizability import judge
 from harness.checker.live import LiveCheck, LiveVerdict
 from harness.checker.model import Model
-from harness.checker.search.antichain import search
+from harness.checker.search.engines import Engine
 from harness.checker.search.limits import Budget
 from harness.checker.search.problem import partition
 from harness.core.operations import Complete, Completion, Event, History, Invoke, Operation, Outcome
@@ -65,7 +65,7 @@ def culprit_after(events: Sequence[Event], model: Model) -> Operation | None:
     """
     parts = partition(History(pair(events)), model)
     budget = Budget(Limits())
-    judged = [judge(key, part, model, budget, search) for key, part in parts.items()]
+    judged = [judge(key, part, model, budget, Engine.SEARCH) for key, part in parts.items()]
     culprits = [item.culprit for item in judged if item.culprit is not None]
     return min(culprits, key=lambda item: (item.end or 0, item.index), default=None)
 

@@ -9,7 +9,7 @@ import subprocess
 
 import pytest
 
-from harness.checker.search.native import MISSING
+from harness.core.util.native import MISSING
 from tests.conftest import CI
 
 NO_CORE = f"no compiled core: {MISSING}"

@@ -19,7 +19,6 @@ from harness.checker.models.registry import parse_model
 from harness.checker.objects import Judged, judge, judge_all, returned
 from harness.checker.search.engines import ENGINES
 from harness.checker.search.limits import Budget
-from harness.checker.search.native import MISSING
 from harness.core.errors import UsageError, unknown
 from harness.core.findings import (
     CONTRADICTORY_READS,
@@ -29,7 +28,7 @@ from harness.core.findings import (
     Severity,
     finding,
 )
-from harness.core.history.columns import between, having, of_form, samples
+from harness.core.history.columns import between, having, known_columns, of_form, samples
 from harness.core.operations import PLAIN_READS, History, Operation, Outcome
 from harness.core.protocols import Limits
 from harness.core.results.extras import Extras
@@ -118,7 +117,7 @@ class Linearizability(CheckResult):
         return order_graph(self.history, self.model, found if key is None else key, level)
 
 
-def check(  # noqa: C901
+def check(
     history: History,
     model: Model | str,
     *,
@@ -141,10 +140,10 @@ def check(  # noqa: C901
         history: the operations of all clients.
         model: a :class:`Model`, or its name with options (see :func:`parse_model`).
         limits: the time and memory that the check may use, including its explanations.
-        engine: the search algorithm. ``python`` uses a fast special algorithm if the model has one,
-            and otherwise a general search. ``native`` does the same in compiled code. ``auto``
-            prefers ``native`` if it is installed. ``antichain`` always uses the general search in
-            Python. ``wgl`` uses a depth-first search, as an independent second opinion.
+        engine: the search algorithm. ``auto`` uses a fast special algorithm if the model has one,
+            and otherwise a general search. ``python`` and ``monitor`` do the same. ``antichain``
+            always uses the general search. ``wgl`` uses a plain depth-first search, as an
+            independent second opinion.
         promise: the required consistency level (:data:`harness.core.verdict.LEVELS`).
         levels: when to check the weaker levels: ``always``, ``never`` or ``unless lost``. The last
             skips this check, which can be slow, if data is lost or wrong.
@@ -160,13 +159,11 @@ def check(  # noqa: C901
             explanation is computed.
 
     Raises:
-        UsageError: the model or the level is unknown, the model does not have one of the
-            operations, or the native engine is not installed.
+        UsageError: the model or the level is unknown, or the model does not have one of the
+            operations.
     """
     if engine not in ENGINES:
         raise UsageError(f"unknown engine {engine!r}; known: {', '.join(ENGINES)}")
-    if engine == "native" and MISSING is not None:
-        raise UsageError(f"The native engine is not available: {MISSING}")
     if promise not in LEVELS:
         raise unknown("promise", promise, LEVELS)
     began = time.perf_counter()
@@ -179,7 +176,7 @@ def check(  # noqa: C901
     explain = explain or promise != LINEARIZABLE
     judged = judge_all(history, model, budget, engine, complete=explain)
     took = (time.perf_counter() - began) * 1e3
-    result = _result(history, model, judged, took)
+    result = _result(history, model, judged, took, budget.visited)
     if promise == LINEARIZABLE and result.anomalies:
         if not explain:
             return replace(result, history=history, model=model)
@@ -271,16 +268,14 @@ def lost_or_wrong(anomalies: Sequence[Anomaly]) -> bool:
 
 
 def _result(
-    history: History, model: Model, judged: Sequence[Judged], took_ms: float
+    history: History, model: Model, judged: Sequence[Judged], took_ms: float, visited: int
 ) -> Linearizability:
     """Combines the verdicts for all objects into one result. The worst verdict decides."""
     cut = [item for item in judged if item.limit is not None]
     figures: dict[str, Value] = {
         "operations": len(history),
         "keys": len(judged),
-        "visited": sum(item.visited for item in judged),
-        "widest": max((item.widest for item in judged), default=0),
-        "search_ms": round(sum(item.search_ns for item in judged) / 1e6, 3),
+        "visited": visited,
         "check_ms": round(took_ms, 3),
         "explain_ms": 0,
     }
@@ -311,8 +306,9 @@ def _result(
 
 def _number_judged(history: History, model: Model) -> int:
     """The number of operations, without the refused or unanswered ones that prove nothing."""
+    operations = known_columns(history.operations) or history.operations
     ignored = of_form(
-        history.operations, lambda it: it.outcome is not Outcome.OK and model.action(it) is None
+        operations, lambda it: it.outcome is not Outcome.OK and model.action(it) is None
     )
     return len(history) - len(ignored)
 

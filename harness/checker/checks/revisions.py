@@ -10,7 +10,13 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 
+import numpy as np
+
 from harness.checker.anomalies.results import anomaly, counted, in_key, result_of
+from harness.checker.search.timeline import positions
+from harness.columns.arrays import grouped, ranked
+from harness.columns.rows import Rows
+from harness.columns.table import NO_POSITION
 from harness.core import findings
 from harness.core.history.columns import Columns, by_key, of_form
 from harness.core.history.steps import changed_keys
@@ -39,11 +45,32 @@ class RevisionCheck:
         possible = of_form(evidence.history.operations, lambda it: it.outcome is not Outcome.FAIL)
         number = len(of_form(possible, lambda it: it.position is not None))
         if isinstance(possible, Columns) and TXN not in evidence.history.called():
-            possible = possible.view(possible.rows.of_keys_with_odd_positions([*CHANGES]))
+            possible = possible.view(_of_doubtful_keys(possible.rows))
         groups = by_key(possible).values() if number else ()
         found = (it for group in groups for it in _contradictions(group))
         scope = f"{counted(number, 'answer')} with a revision"
         return result_of(self.name, found, scope, None, {"positions": number, IDLE: not number})
+
+
+def _of_doubtful_keys(rows: Rows) -> Rows:
+    """The rows of the keys in which :func:`_contradictions` may find something."""
+    known = rows[rows.column("position") != NO_POSITION]
+    is_change = known.labelled(lambda it: it.f in CHANGES)
+    changes, reads = known[is_change], known[~is_change]
+    changes = changes[np.lexsort((changes.column("position"), changes.column("key")))]
+    keys, revisions = changes.column("key"), changes.column("position")
+    calls, ends = positions(changes.column("start"), changes.column("end"), ranked(keys)[0])
+    is_doubtful = np.maximum.accumulate(calls) > ends
+    is_doubtful[1:] |= (keys[1:] == keys[:-1]) & (revisions[1:] == revisions[:-1])
+    values, count = grouped(
+        np.append(keys, reads.column("key")),
+        np.append(changes.column("written"), reads.column("result")),
+    )
+    highest = np.full(count, NO_POSITION)
+    np.maximum.at(highest, values[: len(changes)], revisions)
+    is_early = reads.column("position") < highest[values[len(changes) :]]
+    doubtful = np.append(keys[is_doubtful], reads.column("key")[is_early])
+    return rows[np.isin(rows.column("key"), doubtful)]
 
 
 def _contradictions(operations: Sequence[Operation]) -> Iterator[Anomaly]:

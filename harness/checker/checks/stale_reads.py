@@ -7,16 +7,16 @@ because the time of the others is unclear. So the number of stale reads is a min
 
 from __future__ import annotations
 
-from bisect import bisect_right
-from collections import Counter
 from collections.abc import Mapping, Sequence
-from itertools import accumulate
-from typing import cast
 
-from harness.checker.anomalies.writes import WRITES, answered_reads, read_value, written_value
-from harness.core.history.columns import Columns, of_form, samples
+import numpy as np
+
+from harness.checker.anomalies.writes import WRITES
+from harness.columns.arrays import ranked
+from harness.columns.codes import NIL
+from harness.columns.rows import as_columns
+from harness.core.history.columns import FOREVER, samples
 from harness.core.operations import PLAIN_READS, Operation, Outcome
-from harness.core.values import Value
 
 
 def delays(operations: Sequence[Operation]) -> Mapping[int, int]:
@@ -26,26 +26,24 @@ def delays(operations: Sequence[Operation]) -> Mapping[int, int]:
     """
     if not all(it.call.f in PLAIN_READS | WRITES for it in samples(operations)):
         return {}
-    writes = of_form(operations, lambda it: it.call.f in WRITES and it.outcome is not Outcome.FAIL)
-    if isinstance(writes, Columns):
-        return dict(cast("Columns", answered_reads(operations)).rows.delays(writes.rows))
-    times = Counter(map(written_value, writes))
-    there: dict[Value, int] = {} if None in times else {None: -1}
-    """Value → a time at which it was certainly there, or had been."""
-    for it in operations:
-        if it.outcome is not Outcome.OK or it.end is None:
-            continue
-        value = read_value(it) if it.call.f in PLAIN_READS else written_value(it)
-        if times[value] == 1:
-            there[value] = min(there.get(value, it.end), it.end)
-    done = sorted((it.start, it.end) for it in writes if it.end is not None)
-    starts = [start for start, _ in done]
-    earliest = [*accumulate((end for _, end in reversed(done)), min)][::-1]
-    """When the first of the writes from here on was acknowledged."""
-    found = {}
-    for it in answered_reads(operations):
-        if read_value(it) in there:
-            later = bisect_right(starts, there[read_value(it)])
-            if later < len(done) and earliest[later] < it.start:
-                found[it.index] = it.start - earliest[later]
-    return found
+    rows = as_columns(operations).rows
+    writes = rows[rows.labelled(lambda it: it.f in WRITES and it.outcome is not Outcome.FAIL)]
+    reads = rows[rows.labelled(lambda it: it.f in PLAIN_READS and it.outcome is Outcome.OK)]
+    written = np.where(writes.labelled(lambda it: it.f == "delete"), NIL, writes.column("written"))
+    # The initial nil counts as a write before all others.
+    codes = np.concatenate(([NIL], written, reads.column("result")))
+    values, count = ranked(np.where(codes == rows.table.codes.code(""), NIL, codes))
+    nil, written, read = values[0], *np.split(values[1:], [len(writes)])
+    times = np.bincount(written, minlength=count)
+    there = np.full(count, FOREVER)  # When each value was certainly there, or had been.
+    np.minimum.at(there, values[1:], np.append(writes.column("end"), reads.column("end")))
+    there[times != 1] = FOREVER
+    if not times[nil]:
+        there[nil] = -1
+    # When the first of the writes from each one on was acknowledged.
+    earliest = np.minimum.accumulate(np.append(writes.column("end"), FOREVER)[::-1])[::-1]
+    replaced = earliest[np.searchsorted(writes.column("start"), there[read], side="right")]
+    is_stale = replaced < reads.column("start")
+    stale = reads[is_stale]
+    found = stale.column("start") - replaced[is_stale]
+    return dict(zip(stale.column("index").tolist(), found.tolist(), strict=True))

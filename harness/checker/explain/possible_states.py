@@ -4,25 +4,31 @@ It also finds the longest legal order before the *culprit*. The culprit is the o
 be linearized: no legal order gets past its return.
 
 An object can hold the value v between the times t and u if the history has a legal order with one
-more operation: a read of v that is called at t and returns at u. So the same search finds out which
-states are possible.
+more operation: a read of v that is called at t and returns at u. So the general search finds the
+possible states. It gets a read that allows any state that has not been found yet, until it fails.
 """
 
 from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
-from itertools import islice, pairwise
+from functools import cache
+from itertools import pairwise
 from math import inf
 
-from harness.checker.model import REGISTER, Kind, Model, Refused, State, any_state, replayed
-from harness.checker.search import native
-from harness.checker.search.antichain import Antichain, search
+import numpy as np
+
+from harness.checker.model import Kind, Model, Refused, Shape, State, any_state, replayed
+from harness.checker.objects import order_before, returned
+from harness.checker.search.antichain import search
+from harness.checker.search.effects import NEVER, NONE, QUERY
 from harness.checker.search.limits import Budget, LimitReached
-from harness.checker.search.problem import Problem, to_problem
-from harness.checker.search.witness import insert_by_time, unconstrained
+from harness.checker.search.orders import periods_of
+from harness.checker.search.problem import to_problem
+from harness.checker.search.windows import Numbered
+from harness.core.history.columns import between
 from harness.core.operations import Operation
 from harness.core.values import natural_order
 from harness.core.verdict import LaneSegment
@@ -39,6 +45,9 @@ _LONG = 400
 In a longer period, an object can have too many values for a list that explains anything.
 """
 
+
+_ASKED = -2
+"""The class of the read that asks for another state."""
 
 _MOST = 5_000
 """The longest legal order is computed only for objects with at most this many operations."""
@@ -114,54 +123,24 @@ def longest_order(
     """
     if len(operations) > _MOST:
         return Partial()
-    problem, _, _ = _without(operations, culprit, model)
     try:
-        found = (search if native.MISSING else native.search)(problem, budget)
+        found = order_before(operations, culprit, model, budget)
     except LimitReached:
         return Partial()
-    if found.order is None:
+    if found is None:
         return Partial()  # an earlier return may have no legal order either
-    order = [problem.operations[item] for item in found.order]
-    extra = [
-        item
-        for item in unconstrained(operations, problem.operations, model)
-        if item.end is not None and (item.end, item.index) < (culprit.end, culprit.index)
-    ]
+    by_index = {it.index: it for it in operations}
+    order = [by_index[index] for index in found]
+    # An operation that is legal at any place is in the order even if it returned later.
+    order = [it for it in order if returned(it) < returned(culprit) or not _is_idle(it, model)]
     after = replayed(model, model.init, [*order, culprit])
     reason = after.reason(model.describe) if isinstance(after, Refused) else None
-    return Partial(tuple(insert_by_time(order, extra)), reason)
+    return Partial(tuple(it.index for it in order), reason)
 
 
-def _without(
-    operations: Sequence[Operation], culprit: Operation, model: Model
-) -> tuple[Problem, int, int]:
-    """The history up to the return of the culprit, without the culprit.
-
-    Returns:
-        The problem, and the positions in its events at which the culprit was called and returned.
-    """
-    assert culprit.end is not None
-    end = culprit.end
-    whole = to_problem([item for item in operations if item.start <= end], model)
-    place = [item.index for item in whole.operations].index(culprit.index)
-    called, returned = whole.events.index(2 * place), whole.events.index(2 * place + 1) - 1
-    events = [event for event in whole.events if event >> 1 != place][:returned]
-    ended = {event >> 1 for event in events if event & 1}
-    answered = [operation in ended for operation in range(len(whole.classes))]
-    return _in_order_of_call(replace(whole, events=events, returned=answered)), called, returned
-
-
-def _in_order_of_call(problem: Problem) -> Problem:
-    """Numbers the operations by their calls, and leaves out those without one."""
-    kept = [event >> 1 for event in problem.events if not event & 1]
-    places = {operation: place for place, operation in enumerate(kept)}
-    return replace(
-        problem,
-        operations=[problem.operations[it] for it in kept],
-        classes=[problem.classes[it] for it in kept],
-        returned=[problem.returned[it] for it in kept],
-        events=[2 * places[event >> 1] + (event & 1) for event in problem.events],
-    )
+def _is_idle(operation: Operation, model: Model) -> bool:
+    action = model.action(operation)
+    return action is not None and model.shape(action) == Shape(Kind.IDLE)
 
 
 @dataclass(frozen=True, slots=True)
@@ -187,16 +166,13 @@ class _States:
     ) -> None:
         assert culprit.end is not None
         self.model, self.culprit, self.end = model, culprit, culprit.end
-        self.problem, self.called, self.returned = _without(operations, culprit, model)
+        self.problem = problem = to_problem(between(operations, "start", high=self.end), model)
+        place = [it.index for it in problem.operations].index(culprit.index)
+        self.called, self.returned = int(problem.calls[place]), int(problem.ends[place])
+        effects, places = problem.effects().before(self.returned)
+        self.others = effects[places != place]
         self.spans = self._spans(shown)
         self.budget = budget
-        self.searches: dict[int, Antichain] = {}
-        if not native.MISSING and {*self.problem.kinds} <= REGISTER:
-            return  # The compiled core is fast enough to search from the beginning each time.
-        past = Antichain(self.problem, budget)
-        for position in sorted({self.called, *(span.first for span in self.spans)}):
-            past.run(position)
-            self.searches[position] = past.fork(self.problem)
 
     def _spans(self, shown: Sequence[Operation]) -> list[_Span]:
         """The segments between the calls and returns of the shown operations."""
@@ -206,7 +182,7 @@ class _States:
         if len(cuts) == 1:  # everything happened at the same time
             return [_Span(first, self.end, self.called, self.returned)]
         times = [(item.start, item.end or 0) for item in self.problem.operations]
-        at = [times[event >> 1][event & 1] for event in self.problem.events]
+        at = [times[event >> 1][event & 1] for event in self.problem.events[: self.returned]]
         return [
             _Span(start, end, bisect_right(at, start), bisect_left(at, end))
             for start, end in pairwise(cuts)
@@ -214,8 +190,7 @@ class _States:
 
     def answers(self) -> tuple[str, ...]:
         """The answers that the culprit could have returned."""
-        held = self.held(self.called, self.returned)
-        return self._words(held, self.model.answer or self._described)
+        return self._held(self.called, self.returned, self.model.answer or self._described)
 
     def lane(self, since: float) -> tuple[LaneSegment, ...]:
         """The values that the object could hold over time, as far back as the budget allows."""
@@ -225,8 +200,7 @@ class _States:
             for span in reversed(self.spans):
                 values: tuple[str, ...] = UNCLEAR
                 if span.last - span.first <= _LONG and span.start >= since:
-                    held = self.held(span.first, span.last)
-                    values = self._words(held, self._described)
+                    values = self._held(span.first, span.last, self._described)
                 end = segments.pop().end if segments and segments[-1].values == values else span.end
                 segments.append(LaneSegment(span.start, end, values))
         return tuple(reversed(segments))
@@ -234,74 +208,39 @@ class _States:
     def _described(self, state: State) -> Sequence[str]:
         return (self.model.describe(state),)
 
-    def _words(
-        self, states: Iterable[int], worded: Callable[[State], Sequence[str]]
+    def _held(
+        self, first: int, last: int, worded: Callable[[State], Sequence[str]]
     ) -> tuple[str, ...]:
-        known = self.problem.table.states
-        different = {words for state in states for words in worded(known[state])}
-        return UNCLEAR if len(different) > _FEW else tuple(sorted(different, key=natural_order))
+        """The words for the possible states before each event from ``first`` to ``last``."""
+        states, others = self.problem.table.states, self.others
+        words = cache(lambda state: worded(states[state]))
+        found = set[str]()
 
-    def held(self, first: int, last: int) -> list[int]:
-        """The states that the object can have at some time between two positions in the events.
+        def step(state: int, cls: int) -> Sequence[int]:
+            if cls != _ASKED:
+                return others.step(state, cls)
+            return () if found.issuperset(words(state)) else (state,)
 
-        A state is possible if a legal order of the earlier events leads to it, and if the later
-        events have a legal order that starts from it. If too many states meet the first condition,
-        the second one is not checked.
-        """
-        if not self.searches:
-            possible = (it for it in self._written(first, last) if self._allows(it, first, last))
-            return sorted(islice(possible, _FEW + 1))
-        search, events = self.searches[first], self.problem.events
-        walk = search.fork(self.problem)
-        candidates = set(walk.possible())
-        for position in range(first, last):
-            walk.run(position + 1)
-            if not events[position] & 1:
-                candidates |= walk.possible()
-            if len(candidates) > 4 * _FEW:
-                return sorted(candidates)
-        return [state for state in sorted(candidates) if self._allows(state, first, last)]
-
-    def _written(self, first: int, last: int) -> list[int]:
-        """The states that a register may have between two positions, the latest ones first.
-
-        They were written by then, and not certainly replaced before.
-        """
-        problem = self.problem
-        calls, ends = problem.intervals()
-        changes = [it for it, cls in enumerate(problem.classes) if problem.to[cls] >= 0]
-        since = max((calls[it] for it in changes if ends[it] < first), default=-1)
-        recent = (it for it in reversed(changes) if calls[it] < last and ends[it] > since)
-        states = [problem.to[problem.classes[it]] for it in recent]
-        return [*dict.fromkeys([*states, *([problem.initial] if since < 0 else [])])]
-
-    def _allows(self, state: int, first: int, last: int) -> bool:
-        """Whether the object can be in ``state`` between two positions in the events.
-
-        This is so if the history still has a legal order after a read of ``state`` is added there.
-        """
-        problem = self.problem
-        operation, cls = len(problem.classes), len(problem.kinds)
-        events = problem.events
-        asked = replace(
-            problem,
-            operations=[*problem.operations, self.culprit],
-            classes=[*problem.classes, cls],
-            returned=[*problem.returned, True],
-            kinds=[*problem.kinds, int(Kind.READ)],
-            at=[*problem.at, state],
-            to=[*problem.to, -1],
-            events=[
-                *events[:first],
-                2 * operation,
-                *events[first:last],
-                2 * operation + 1,
-                *events[last:],
-            ],
+        # Three times the old positions leave room for the call and the return of the read.
+        called, ended = 3 * first, 3 * last + 1
+        ends = np.where(others.ends == NEVER, NEVER, 3 * others.ends + 2)
+        history = Numbered(
+            replace(
+                others,
+                owner=np.append(others.owner, 0),
+                calls=np.append(3 * others.calls + 2, called),
+                ends=np.append(ends, ended),
+                kind=np.append(others.kind, QUERY),
+                at=np.append(others.at, NONE),
+                to=np.append(others.to, _ASKED),
+                step=step,
+                mute=None,
+            )
         )
-        if self.searches:
-            return self.searches[first].fork(asked).run() is None
-        self.budget.check()
-        return (
-            native.search(_in_order_of_call(replace(asked, mute=-1)), self.budget).order is not None
-        )
+        while (result := search(history, 0, self.budget)).culprit == NONE:
+            begins, _, held = periods_of(history, {0: result.trail})
+            since, until = begins.searchsorted(called) - 1, begins.searchsorted(ended, "right")
+            found.update(*map(words, held[since:until].tolist()))
+            if len(found) > _FEW:
+                return UNCLEAR
+        return tuple(sorted(found, key=natural_order))

@@ -1,71 +1,99 @@
-"""The engines: functions that search for a legal order of an object's operations.
+"""Decides for some independent objects whether their operations have a legal order.
 
-- ``auto``: Uses ``native`` if the compiled core is installed, otherwise ``python``.
-- ``python``, ``monitor``: Uses a monitor if every value is written once, otherwise the
-  antichain search.
-- ``native``: Like ``python``, but searches with the compiled core.
-- ``antichain``: Uses only the antichain search.
+The engines have these names:
+
+- ``auto``, ``python``, ``monitor``: Uses a monitor if every value is written once, and otherwise
+  the general search.
+- ``antichain``: Uses only the general search.
 - ``wgl``: Uses the depth-first search of Wing & Gong with Lowe's cache. This engine ignores
   optional declarations, so it serves as a second opinion.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
-from dataclasses import replace
-from typing import TypeAlias
+from collections.abc import Mapping
+from dataclasses import dataclass
+from enum import Enum, auto
+from functools import partial
 
-from harness.checker.model import Kind, Model, Shape, any_state
-from harness.checker.search import native
+import numpy as np
+
 from harness.checker.search.antichain import search
-from harness.checker.search.limits import Budget
-from harness.checker.search.monitors import monitored
-from harness.checker.search.native import MISSING
-from harness.checker.search.problem import Problem, Solution
-from harness.checker.search.wgl import wgl
+from harness.checker.search.effects import NEVER, NONE, Effects
+from harness.checker.search.limits import Budget, LimitReached, in_turns
+from harness.checker.search.monitors.registers import registers
+from harness.checker.search.moves import Trail
+from harness.checker.search.orders import legal_order, periods_of
+from harness.checker.search.windows import Numbered
+from harness.columns.arrays import Numbers, order_of_groups
 
-Engine: TypeAlias = Callable[[Problem, Budget], Solution]
-"""A function that searches for a legal order. It raises LimitReached if the budget is used up."""
-
-
-def by_python(problem: Problem, budget: Budget) -> Solution:
-    """Uses the object's monitor (a fast algorithm) if possible, otherwise the Python search."""
-    return monitored(problem, budget) or search(problem, budget)
+TINY = 24
+"""Up to this number of operations, the search is faster than the monitor for registers."""
 
 
-def by_native(problem: Problem, budget: Budget) -> Solution:
-    """Uses the model's monitor (a fast algorithm) if possible, otherwise the compiled core.
+class Engine(Enum):
+    """A way to decide."""
 
-    The core has its own monitor for registers.
-    """
-    known = monitored(problem, budget) if problem.table.model.monitor else None
-    return known or native.search(problem, budget)
+    FASTEST = auto()
+    SEARCH = auto()
+    WGL = auto()
 
-
-solve: Engine = by_python if MISSING else by_native
-"""The fastest engine that is installed."""
 
 ENGINES: Mapping[str, Engine] = {
-    "auto": solve,
-    "python": by_python,
-    "native": by_native,
-    "antichain": search,
-    "monitor": by_python,
-    "wgl": wgl,
+    "auto": Engine.FASTEST,
+    "python": Engine.FASTEST,
+    "antichain": Engine.SEARCH,
+    "monitor": Engine.FASTEST,
+    "wgl": Engine.WGL,
 }
 
 
-def model_for(engine: Engine, model: Model) -> Model:
-    """Prepares a model for an engine.
+@dataclass(slots=True)
+class Solved:
+    """The verdicts for some objects. Operations are places in their effects.
 
-    ``wgl`` is an independent second opinion, so a wrong declaration in the model must not mislead
-    it. It gets a copy of the model without the declarations that make the other engines faster.
+    Attributes:
+        order: the legal orders, one object after the other. Each has all operations that returned,
+            and the unanswered ones that must have taken effect.
+        culprits: for each object without one, the operation whose return no legal order passes.
+        limits: for each undecided object, the limit that stopped its search.
     """
-    if engine is not wgl:
-        return model
-    return replace(model, shape=lambda _: Shape(Kind.OTHER), project=any_state, commutes=False)
+
+    order: Numbers
+    culprits: dict[int, int]
+    limits: dict[int, LimitReached]
 
 
-def present() -> list[str]:
-    """The engines that are installed."""
-    return [name for name in ENGINES if name != "native" or not MISSING]
+def solve(effects: Effects, budget: Budget, engine: Engine, *, stops: bool = False) -> Solved:
+    """Decides each object. If it ``stops``, a violation leaves other objects without a verdict.
+
+    Raises:
+        LimitReached: the monitor has used up the budget.
+    """
+    objects = len(effects.initial)
+    solved, is_open = Solved(effects.owner[:0], {}, {}), np.ones(objects, bool)
+    if engine is Engine.FASTEST and len(effects) > TINY and not effects.commutes:
+        decided, culprits, solved.order = registers(effects, budget)
+        solved.culprits = {
+            it: int(culprits[it]) for it in np.flatnonzero(culprits != NONE).tolist()
+        }
+        is_open = ~decided
+    if not is_open.any() or (stops and solved.culprits):
+        return solved
+    history, trails = Numbered(effects), dict[int, Trail]()
+    searches = {it: partial(search, history, it) for it in np.flatnonzero(is_open).tolist()}
+    sizes = np.bincount(effects.owner, minlength=objects).tolist()
+    for owner, found in in_turns(searches, sizes, budget):
+        if isinstance(found, LimitReached):
+            solved.limits[owner] = found
+        elif found.culprit == NONE:
+            trails[owner] = found.trail
+        else:
+            solved.culprits[owner] = int(history.places[found.culprit])
+            if stops:
+                return solved
+    if trails:
+        required = np.isin(effects.owner, [*trails]) & (effects.ends != NEVER)
+        order = np.append(solved.order, legal_order(effects, periods_of(history, trails), required))
+        solved.order = order[order_of_groups(effects.owner[order], objects)]
+    return solved

@@ -1,8 +1,8 @@
 """Converts a history to the numbers that a search works on.
 
-A :class:`Problem` is the history of one independent object. Operations and states are small
-integers, so a search can also be written in another language. Operations with the same meaning form
-a *class*. Each transition between states is computed when a search needs it for the first time.
+A :class:`Problem` is the history of one independent object of any model. Operations and states are
+small integers. Operations with the same meaning form a *class*. Each transition between states is
+computed when a search needs it for the first time.
 """
 
 from __future__ import annotations
@@ -10,6 +10,9 @@ from __future__ import annotations
 from bisect import bisect_left
 from collections.abc import Callable, Hashable, Mapping, Sequence
 from dataclasses import dataclass
+from functools import cached_property
+
+import numpy as np
 
 from harness.checker.model import (
     UNSEEN,
@@ -22,7 +25,11 @@ from harness.checker.model import (
     State,
     any_state,
 )
+from harness.checker.search.effects import NEVER, Effects
+from harness.checker.search.timeline import Timeline, timeline
+from harness.columns.arrays import numbers
 from harness.core.errors import UsageError
+from harness.core.history.columns import FOREVER
 from harness.core.operations import History, Operation, Outcome
 from harness.core.values import show
 
@@ -88,39 +95,29 @@ class Table:
         return found
 
 
-@dataclass(slots=True)
-class Problem:
+@dataclass
+class Problem(Timeline):
     """The history of one object, in numbers that a search can use.
 
     Attributes:
-        operations: the operations that the search has to order, in order of call.
         classes: the class of each operation.
         returned: whether each operation returned. A legal order must contain the operations that
             returned. It may contain the others.
-        events: the calls and returns in order. ``2 * operation`` is the call of an operation, and
-            ``2 * operation + 1`` is its return. At equal times calls come first, so an operation
-            that starts when another one ends is concurrent with it.
         kinds: the :class:`Kind` of each class.
         at, to: for each class, the states that :class:`Kind` calls ``at`` and ``to``. -1 if the
             kind has no such state.
         initial: the initial state.
-        mute: a state that no operation observes. Every action that is allowed in it is allowed in
-            all states, and either keeps the state or overwrites it. -1 if there is no such state.
-        commutes: whether all actions of kind UPDATE commute with each other. Always false if the
-            model has actions of kind WRITE.
+        mute: see :class:`Effects`.
         table: the transitions.
     """
 
-    operations: Sequence[Operation]
     classes: list[int]
     returned: list[bool]
-    events: list[int]
     kinds: list[int]
     at: list[int]
     to: list[int]
     initial: int
-    mute: int
-    commutes: bool
+    mute: int | None
     table: Table
 
     def next(self, state: int, cls: int) -> tuple[int, ...]:
@@ -129,38 +126,28 @@ class Problem:
             return (state,) if state == self.at[cls] else ()
         return self.table.next(state, cls)
 
-    def intervals(self) -> tuple[list[int], list[int]]:
-        """The positions in ``events`` at which each operation was called and returned.
+    @cached_property
+    def events(self) -> list[int]:
+        """The calls and returns in order: twice the place of an operation, plus 1 for a return."""
+        both = np.column_stack((self.calls, self.ends)).ravel()
+        events: list[int] = np.argsort(both, kind="stable")[: self.length].tolist()
+        return events
 
-        For unanswered operations the return is after the last event.
-        """
-        calls, ends = [0] * len(self.classes), [len(self.events)] * len(self.classes)
-        for position, event in enumerate(self.events):
-            (ends if event & 1 else calls)[event >> 1] = position
-        return calls, ends
-
-    def of_event(self, position: int) -> Operation:
-        """The operation to which an event belongs."""
-        return self.operations[self.events[position] >> 1]
-
-
-@dataclass(frozen=True, slots=True)
-class Solution:
-    """The result of a search: a legal order, or the event that proves that there is none.
-
-    Attributes:
-        order: a legal order. It contains all operations that returned, and the unanswered ones that
-            must have taken effect. None if there is no legal order.
-        dead: the position of the first event that no legal order gets past. It is the return of the
-            operation that cannot be linearized. None if there is a legal order.
-        visited: the number of configurations visited.
-        widest: the highest number of configurations that the search kept at the same time.
-    """
-
-    order: list[int] | None
-    dead: int | None
-    visited: int
-    widest: int
+    def effects(self) -> Effects:
+        """The same history, for the general search and the monitor for registers."""
+        classes, to = numbers(self.classes), numbers(self.to)
+        return Effects(
+            owner=np.zeros_like(classes),
+            calls=self.calls,
+            ends=np.where(self.ends < self.length, self.ends, NEVER),
+            kind=numbers(self.kinds)[classes],
+            at=numbers(self.at)[classes],
+            to=np.where(to[classes] < 0, classes, to[classes]),
+            initial=numbers([self.initial]),
+            step=self.table.next,
+            mute=self.mute,
+            commutes=self.model.commutes,
+        )
 
 
 def partition(history: History, model: Model) -> Mapping[Hashable, Sequence[Operation]]:
@@ -223,17 +210,16 @@ def _pose(operations: Sequence[Operation], model: Model) -> Problem:
         kept = [kept[place] for place in constraining]
         classes = [classes[place] for place in constraining]
         returned = [returned[place] for place in constraining]
+    starts, ends = numbers([it.start for it in kept]), numbers(map(_end, kept))
     return Problem(
-        operations=kept,
+        **vars(timeline(kept, model, starts, ends)),
         classes=classes,
         returned=returned,
-        events=_events(kept),
         kinds=kinds,
         at=at,
         to=to,
         initial=initial,
         mute=_mute(kinds, at, table, model),
-        commutes=model.commutes,
         table=table,
     )
 
@@ -262,22 +248,22 @@ _WITH_AT = (Kind.READ, Kind.READ_OTHER, Kind.CAS)
 _WITH_TO = (Kind.WRITE, Kind.CAS)
 
 
-def _mute(kinds: Sequence[int], at: Sequence[int], table: Table, model: Model) -> int:
-    """Finds the *mute* state, which no operation observes (see :class:`Problem`).
+def _mute(kinds: Sequence[int], at: Sequence[int], table: Table, model: Model) -> int | None:
+    """Finds the *mute* state, which no operation observes (see :class:`Effects`).
 
-    Only the state UNSEEN can be mute. Returns the number that stands for this state, or -1 if it is
-    not mute.
+    Only the state UNSEEN can be mute. Returns the number that stands for this state, or None if it
+    is not mute.
     """
     if model.project is any_state:
-        return -1
+        return None
     if not {Kind.READ_OTHER, Kind.QUERY, Kind.OTHER}.isdisjoint(kinds):
-        return -1
+        return None
     unseen = table.exactly(UNSEEN)
     if unseen in at:
-        return -1
+        return None
     for cls, kind in enumerate(kinds):
         if kind == _UPDATE and table.next(unseen, cls) != (unseen,):
-            return -1
+            return None
     return unseen
 
 
@@ -334,22 +320,17 @@ def _classify(
     return kept, classes, actions, shapes
 
 
-def _events(operations: Sequence[Operation]) -> list[int]:
-    """Calls and returns in order of time.
-
-    At equal times calls come first, because intervals are closed.
+def _end(operation: Operation) -> int:
+    """The time of the return. ``FOREVER`` if there is none.
 
     Raises:
-        UsageError: an operation ends before it starts.
+        UsageError: the operation ends before it starts.
     """
-    times: dict[int, int] = {}
-    for place, operation in enumerate(operations):
-        times[2 * place] = 2 * operation.start
-        if operation.outcome is not Outcome.INFO:
-            if operation.end is None or operation.end < operation.start:
-                raise UsageError(f"operation {operation.index} ends before it starts")
-            times[2 * place + 1] = 2 * operation.end + 1
-    return sorted(times, key=times.__getitem__)
+    if operation.outcome is Outcome.INFO:
+        return FOREVER
+    if operation.end is None or operation.end < operation.start:
+        raise UsageError(f"operation {operation.index} ends before it starts")
+    return operation.end
 
 
 def _complete(declared: Sequence[Shape | None], table: Table, initial: int) -> list[Shape]:

@@ -16,7 +16,8 @@ double the work of a search that finds no legal order.
 from __future__ import annotations
 
 from harness.checker.search.limits import Budget
-from harness.checker.search.problem import Problem, Solution
+from harness.checker.search.problem import Problem
+from harness.checker.search.timeline import Solution
 
 _LOOK_EVERY = 64
 """The number of steps between two checks of the budget."""
@@ -74,7 +75,7 @@ def wgl(problem: Problem, budget: Budget) -> Solution:
     while place:
         steps += 1
         if steps % _LOOK_EVERY == 0:
-            budget.check()
+            budget.spend(_LOOK_EVERY)
         event = events[place - 1]
         operation = event >> 1
         if not event & 1:
@@ -100,11 +101,11 @@ def wgl(problem: Problem, budget: Budget) -> Solution:
             continue
         blocked = max(blocked, place - 1)
         if not stack:
-            return Solution(None, blocked, steps, 1)
+            return Solution(None, blocked)
         place, choice, state, count, window, unanswered = stack.pop()
         entries.unlift(place, events[place - 1] >> 1)
         choice += 1
-    return Solution([events[entry[0] - 1] >> 1 for entry in stack], None, steps, 1)
+    return Solution([events[entry[0] - 1] >> 1 for entry in stack], None)
 
 
 def _numbers(problem: Problem) -> list[int]:

@@ -165,6 +165,17 @@ def keeping(columns: Columns, kind: type) -> Sequence[Operation]:
     return operations
 
 
+def known_columns(operations: Sequence[Operation]) -> Columns | None:
+    """The columns of operations that were read from a file. None if they have to be made."""
+    if isinstance(operations, Columns):
+        return operations
+    known: Columns | None = getattr(operations, "columns", None)
+    # A list may have been changed.
+    if known is not None and (isinstance(operations, tuple) or known.objects == operations):
+        return known
+    return None
+
+
 def as_objects(operations: Sequence[Operation]) -> Sequence[Operation]:
     """Makes all objects at once, so that equal values are one object. The caller keeps them."""
     return operations.make(operations.rows) if isinstance(operations, Columns) else operations

@@ -4,8 +4,6 @@ from __future__ import annotations
 
 import pickle
 import random
-import subprocess
-import sys
 from collections import Counter
 from dataclasses import replace
 from itertools import pairwise
@@ -32,10 +30,7 @@ from harness.runs.judge.path import judge
 from harness.runs.judge.run_checks import Choices
 from harness.runs.triage.steps import triage
 from tests.support.edn_writer import to_edn
-from tests.support.toolchain import need_native
 from tests.unit.checker.long_histories import long_history
-
-need_native()
 
 VALUES = [None, 0, 1, True, 2, -1, "", "a", "1", 1.5, (1, 2), (None, "a"), ()]
 
@@ -102,11 +97,13 @@ def test_columns_can_be_added_and_sent_to_other_processes():
 
 
 @pytest.mark.parametrize("value", [2**70, Record((("a", 1),)), (True, 1), 2.0, "\ud800"])
-def test_python_checks_values_that_the_core_cannot_compare(value):
+def test_unusual_values_are_compared_as_in_python(value):
     write = Operation(0, 0, Call("write", None, value), Outcome.OK, 0, 1)
     read = Operation(1, 0, Call("read"), Outcome.OK, 2, 3, value)
-    assert as_columns([write, read]) is None
-    assert check(History([write, read]), "register").verdict is Verdict.VALID
+    for operations in ([write, read], as_columns([write, read])):
+        assert check(History(operations), "register").verdict is Verdict.VALID
+    wrong = as_columns([write, replace(read, result=3)])
+    assert check(History(wrong), "register").verdict is Verdict.INVALID
 
 
 def test_a_changed_copy_of_a_built_in_model_is_not_checked_as_the_original():
@@ -126,7 +123,7 @@ def many_keys(count):
     return History(operations)
 
 
-def test_keys_that_are_checked_in_parallel_have_legal_orders():
+def test_keys_that_are_checked_together_have_legal_orders():
     history, model = many_keys(50), parse_model("register")
     result = check(history, model)
     assert [*result.witness] == [*range(50)]
@@ -146,13 +143,13 @@ def hard_keys():
     return History([*operations, *reads])
 
 
-def test_a_limit_stops_all_threads():
+def test_a_limit_stops_all_keys():
     with patch.object(Budget, "check", side_effect=LimitReached("the test")):
         judged = judge_all(hard_keys(), parse_model("counter"), Budget(Limits()), "auto")
     assert {it.limit for it in judged} == {"the test"}
 
 
-def test_an_interrupt_stops_all_threads():
+def test_an_interrupt_stops_all_keys():
     with (
         patch.object(Budget, "check", side_effect=KeyboardInterrupt),
         pytest.raises(KeyboardInterrupt),
@@ -181,22 +178,6 @@ def test_a_long_file_gets_its_verdict_from_few_python_objects(tmp_path, stale):
     assert ("read 14990" in report.headline) is stale
     assert bool(report.notes) is stale  # the weaker levels
     assert 0 < sum(len(it.args[1]) for it in make.call_args_list) < 4_000
-
-
-def test_the_verdict_is_the_same_without_the_core(tmp_path):
-    path = long_file(tmp_path / "history.edn", stale=True, length=1_000)
-    code = (
-        "import sys; sys.modules['quorum_harness_native'] = None\n"
-        "from harness.cli import main; sys.exit(main(sys.argv[1:]))"
-    )
-    done = subprocess.run(
-        [sys.executable, "-c", code, "check", "--json", path],
-        capture_output=True,
-        text=True,
-        check=False,
-    )
-    assert done.returncode == 1, done.stderr
-    assert judge(path, Choices()).record.ending.sentence.replace("µ", r"\u00b5") in done.stdout
 
 
 def test_a_refused_call_with_a_wrong_argument_is_ignored():
@@ -231,7 +212,6 @@ def test_a_read_of_the_initial_value_is_not_blamed_after_it_was_written_again():
 @pytest.mark.slow
 @pytest.mark.parametrize("count", [300, 30_000])
 def test_equal_lists_are_one_value_however_far_apart(count):
-    """The core keeps lists in other places as their number grows, and if many share an item."""
     rng = random.Random(count)
     pairs = [(rng.randrange(9), rng.choice([9, it, 7 * it, it << 20])) for it in range(count)]
     values: list[Value] = [*pairs, *pairwise(pairs)]

@@ -17,11 +17,9 @@ import pytest
 from harness.checker import parse_model, verify_witness
 from harness.checker.checks.linearizability import judge
 from harness.checker.model import UNSEEN, Model
-from harness.checker.search import antichain
-from harness.checker.search.antichain import search
+from harness.checker.search import antichain, engines, moves, windows
 from harness.checker.search.engines import Engine
 from harness.checker.search.limits import Budget
-from harness.checker.search.wgl import wgl
 from harness.core.operations import Call, History, Operation, Outcome
 from harness.core.protocols import Limits
 from harness.core.values import Value
@@ -44,100 +42,81 @@ class Mutation:
     wrong: str
     model: str = "cas-register"
     first_seed: int = 0
+    module: ModuleType = moves
 
 
 MUTATIONS = [
     Mutation(
-        "1: an observer counts only where its state allows it",
-        "if self._observers & bit and successors(state, classes[operation]):",
-        "if self._observers & bit:",
-    ),
-    Mutation(
-        "1: observers that the state allows are used when it is left",
-        "used = one.used | self.allowed(state)",
-        "used = one.used",
+        "1: an observer counts only while it is open",
+        "due &= ~(allowed & opened)",
+        "due &= ~allowed",
+        module=antichain,
     ),
     Mutation(
         "2: a free operation that returns may also take effect now",
-        "if not (one.used | allowed) & bit:",
-        "if not (one.used | one.free | allowed) & bit:",
+        "else (None, _ALL)",
+        "else (None,)",
     ),
-    Mutation("2: only a blind write absorbs", "if blind else one.free", "if True else one.free"),
+    Mutation("2: only a blind write absorbs", "if kind == WRITE else due", "if True else due"),
     Mutation(
         "2: only total operations are absorbed",
-        "self._total & ~used if blind",
-        "self._open & ~self._observers & ~used if blind",
+        "~(window.total & opened)",
+        "~(window.changes & opened)",
     ),
+    Mutation("3: a spare takes effect at most once", "else used | one", "else used"),
     Mutation(
-        "3: an unanswered operation takes effect at most once",
-        "yield operation, after, used | bit, free",
-        "yield operation, after, used | (bit & ~self._unanswered), free",
+        "3: operations with one effect in order of return",
+        "one = choices & -choices",
+        "one = 1 << choices.bit_length() - 1",
     ),
-    Mutation(
-        "4: used operations must be the same",
-        "(one.used ^ two.used | two.free) & ~one.free & others",
-        "two.free & ~one.free & others",
-    ),
-    Mutation(
-        "4: free is better than used",
-        "(one.used ^ two.used | two.free) & ~one.free & others",
-        "(one.used ^ two.used) & ~two.free & others",
-    ),
-    Mutation(
-        "4: an observer that only the other has used counts",
-        "two.used & ~one.used & unseen",
-        "0",
-    ),
-    Mutation(
-        "3: operations of one class in order of return",
-        "return self.ends[entry[0]]",
-        "return -self.ends[entry[0]]",
-    ),
+    Mutation("4: what is due counts", "a & ~due or ", "", module=antichain),
+    Mutation("4: what is left counts", "left & ~b or ", "", module=antichain),
     Mutation(
         "5: a step that allows an observer is useful",
-        "if self.allowed(after) & ~used:",
-        "if False:",
+        "due & (expecting & window.reads ^ window.refusals) or ",
+        "",
+    ),
+    Mutation(
+        "5: a step that enables a cas is useful",
+        " or left & expecting & window.cas",
+        "",
     ),
     Mutation(
         "5: a step that enables another one is useful",
         "if following and not",
         "if False and not",
+        "kv",
     ),
-    Mutation(
-        "5: a step that enables an append is useful",
-        "forgotten = kind == Kind.UPDATE or self._unanswered & bit",
-        "forgotten = True",
-    ),
-    Mutation(
-        "5: a cas is never useless",
-        "if kinds[classes[operation]] not in (Kind.WRITE, Kind.UPDATE):",
-        "if False:",
-    ),
+    Mutation("5: a cas is never useless", " or not one & masks.total", ""),
     Mutation(
         "5: an observer between two commuting steps counts",
-        "if kind != Kind.UPDATE:",
-        "if kind > Kind.QUERY and kind != Kind.UPDATE:",
+        "(due | left) & ~window.total or",
+        "left & ~window.total or",
         "set",
     ),
     Mutation(
-        "a greedy search without a result proves nothing",
-        "    if dead is not None:\n        walk = Antichain(problem, budget)\n",
-        "    if False:\n        walk = Antichain(problem, budget)\n",
+        "a local proof lets the operations beside its anchor take effect after it",
+        "left = window.changes >> first_open << first_open & ~own",
+        "left = window.changes & ~window.called[place]",
+        module=antichain,
     ),
 ]
 
 
-def mutated(monkeypatch: pytest.MonkeyPatch, mutation: Mutation) -> Engine:
-    """Returns the search with one broken rule."""
-    assert antichain.__file__ is not None
-    source = Path(antichain.__file__).read_text()
-    assert mutation.right in source, "the code of the rule has changed, so change the mutation"
-    copy = ModuleType(antichain.__name__)
-    monkeypatch.setitem(sys.modules, antichain.__name__, copy)
-    source = source.replace(mutation.right, mutation.wrong)
-    exec(compile(source, antichain.__file__, "exec"), copy.__dict__)
-    broken: Engine = copy.search
-    return broken
+def mutate(monkeypatch: pytest.MonkeyPatch, mutation: Mutation) -> None:
+    """Breaks one rule of the search, and makes short histories need windows and local proofs."""
+    copies = {}
+    for module in (moves, antichain):
+        source = Path(module.__file__).read_text()
+        if module is mutation.module:
+            assert mutation.right in source, "the code has changed, so change the mutation"
+            source = source.replace(mutation.right, mutation.wrong)
+        copies[module] = copy = ModuleType(module.__name__)
+        monkeypatch.setitem(sys.modules, module.__name__, copy)
+        exec(compile(source, module.__file__, "exec"), copy.__dict__)
+    copies[antichain].PATIENCE = 1
+    monkeypatch.setattr(windows, "SIZE", 8)
+    monkeypatch.setattr(engines, "search", copies[antichain].search)
 
 
 def random_trial(seed: int, name: str) -> History:
@@ -152,10 +131,8 @@ def random_trial(seed: int, name: str) -> History:
     )
 
 
-def is_noticed(
-    model: Model, name: str, engine: Engine = search, first: int = 0, seeds: int = SEEDS
-) -> bool:
-    """Whether ``engine`` gives a wrong verdict or an illegal order for some random history.
+def is_noticed(model: Model, name: str, first: int = 0, seeds: int = SEEDS) -> bool:
+    """Whether the search gives a wrong verdict or an illegal order for some random history.
 
     An order is verified step by step. If there is none, another algorithm must not find one either.
     Histories are left out if one of the two algorithms needs too much time for them.
@@ -165,14 +142,14 @@ def is_noticed(
     for seed in range(first, first + seeds):
         history = random_trial(seed, name)
         try:
-            answer = judge(None, history.operations, model, Budget(limits), engine)
+            answer = judge(None, history.operations, model, Budget(limits), Engine.SEARCH)
         except (ValueError, IndexError):
             return True  # an operation fits nowhere in the order
         if answer.witness is not None:
             if verify_witness(history, unchanged, {None: answer.witness}):
                 return True
         elif not answer.limit:  # A limit does not depend on the rules.
-            second = judge(None, history.operations, unchanged, Budget(limits), wgl)
+            second = judge(None, history.operations, unchanged, Budget(limits), Engine.WGL)
             if second.witness is not None:
                 return True
     return False
@@ -181,8 +158,8 @@ def is_noticed(
 @pytest.mark.soak
 @pytest.mark.parametrize("mutation", MUTATIONS, ids=[item.rule for item in MUTATIONS])
 def test_a_broken_rule_is_noticed(monkeypatch: pytest.MonkeyPatch, mutation: Mutation) -> None:
-    broken = mutated(monkeypatch, mutation)
-    assert is_noticed(parse_model(mutation.model), mutation.model, broken, mutation.first_seed)
+    mutate(monkeypatch, mutation)
+    assert is_noticed(parse_model(mutation.model), mutation.model, mutation.first_seed)
 
 
 Calls = list[tuple[str, Value, int, int | None, Value]]
@@ -192,8 +169,9 @@ NEEDED: list[tuple[Mutation, Calls]] = [
         # choices leaves the other operation for the second read.
         Mutation(
             "4: a configuration with another unanswered operation does not dominate",
-            "| one.used & ~two.used & self._unanswered",
+            " or c & ~used",
             "",
+            module=antichain,
         ),
         [
             ("write", 0, 0, 1, None),
@@ -207,8 +185,8 @@ NEEDED: list[tuple[Mutation, Calls]] = [
     (
         Mutation(
             "3: if one operation may have been absorbed, the other is tried too",
-            "not (tried[cls] and bit & ~one.free & ~self._unanswered)",
-            "True",
+            "same & ~due if is_free else same",
+            "same",
             "kv",
         ),
         [
@@ -232,9 +210,9 @@ def test_a_rule_that_few_histories_need(
         for outcome in (Outcome.INFO if end is None else Outcome.OK,)
     ]
     model = parse_model(mutation.model)
-    broken = mutated(monkeypatch, mutation)
-    assert judge(None, operations, model, Budget(Limits()), search).witness is not None
-    assert judge(None, operations, model, Budget(Limits()), broken).witness is None
+    assert judge(None, operations, model, Budget(Limits()), Engine.SEARCH).witness is not None
+    mutate(monkeypatch, mutation)
+    assert judge(None, operations, model, Budget(Limits()), Engine.SEARCH).witness is None
 
 
 def test_an_unanswered_write_of_the_current_state_absorbs_an_update() -> None:

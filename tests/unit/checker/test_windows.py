@@ -1,44 +1,39 @@
-"""Tests the search of the compiled core that divides a long history into windows.
-
-A window has about 200 operations.
-"""
+"""Tests the general search on histories that have many windows."""
 
 from __future__ import annotations
 
 import random
 from collections.abc import Sequence
 from dataclasses import replace
+from math import inf
+from unittest.mock import patch
 
 import pytest
 
 from harness.checker import parse_model, verify_witness
-from harness.checker.search import native
+from harness.checker.objects import judge
+from harness.checker.search import antichain
+from harness.checker.search.engines import Engine
 from harness.checker.search.limits import Budget
-from harness.checker.search.problem import to_problem
 from harness.core.operations import MISMATCH, Call, History, Operation, Outcome
 from harness.core.protocols import Limits
 from harness.core.values import Value
 from tests.oracles.fuzz_checker import SUBJECTS, random_history
-from tests.support.toolchain import need_native
-
-need_native()
 
 MODEL = "cas-register:initial=0"
 
 
-def result(operations: Sequence[Operation], only: str | None = "windows") -> str:
-    """Returns ``valid``, ``invalid`` or ``gave up``, and verifies the first two."""
+def result(operations: Sequence[Operation]) -> str:
+    """Returns ``valid`` or ``invalid``. Verifies the order, or the culprit without local proofs."""
     model = parse_model(MODEL)
     numbered = [replace(one, index=index, process=index) for index, one in enumerate(operations)]
-    problem = to_problem(numbered, model)
-    found = native.search(problem, Budget(Limits()), only)
-    if found.order is not None:
-        order = [problem.operations[place].index for place in found.order]
-        assert verify_witness(History(tuple(problem.operations)), model, {None: order}) is None
+    found = judge(None, numbered, model, Budget(Limits()))
+    if found.witness is not None:
+        assert verify_witness(History(numbered), model, {None: found.witness}) is None
         return "valid"
-    if found.dead is None:
-        return "gave up"
-    assert found.dead == native.search(problem, Budget(Limits()), "antichain").dead
+    assert found.culprit is not None
+    with patch.object(antichain, "PATIENCE", inf):
+        assert judge(None, numbered, model, Budget(Limits()), Engine.SEARCH) == found
     return "invalid"
 
 
@@ -70,15 +65,12 @@ def test_windows_agree_with_the_exact_search() -> None:
     assert results.count("invalid") >= 8
 
 
-@pytest.mark.parametrize(
-    ("distance", "expected"), [(300, {"valid"}), (2000, {"valid"}), (6000, {"valid", "gave up"})]
-)
-def test_a_late_read_decides_the_order_of_two_writes(distance: int, expected: set[str]) -> None:
+@pytest.mark.parametrize("distance", [300, 2000, 6000])
+def test_a_late_read_decides_the_order_of_two_writes(distance: int) -> None:
     """The first window guesses the order, so it is wrong for one of the two values."""
     before = [op("write", 1, 0, 2), op("write", 2, 1, 3), *filler(10, distance)]
     histories = [[*before, op("read", value, 9000, 9001)] for value in (1, 2)]
-    assert {result(history) for history in histories} == expected
-    assert {result(history, None) for history in histories} == {"valid"}
+    assert {result(history) for history in histories} == {"valid"}
 
 
 def test_an_unanswered_write_takes_effect_late_but_only_once() -> None:
@@ -86,8 +78,7 @@ def test_an_unanswered_write_takes_effect_late_but_only_once() -> None:
     once = [*unanswered, op("write", 0, 60, 61), *filler(100, 1000), op("read", 1, 2000, 2001)]
     assert result(once) == "valid"
     twice = [*once, op("write", 0, 2002, 2003), *filler(2100, 6000), op("read", 1, 9000, 9001)]
-    assert result(twice) == "gave up"
-    assert result(twice, None) == "invalid"
+    assert result(twice) == "invalid"
 
 
 def test_a_compare_and_set_may_precede_or_follow_the_write_at_which_a_proof_starts() -> None:
@@ -106,4 +97,4 @@ def test_a_long_history_with_unique_values_has_a_stale_read() -> None:
         for value in range(1, 2500)
         for place, f in enumerate(("write", "read"))
     ]
-    assert result([*pairs, op("read", 2000, 9000, 9001)], None) == "invalid"
+    assert result([*pairs, op("read", 2000, 9000, 9001)]) == "invalid"

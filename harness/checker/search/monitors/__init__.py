@@ -10,48 +10,30 @@ from __future__ import annotations
 
 from bisect import bisect_left
 
-from harness.checker.model import Kind
 from harness.checker.search.limits import Budget
-from harness.checker.search.monitors.intervals import Decide
-from harness.checker.search.monitors.registers import register
-from harness.checker.search.problem import Problem, Solution
+from harness.checker.search.timeline import Solution, Timeline
 
 
-def monitored(problem: Problem, budget: Budget) -> Solution | None:
-    """The result of the object's monitor, a fast algorithm for histories with unique values.
+def monitored(history: Timeline, budget: Budget, last: int | None = None) -> Solution | None:
+    """The result of the model's monitor, for the events before ``last`` or for all.
 
-    None if the object has no monitor, or if the history does not meet the monitor's precondition.
+    None if the model has no monitor, or if the history does not meet the monitor's precondition.
 
     Raises:
         LimitReached: the budget is used up.
     """
-    decide = (problem.table.model.monitor or register)(problem)
+    decide = None if history.model.monitor is None else history.model.monitor(history)
     if decide is None:
         return None
+    last = history.length if last is None else last
     budget.check()
-    whole = decide(len(problem.events))
+    whole = decide(last)
     if whole is not None:
-        return Solution([*map(int, whole)], None, len(whole), 1)
-    return Solution(None, _first(problem, decide, budget), len(problem.classes), 1)
-
-
-def _first(problem: Problem, decide: Decide, budget: Budget) -> int:
-    """The first return that no legal order gets past, found by bisection.
-
-    Bisection works because every prefix of a history with a legal order has a legal order too.
-
-    Operations that are allowed in every state are left out. Each of them can take effect last, just
-    before it returns.
-    """
-    partial = [kind not in (Kind.WRITE, Kind.UPDATE) for kind in problem.kinds]
-    returns = [
-        position
-        for position, event in enumerate(problem.events)
-        if event & 1 and partial[problem.classes[event >> 1]]
-    ]
+        return Solution(whole, None)
 
     def fails(position: int) -> bool:
         budget.check()
         return decide(position + 1) is None
 
-    return returns[bisect_left(returns, True, key=fails)]
+    # Bisection works because every prefix of a history with a legal order has a legal order too.
+    return Solution(None, bisect_left(range(last - 1), True, key=fails))

@@ -20,9 +20,8 @@ from typing import TypeAlias
 
 import numpy as np
 
-from harness.checker.search.monitors.intervals import Decide
 from harness.checker.search.monitors.prefixes import Prefix, Prefixes
-from harness.checker.search.problem import Problem
+from harness.checker.search.timeline import Decide, Timeline
 from harness.columns.arrays import Flags, Numbers, first_of_each, numbers, place_in, ranked
 from harness.columns.codes import compared
 from harness.core.values import Value
@@ -37,14 +36,14 @@ class _Growing:
     """The additions and reads of a collection.
 
     Attributes:
-        adds, reads: their places in the problem.
+        adds, reads: their places in the timeline.
         values: the code of each added element.
         contents: the initial elements, and then the different results of the reads.
         results: the place of each read's result in ``contents``.
     """
 
-    def __init__(self, problem: Problem, initial: Items) -> None:
-        self.prefixes = Prefixes(problem)
+    def __init__(self, history: Timeline, initial: Items) -> None:
+        self.prefixes = Prefixes(history)
         rows = self.prefixes.rows
         self.codes = rows.table.codes
         is_read = rows.labelled(lambda it: it.f in ("read", "get"))
@@ -83,11 +82,11 @@ class _Growing:
         return np.flatnonzero(places)[np.argsort(times * count + stages[places], kind="stable")]
 
 
-def growing_set(problem: Problem) -> Decide | None:
+def growing_set(history: Timeline) -> Decide | None:
     """The monitor for a set that only grows. None if a read returned no list."""
-    initial = problem.table.model.init
+    initial = history.model.init
     assert isinstance(initial, frozenset)
-    known = _Growing(problem, tuple(initial))
+    known = _Growing(history, tuple(initial))
     contents = known.contents
     is_first = place_in(known.values, known.values) == np.arange(len(known.values))
 
@@ -148,12 +147,12 @@ def _added(small: Items, large: Items) -> Collection[Value] | None:
     return None
 
 
-def growing_list(problem: Problem) -> Decide | None:
+def growing_list(history: Timeline) -> Decide | None:
     """The monitor for a list with unique elements. None if it is replaced, or is read as text."""
-    initial = problem.table.model.init
+    initial = history.model.init
     if not isinstance(initial, tuple):
         return None
-    known = _Growing(problem, initial)
+    known = _Growing(history, initial)
     contents: Sequence[Items] = known.contents
     is_replaced = known.prefixes.rows.labelled(lambda it: it.f in ("put", "write")).any()
     if is_replaced or not known.has_only_lists or ranked(known.values)[1] < len(known.values):

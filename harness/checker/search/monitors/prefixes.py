@@ -6,7 +6,7 @@ from typing import NamedTuple
 
 import numpy as np
 
-from harness.checker.search.problem import Problem
+from harness.checker.search.timeline import Timeline
 from harness.columns.arrays import Numbers
 from harness.columns.rows import as_columns
 
@@ -26,9 +26,9 @@ class Prefix(NamedTuple):
 class Prefixes:
     """The columns of one object's history, and its prefixes."""
 
-    def __init__(self, problem: Problem) -> None:
-        self.rows = as_columns(problem.operations).rows
-        self._calls, self._ends = (np.asarray(it, np.int64) + 1 for it in problem.intervals())
+    def __init__(self, history: Timeline) -> None:
+        self.rows = as_columns(history.operations).rows
+        self._calls, self._ends = history.calls + 1, history.ends + 1
 
     def before(self, last: int) -> Prefix:
         """The events before a position."""

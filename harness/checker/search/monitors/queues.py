@@ -35,10 +35,9 @@ from collections.abc import Iterator
 
 import numpy as np
 
-from harness.checker.search.monitors.intervals import Decide
 from harness.checker.search.monitors.orphans import Passages, assignments
 from harness.checker.search.monitors.prefixes import Prefix, Prefixes
-from harness.checker.search.problem import Problem
+from harness.checker.search.timeline import Decide, Timeline
 from harness.columns.arrays import Numbers, place_in, ranked
 from harness.columns.codes import NIL, compared
 from harness.core.operations import Outcome
@@ -46,28 +45,28 @@ from harness.core.operations import Outcome
 _NONE = -1
 
 
-def fifo(problem: Problem) -> Decide | None:
+def fifo(history: Timeline) -> Decide | None:
     """The monitor for FIFO queues. None if an element is enqueued twice, or is nil."""
-    queue = _Queue(problem, in_order=True)
+    queue = _Queue(history, in_order=True)
     return None if queue.is_ambiguous or len(queue.initial) else queue.decide
 
 
-def bag(problem: Problem) -> Decide | None:
+def bag(history: Timeline) -> Decide | None:
     """The same for unordered queues. They may have any elements at first, also enqueued ones."""
-    queue = _Queue(problem, in_order=False)
+    queue = _Queue(history, in_order=False)
     return None if queue.is_ambiguous else queue.decide
 
 
 class _Queue:
-    """The operations of a queue by their roles, as places in the problem.
+    """The operations of a queue by their roles, as places in the timeline.
 
     The elements are numbered. Those of ``puts`` come first, and then the ``initial`` ones.
     """
 
-    def __init__(self, problem: Problem, *, in_order: bool) -> None:
+    def __init__(self, history: Timeline, *, in_order: bool) -> None:
         self.in_order = in_order
-        self.prefixes = Prefixes(problem)
-        rows, initial = self.prefixes.rows, problem.table.model.init
+        self.prefixes = Prefixes(history)
+        rows, initial = self.prefixes.rows, history.model.init
         assert isinstance(initial, tuple)
         self.initial = compared(rows.table.codes.encode(initial))
         is_put = rows.labelled(lambda it: it.f == "enqueue")

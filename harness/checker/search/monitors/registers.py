@@ -1,7 +1,7 @@
-"""Decides whether the history of a register is linearizable, if every value is written once.
+"""Decides whether a register is linearizable, if each observed value is written only once.
 
 The register may have compare-and-set. This is the method of Gibbons & Korach, "Testing shared
-memories" (1997), section 4, extended by chains of compare-and-set.
+memories" (1997), section 4, extended by chains of compare-and-set. It checks all keys at once.
 
 A *cluster* is the write of a value and all reads of this value. In a legal order, the operations of
 a cluster are adjacent. A successful compare-and-set from a to b puts the cluster of b directly
@@ -9,189 +9,159 @@ after the cluster of a. Clusters that are joined in this way form a *block*. The
 block is fixed, except for reads of the same value.
 
 Between blocks only real time matters. Let f be the first return in a block, and s the last call in
-it. Block A must precede block B if and only if f(A) < s(B). The blocks have an order unless this
-relation has a cycle.
+it. Block A must precede block B if and only if f(A) < s(B). The *zone* of a block is the interval
+between f and s. The monitor sorts the blocks by the start of their zones. If A must precede B, and
+B need not precede A, the zone of A starts first:
 
-If there is a cycle, there is also a cycle of only two blocks. To see this, let A be the block with
-the lowest f in the cycle, and let P be the block before A, so that P must precede A. Some block X
-of the cycle must precede P, so f(X) < s(P). Because f(A) is not greater than f(X), A must precede
-P, too.
+- If s(B) < f(B), the zone of B starts at s(B), and that of A at f(A) or earlier.
+- Otherwise the zone of B starts at f(B), which is after s(A), because B need not precede A.
 
-The interval between f and s is the *zone* of a block. A zone is *forward* if f < s, otherwise it is
-*backward*. In a block with a forward zone, one operation returned before another one was called, so
-the object has the block's values from f to s. Therefore two forward zones must not overlap, and no
-forward zone may contain a whole backward zone. Two backward zones are always compatible.
+So the sorted operations respect real time, unless two blocks must precede each other.
+
+Blocks only grow with the history. So a beginning of the history can fail only because of blocks
+that are out of order in the whole history, and the culprit is found among these by bisection.
 """
 
 from __future__ import annotations
 
-from bisect import bisect_left
-from dataclasses import dataclass, field
-from itertools import pairwise
-from operator import attrgetter
+from typing import NamedTuple
 
-from harness.checker.model import Kind
-from harness.checker.search.monitors.intervals import NEVER, Decide, Intervals
-from harness.checker.search.problem import Problem
+import numpy as np
 
-_READ, _WRITE, _CAS = int(Kind.READ), int(Kind.WRITE), int(Kind.CAS)
+from harness.checker.search.effects import CAS, NEVER, NONE, READ, WRITE, Effects
+from harness.checker.search.limits import Budget
+from harness.columns.arrays import Flags, Numbers
 
 
-@dataclass(slots=True)
-class _Block:
-    """The operations of a block, in order.
+class Zones(NamedTuple):
+    """What the monitor has decided. Operations are places in the effects.
 
-    ``first`` is the position of the first return among them, and ``last`` that of the last call.
+    Attributes:
+        decided: for each object, whether it meets the monitor's precondition.
+        culprits: the culprit of each object, or ``NONE``.
+        order: the legal orders of the decided objects without a culprit, one after the other.
     """
 
-    first: float
-    last: int = -1
-    order: list[int] = field(default_factory=list)
+    decided: Flags
+    culprits: Numbers
+    order: Numbers
 
 
-def register(problem: Problem) -> Decide | None:
-    """The monitor for a register.
+def registers(effects: Effects, budget: Budget) -> Zones:
+    """Decides the objects that meet the precondition. No two objects may share an observed state.
 
-    None if a value is written twice, or if there are operations besides reads, writes and
-    compare-and-set.
+    Raises:
+        LimitReached: the budget is used up.
     """
-    classes, kinds, to = problem.classes, problem.kinds, problem.to
-    if not set(kinds) <= {_READ, _WRITE, _CAS}:
-        return None
-    if any(kind == _CAS and problem.at[cls] == to[cls] for cls, kind in enumerate(kinds)):
-        return None
-    writers: dict[int, int] = {}
-    for operation, cls in enumerate(classes):
-        after = to[cls]
-        if kinds[cls] == _READ or after == problem.mute:
-            continue  # a mute value is never observed, so it may be written several times
-        if after in writers or after == problem.initial:
-            return None
-        writers[after] = operation
-    return _Zones(problem, writers).decide
+    decided = _are_unique(effects)
+    culprits = np.full(len(decided), NONE)
+    places = np.flatnonzero(decided[effects.owner])
+    if not len(places):
+        return Zones(decided, culprits, places)
+    some = effects if len(places) == len(effects) else effects[places]
+    order, suspects = _sorted(some)
+    if len(suspects):
+        found = places[suspects[_culprits(some[suspects], budget)]]
+        culprits[effects.owner[found]] = found
+        order = order[culprits[some.owner[order]] == NONE]
+    return Zones(decided, culprits, places[order])
 
 
-class _Zones:
-    def __init__(self, problem: Problem, writers: dict[int, int]) -> None:
-        self.problem = problem
-        self.writers = writers
-        self.intervals = Intervals(problem)
-
-    def decide(self, last: int) -> list[int] | None:
-        problem, calls = self.problem, self.intervals.calls
-        ends = self.intervals.ends(last)
-        readers: dict[int, list[int]] = {}
-        writes: list[int] = []
-        for operation in self.intervals.by_call:
-            if ends[operation] == NEVER:
-                continue  # reads without a return are not needed; for writes see _add_unanswered
-            cls = problem.classes[operation]
-            if problem.kinds[cls] == _READ:
-                readers.setdefault(problem.at[cls], []).append(operation)
-            else:
-                writes.append(operation)
-        if not self._add_unanswered(writes, readers, last, ends):
-            return None
-        next_cas: dict[int, int] = {}
-        for operation in writes:
-            cls = problem.classes[operation]
-            if problem.kinds[cls] == _CAS:
-                next_cas[problem.at[cls]] = operation
-        blocks = []
-        for root in (None, *writes):
-            if root is None or problem.kinds[problem.classes[root]] == _WRITE:
-                block = self._block(root, readers, next_cas, ends)
-                if not self.intervals.keeps_time(block.order, ends):
-                    return None
-                if block.order:
-                    blocks.append(block)
-        order = _sorted_blocks(blocks)
-        if order is None or len(order) < len(writes) + sum(map(len, readers.values())):
-            return None  # several compare-and-sets replaced one value, or they form a cycle
-        assert all(calls[operation] < last for operation in order)
-        return order
-
-    def _add_unanswered(
-        self, writes: list[int], readers: dict[int, list[int]], last: int, ends: list[float]
-    ) -> bool:
-        """Adds the unanswered operations whose value was observed.
-
-        The other unanswered operations are left out. Their values are never observed, so a legal
-        order remains legal without them.
-
-        Returns:
-            False if a value was observed that no operation can have written.
-        """
-        problem = self.problem
-        classes, kinds, at = problem.classes, problem.kinds, problem.at
-        expected = (at[classes[it]] for it in writes if kinds[classes[it]] == _CAS)
-        observed = list(dict.fromkeys((*readers, *expected)))
-        known = set(observed)
-        for state in observed:
-            if state == problem.initial:
-                continue
-            writer = self.writers.get(state)
-            if writer is None or self.intervals.calls[writer] >= last:
-                return False
-            if ends[writer] == NEVER:
-                writes.append(writer)
-                cls = classes[writer]
-                if kinds[cls] == _CAS and at[cls] not in known:
-                    known.add(at[cls])
-                    observed.append(at[cls])
-        return True
-
-    def _block(
-        self,
-        root: int | None,
-        readers: dict[int, list[int]],
-        next_cas: dict[int, int],
-        ends: list[float],
-    ) -> _Block:
-        """A write and all operations that must follow it directly.
-
-        If ``root`` is None, the block begins with the initial value instead of a write.
-        """
-        problem, calls = self.problem, self.intervals.calls
-        block = _Block(first=NEVER)
-        state, writer = problem.initial, root
-        if root is None:
-            block.first = -1
-        while True:
-            if writer is not None:
-                block.order.append(writer)
-                state = problem.to[problem.classes[writer]]
-            if writer is not None and state == problem.mute:
-                break
-            block.order += readers.get(state, ())
-            writer = next_cas.get(state)
-            if writer is None:
-                break
-        for operation in block.order:
-            block.first = min(block.first, ends[operation])
-            block.last = max(block.last, calls[operation])
-        return block
+def _are_unique(effects: Effects) -> Flags:
+    """Which objects have only reads, writes and cas, and one source for each observed state."""
+    kind = effects.kind
+    is_change = (kind == WRITE) | (kind == CAS)
+    is_odd = ~is_change & (kind != READ)
+    decided: Flags = np.bincount(effects.owner[is_odd], minlength=len(effects.initial)) == 0
+    if decided[effects.owner].any():
+        possible = decided[effects.owner]
+        changes = np.flatnonzero(is_change & possible)
+        states = max(effects.at.max(), effects.to.max(), effects.initial.max()) + 1
+        sources = np.bincount(np.append(effects.to[changes], effects.initial), minlength=states)
+        decided[effects.owner[possible & (kind != WRITE) & (sources[effects.at] > 1)]] = False
+    return decided
 
 
-def _sorted_blocks(blocks: list[_Block]) -> list[int] | None:
-    """The operations of all blocks in an order that respects real time. None if there is none.
+def _sorted(effects: Effects) -> tuple[Numbers, Numbers]:
+    """The operations in the only order that may be legal, and those of the blocks that are wrong.
 
-    The blocks are sorted by the start of their zones (see the module's docstring). This is correct:
-    if A must precede B, which means f(A) < s(B), the zone of A starts first.
-
-    - If the zone of B is backward, it starts at s(B). The zone of A starts at f(A) or earlier.
-    - If the zone of B is forward, it starts at f(B). If the zone of A did not start earlier, it
-      would overlap the zone of B or lie within it. Then there is no order.
+    Unanswered changes are left out unless their value was observed. A legal order remains legal
+    without them.
     """
-    forward = sorted((it for it in blocks if it.first < it.last), key=attrgetter("first"))
-    for one, other in pairwise(forward):
-        if other.first < one.last:
-            return None
-    firsts = [it.first for it in forward]
-    for block in blocks:
-        if block.first > block.last:
-            before = bisect_left(firsts, block.last) - 1
-            if before >= 0 and forward[before].last > block.first:
-                return None
-    ranked = sorted(blocks, key=lambda it: min(it.first, it.last))
-    return [operation for block in ranked for operation in block.order]
+    count, calls, ends = len(effects), effects.calls, effects.ends
+    is_read = effects.kind == READ
+    parents, is_wrong = _parents(effects)
+    is_answered = np.append(ends != NEVER, np.zeros(len(effects.initial), bool))
+    roots, depths, is_needed = _roots(parents, is_answered)
+    cyclic = np.flatnonzero(parents[roots] != roots)
+    is_wrong[cyclic], roots[cyclic] = True, count + effects.owner[cyclic]
+    is_needed = is_needed[:count]
+    chained = np.flatnonzero(is_needed & (effects.kind == CAS))
+    is_wrong[chained] |= np.bincount(parents[chained])[parents[chained]] > 1
+    order = np.argsort(calls, kind="stable")
+    order = order[is_needed[order]]
+    blocks = roots[order]
+    first_return, last_call = np.full(len(roots), NEVER), np.full(len(roots), NONE)
+    np.minimum.at(first_return, blocks, ends[order])
+    np.maximum.at(last_call, blocks, calls[order])
+    zones = np.minimum(first_return, last_call) + 1
+    # The initial value comes first. The position before an object's first call starts no zone.
+    zones[count:] = NEVER
+    np.minimum.at(zones[count:], effects.owner, calls)
+    # A read follows its source, and precedes the cas that replaces the value.
+    within = (2 * depths[:count] - is_read)[order]
+    order = order[np.argsort(zones[blocks] * (within.max(initial=0) + 1) + within, kind="stable")]
+    calls, ends = calls[order], ends[order]
+    is_wrong[order] |= np.maximum.accumulate(calls) > ends
+    is_wrong &= is_needed
+    if not is_wrong.any():
+        return order, order[:0]
+    is_wrong[order] |= np.minimum.accumulate(ends[::-1])[::-1] < calls
+    return order, np.flatnonzero(np.isin(roots[:count], roots[:count][is_wrong]))
+
+
+def _parents(effects: Effects) -> tuple[Numbers, Flags]:
+    """The source of the state that each operation observes, and which operations have none.
+
+    The initial states follow the operations. Whatever has no source is its own parent.
+    """
+    count, kind = len(effects), effects.kind
+    parents = np.arange(count + len(effects.initial))
+    states = max(effects.at.max(), effects.to.max(), effects.initial.max()) + 1
+    sources, changes = np.full(states, NONE), np.flatnonzero(kind != READ)
+    sources[effects.to[changes]] = changes
+    sources[effects.initial] = parents[count:]
+    found = sources[effects.at]
+    has_source = (kind != WRITE) & (found != NONE) & (found != parents[:count])
+    parents[:count][has_source] = found[has_source]
+    return parents, (kind != WRITE) & ~has_source
+
+
+def _roots(parents: Numbers, is_marked: Flags) -> tuple[Numbers, Numbers, Flags]:
+    """The root and the depth of each node of a forest, and whether it or a descendant is marked.
+
+    Each round doubles the distance that a pointer covers.
+    """
+    roots, depths = parents.copy(), (parents != np.arange(len(parents))).astype(np.int64)
+    for _ in range(len(parents).bit_length() + 1):
+        is_marked[roots[is_marked]] = True
+        if not (further := depths[roots]).any():
+            break
+        roots, depths = roots[roots], depths + further
+    return roots, depths, is_marked
+
+
+def _culprits(effects: Effects, budget: Budget) -> Numbers:
+    """The first operation of each object whose return no legal order passes. Each has one."""
+    answered = np.flatnonzero(effects.ends != NEVER)
+    returns = answered[np.argsort(effects.ends[answered])]
+    owners, low, counts = np.unique(effects.owner[returns], return_index=True, return_counts=True)
+    high, last = low + counts - 1, np.zeros(len(effects.initial), np.int64)
+    while (low < high).any():
+        budget.check()
+        middle = (low + high) // 2
+        last[owners] = effects.ends[returns[middle]] + 1
+        beginning, _ = effects.before(last[effects.owner])
+        fails = np.isin(owners, beginning.owner[_sorted(beginning)[1]])
+        low, high = np.where(fails, low, middle + 1), np.where(fails, middle, high)
+    return returns[low]

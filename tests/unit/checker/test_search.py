@@ -1,38 +1,31 @@
-"""Tests the compiled core of the checker.
-
-It must agree with the search in Python, and respect the limits of time and memory.
-"""
+"""The general search must agree with the plain one, and respect the limits of time and memory."""
 
 from __future__ import annotations
 
-import ctypes
 import random
-import signal
 from collections.abc import Sequence
 from dataclasses import replace
-from types import FrameType, SimpleNamespace
+from functools import partial
+from itertools import count
+from math import inf
+from types import SimpleNamespace
+from unittest.mock import patch
 
 import pytest
 
 from harness.checker import check, parse_model, verify_witness
-from harness.checker.checks import linearizability
 from harness.checker.model import Action, Choice, Model, Refused, State
-from harness.checker.search import engines, native
-from harness.checker.search.antichain import search
-from harness.checker.search.engines import ENGINES, by_native, present
-from harness.checker.search.limits import Budget, LimitReached
-from harness.checker.search.problem import to_problem
-from harness.core.errors import UsageError
+from harness.checker.objects import judge, judge_all
+from harness.checker.search import antichain
+from harness.checker.search.engines import Engine
+from harness.checker.search.limits import Budget
 from harness.core.operations import Call, History, Operation, Outcome
 from harness.core.protocols import Limits
 from harness.core.values import Value
 from harness.core.verdict import Verdict
 from tests.oracles.fuzz_checker import SUBJECTS, random_history
-from tests.support.toolchain import need_native
 
-need_native()
-
-METHODS = ("antichain", "walk")
+ENGINES = (Engine.SEARCH, Engine.WGL)
 
 
 def op(
@@ -47,33 +40,19 @@ def budget(seconds: float = 60.0, memory: int = 2 << 30) -> Budget:
 
 
 def verified_verdict(operations: Sequence[Operation], model: str | Model) -> Verdict:
-    """Returns the verdict of the antichain search in the compiled core, and verifies it.
-
-    If the search finds an order, the order must be legal. If it finds none, the search in Python
-    must fail at the same event.
-    """
+    """Returns the verdict of the general search, and verifies its order if it finds one."""
     model = parse_model(model) if isinstance(model, str) else model
-    problem = to_problem(operations, model)
-    solution = native.search(problem, budget(), "antichain")
-    assert solution.dead == search(problem, budget()).dead
-    if solution.order is None:
+    found = judge(None, operations, model, budget(), Engine.SEARCH)
+    assert found.limit is None
+    if found.witness is None:
         return Verdict.INVALID
-    order = [problem.operations[place].index for place in solution.order]
-    assert verify_witness(History(tuple(problem.operations)), model, {None: order}) is None
+    assert verify_witness(History(tuple(operations)), model, {None: found.witness}) is None
     return Verdict.VALID
-
-
-def test_the_core_is_the_default_engine() -> None:
-    assert ENGINES["auto"] is by_native
-    assert "native" in present()
 
 
 @pytest.mark.parametrize("opened", [60, 64, 65, 130, 200, 300])
 def test_many_operations_open_at_once(opened: int) -> None:
-    """The core stores the open operations in a bit mask.
-
-    The test covers masks of 1, 2, 4 and more words.
-    """
+    """There may be more of them than a window has returns."""
     writes = [op(number, "write", number, number, 10_000 + number) for number in range(opened)]
     reads = [
         op(opened + number, "read", None, 20_000 + 10 * number, 20_005 + 10 * number, opened - 7)
@@ -97,11 +76,7 @@ def test_many_unanswered_operations(count: int) -> None:
 
 
 def test_unanswered_operations_of_one_class_are_counted() -> None:
-    """Each unanswered increment may have taken effect, and so may explain a higher read.
-
-    The core does not store these increments one by one, but counts them. For 300 of them, the count
-    needs 9 bits.
-    """
+    """Each unanswered increment may have taken effect, and so may explain a higher read."""
     unanswered = [op(number, "add", 1, number, None) for number in range(300)]
     reads = [
         op(1000 + number, "read", None, 1_000 + 10 * number, 1_005 + 10 * number, number)
@@ -150,24 +125,27 @@ def test_an_exception_in_a_models_step_ends_the_search() -> None:
 
     model = Model("broken", None, step, frozenset({"go"}))
     operations = [op(number, "go", number, 10 * number, 10 * number + 5) for number in range(60)]
-    problem = to_problem(operations, model)
-    for method in METHODS:
+    for engine in ENGINES:
         with pytest.raises(ZeroDivisionError, match="a model's mistake"):
-            native.search(problem, budget(), method)
+            judge(None, operations, model, budget(), engine)
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("model", ["register", "cas-register", "kv-append"])
 @pytest.mark.parametrize("clients", [5, 25])
-def test_all_methods_agree_on_histories_with_many_clients(model: str, clients: int) -> None:
+def test_local_proofs_change_no_culprit(model: str, clients: int) -> None:
     for seed in range(4):
         rng = random.Random(f"{model}/{clients}/{seed}")
         history = random_history(
             rng, SUBJECTS[model], operations=300, clients=clients, lost=0.02, lies=seed % 2 * 0.02
         )
-        problem = to_problem(history.operations, parse_model(model))
-        dead = {native.search(problem, budget(), method).dead for method in (None, "antichain")}
-        assert dead == {search(problem, budget()).dead}
+        search = partial(judge, None, history.operations, parse_model(model), engine=Engine.SEARCH)
+        found = search(budget())
+        with patch.object(antichain, "PATIENCE", inf):
+            assert search(budget()).culprit == found.culprit
+        assert found.limit is None
+        if found.witness is not None:
+            assert verify_witness(history, parse_model(model), {None: found.witness}) is None
 
 
 def test_an_operation_that_is_open_during_hundreds_of_others() -> None:
@@ -175,48 +153,23 @@ def test_an_operation_that_is_open_during_hundreds_of_others() -> None:
     late = op(0, "read", None, 0, 9_000, 299)
     writes = [op(number, "write", number, 10 * number, 10 * number + 5) for number in range(1, 300)]
     wrong = op(300, "read", None, 8_000, 8_005, 17)
-    for operations in ([late, *writes], [late, *writes, wrong]):
-        problem = to_problem(operations, parse_model("register"))
-        solution = native.search(problem, budget(), "walk")
-        assert solution.dead == search(problem, budget()).dead
-        assert (solution.order is None) == (len(operations) == 301)
+    assert verified_verdict([late, *writes], "register") is Verdict.VALID
+    for engine in ENGINES:
+        found = judge(None, [late, *writes, wrong], parse_model("register"), budget(), engine)
+        assert found.culprit == wrong
 
 
-@pytest.mark.slow
-def test_a_long_history_keeps_the_steps_that_its_order_needs() -> None:
-    """The search stores its steps. From time to time, it deletes those that it no longer needs.
-
-    It must keep the steps from which the legal order is built.
-    """
-    rng = random.Random(3)
-    register = SUBJECTS["register"]
-    history = random_history(rng, register, operations=60_000, clients=6, lost=0, lies=0)
-    assert len(history.operations) == 60_000
-    model = parse_model("register")
-    problem = to_problem(history.operations, model)
-    solution = native.search(problem, budget(), "antichain")
-    assert solution.visited > 1 << 16
-    assert solution.order is not None
-    order = [problem.operations[place].index for place in solution.order]
-    assert verify_witness(History(tuple(problem.operations)), model, {None: order}) is None
-
-
-def test_a_signal_ends_a_search() -> None:
-    def stop(_number: int, _frame: FrameType | None) -> None:
-        raise KeyboardInterrupt
-
-    before = signal.signal(signal.SIGALRM, stop)
-    problem = to_problem(hard_history(), parse_model("cas-register"))
-    try:
-        for method in METHODS:
-            allowed = budget()
-            signal.setitimer(signal.ITIMER_REAL, 0.1)
-            with pytest.raises(KeyboardInterrupt):
-                native.search(problem, allowed, method)
-            allowed.check()  # far from its limit
-    finally:
-        signal.setitimer(signal.ITIMER_REAL, 0)
-        signal.signal(signal.SIGALRM, before)
+@pytest.mark.parametrize("value", [1, 2])
+def test_a_search_that_has_forgotten_its_way_begins_again(monkeypatch, value) -> None:
+    """Only the last read shows in which order the first additions and the first read came."""
+    monkeypatch.setattr(antichain, "_DEPTH", 16)
+    monkeypatch.setattr(antichain, "_BATCH", 4)
+    first = [op(0, "add", 1, 0, 9), op(1, "add", 2, 0, 8), op(2, "write", 0, 1, 2)]
+    middle = [op(10 + it, "add", 10, 10 + 2 * it, 11 + 2 * it) for it in range(300)]
+    last = op(900, "read", None, 900, 901, 3_000 + value)
+    assert verified_verdict([*first, *middle, last], "number") is Verdict.VALID
+    wrong = replace(last, result=3_004)
+    assert verified_verdict([*first, *middle, wrong], "number") is Verdict.INVALID
 
 
 def hard_history(count: int = 400) -> list[Operation]:
@@ -241,58 +194,41 @@ def hard_history(count: int = 400) -> list[Operation]:
 
 def test_the_time_limit(monkeypatch) -> None:
     """The search ends at the first reading of the clock that is too late."""
-    problem = to_problem(hard_history(), parse_model("cas-register"))
-    for method in METHODS:
-        readings = iter([0.0, 0.1, 0.3])
+    for engine in ENGINES:
+        readings = iter([0.0, 0.1, 0.1, 0.3])
         clock = SimpleNamespace(perf_counter=readings.__next__)
         monkeypatch.setattr("harness.checker.search.limits.time", clock)
-        allowed = budget(seconds=0.2)
-        with pytest.raises(LimitReached) as limit:
-            native.search(problem, allowed, method)
-        assert limit.value.words == "0.2 s of time"
+        found = judge(None, hard_history(), parse_model("cas-register"), budget(0.2), engine)
+        assert found.limit == "0.2 s of time"
         assert not [*readings]
 
 
 @pytest.mark.linux
-def test_the_memory_limit() -> None:
-    problem = to_problem(hard_history(), parse_model("cas-register"))
-    for method in METHODS:
-        # Returns freed memory of earlier tests to the system. Otherwise the search could use it
-        # without exceeding the limit.
-        ctypes.CDLL(None).malloc_trim(0)
-        with pytest.raises(LimitReached) as limit:
-            native.search(problem, budget(memory=2 << 20), method)
-        assert limit.value.words.endswith("GiB of memory")
+def test_the_memory_limit(monkeypatch) -> None:
+    monkeypatch.setattr(Budget, "MEMORY_EVERY_S", 0)
+    for engine in ENGINES:
+        monkeypatch.setattr("harness.checker.search.limits.resident", count(0, 1 << 19).__next__)
+        allowed = budget(memory=2 << 20)
+        found = judge(None, hard_history(), parse_model("cas-register"), allowed, engine)
+        assert found.limit.endswith("GiB of memory")
 
 
 def test_a_limit_makes_the_verdict_unknown() -> None:
-    limits = Limits(0.2, 2 << 30)
-    result = check(History(tuple(hard_history())), "cas-register", limits=limits, engine="native")
+    result = check(History(tuple(hard_history())), "cas-register", limits=Limits(0.2, 2 << 30))
     assert result.verdict is Verdict.UNKNOWN
     assert result.limit == "0.2 s of time"
 
 
-def test_an_inconsistent_problem_is_refused() -> None:
-    problem = to_problem(
-        [op(0, "write", 1, 0, 1), op(1, "read", None, 2, 3, 1)], parse_model("register")
-    )
-    for broken in (
-        replace(problem, events=[1, 0, 2, 3]),
-        replace(problem, events=[0, 1]),
-        replace(problem, classes=[7, 0]),
-        replace(problem, kinds=[99 for _ in problem.kinds]),
-        replace(problem, returned=[True]),
-        replace(problem, at=[-5 for _ in problem.at]),
-    ):
-        with pytest.raises(ValueError, match=r".+"):
-            native.search(broken, budget())
-
-
-def test_without_the_core_the_error_says_why(monkeypatch: pytest.MonkeyPatch) -> None:
-    for module in (engines, linearizability):
-        monkeypatch.setattr(module, "MISSING", "left out at installation")
-    assert "native" not in present()
-    with pytest.raises(
-        UsageError, match="The native engine is not available: left out at installation"
-    ):
-        check(History((op(0, "write", 1, 0, 1),)), "register", engine="native")
+@pytest.mark.parametrize("copied", [False, True])
+def test_a_hard_key_does_not_starve_a_later_one(copied) -> None:
+    """A copy of a built-in model is checked like a user's own."""
+    model = replace(parse_model("cas-register")) if copied else parse_model("cas-register")
+    calls = [("write", 1, None), ("write", 1, None), ("write", 2, None), ("read", None, 1)]
+    other = [
+        Operation(900 + at, 0, Call(f, "other", value), Outcome.OK, 900 + 2 * at, 901 + 2 * at, got)
+        for at, (f, value, got) in enumerate(calls)
+    ]
+    allowed = budget()
+    allowed.last_step = 15_000
+    hard, easy = judge_all(History([*hard_history(), *other]), model, allowed, "auto")
+    assert (hard.limit, easy.culprit) == ("15,000 search steps", other[-1])

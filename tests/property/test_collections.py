@@ -13,7 +13,7 @@ from benchmarks.checker import clients
 from benchmarks.checker.things import KeyValue, Members, Queue
 from harness.checker import parse_model, verify_witness
 from harness.checker.objects import judge_all
-from harness.checker.search.engines import present
+from harness.checker.search.engines import ENGINES
 from harness.checker.search.limits import Budget
 from harness.core.operations import Call, History, Operation, Outcome
 from harness.core.protocols import Limits
@@ -47,7 +47,7 @@ def random_history(make: Callable[[], clients.Thing], seed: int, most: int = 40)
 
 
 def is_linearizable(history: History, name: str, other_engine: str = "antichain") -> bool:
-    """Asserts that the default engine reports the same culprits as another engine, or legal orders."""
+    """Asserts that the default engine has the culprits of another engine, or legal orders."""
     model = parse_model(name)
     ours, theirs = (
         judge_all(history, model, Budget(Limits()), it) for it in ("auto", other_engine)
@@ -66,7 +66,7 @@ def test_the_default_engine_agrees_with_the_general_search(thing: str) -> None:
     assert verdicts == {True, False}
 
 
-@pytest.mark.parametrize("engine", present())
+@pytest.mark.parametrize("engine", ENGINES)
 def test_an_unanswered_dequeue_explains_an_element_until_another_returns_it(engine: str) -> None:
     steps = [
         ("enqueue", "x", 0, 1, None),

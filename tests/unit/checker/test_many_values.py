@@ -1,4 +1,4 @@
-"""Paths of the compiled core that only long histories, or checks without explanations, take."""
+"""Paths that only long histories, or checks without explanations, take."""
 
 import random
 from dataclasses import replace
@@ -8,7 +8,6 @@ import pytest
 from harness.checker import check, parse_model, verify_witness
 from harness.core.operations import Call, History, Operation, Outcome
 from harness.core.verdict import Verdict
-from tests.support.toolchain import need_native
 
 
 def history_of(calls):
@@ -33,7 +32,6 @@ def history_of(calls):
 @pytest.mark.slow
 @pytest.mark.parametrize("model", ["register", "fifo-queue", "set"])
 def test_low_and_high_numbers_and_texts_stay_different(model):
-    need_native()
     values = [kind for it in range(1_700) for kind in (it, 10**9 + it, f"v{it}")]
     random.Random(1).shuffle(values)
     calls: list[tuple[object, ...]]
@@ -43,13 +41,13 @@ def test_low_and_high_numbers_and_texts_stay_different(model):
         put, get = ("write", "read") if model == "register" else ("enqueue", "dequeue")
         calls = [call for it in values for call in ((put, 0, it, None), (get, 0, None, it))]
     history = history_of(calls)
-    result = check(history, model, engine="native")
+    result = check(history, model)
     assert result.verdict is Verdict.VALID
     assert verify_witness(history, parse_model(model), result.witness) is None
     *before, last = history.operations
     for wrong in (5_001, 10**9 + 5_001, "other", values[0]):
         changed = replace(last, result=(*values[:-1], wrong) if model == "set" else wrong)
-        result = check(History((*before, changed)), model, engine="native", explain=False)
+        result = check(History((*before, changed)), model, explain=False)
         assert result.verdict is Verdict.INVALID
 
 
