@@ -24,13 +24,14 @@ from harness.checker.anomalies.losses import LOAD_READS, READ_BACK, successful
 from harness.checker.anomalies.results import counted
 from harness.checker.checks.isolation import check_isolation
 from harness.checker.transactions.analysis import Violation
+from harness.checker.transactions.behind import behind_at_end
 from harness.checker.transactions.explain import Proof
 from harness.checker.transactions.minimize import Part
 from harness.checker.transactions.steps import WRITES, checked, list_of, steps_of, with_steps
+from harness.checker.transactions.table import transactions_of
 from harness.core import findings
 from harness.core.history.columns import (
     SHORT,
-    Columns,
     between,
     keys_changed_by,
     latest,
@@ -71,10 +72,9 @@ class RecordedIsolationCheck:
             return result
         with gc_disabled():
             lists = model == LIST_APPEND
-            reordered = lists and any(name.startswith("G0") for name in result.figures)
             gaps = []
             if not any(op.final for op in samples(history.operations)):
-                gaps = _gaps(history, lists=lists, reordered=reordered)
+                gaps = _gaps(history, lists=lists)
             gaps = gaps or _half_visible(history, lists=lists)
         if lost := [it for it in gaps if it.proven]:
             shown = lost[0].anomaly(lists=lists)
@@ -170,8 +170,8 @@ class _Key:
             yield others[-1], False
 
 
-def _gaps(history: History, *, lists: bool, reordered: bool = False) -> list[_Gap]:
-    keys = _suspects(history.operations, lists=lists, reordered=reordered)
+def _gaps(history: History, *, lists: bool) -> list[_Gap]:
+    keys = _suspects(history.operations, lists=lists)
     return [*_Ending(history, lists=lists).gaps(keys)] if keys else []
 
 
@@ -200,22 +200,13 @@ def _half_visible(history: History, *, lists: bool) -> list[_Gap]:
     return [gap._replace(proven=False) for gap in gaps if gap.write[0].index in proven]
 
 
-def _suspects(operations: Sequence[Operation], *, lists: bool, reordered: bool) -> Sequence[_Key]:
-    """The keys whose very last read lacks an earlier commit.
-
-    The core selects only keys that were read after their last commit. This is not enough if writes
-    were ``reordered`` against real time, because a later append may have replaced an earlier one.
-    """
-    wanted: set[Value] | None = None
-    if any(it.call.key is not None for it in samples(operations)):
-        operations = [*checked(operations)]
-    elif isinstance(operations, Columns) and operations.rows.has_transactions and not reordered:
-        names, rows = operations.rows.behind_at_end()
-        wanted, operations = {*names}, operations.view(rows)
+def _suspects(operations: Sequence[Operation], *, lists: bool) -> Sequence[_Key]:
+    """The keys whose very last read lacks an earlier commit."""
+    wanted, operations = behind_at_end(transactions_of(operations, LIST_APPEND if lists else None))
     keys: dict[Value, _Key] = defaultdict(_Key)
     for it in operations:
         for step in steps_of(it) if it.outcome is not Outcome.FAIL and it.call.f == TXN else ():
-            if wanted is not None and step[1] not in wanted:
+            if step[1] not in wanted:
                 continue
             if step[0] in WRITES:
                 keys[step[1]].writes.append((it, step))

@@ -12,18 +12,16 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
-from contextlib import suppress
 from dataclasses import dataclass, field
-from functools import cache
 
 from harness.checker.search.limits import Budget
-from harness.checker.transactions.back_end import EXAMPLES, BackEnd, Cycle
-from harness.checker.transactions.compiled import Compiled, NeedsPython
-from harness.checker.transactions.facts import Edge, Facts
+from harness.checker.transactions.facts import INITIAL, Edge, Facts
 from harness.checker.transactions.flaws import FlawKind
-from harness.checker.transactions.interpreted import Interpreted
+from harness.checker.transactions.joins import changes
 from harness.checker.transactions.levels import Level, cycle_name, levels_for
-from harness.checker.transactions.steps import checked, model_of
+from harness.checker.transactions.prover import NoOrder, Prover
+from harness.checker.transactions.table import transactions_of
+from harness.columns.arrays import Numbers
 from harness.core import findings
 from harness.core.isolation import READ_UNCOMMITTED, STRICT_SERIALIZABLE
 from harness.core.operations import History, Operation
@@ -33,8 +31,8 @@ from harness.core.util.gc_control import gc_disabled
 from harness.core.values import Value
 from harness.core.verdict import Verdict
 
-SHORT = 500
-"""Histories with more transactions are analysed in the compiled core, if it is installed."""
+EXAMPLES = 3
+"""How many violations of each name are kept, for each set of levels that they break."""
 EFFORT = 3_000_000
 """The steps of the search for an order of writes at the promised level. Others get a fifth."""
 
@@ -126,96 +124,136 @@ def analyse(
     levels = levels_for(promise, sessions_only=history.sessions_only)
     budget = Budget(limits or Limits())
     with gc_disabled():
-        if len(history) > SHORT:
-            with suppress(NeedsPython):
-                return Analyser(Compiled(history, budget, repeats=repeats), levels).run(promise)
-        transactions = [*checked(history.operations)]
-        found, facts = model_of(transactions, model), Facts(transactions)
-        if not repeats or found != RW_REGISTER:
+        facts = Facts(transactions_of(history.operations, model), budget)
+        if not repeats or facts.transactions.model != RW_REGISTER:
             facts.require_unique_writes()
-        back_end = Interpreted(facts, found, budget, history.sessions_only)
-        return Analyser(back_end, levels, history.sessions_only).run(promise)
+        return Analyser(Prover(facts, sessions_only=history.sessions_only), levels).run(promise)
 
 
 class Analyser:
-    """Decides levels by the searches of a back end. No level in ``levels`` implies a later one."""
+    """Decides levels by the searches of a prover. No level in ``levels`` implies a later one."""
 
-    def __init__(
-        self, back_end: BackEnd, levels: Mapping[str, Level], sessions_only: bool = False
-    ) -> None:
-        self._back_end, self._levels, self._sessions_only = back_end, levels, sessions_only
+    def __init__(self, prover: Prover, levels: Mapping[str, Level]) -> None:
+        self._prover, self._levels = prover, levels
         self._violations: list[Violation] = []
         self._counts: Counter[tuple[str, frozenset[str]]] = Counter()
         self._broken: set[str] = set()
         self._refuted: dict[str, bool] = {}
         """The levels that were found to be violated, and whether this assumes a write order."""
+        self._forbidding: dict[tuple[tuple[str, ...], bool], frozenset[str]] = {}
         self._counted_all = True
 
-    def run(self, promise: str = "") -> Analysis:
+    def run(self, promise: str) -> Analysis:
         """Tries to prove the levels from the strongest down. Then explains the others."""
-        back_end, levels = self._back_end, self._levels
-        self._add_flaws(False, lambda it: not it.weakest or bool(self._broken_by_flaw(it, False)))
+        prover, levels = self._prover, self._levels
+        facts, calls = prover.facts, prover.facts.transactions.calls
         verdicts = dict.fromkeys(levels, Verdict.UNKNOWN)
         orders: dict[str, Sequence[int]] = {}
+        self._add_flaws_of_all_levels()
         for name, level in reversed([*levels.items()]):
-            if verdicts[name] is Verdict.VALID or name in self._broken:
+            if verdicts[name] is Verdict.VALID:
                 continue
-            weak = level.base == READ_UNCOMMITTED and back_end.has_weak_facts
-            if weak and self._add_flaws(True, lambda it: READ_UNCOMMITTED in it.weakest):
-                continue
-            proof, order = back_end.prove(level, EFFORT if name == promise else EFFORT // 5)
-            if proof == "order":
-                orders[name] = order
+            order = self._order(name, EFFORT if name == promise else EFFORT // 5)
+            if order is not None and prover.confirms(level, order):
+                orders[name] = tuple(calls.event[order].tolist())
                 verdicts |= {it: Verdict.VALID for it in levels if level.implies(levels[it])}
-            elif proof != "undecided":
-                self._refuted[name] = proof == "impossible"
-        # A cycle explains more than a missed write, so the levels of visibility come last.
-        for name in sorted(levels, key=lambda it: levels[it].of_visibility(self._sessions_only)):
+        self._explain_all()
+        return Analysis(
+            model=prover.model,
+            levels=verdicts | dict.fromkeys(self._broken, Verdict.INVALID),
+            violations=tuple(self._violations),
+            counts=self._counts,
+            counted_all=self._counted_all,
+            orders=orders,
+            unordered_keys=int(changes(facts.chains.key).sum()),
+            left_out=int((~(facts.committed | calls.aborted | calls.is_init)).sum()),
+            reads_of_writes=int((facts.reads.writer != INITIAL).sum()),
+            unambiguous=prover.unambiguous,
+        )
+
+    def violations(self) -> Sequence[Violation]:
+        """Like :meth:`run`, but without the proof that the other levels hold."""
+        self._add_flaws_of_all_levels()
+        for name in reversed([*self._levels]):
+            self._order(name, EFFORT // 5)
+        self._explain_all()
+        return self._violations
+
+    def _order(self, name: str, effort: int) -> Numbers | None:
+        """An order that may prove a level. Records if the level is violated."""
+        if name in self._broken:
+            return None
+        level = self._levels[name]
+        weak = level.base == READ_UNCOMMITTED and self._prover.has_weak_facts
+        if weak and self._add_flaws(True, lambda it: READ_UNCOMMITTED in it.weakest):
+            return None
+        order = self._prover.order(level, effort)
+        if not isinstance(order, NoOrder):
+            return order
+        if order is not NoOrder.GAVE_UP:
+            self._refuted[name] = order is NoOrder.IMPOSSIBLE
+        return None
+
+    def _explain_all(self) -> None:
+        """A cycle explains more than a missed write, so the levels of visibility come last."""
+        levels, sessions_only = self._levels, self._prover.sessions_only
+        for name in sorted(levels, key=lambda it: levels[it].of_visibility(sessions_only)):
             if name in self._refuted or name in self._broken:
                 self._explain(name)
-        verdicts |= dict.fromkeys(self._broken, Verdict.INVALID)
-        found = tuple(self._violations), self._counts, self._counted_all, orders
-        return Analysis(back_end.model, verdicts, *found, *back_end.figures(), back_end.unambiguous)
 
     def _explain(self, name: str) -> None:
         """Counts the cycles of a violated level, and makes sure that it has a violation."""
-        back_end, level = self._back_end, self._levels[name]
-        cycles, complete = back_end.cycles(level)
+        prover, level = self._prover, self._levels[name]
+        cycles, complete = prover.cycles(level)
         self._counted_all &= complete
         for cycle in cycles:
             self._add_cycle(cycle, level)
         if name in self._broken:
             return
         self._counted_all &= not self._refuted[name]
-        if shortest := back_end.shortest(level):
+        if shortest := prover.shortest(level):
             self._add_cycle(shortest, level, assumed=self._refuted[name])
-        else:  # The level is one of visibility. Only shrinking can tell which transactions matter.
-            broken = self._broken_by(lambda it: it.implies(level), False)
-            self._add(
-                Violation(findings.MISSED_WRITE, broken, back_end.shown(range(len(back_end))))
-            )
+            return
+        # The level is one of visibility. Only shrinking can tell which transactions matter.
+        broken = self._broken_by(lambda it: it.implies(level), False)
+        if self._count(findings.MISSED_WRITE, broken):
+            shown = prover.shown(range(len(prover.facts.transactions)))
+            self._violations.append(Violation(findings.MISSED_WRITE, broken, shown))
+
+    def _add_flaws_of_all_levels(self) -> None:
+        self._add_flaws(False, lambda it: not it.weakest or bool(self._broken_by_flaw(it, False)))
 
     def _add_flaws(self, weak: bool, wanted: Callable[[FlawKind], bool]) -> bool:
         """Returns whether there are any. ``weak`` selects the facts for read uncommitted."""
-        flaws = self._back_end.flaws(weak, cache(wanted))
-        for kind, places, key, value, further in flaws:
-            broken, shown = self._broken_by_flaw(kind, weak), self._back_end.shown(places)
-            self._add(Violation(kind.finding, broken, shown, (), key, value), further)
-        return bool(flaws)
+        prover = self._prover
+        facts = prover.weak_facts if weak else prover.facts
+        found, table = [it for it in facts.flaws if wanted(it.kind)], facts.transactions
+        for flaws in found:
+            if flaws.kind.weakest:
+                prover.exclude(flaws)
+            name, broken = flaws.kind.finding, self._broken_by_flaw(flaws.kind, weak)
+            for row in range(self._count(name, broken, len(flaws.key))):
+                shown = prover.shown(int(it[row]) for it in flaws.transactions)
+                key = table.key_names[flaws.key[row]]
+                value = table.codes.value(int(flaws.value[row]))
+                self._violations.append(Violation(name, broken, shown, (), key, value))
+        return bool(found)
 
-    def _add_cycle(self, cycle: Cycle, level: Level, *, assumed: bool = False) -> None:
+    def _add_cycle(self, edges: Sequence[Edge], level: Level, *, assumed: bool = False) -> None:
         """``assumed``: whether the cycle needs an order of writes that no read shows."""
-        edges, needed, further = cycle
-        kinds, weak = [it[2] for it in edges], level.base == READ_UNCOMMITTED
-        broken = self._broken_by(lambda it: it.forbids(kinds), weak)
+        kinds, weak = tuple(it.kind for it in edges), level.base == READ_UNCOMMITTED
+        if (kinds, weak) not in self._forbidding:
+            self._forbidding[kinds, weak] = self._broken_by(lambda it: it.forbids(kinds), weak)
+        name, broken = cycle_name(kinds), self._forbidding[kinds, weak]
         if assumed:
             stronger = self._broken_by(lambda it: it.implies(level), weak)
             broken = stronger | broken.intersection(self._refuted)
-        places = dict.fromkeys(it[0] for it in edges)
-        shown = self._back_end.shown([*places, *needed])
-        index = {place: it.index for place, it in zip(places, shown, strict=False)}
-        named = tuple(Edge(index[it[0]], index[it[1]], *it[2:]) for it in edges)
-        self._add(Violation(cycle_name(kinds), broken, shown, named), further)
+        if self._count(name, broken):
+            prover, places = self._prover, dict.fromkeys(it.before for it in edges)
+            shown = prover.shown([*places, *prover.needed_for(edges, level)])
+            index = {place: it.index for place, it in zip(places, shown, strict=False)}
+            named = (it._replace(before=index[it.before], after=index[it.after]) for it in edges)
+            self._violations.append(Violation(name, broken, shown, tuple(named)))
 
     def _broken_by_flaw(self, kind: FlawKind, weak: bool) -> frozenset[str]:
         always = kind in (FlawKind.GarbageRead, FlawKind.DuplicateElements)
@@ -223,16 +261,16 @@ class Analyser:
 
     def _broken_by(self, breaks: Callable[[Level], bool], weak: bool) -> frozenset[str]:
         """``weak``: whether the violation also follows from the facts for read uncommitted."""
-        weak = weak or not self._back_end.has_weak_facts
+        weak = weak or not self._prover.has_weak_facts
         return frozenset(
             name
             for name, level in self._levels.items()
             if breaks(level) and (weak or level.base != READ_UNCOMMITTED)
         )
 
-    def _add(self, violation: Violation, further: int = 0) -> None:
-        """Counts a violation and ``further`` ones like it, and keeps the first few."""
-        self._broken |= violation.levels
-        if self._counts[violation.name, violation.levels] < EXAMPLES:
-            self._violations.append(violation)
-        self._counts[violation.name, violation.levels] += 1 + further
+    def _count(self, name: str, broken: frozenset[str], number: int = 1) -> int:
+        """Counts violations. Returns how many of them are needed as examples."""
+        self._broken |= broken
+        known = self._counts[name, broken]
+        self._counts[name, broken] += number
+        return max(0, min(number, EXAMPLES - known))

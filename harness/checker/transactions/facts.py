@@ -2,20 +2,33 @@
 
 from __future__ import annotations
 
-from collections import defaultdict
 from collections.abc import Iterable, Sequence
+from dataclasses import dataclass
+from functools import cached_property
 from typing import NamedTuple
 
-from harness.checker.transactions.flaws import Flaw, FlawKind
-from harness.checker.transactions.levels import RW, WW
-from harness.checker.transactions.steps import WRITES, steps_of
+import numpy as np
+
+from harness.checker.search.limits import Budget
+from harness.checker.transactions.flaws import FlawKind, Flaws
+from harness.checker.transactions.joins import (
+    Index,
+    as_lists,
+    changes,
+    last_flagged,
+    matching,
+    padded,
+)
+from harness.checker.transactions.levels import PROCESS, REALTIME, RW, WW
+from harness.checker.transactions.table import Transactions
+from harness.columns.arrays import Flags, Numbers, inverse, numbers
+from harness.columns.codes import NIL
 from harness.core.errors import UsageError
-from harness.core.operations import Operation, Outcome
-from harness.core.transactions import DELETE, INIT
 from harness.core.values import Value, show
 
 INITIAL = -1
 """Stands for the writer of the initial state."""
+NONE = numbers(())
 
 
 class Edge(NamedTuple):
@@ -31,113 +44,200 @@ class Edge(NamedTuple):
     assumed: bool = False
 
 
+class Edges(NamedTuple):
+    """Dependencies of one kind as columns. ``key`` has numbers. An order of calls has no keys."""
+
+    kind: str
+    before: Numbers
+    after: Numbers
+    key: Numbers | None = None
+    assumed: bool = False
+
+
+class Reads(NamedTuple):
+    """The reads of versions: the step, and the writer of the version."""
+
+    step: Numbers = NONE
+    writer: Numbers = NONE
+
+
 class Chain(NamedTuple):
     """Successive versions of a key: the first and the last writer, and the readers of the last.
 
-    With ``absent``, it is instead one transaction whose query did not find this key.
+    With ``is_query``, it is instead one transaction whose query did not find this key.
     """
 
+    key: int
     first: int
     last: int
     readers: Sequence[int] = ()
-    absent: Value = None
+    is_query: bool = False
+
+
+@dataclass(frozen=True)
+class Chains:
+    """Chains as columns, sorted by key. ``chain_read`` has the chain of each of the ``readers``."""
+
+    key: Numbers
+    first: Numbers
+    last: Numbers
+    chain_read: Numbers
+    readers: Numbers
+
+    @cached_property
+    def objects(self) -> Sequence[Chain]:
+        """The chains as Python objects, for the search."""
+        readers = as_lists(self.chain_read, len(self.key), self.readers)
+        return [*map(Chain, self.key.tolist(), self.first.tolist(), self.last.tolist(), readers)]
+
+
+NO_CHAINS = Chains(NONE, NONE, NONE, NONE, NONE)
 
 
 class Facts:
     """The dependencies between the transactions of a history, and the flaws in their reads.
 
     A transaction with an unknown outcome has committed if one of its writes was read. Otherwise it
-    is left out, because it may have aborted.
+    is left out, because it may have aborted. A *run* is the steps of one transaction on one key.
 
     Attributes:
         committed: whether each transaction is known to have committed.
-        writer: (key, value) → the transaction that wrote it.
-        writes: key → transaction → the values that it wrote, in its order.
-        initial, inits: the registers before the first transaction, and the calls that give them.
-        reads: for each transaction, the key and the writer of each version that it read.
+        run_start, last_write: for each step, the first step and the last write of its run.
+        writer: the transaction of each step. ``INITIAL`` for an initial value, and for the step -1.
+        repeated: the writes of values that their keys had got before.
         chains: for each key whose order of writes is partly unknown, the parts that are known.
         versions: the same with one chain for each version, because levels that allow lost updates
             also allow a write between two versions of a chain.
-        gaps: for each key and query that did not find it, the query and the versions that match.
+        gaps: for each key and query that did not find it, the versions that match and the query.
             It is unknown whether the query came before or after them.
-        witness: for each list, the transaction whose read shows the order of its elements.
-        repeated: the keys and values that were written again, each with its second writer.
         saw_unconfirmed: whether a read returned a write that was not acknowledged.
     """
 
-    def __init__(self, transactions: Sequence[Operation]) -> None:
+    def __init__(self, transactions: Transactions, budget: Budget) -> None:
         """Indexes the writes."""
-        self.transactions = transactions
-        self.committed = [it.outcome is Outcome.OK and it.call.f != INIT for it in transactions]
-        self.writer: dict[tuple[Value, Value], int] = {}
-        self.writes: dict[Value, dict[int, list[Value]]] = defaultdict(dict)
-        self.initial: dict[Value, Value] = {}
-        self.inits = [at for at, it in enumerate(transactions) if it.call.f == INIT]
-        self.edges: list[Edge] = []
-        self.flaws: list[Flaw] = []
-        self.reads: dict[int, list[tuple[Value, int]]] = defaultdict(list)
-        self.chains: dict[Value, list[Chain]] = {}
-        self.versions: dict[Value, list[Chain]] = {}
-        self.gaps: dict[Value, list[Chain]] = {}
-        self.witness: dict[Value, int] = {}
-        self.repeated: dict[tuple[Value, Value], int] = {}
+        self.transactions, self.budget = transactions, budget
+        calls, owner, key = transactions.calls, transactions.owner, transactions.key
+        self.committed = calls.acknowledged.copy()
+        self.writer = padded(np.where(calls.is_init[owner], INITIAL, owner), INITIAL)
+        self.run_start = last_flagged(changes(key, owner))
+        writes = transactions.is_write.nonzero()[0]
+        last = np.full(len(owner), -1)
+        np.maximum.at(last, self.run_start[writes], writes)
+        self.last_write = last[self.run_start]
+        # A client may repeat an aborted transaction, so the index prefers the other writes.
+        is_aborted = calls.aborted[owner[writes]]
+        effective = writes[~is_aborted]
+        writes = np.concatenate((effective, writes[is_aborted][::-1]))
+        self._writes, self._index = padded(writes), Index(key[writes], transactions.value[writes])
+        first = self.write_of(key[effective], transactions.value[effective])
+        self.repeated = effective[first != effective]
+        self.edges: list[Edges] = []
+        self.flaws: list[Flaws] = []
+        self.reads = Reads()
+        self.chains = self.versions = NO_CHAINS
+        self.gaps: list[Sequence[Chain]] = []
         self.saw_unconfirmed = False
-        for place, transaction in enumerate(transactions):
-            for name, key, value in steps_of(transaction):
-                if name in WRITES:
-                    self._index(place, key, None if name == DELETE else value)
 
-    def _index(self, place: int, key: Value, value: Value) -> None:
-        if self.transactions[place].call.f == INIT:
-            self.initial[key], place = value, INITIAL
-        else:
-            self.writes[key].setdefault(place, []).append(value)
-        other = self.writer.get((key, value))
-        if other is None or self.aborted(other):  # A client may repeat an aborted transaction.
-            self.writer[key, value] = place
-        elif not self.aborted(place):
-            self.repeated.setdefault((key, value), place)
+    def write_of(self, key: Numbers, value: Numbers) -> Numbers:
+        """The step that wrote each value to its key, or -1."""
+        return self._writes[self._index.find(key, value)]
+
+    def previous(self, wanted: Flags) -> Numbers:
+        """For each step, the last earlier step of its run that is ``wanted``, or -1."""
+        found = np.concatenate(([-1], last_flagged(wanted)))[:-1]
+        return np.where(found >= self.run_start, found, -1)
+
+    def repeated_values(self) -> set[tuple[Value, Value]]:
+        """The keys and values that were written twice."""
+        table = self.transactions
+        keys = (table.key_names[it] for it in table.key[self.repeated].tolist())
+        return {*zip(keys, table.codes.decode(table.value[self.repeated]), strict=True)}
 
     def require_unique_writes(self) -> None:
         """Raises UsageError if a value was written twice."""
-        for (key, value), place in self.repeated.items():
+        if len(self.repeated):
+            table = self.transactions
+            step = self.repeated[table.position[self.repeated].argmin()]
+            value, key = table.codes.value(int(table.value[step])), table.key_names[table.key[step]]
             raise UsageError(
                 f"{show(value)} was written twice to {show(key)}, the second time in event "
-                f"{self.transactions[place].index}. Isolation levels can be checked only if all "
-                "writes of a key have different values"
+                f"{table.calls.event[table.owner[step]]}. Isolation levels can be checked only if "
+                "all writes of a key have different values"
             )
 
     def needed_for(self, edge: Edge) -> Iterable[int]:
         """Further transactions without which a dependency cannot be shown."""
-        if edge.key in self.witness:
-            return [self.witness[edge.key]] if edge.kind == WW else []
-        reads = self.reads.get(edge.before, ())
-        return [it for key, it in reads if key == edge.key and edge.kind == RW and it != INITIAL]
+        table, found = self.transactions, NONE
+        if table.lists is not None and edge.kind == WW:
+            longest = table.lists.source[[table.key_numbers[edge.key]]]
+            found = table.owner[longest[~table.is_write[longest]]]
+        elif table.lists is None and edge.kind == RW:
+            own = (table.owner[self.reads.step] == edge.before).nonzero()[0]
+            is_same_key = table.key[self.reads.step[own]] == table.key_numbers[edge.key]
+            found = self.reads.writer[own[is_same_key]]
+        return [it for it in found.tolist() if it != INITIAL]
 
-    def aborted(self, place: int) -> bool:
-        """Whether a transaction is known to have taken no effect."""
-        return place != INITIAL and self.transactions[place].outcome is Outcome.FAIL
+    def saw(self, writers: Numbers) -> None:
+        """Records that writes of these transactions were read."""
+        calls, real = self.transactions.calls, writers[writers != INITIAL]
+        unconfirmed = real[~calls.acknowledged[real]]
+        self.saw_unconfirmed |= bool(len(unconfirmed))
+        self.committed[unconfirmed] = ~calls.aborted[unconfirmed]
 
-    def acknowledged(self, place: int) -> bool:
-        """Whether the client was told that a transaction committed."""
-        return self.transactions[place].outcome is Outcome.OK
+    def depend(self, kind: str, before: Numbers, after: Numbers, key: Numbers) -> None:
+        """Adds dependencies, except for the trivial ones."""
+        real = ((before != after) & (before != INITIAL)).nonzero()[0]
+        if len(real):
+            self.edges.append(Edges(kind, before[real], after[real], key[real]))
 
-    def answered(self) -> Iterable[int]:
-        """The transactions whose reads are known."""
-        return [place for place, it in enumerate(self.committed) if it and self.acknowledged(place)]
+    def miss(self, reads: Numbers, seen: Numbers, writes: Numbers, replaced: Numbers) -> None:
+        """Puts each read before all writes that have ``replaced`` the version that it has seen."""
+        table = self.transactions
+        for read, write in matching(seen, replaced):
+            self.budget.check()
+            later = writes[write]
+            self.depend(RW, table.owner[reads[read]], table.owner[later], table.key[later])
 
-    def saw(self, writer: int) -> None:
-        """Records that a write of this transaction was read."""
-        if writer != INITIAL and not self.acknowledged(writer):
-            self.saw_unconfirmed = True
-            self.committed[writer] = not self.aborted(writer)
+    def flaw(
+        self, kind: FlawKind, wrong: Flags, reads: Numbers, value: Numbers | None, *others: Numbers
+    ) -> None:
+        """Adds a flaw for each row that is ``wrong``. ``others`` are the further transactions."""
+        rows = wrong.nonzero()[0]
+        if len(rows):
+            table = self.transactions
+            rows = rows[table.position[reads[rows]].argsort(kind="stable")]
+            values = np.full(len(rows), NIL) if value is None else value[rows]
+            concerned = [table.owner[reads[rows]], *(it[rows] for it in others)]
+            self.flaws.append(Flaws(kind, table.key[reads[rows]], values, concerned))
 
-    def depend(self, before: int, after: int, kind: str, key: Value) -> None:
-        """Adds a dependency, unless it is trivial."""
-        if before not in (after, INITIAL):
-            self.edges.append(Edge(before, after, kind, key))
+    @cached_property
+    def sessions(self) -> Edges:
+        """The order of each process. A call with an unknown outcome may commit after later ones."""
+        calls, places = self.transactions.calls, self.committed.nonzero()[0]
+        places = places[calls.process[places].argsort(kind="stable")]
+        later, last = places[1:], last_flagged(calls.acknowledged[places])[:-1]
+        follows = (last >= 0) & (calls.process[places[last]] == calls.process[later])
+        return Edges(PROCESS, places[last[follows]], later[follows])
 
-    def flaw(self, kind: FlawKind, key: Value, value: Value, *transactions: int) -> None:
-        """Adds a flaw."""
-        real = dict.fromkeys(it for it in transactions if it != INITIAL)
-        self.flaws.append(Flaw(kind, tuple(real), key, value))
+    @cached_property
+    def return_ranks(self) -> Numbers:
+        """The place of each transaction in the order of the returns."""
+        return inverse(self.transactions.calls.end.argsort(kind="stable"))
+
+    @cached_property
+    def time_line(self) -> tuple[Edges, Numbers]:
+        """Edges for real time, and the number of returns before each point in time that they add.
+
+        A transaction leads to a point after its return. Each point leads to the next one, and to
+        the transactions that are called in between. So the number of edges is linear. The points
+        have the places after those of the transactions.
+        """
+        calls, places = self.transactions.calls, self.committed.nonzero()[0]
+        returned = np.sort(calls.end).searchsorted(calls.start[places])
+        counts = np.bincount(returned).nonzero()[0]
+        points = len(self.committed) + np.arange(len(counts))
+        following = counts.searchsorted(self.return_ranks[places], "right")
+        leads = following < len(counts)
+        before = (places[leads], points[:-1], points[counts.searchsorted(returned)])
+        after = (points[following[leads]], points[1:], places)
+        return Edges(REALTIME, np.concatenate(before), np.concatenate(after)), counts

@@ -7,13 +7,13 @@ from enum import Enum
 from typing import NamedTuple
 
 from harness.checker.transactions.levels import Level
+from harness.columns.arrays import Numbers
 from harness.core import findings, isolation
 from harness.core.isolation import READ_ATOMIC, READ_COMMITTED, READ_UNCOMMITTED
-from harness.core.values import Value
 
 
 class FlawKind(Enum):
-    """A finding, and the weakest levels that forbid it. The compiled core uses the same names.
+    """A finding, and the weakest levels that forbid it.
 
     Lost data has no levels, because it is never allowed.
     """
@@ -42,17 +42,17 @@ class FlawKind(Enum):
         return any(level.implies(Level(it)) for it in self.weakest)
 
 
-class Flaw(NamedTuple):
-    """A violation that needs no cycle.
+class Flaws(NamedTuple):
+    """Violations of one kind that need no cycle, in the order of their readers.
 
     Attributes:
-        transactions: those that show it. The first one has the read that is wrong.
-        value: the element or value that is wrong or missing.
-        further: the number of flaws of this kind that were only counted.
+        key: the number of the key.
+        value: the code of the element or value that is wrong or missing.
+        transactions: the columns of those that show it. The first has the read that is wrong. The
+            others may repeat a transaction, or be ``INITIAL``.
     """
 
     kind: FlawKind
-    transactions: Sequence[int]
-    key: Value
-    value: Value
-    further: int = 0
+    key: Numbers
+    value: Numbers
+    transactions: Sequence[Numbers]

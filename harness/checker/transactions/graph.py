@@ -6,9 +6,15 @@ its commit. A read comes after the commit of what it saw, and before the commit 
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from bisect import bisect_right
+from collections.abc import Sequence
+from itertools import accumulate
 
-from harness.checker.transactions.facts import Edge, Facts
+import numpy as np
+
+from harness.checker.transactions.components import ROUNDS, sort_graph
+from harness.checker.transactions.facts import NONE, Edge, Edges, Facts
+from harness.checker.transactions.joins import as_lists
 from harness.checker.transactions.levels import (
     MISSES,
     PREDICATE_RW,
@@ -20,148 +26,91 @@ from harness.checker.transactions.levels import (
     Level,
     Order,
 )
+from harness.columns.arrays import Numbers
 from harness.core.isolation import PREFIX
 
 _PLAINEST = {kind: at for at, kind in enumerate((WW, WR, PROCESS, REALTIME, RW, PREDICATE_RW))}
-"""Of several dependencies between two nodes, the graph keeps the one with the lowest number."""
-
-
-def session_edges(facts: Facts) -> Iterator[Edge]:
-    """The order of each process. A call with an unknown outcome may commit after later calls."""
-    last: dict[int, int] = {}
-    for place, transaction in enumerate(facts.transactions):
-        if facts.committed[place]:
-            if transaction.process in last:
-                yield Edge(last[transaction.process], place, PROCESS)
-            if facts.acknowledged(place):
-                last[transaction.process] = place
-
-
-def _time_line(facts: Facts) -> tuple[int, list[Edge]]:
-    """Edges for real time, and the number of places with the points in time that they add.
-
-    A transaction leads to a point after its return. Each point leads to the next one, and to the
-    transactions that are called in between. So the number of edges is linear.
-    """
-    committed = [(at, it) for at, it in enumerate(facts.transactions) if facts.committed[at]]
-    events = [(it.start, False, at) for at, it in committed]
-    events += [(it.end, True, at) for at, it in committed if it.end is not None]
-    edges, first = [], len(facts.transactions)
-    point, called = first - 1, True
-    for _, returns, place in sorted(events):
-        if returns and called:
-            point += 1
-            edges += [Edge(point - 1, point, REALTIME)] if point > first else []
-        if point >= first:
-            edges.append(Edge(place, point, REALTIME) if returns else Edge(point, place, REALTIME))
-        called = not returns
-    return point + 1, edges
+"""Of several dependencies between two nodes, a cycle shows the one with the lowest number."""
+_APART = 4 * ROUNDS
+"""The distance between the times of two returns. It leaves room for the nodes that are moved."""
 
 
 class Graph:
-    """``before[node]`` maps each node that must come earlier to the reason.
+    """The edges lead from the nodes ``earlier`` to the nodes ``later``. The plainest come first.
 
-    The reason is None for the edge from the start of a transaction to its commit.
+    Attributes:
+        order: the nodes in an order that respects all edges, unless there is a cycle. Transactions
+            keep the order of their returns where they can, because that is the most likely order.
+            A transaction starts as late as possible.
+        component, breakers: see :class:`Sorted`.
     """
 
-    def __init__(self, facts: Facts, level: Level) -> None:
+    def __init__(self, facts: Facts, level: Level, assumed: Sequence[Edges] = ()) -> None:
+        facts.budget.check()
         self.facts, self.level = facts, level
-        self.width = 2 if level.snapshots else 1
-        timed = level.order is Order.REALTIME
-        places, times = _time_line(facts) if timed else (len(facts.transactions), [])
-        self.before: list[dict[int, Edge | None]] = [{} for _ in range(places * self.width)]
-        for edges in (facts.edges, session_edges(facts) if level.order else (), times):
-            self.add(edges)
-        if level.snapshots:
-            for start in range(0, len(self.before), 2):
-                self.before[start + 1][start] = None
-        ends = ((it.end or it.start, at) for at, it in enumerate(facts.transactions))
-        self._commits = [self.commit(at) for _, at in sorted(ends) if facts.committed[at]]
+        self.width = width = 2 if level.snapshots else 1
+        kinds = level.kinds
+        parts = [it for it in facts.edges if it.kind in kinds]
+        times = _APART * (facts.return_ranks + 1)
+        if level.order:
+            parts.append(facts.sessions)
+        if level.order is Order.REALTIME:
+            edges, returned = facts.time_line
+            parts.append(edges)
+            times = np.concatenate((times, _APART * returned + width))
+        self._parts = [*sorted(parts, key=lambda it: _PLAINEST[it.kind]), *assumed]
+        self._firsts = [*accumulate((len(it.before) for it in self._parts), initial=0)]
+        earlier = [it.before * width + self.sides(it.kind)[0] for it in self._parts]
+        later = [it.after * width + self.sides(it.kind)[1] for it in self._parts]
+        starts = np.arange(0, 2 * len(times), 2) if level.snapshots else NONE
+        self.earlier = np.concatenate([*earlier, starts])
+        self.later = np.concatenate([*later, starts + 1])
+        times = times.repeat(width)
+        times[starts] -= 1
+        self.order, self.component, self.breakers = sort_graph(times, self.earlier, self.later)
+        self.has_cycle = bool(len(self.breakers))
+
+    def sides(self, kind: str) -> tuple[int, int]:
+        """Which nodes of its two transactions a dependency connects. The first node is 0."""
+        if self.width == 1:
+            return 0, 0
+        if kind in MISSES:
+            return 0, 1
+        return 1, int(kind == WW and self.level.base == PREFIX)
 
     def commit(self, place: int) -> int:
         """The node at which a transaction commits."""
         return (place + 1) * self.width - 1
 
-    def ends(self, edge: Edge) -> tuple[int, int]:
-        """The two nodes that a dependency connects."""
-        if self.width == 1:
-            return edge.before, edge.after
-        if edge.kind in MISSES:
-            return 2 * edge.before, 2 * edge.after + 1
-        return 2 * edge.before + 1, 2 * edge.after + (edge.kind == WW and self.level.base == PREFIX)
-
-    def add(self, edges: Iterable[Edge]) -> list[tuple[int, int]]:
-        """Adds the dependencies that the level respects. Returns the ends of the new edges."""
-        kinds, new = self.level.kinds, []
-        for edge in edges:
-            if edge.kind in kinds:
-                earlier, later = ends = self.ends(edge)
-                known = self.before[later].get(earlier)
-                if known is None:
-                    new.append(ends)
-                elif edge.assumed or _PLAINEST[known.kind] <= _PLAINEST[edge.kind]:
-                    continue
-                self.before[later][earlier] = edge
-        return new
-
-    def remove(self, ends: Iterable[tuple[int, int]]) -> None:
-        """Removes edges that :meth:`add` has returned."""
-        for earlier, later in ends:
-            del self.before[later][earlier]
-
-    def order(self) -> list[int] | None:
-        """The nodes in an order that respects all edges. None if there is a cycle.
-
-        Transactions keep the order of their returns where they can, because that is the most likely
-        order. A transaction starts as late as possible.
-        """
-        order: list[int] = []
-        done: dict[int, bool] = {}
-        for root in self._commits:
-            if root in done:
-                continue
-            done[root], path = False, [(root, iter(self.before[root]))]
-            while path:
-                node, earlier = path[-1]
-                for other in earlier:
-                    if other not in done:
-                        done[other] = False
-                        path.append((other, iter(self.before[other])))
-                        break
-                    if not done[other]:
-                        return None
-                else:
-                    done[node] = True
-                    order.append(path.pop()[0])
-        return order
-
-    def components(self) -> dict[int, int]:
-        """Each node that is on a cycle, with a number for its strongly connected component.
-
-        This is Tarjan's algorithm without recursion.
-        """
-        found: dict[int, int] = {}
-        low: dict[int, int] = {}
-        stack: list[int] = []
-        closed = len(self.before)
-        for root in self._commits:
-            path = [] if root in low else [(root, len(stack), iter(self.before[root]))]
-            while path:
-                node, depth, earlier = path[-1]
-                if node not in low:
-                    low[node] = depth
-                    stack.append(node)
-                for other in earlier:
-                    if other not in low:
-                        path.append((other, len(stack), iter(self.before[other])))
-                        break
-                    low[node] = min(low[node], low[other])
-                else:
-                    path.pop()
-                    if low[node] < depth:
-                        low[path[-1][0]] = min(low[path[-1][0]], low[node])
-                        continue
-                    members, stack[depth:] = stack[depth:], ()
-                    low.update(dict.fromkeys(members, closed))
-                    found.update(dict.fromkeys(members if len(members) > 1 else (), node))
+    def committed(self, nodes: Numbers) -> Numbers:
+        """The transactions of some nodes, except for points in time and those that are left out."""
+        places = nodes // self.width
+        places = places[places < len(self.facts.committed)]
+        found: Numbers = places[self.facts.committed[places]]
         return found
+
+    def reason(self, edge: int) -> Edge | None:
+        """The dependency of an edge. None if it leads from a start to its commit."""
+        number = bisect_right(self._firsts, edge) - 1
+        if number == len(self._parts):
+            return None
+        part, row = self._parts[number], edge - self._firsts[number]
+        key = None if part.key is None else self.facts.transactions.key_names[part.key[row]]
+        return Edge(int(part.before[row]), int(part.after[row]), part.kind, key, part.assumed)
+
+
+class Adjacency:
+    """Some edges of a graph for a search in Python. ``before[node]`` has the earlier nodes."""
+
+    def __init__(self, graph: Graph, edges: Numbers) -> None:
+        self._graph = graph
+        self._edges = edges[graph.later[edges].argsort(kind="stable")]
+        self._later = graph.later[self._edges]
+        self.before = as_lists(self._later, len(graph.order), graph.earlier[self._edges])
+
+    def reason(self, earlier: int, later: int) -> Edge | None:
+        """The plainest dependency between two nodes, if there is one."""
+        if earlier not in self.before[later]:
+            return None
+        place = self._later.searchsorted(later) + self.before[later].index(earlier)
+        return self._graph.reason(int(self._edges[place]))

@@ -13,9 +13,9 @@ from harness.analysis.delta_debugging import minimize
 from harness.checker.search.limits import Budget, LimitReached
 from harness.checker.transactions.analysis import Analyser, Violation
 from harness.checker.transactions.facts import Facts
-from harness.checker.transactions.interpreted import Interpreted
 from harness.checker.transactions.levels import MAIN, Level
 from harness.checker.transactions.projection import reduced, written
+from harness.checker.transactions.prover import Prover
 from harness.checker.transactions.steps import (
     WRITES,
     checked,
@@ -24,6 +24,7 @@ from harness.checker.transactions.steps import (
     steps_of,
     with_steps,
 )
+from harness.checker.transactions.table import of_checked
 from harness.core import findings
 from harness.core.isolation import SESSION, SNAPSHOT_ISOLATION
 from harness.core.operations import History, Operation
@@ -146,9 +147,9 @@ class Shrinker:
     ) -> Sequence[Violation]:
         self._budget.check()
         transactions = [with_steps(it.operation, (less for _, less in it.steps)) for it in parts]
-        sessions_only = self._history.sessions_only
-        back_end = Interpreted(Facts(transactions), self._model, self._budget, sessions_only)
-        return Analyser(back_end, levels, sessions_only).run().violations
+        facts = Facts(of_checked(transactions, self._model), self._budget)
+        prover = Prover(facts, sessions_only=self._history.sessions_only)
+        return Analyser(prover, levels).violations()
 
     def _found(self, kept: set[int]) -> Violation | None:
         found = self._violations(self._parts(self._closed(kept)), {"level": self._level})

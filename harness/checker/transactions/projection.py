@@ -6,11 +6,10 @@ removed steps wrote. So a violation in a part is a violation in the whole.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable
 from typing import TypeAlias
 
-from harness.checker.transactions.steps import WRITES, list_of, rows_of, steps_of, with_steps
-from harness.core.operations import Operation, Outcome
+from harness.checker.transactions.steps import WRITES, list_of, rows_of
 from harness.core.transactions import DELETE, READ, SELECT, Step
 from harness.core.values import Value
 
@@ -33,12 +32,3 @@ def reduced(step: Step, kept: Written, *, lists: bool) -> Step | None:
     if lists:
         return name, key, tuple(it for it in list_of(value) if (key, it) in kept)
     return step if (key, value) in kept else None
-
-
-def only_acknowledged(transactions: Sequence[Operation]) -> Iterator[Operation]:
-    """A history of lists without the elements of aborted and unanswered transactions."""
-    answered = [it for it in transactions if it.outcome is Outcome.OK]
-    kept = written(step for it in answered for step in steps_of(it))
-    for it in transactions:
-        steps = (reduced(step, kept, lists=True) for step in steps_of(it))
-        yield with_steps(it, filter(None, steps)) if it.outcome is Outcome.OK else it

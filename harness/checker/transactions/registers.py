@@ -1,149 +1,168 @@
-"""Derives facts from the reads of registers. A version is identified by its writer.
+"""Derives facts from the reads of registers.
 
 A write comes after the version that its transaction had read. For other writes the order is
 unknown, and :mod:`~harness.checker.transactions.write_orders` searches for one.
+
+A version is identified by the last write of its run. The initial versions of the keys have the
+numbers after those of the steps.
 """
 
 from __future__ import annotations
 
-from collections import defaultdict
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 
-from harness.checker.search.limits import Budget
-from harness.checker.transactions.facts import INITIAL, Chain, Facts
+import numpy as np
+
+from harness.checker.transactions.facts import INITIAL, Chains, Facts, Reads
 from harness.checker.transactions.flaws import FlawKind
-from harness.checker.transactions.levels import RW, WR, WW
-from harness.checker.transactions.predicates import Predicates
-from harness.checker.transactions.steps import rows_of, steps_of
-from harness.core.transactions import DELETE, INSERT, READ, SELECT
-from harness.core.values import Value
+from harness.checker.transactions.joins import first_in_groups
+from harness.checker.transactions.levels import WR, WW
+from harness.checker.transactions.predicates import observe_predicates
+from harness.columns.arrays import Flags, Numbers
+from harness.columns.codes import NIL
+from harness.core.operations import FIRST_FINAL
+from harness.core.transactions import CLOSED_PREDICATE
 
 
-def observe_registers(facts: Facts, budget: Budget) -> None:
+def observe_registers(facts: Facts) -> None:
     """Fills ``facts`` from the reads of its transactions."""
-    inserters = {
-        key: place
-        for place, transaction in enumerate(facts.transactions)
-        for name, key, _ in steps_of(transaction)
-        if name == INSERT and not facts.aborted(place) and key not in facts.initial
-    }
-    predicates = Predicates(facts, inserters)
-    parents: dict[Value, dict[int, int]] = defaultdict(dict)
-    for place in facts.answered():
-        budget.check()
-        _walk(facts, place, parents, predicates)
-    predicates.add_dependencies()
-    readers: dict[Value, dict[int, list[int]]] = defaultdict(lambda: defaultdict(list))
-    for reader, reads in facts.reads.items():
-        for key, writer in dict.fromkeys(reads):
-            readers[key][writer].append(reader)
-            facts.depend(writer, reader, WR, key)
-    for key, writes in facts.writes.items():
-        budget.check()
-        writers = [it for it in writes if facts.committed[it]]
-        if (inserter := inserters.get(key)) in writers:
-            _after_insert(facts, key, inserter, writers, parents[key])
-        _dependencies(facts, key, writers, parents[key], readers[key])
+    seen = _versions_seen(facts)
+    has_predicates = facts.transactions.model == CLOSED_PREDICATE
+    inserters = observe_predicates(facts) if has_predicates else {}
+    versions = _Versions(facts, seen, inserters)
+    versions.add_dependencies()
+    versions.add_chains()
+    if not len(facts.repeated):  # Reads of repeated values were left out.
+        versions.add_losses()
 
 
-def _walk(
-    facts: Facts, place: int, parents: Mapping[Value, dict[int, int]], predicates: Predicates
-) -> None:
-    """Records the reads of one transaction, and the version that each of its writes replaced."""
-    own: dict[Value, Value] = {}
-    seen: dict[Value, int] = {}
-    for name, key, value in steps_of(facts.transactions[place]):
-        if name not in (READ, SELECT):
-            if key in seen:
-                parents[key][place] = seen[key]
-            own[key] = None if name == DELETE else value
-            continue
-        if name == SELECT:
-            predicates.read(place, key, dict(rows_of(value)), own)
-        for read, answer in rows_of(value) if name == SELECT else ((key, value),):
-            writer = _version(facts, place, read, answer, own)
-            if writer is not None:
-                if (before := seen.get(read, writer)) != writer:
-                    concerned = place, before, writer
-                    facts.flaw(FlawKind.NonRepeatableRead, read, None, *concerned)
-                seen[read] = writer
-                facts.reads[place].append((read, writer))
+def _versions_seen(facts: Facts) -> Numbers:
+    """The version that each step read. -1 if it gives no dependency. Records the wrong reads."""
+    table = facts.transactions
+    reads = (~table.is_write).nonzero()[0]
+    own = facts.previous(table.is_write)[reads]
+    is_foreign = (own < 0) | (table.value[own] != table.value[reads])
+    reads, own = reads[is_foreign], own[is_foreign]
+    key, value, reader = table.key[reads], table.value[reads], table.owner[reads]
+    write = facts.write_of(key, value)
+    writer = facts.writer[write]
 
-
-def _version(
-    facts: Facts, reader: int, key: Value, value: Value, own: Mapping[Value, Value]
-) -> int | None:
-    """The writer whose version a read returned. None if the read gives no dependency."""
-    writer = facts.writer.get((key, value))
-    if key in own and value == own[key]:
-        return None
-    if value is None and facts.initial.get(key) is None:
-        if key not in own and writer not in (None, INITIAL, reader) and not facts.aborted(writer):
-            return None  # The read came before the insert, or after the delete.
-        writer = INITIAL
-    if writer is None:
-        facts.flaw(FlawKind.GarbageRead, key, value, reader)
-        return None
+    initial = np.full(len(table.key_codes), NIL)
+    for step in table.calls.is_init[table.owner].nonzero()[0].tolist():
+        initial[table.key[step]] = table.value[step]
+    is_empty = (value == NIL) & (initial[key] == NIL)
+    is_aborted = (writer != INITIAL) & table.calls.aborted[writer]
+    # Such a read came before the insert, or after the delete.
+    is_valid = ~(is_empty & (own < 0) & (writer != INITIAL) & (writer != reader) & ~is_aborted)
+    writer = np.where(is_empty, INITIAL, writer)
     facts.saw(writer)
-    if key in own:
-        facts.flaw(FlawKind.Internal, key, own[key], reader, writer)
-    elif writer == reader:
-        facts.flaw(FlawKind.FutureRead, key, value, reader)
-    elif facts.aborted(writer):
-        facts.flaw(FlawKind.AbortedRead, key, value, reader, writer)
-    elif writer != INITIAL and facts.writes[key][writer][-1] != value:
-        facts.flaw(FlawKind.IntermediateRead, key, value, reader, writer)
-    else:
-        return writer
-    return None
+
+    is_intermediate = table.value[facts.last_write[write]] != value
+    for kind, is_wrong, shown in (
+        (FlawKind.GarbageRead, (write < 0) & ~is_empty, value),
+        (FlawKind.Internal, own >= 0, table.value[own]),
+        (FlawKind.FutureRead, writer == reader, value),
+        (FlawKind.AbortedRead, is_aborted & ~is_empty, value),
+        (FlawKind.IntermediateRead, is_intermediate & (writer != INITIAL), value),
+    ):
+        facts.flaw(kind, is_valid & is_wrong, reads, shown, writer)
+        is_valid &= ~is_wrong
+    facts.reads = Reads(reads[is_valid], writer[is_valid])
+    seen = np.full(len(table.key), -1)
+    version = np.where(writer == INITIAL, len(seen) + key, facts.last_write[write])
+    seen[reads[is_valid]] = version[is_valid]
+    return seen
 
 
-def _after_insert(
-    facts: Facts, key: Value, inserter: int, writers: Sequence[int], parents: dict[int, int]
-) -> None:
-    """An insert fails if the register exists, so it is the first write."""
-    others = [it for it in writers if it != inserter]
-    if len(others) == 1:
-        parents.setdefault(inserter, INITIAL)
-        parents.setdefault(others[0], inserter)
-        facts.depend(inserter, others[0], WW, key)
+class _Versions:
+    """The committed writes, each with its *parent*: the version that it is known to come after."""
 
+    def __init__(self, facts: Facts, seen: Numbers, inserters: Mapping[int, int]) -> None:
+        self._facts, self._seen = facts, seen
+        self._table = table = facts.transactions
+        self._steps = steps = len(seen)
+        self._count = steps + len(table.key_codes)
+        self._writer = np.concatenate((table.owner, np.full(len(table.key_codes), INITIAL)))
+        self._previous_read = facts.previous(seen >= 0)
+        is_last = facts.last_write == np.arange(steps)
+        self._writes = (is_last & facts.committed[table.owner]).nonzero()[0]
+        self._is_update = self._previous_read >= 0
+        self._parent = np.where(self._is_update, seen[self._previous_read], steps + table.key)
+        if inserters:
+            self._follow_inserts(inserters)
 
-def _dependencies(
-    facts: Facts,
-    key: Value,
-    writers: Sequence[int],
-    parents: Mapping[int, int],
-    readers: Mapping[int, Sequence[int]],
-) -> None:
-    """Adds the dependencies of one register, and what remains unknown about its order."""
-    children: dict[int, list[int]] = defaultdict(list)
-    for writer in writers:
-        children[parents.get(writer, INITIAL)].append(writer)
-    for parent, later in children.items():
-        for reader in readers[parent]:
-            for writer in later:
-                facts.depend(reader, writer, RW, key)
-        updaters = [it for it in later if (key, parent) in facts.reads.get(it, ())]
-        for writer in updaters[1:]:
-            facts.flaw(FlawKind.LostUpdate, key, None, writer, updaters[0], parent)
-    if len(children[INITIAL]) > 1:
-        facts.chains[key] = [_chain(it, children, readers) for it in children[INITIAL]]
-    if any(len(it) > 1 for it in children.values()):
-        facts.versions[key] = [Chain(it, it, readers[it]) for it in writers]
-    # Data is lost if each final read returned a version that an acknowledged write had replaced.
-    final = [(it, read) for it in readers for read in readers[it] if facts.transactions[read].final]
-    lost = [[it for it in children[version] if facts.acknowledged(it)] for version, _ in final]
-    if lost and all(lost) and not facts.repeated:  # Reads of repeated values were left out.
-        (version, reader), writer = final[0], lost[0][0]
-        value = facts.writes[key][writer][-1]
-        facts.flaw(FlawKind.LostWrite, key, value, reader, writer, version)
+    def _follow_inserts(self, inserters: Mapping[int, int]) -> None:
+        """An insert fails if the register exists, so it is the first write."""
+        table, writes = self._table, self._writes
+        inserter = np.full(len(table.key_codes), INITIAL)
+        inserter[[*inserters]] = [*inserters.values()]
+        key = table.key[writes]
+        is_insert = table.owner[writes] == inserter[key]
+        insert = first_in_groups(table.key, len(inserter), writes[is_insert])
+        others = writes[~is_insert & (insert[key] >= 0) & (np.bincount(key)[key] == 2)]
+        key = table.key[others]
+        self._facts.depend(WW, inserter[key], table.owner[others], key)
+        blind = others[~self._is_update[others]]
+        self._parent[blind] = insert[table.key[blind]]
 
+    def add_dependencies(self) -> None:
+        """Adds those between reads and writes, and the flaws that they show."""
+        facts, table, seen, writes = self._facts, self._table, self._seen, self._writes
+        reads, writer = facts.reads
+        previous = self._previous_read[reads]
+        has_changed = (previous >= 0) & (seen[previous] != seen[reads])
+        earlier = self._writer[seen[previous]]
+        facts.flaw(FlawKind.NonRepeatableRead, has_changed, reads, None, earlier, writer)
+        facts.depend(WR, writer, table.owner[reads], table.key[reads])
+        facts.miss(reads, seen[reads], writes, self._parent[writes])
+        updates = writes[self._is_update[writes]]
+        parent = self._parent[updates]
+        first = first_in_groups(self._parent, self._count, updates)[parent]
+        others = table.owner[first], self._writer[parent]
+        facts.flaw(FlawKind.LostUpdate, first != updates, updates, None, *others)
 
-def _chain(
-    first: int, children: Mapping[int, Sequence[int]], readers: Mapping[int, Sequence[int]]
-) -> Chain:
-    last = first
-    while children.get(last):
-        last = children[last][0]
-    return Chain(first, last, readers[last])
+    def add_chains(self) -> None:
+        """Records what remains unknown about the order of each key."""
+        facts, writes = self._facts, self._writes
+        key, parent = self._table.key[writes], self._parent[writes]
+        has_siblings = np.bincount(parent)[parent] > 1
+        if not has_siblings.any():
+            return
+        child = first_in_groups(self._parent, self._count, writes)
+        last = np.where(child >= 0, child, np.arange(self._count))
+        for _ in range(len(writes).bit_length()):  # Each round doubles the distance.
+            last = last[last]
+        firsts = writes[has_siblings & (parent >= self._steps)]
+        facts.chains = self._chains(firsts, last[firsts])
+        branching = writes[self._of_keys(key[has_siblings])[key]]
+        facts.versions = self._chains(branching, branching)
+
+    def _of_keys(self, keys: Numbers) -> Flags:
+        return np.bincount(keys, minlength=len(self._table.key_codes)) > 0
+
+    def _chains(self, first: Numbers, last: Numbers) -> Chains:
+        table, reads = self._table, self._facts.reads.step
+        chain_of = np.full(self._count, -1)
+        chain_of[last] = np.arange(len(last))
+        reads = reads[chain_of[self._seen[reads]] >= 0]
+        return Chains(
+            key=table.key[first],
+            first=table.owner[first],
+            last=table.owner[last],
+            chain_read=chain_of[self._seen[reads]],
+            readers=table.owner[reads],
+        )
+
+    def add_losses(self) -> None:
+        """Data is lost if an acknowledged write had replaced the version of each final read."""
+        facts, table, calls = self._facts, self._table, self._table.calls
+        final = facts.reads.step[calls.process[table.owner[facts.reads.step]] >= FIRST_FINAL]
+        if not len(final):
+            return
+        acknowledged = self._writes[calls.acknowledged[table.owner[self._writes]]]
+        key, version = table.key[final], self._seen[final]
+        later = first_in_groups(self._parent, self._count, acknowledged)[version]
+        is_first = first_in_groups(table.key, len(table.key_codes), final)[key] == final
+        is_lost = is_first & ~self._of_keys(key[later < 0])[key]
+        others = table.owner[later], self._writer[version]
+        facts.flaw(FlawKind.LostWrite, is_lost, final, table.value[later], *others)

@@ -26,6 +26,9 @@ from harness.core.verdict import Anomaly, Strength, Verdict
 
 SHRINK_S = 3.0
 """The most time to shrink one violation, in seconds."""
+_LONG_PROOF = 10
+"""With more transactions and an assumed order, a proof is shrunk for the promised level. The order
+of the calls may then replace long paths."""
 
 
 def result_of(
@@ -104,6 +107,8 @@ def _anomaly(
         broken = (level for level in broken if levels[breaking].implies(level))
     budget = Budget(extras.limits.at_most(SHRINK_S))
     level = next(broken, levels[READ_COMMITTED])
+    if breaking is not None and violation.assumed and len(violation.operations) > _LONG_PROOF:
+        level = levels[breaking]
 
     def proven() -> Anomaly:
         shrunk = Shrinker(violation, history, analysis.model, level, budget).shrunk()

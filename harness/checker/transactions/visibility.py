@@ -10,40 +10,42 @@ committed, and the check has found no cycle that these levels forbid.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections import defaultdict
+from collections.abc import Iterator, Mapping, Sequence
 
-from harness.checker.search.limits import Budget
-from harness.checker.transactions.facts import INITIAL, Edge
-from harness.checker.transactions.graph import Graph, session_edges
+import numpy as np
+
+from harness.checker.transactions.facts import INITIAL, Edges, Facts
+from harness.checker.transactions.graph import Graph
 from harness.checker.transactions.levels import WW
+from harness.columns.arrays import Numbers
 from harness.core.isolation import CAUSAL, READ_COMMITTED
 
 
-def order_with_visibility(graph: Graph, order: list[int], budget: Budget) -> list[int] | None:
+def order_with_visibility(graph: Graph) -> Numbers | None:
     """An order of commits that also respects what each transaction has seen. None if there is none.
 
-    ``order`` is an order of the graph. At read committed, a read has seen only the writers of the
-    earlier reads in its transaction.
+    The graph must have no cycle. At read committed, a read has seen only the writers of the earlier
+    reads in its transaction.
     """
-    edges = []
-    for edge in _required(graph, order, budget):
-        if edge.after == INITIAL:
-            return None
-        edges.append(edge)
-    new = graph.add(edges)
-    found = graph.order()
-    graph.remove(new)
-    return found
+    before, after = np.fromiter(_required(graph), (np.int64, 2)).T
+    if (after == INITIAL).any():
+        return None
+    graph = Graph(graph.facts, graph.level, [Edges(WW, before, after, assumed=True)])
+    return None if graph.has_cycle else graph.order
 
 
-def _required(graph: Graph, order: list[int], budget: Budget) -> Iterator[Edge]:
+def _required(graph: Graph) -> Iterator[tuple[int, int]]:
     facts, (base, keeps_sessions) = graph.facts, graph.level
-    previous = {it.after: it.before for it in session_edges(facts) if keeps_sessions}
-    writers = {key: sum(1 << it for it in writes) for key, writes in facts.writes.items()}
+    previous: dict[int, int] = {}
+    if keeps_sessions:
+        sessions = facts.sessions
+        previous.update(zip(sessions.after.tolist(), sessions.before.tolist(), strict=True))
+    writers, reads_of = _writers(facts), _reads(facts)
     passed_on: dict[int, int] = {}  # transaction → a bit for each one that its successors see
-    for reader in order:
-        budget.check()
-        reads = facts.reads.get(reader, ())
+    for reader in graph.committed(graph.order).tolist():
+        facts.budget.check()
+        reads = reads_of.get(reader, ())
         session = passed_on[previous[reader]] if reader in previous else 0
         seen = 0 if base == READ_COMMITTED else session
         for _, writer in reads:
@@ -56,5 +58,24 @@ def _required(graph: Graph, order: list[int], budget: Budget) -> Iterator[Edge]:
                 other = others.bit_length() - 1
                 others ^= 1 << other
                 if other != writer:
-                    yield Edge(other, writer, WW, key, assumed=True)
+                    yield other, writer
             seen |= 0 if writer == INITIAL else 1 << writer
+
+
+def _writers(facts: Facts) -> Mapping[int, int]:
+    """For each key, a bit for each transaction that writes it."""
+    table, found = facts.transactions, defaultdict[int, int](int)
+    keys, owners = table.key[table.is_write].tolist(), table.owner[table.is_write].tolist()
+    for key, owner in zip(keys, owners, strict=True):
+        found[key] |= 1 << owner
+    return found
+
+
+def _reads(facts: Facts) -> Mapping[int, Sequence[tuple[int, int]]]:
+    """For each transaction, the key and the writer of each version that it read, in its order."""
+    table, (steps, writers) = facts.transactions, facts.reads
+    rows = np.stack((table.owner[steps], table.key[steps], writers), axis=1)
+    found = defaultdict(list)
+    for reader, key, writer in rows[table.position[steps].argsort()].tolist():
+        found[reader].append((key, writer))
+    return found

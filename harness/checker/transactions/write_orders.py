@@ -1,179 +1,201 @@
 """Searches for an order of the writes that no read has put in order.
 
 The problem is NP-complete, but the choices of a real history hardly affect each other. The search
-keeps an order of the graph's nodes. Where two chains of a key overlap in it, it puts one before the
-other, and repairs the order. If neither can come first, it reverses the last choice that is to
-blame (conflict-directed backjumping).
+keeps an order of the graph's nodes, and goes through it from the beginning. Where two chains of a
+key overlap, it puts one before the other, and repairs the order nearby. If neither can come first,
+it reverses the last choice that is to blame (conflict-directed backjumping).
 """
 
 from __future__ import annotations
 
-from collections import defaultdict
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Sequence
 from itertools import pairwise
 from typing import NamedTuple, TypeAlias
 
-from harness.checker.search.limits import Budget
+import numpy as np
+
+from harness.checker.transactions.cycles import dependencies_of
 from harness.checker.transactions.facts import Chain, Edge
-from harness.checker.transactions.graph import Graph
+from harness.checker.transactions.graph import Adjacency, Graph
 from harness.checker.transactions.levels import PREDICATE_RW, RW, WR, WW
-from harness.core.values import Value
+from harness.checker.transactions.neighbours import Neighbours, Pair
+from harness.columns.arrays import Numbers, inverse
+
+CHAINS_PER_EFFORT = 5_000
+"""The search gets its effort again whenever it has passed this number of chains."""
+_EFFORT_OF_MOVE = 10
+"""To move a node costs as much as to follow this number of edges."""
 
 _Choices: TypeAlias = frozenset[int]
 """Free choices, by their places in the list of all steps."""
+_Link: TypeAlias = tuple[int, int]
+"""An edge between two nodes."""
 
 
-class Searched(NamedTuple):
-    """The result of the search. If neither field is set, the search gave up.
+class Impossible(NamedTuple):
+    """No order of the writes avoids a cycle. These are those of the likeliest and the last one."""
 
-    Attributes:
-        order: an order of the nodes that also puts all writes in order.
-        impossible: if there is no such order, the dependencies of one order, which have a cycle.
-    """
-
-    order: list[int] | None = None
-    impossible: Sequence[Edge] = ()
+    cycle: Sequence[Edge]
+    other: Sequence[Edge]
 
 
-class _Pair(NamedTuple):
-    """The chain ``first`` comes before the chain ``second``."""
+class _Cycle(NamedTuple):
+    """The nodes of a cycle, and the pair behind each of its assumed edges."""
 
-    key: Value
-    first: Chain
-    second: Chain
+    nodes: list[int]
+    assumed: dict[_Link, Pair]
 
-    def edges(self) -> Iterator[Edge]:
-        kind, key = WW, self.key
-        if self.first.absent is not None:
-            kind, key = PREDICATE_RW, self.first.absent
-        elif self.second.absent is not None:
-            kind, key = WR, self.second.absent
-        yield Edge(self.first.last, self.second.first, kind, key, assumed=True)
-        for reader in self.first.readers:
-            if reader != self.second.first:
-                yield Edge(reader, self.second.first, RW, self.key, assumed=True)
 
-    def reversed(self) -> _Pair:
-        return _Pair(self.key, self.second, self.first)
+class _Step(NamedTuple):
+    """A pair that is in order, the choices that this follows from, and the edges that it added."""
+
+    pair: Pair
+    because: _Choices
+    added: list[_Link]
 
 
 class WriteOrderSearch:
-    """One search. ``order`` is an order of the nodes of ``graph``."""
+    """One search in a graph without a cycle. The chains of each group must be put in order."""
 
-    def __init__(
-        self, graph: Graph, order: Sequence[int], chains: Mapping[Value, Sequence[Chain]]
-    ) -> None:
-        self._graph, self._chains = graph, chains
-        self._place: dict[int, float] = {node: at for at, node in enumerate(order)}
-        self._keys: dict[int, dict[Value, None]] = defaultdict(dict)
-        for key, parts in chains.items():
-            for first, last, readers, _ in parts:
-                for transaction in (first, last, *readers):
-                    self._keys[transaction][key] = None
-        self._unchecked = dict.fromkeys(reversed([*chains]))
-        self._steps: list[tuple[_Pair, list[tuple[int, int]]]] = []
-        """The pairs that are in order, each with the edges that it has added."""
-        self._because: dict[tuple[int, int], _Choices] = {}
+    def __init__(self, graph: Graph, groups: Sequence[Sequence[Chain]]) -> None:
+        self._graph, self._edges = graph, Adjacency(graph, np.arange(len(graph.later)))
+        self._sides = {kind: graph.sides(kind) for kind in (WW, WR, RW, PREDICATE_RW)}
+        self._before = self._edges.before
+        self._place: list[float] = inverse(graph.order).astype(float).tolist()
+        self._neighbours = Neighbours(groups, self._place, graph.width)
+        self._steps: list[_Step] = []
+        self._added_by: dict[_Link, _Step] = {}
+        self._cycle = _Cycle([], {})
+        """The cycle that the last failed step would have closed."""
         self._effort = 0
 
-    def run(self, effort: int, budget: Budget) -> Searched:
-        """Searches with about ``effort`` steps. The graph is unchanged afterwards."""
-        try:
-            while (pair := self._overlapping()) is not None:
-                budget.check()
-                if self._effort > effort:
-                    return Searched()
-                if impossible := self._choose(pair):
-                    return Searched(impossible=impossible)
-            return Searched(sorted(self._place, key=self._place.__getitem__))
-        finally:
-            self._undo(0)
+    def run(self, effort: int, suspect: Pair | None = None) -> Numbers | Impossible | None:
+        """An order of the nodes that also puts all writes in order. None if the search gave up.
 
-    def _overlapping(self) -> _Pair | None:
-        """Two successive chains of a key that the order does not separate."""
-        graph, place = self._graph, self._place
+        It begins with the pair ``suspect``. If this has no order, no choices need to be reversed.
+        """
+        neighbours = self._neighbours
+        if suspect and (impossible := self._choose(suspect)):
+            return impossible
+        while (pair := neighbours.unchecked()) is not None:
+            # A query that commits after a write may have taken its snapshot before it.
+            if self._holds(pair) or (pair[1].is_query and self._holds(pair[::-1])):
+                continue
+            self._graph.facts.budget.check()
+            if self._effort > effort * (1 + neighbours.passed / CHAINS_PER_EFFORT):
+                return None
+            if impossible := self._choose(pair):
+                return impossible
+        return np.argsort(self._place, kind="stable")
 
-        def holds(pair: _Pair) -> bool:
-            return all(place[a] < place[b] for a, b in map(graph.ends, pair.edges()))
+    def _links(self, pair: Pair) -> list[_Link]:
+        """The edges that put two chains in order. The first is from the last writer."""
+        (one, other), width = pair, self._graph.width
+        tail, head = self._sides[_kind(pair)]
+        links = [(one.last * width + tail, other.first * width + head)]
+        if one.readers:
+            tail, head = self._sides[RW]
+            later = other.first * width + head
+            links += [(it * width + tail, later) for it in one.readers if it != other.first]
+        return links
 
-        while self._unchecked:
-            key = next(reversed(self._unchecked))
-            parts = sorted(self._chains[key], key=lambda it: place[graph.commit(it.first)])
-            for first, second in pairwise(parts):
-                pair = _Pair(key, first, second)
-                self._effort += 1 + len(first.readers)
-                # A query that commits after a write may have taken its snapshot before it.
-                if not holds(pair) and (second.absent is None or not holds(pair.reversed())):
-                    return pair
-            del self._unchecked[key]
-        return None
+    def _holds(self, pair: Pair) -> bool:
+        place = self._place
+        return all(place[earlier] < place[later] for earlier, later in self._links(pair))
 
-    def _choose(self, pair: _Pair) -> list[Edge]:
-        """Puts a pair in order. Returns the edges of a cycle if no choice can avoid one."""
+    def _choose(self, pair: Pair) -> Impossible | None:
+        """Puts a pair in order, or reverses an earlier choice that prevents this."""
         blamed = self._put(pair, frozenset({len(self._steps)}))
-        impossible: list[Edge] = []
+        cycle, overlapping = self._cycle, pair  # The first attempt has the likeliest order.
         while blamed is not None:
-            blamed = self._put(pair.reversed(), blamed - {len(self._steps)})
+            blamed = self._put((pair[1], pair[0]), blamed - {len(self._steps)})
             if blamed is None:
                 break
-            if not impossible:  # The first attempt has the likeliest order.
-                edges = (self._graph.before[later][earlier] for earlier, later in self._because)
-                impossible = [*filter(None, edges), *pair.edges()]
             if not blamed:
-                return impossible
-            pair = self._steps[max(blamed)][0]
+                return Impossible(self._dependencies(cycle), self._dependencies(self._cycle))
+            self._neighbours.check_again(overlapping)
+            pair = self._steps[max(blamed)].pair
             self._undo(max(blamed))
-        return []
+        return None
 
-    def _put(self, pair: _Pair, because: _Choices) -> _Choices | None:
+    def _dependencies(self, cycle: _Cycle) -> list[Edge]:
+        """Ends the search, because it removes all steps."""
+        graph = self._graph
+        self._undo(0)
+
+        def reason(earlier: int, later: int) -> Edge | None:
+            if (pair := cycle.assumed.get((earlier, later))) is None:
+                return self._edges.reason(earlier, later)
+            kind = _kind(pair) if (earlier, later) == self._links(pair)[0] else RW
+            key = graph.facts.transactions.key_names[pair[0].key]
+            return Edge(earlier // graph.width, later // graph.width, kind, key, assumed=True)
+
+        return dependencies_of(cycle.nodes, graph, reason)
+
+    def _put(self, pair: Pair, because: _Choices) -> _Choices | None:
         """Adds the edges of a pair. If they close a cycle, returns the choices to blame."""
-        added: list[tuple[int, int]] = []
-        self._steps.append((pair, added))
-        for edge in pair.edges():
-            if (blamed := self._move_before(*self._graph.ends(edge))) is not None:
+        step = _Step(pair, because, [])
+        self._steps.append(step)
+        for link in self._links(pair):
+            earlier, later = link
+            if path := self._move_before(earlier, later):
+                steps = {it: self._added_by[it] for it in pairwise(path) if it in self._added_by}
+                steps[link] = step
+                self._cycle = _Cycle(path, {it: by.pair for it, by in steps.items()})
                 self._undo(len(self._steps) - 1)
-                return blamed | because
-            for ends in self._graph.add([edge]):
-                added.append(ends)
-                self._because[ends] = because
+                return because.union(*(it.because for it in steps.values()))
+            if earlier not in self._before[later]:
+                self._before[later].append(earlier)
+                step.added.append(link)
+                self._added_by[link] = step
         return None
 
     def _undo(self, kept: int) -> None:
         """Removes the last steps. The order stays valid, so it remembers them."""
         while len(self._steps) > kept:
-            _, added = self._steps.pop()
-            self._graph.remove(added)
-            for ends in added:
-                del self._because[ends]
+            for link in self._steps.pop().added:
+                self._before[link[1]].pop()
+                del self._added_by[link]
 
-    def _move_before(self, node: int, target: int) -> _Choices | None:
+    def _move_before(self, node: int, target: int) -> list[int]:
         """Moves a node and all that must precede it before another node.
 
-        If the other node is among them, returns the choices on the path between the two.
+        If the other node is among them, nothing moves, and the result is the path between the two.
         """
-        before, place = self._graph.before, self._place
-        if place[node] < place[target]:
-            return None
-        following, moved, lowest = {node: node}, [node], place[target] - 1
+        before, place = self._before, self._place
+        limit = place[target]
+        if place[node] < limit:
+            return []
+        following, moved, lowest = {node: node}, [node], limit - 1
         for later in moved:  # grows
             self._effort += len(before[later])
             if later == target:
                 path = [target]
                 while path[-1] != node:
                     path.append(following[path[-1]])
-                return frozenset().union(*(self._because.get(it, ()) for it in pairwise(path)))
+                return path
             for earlier in before[later]:
-                if place[earlier] < place[target]:
-                    lowest = max(lowest, place[earlier])
-                elif earlier not in following:
-                    following[earlier] = later
-                    moved.append(earlier)
-        gap = (place[target] - lowest) / (len(moved) + 1)
-        if gap < 1e-7:  # Floats would soon be too coarse.
-            place.update({it: at for at, it in enumerate(sorted(place, key=place.__getitem__))})
-            self._effort += len(place) // 10
+                at = place[earlier]
+                if at >= limit:
+                    if earlier not in following:
+                        following[earlier] = later
+                        moved.append(earlier)
+                elif at > lowest:
+                    lowest = at
+        gap = (limit - lowest) / (len(moved) + 1)
+        if gap < 1e-9:  # Floats would soon be too coarse.
+            place[:] = np.unique(place, return_inverse=True)[1].astype(float).tolist()
+            self._neighbours.renumbered()
+            self._effort += len(place) // 2
             return self._move_before(node, target)
-        for number, it in enumerate(sorted(moved, key=place.__getitem__), 1):
+        self._effort += _EFFORT_OF_MOVE * len(moved)
+        moved.sort(key=place.__getitem__)
+        for number, it in enumerate(moved, 1):
             place[it] = lowest + number * gap
-            self._unchecked.update(self._keys.get(it // self._graph.width, {}))
-        return None
+            self._neighbours.moved(it)
+        return []
+
+
+def _kind(pair: Pair) -> str:
+    """The dependency between the last transaction of one chain and the first of the next."""
+    return PREDICATE_RW if pair[0].is_query else WR if pair[1].is_query else WW

@@ -15,7 +15,9 @@ from harness.checker.checks.registry import checks_for_promise
 from harness.checker.transactions import analysis
 from harness.checker.transactions.levels import MAIN
 from harness.checker.transactions.replay import replays
+from harness.checker.transactions.table import transactions_of
 from harness.cli import main
+from harness.columns.arrays import numbers
 from harness.core.errors import UsageError
 from harness.core.operations import FIRST_FINAL, Call, History, Operation, Outcome
 from harness.core.protocols import Evidence, Limits
@@ -193,7 +195,7 @@ def test_the_time_limit_ends_the_check():
 )
 def test_the_replay_accepts_only_a_legal_order(lines, level, order, expected):
     operations = history(*lines, serial=True).operations
-    assert replays(operations, MAIN[level], order, lists=True) is expected
+    assert replays(transactions_of(operations), MAIN[level], numbers(order)) is expected
 
 
 @pytest.mark.parametrize(

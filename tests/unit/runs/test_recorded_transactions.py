@@ -7,12 +7,10 @@ from dataclasses import replace
 import pytest
 
 from harness.checker import check_isolation
-from harness.checker.transactions import analysis
 from harness.checker.transactions.steps import steps_of, with_steps
 from harness.core.errors import UsageError
 from harness.core.history import columns
 from harness.core.verdict import Verdict
-from harness.histories import formats
 from harness.runs.judge.path import judge
 from harness.runs.judge.run_checks import Choices
 from tests.oracles.fuzz_shapes import text_of
@@ -37,12 +35,9 @@ def events(lines):
 
 @pytest.fixture(params=["edn", "json", "csv"])
 def ending(request, tmp_path, monkeypatch):
-    """The core reads and checks the EDN, if it is installed. Python does so for the others."""
+    """The EDN is read as columns, and the others as Python objects."""
     if request.param == "edn":
         monkeypatch.setattr(columns, "SHORT", 0)
-        monkeypatch.setattr(analysis, "SHORT", 0)
-    else:
-        monkeypatch.setattr(formats, "COMPILED", None)
 
     def of(records, promise=None, model=None):
         (tmp_path / "history").write_text(text_of([*records], request.param))

@@ -1,4 +1,4 @@
-"""The compiled core must read and analyse transactions as Python does."""
+"""Tests the analysis of transactions on columns, and on histories that are not tiny."""
 
 from __future__ import annotations
 
@@ -7,22 +7,23 @@ from dataclasses import replace
 import pytest
 
 from benchmarks.transactions.histories import FORMATS, STALE_READ, VARIANTS, WRITE_SKEWS, write
-from harness.checker.search.limits import Budget, LimitReached
-from harness.checker.transactions.analysis import Analyser, analyse
-from harness.checker.transactions.compiled import Compiled
-from harness.checker.transactions.levels import MAIN
+from harness.checker.search.limits import LimitReached
+from harness.checker.transactions.analysis import analyse
 from harness.core.history import columns
 from harness.core.isolation import CAUSAL
 from harness.core.operations import Call, History, Operation, Outcome
 from harness.core.protocols import Limits
+from harness.core.verdict import Verdict
 from harness.histories.formats import read_history
 from harness.runs.judge.path import judge
 from harness.runs.judge.run_checks import Choices
-from tests.oracles.fuzz_compiled_transactions import compare_analyses, compare_files, varied_history
 from tests.oracles.fuzz_reader import compare
-from tests.support.toolchain import need_native
-
-need_native()
+from tests.oracles.fuzz_transaction_columns import (
+    compare_files,
+    compare_replays,
+    replayed_analysis,
+    varied_history,
+)
 
 
 @pytest.fixture(scope="module")
@@ -40,9 +41,14 @@ def as_columns(monkeypatch):
     monkeypatch.setattr(columns, "SHORT", 0)
 
 
-def test_random_histories_have_the_same_analysis():
-    analyses = [compare_analyses(varied_history(f"{seed}")) for seed in range(500)]
+def test_the_orders_of_random_histories_replay_as_objects():
+    analyses = [replayed_analysis(varied_history(f"{seed}")) for seed in range(500)]
     assert len({it.name for analysis in analyses if analysis for it in analysis.violations}) > 15
+
+
+def test_the_replay_accepts_the_same_orders_as_that_of_objects():
+    verdicts = [it for seed in range(300) for it in compare_replays(f"{seed}")]
+    assert min(verdicts.count(True), verdicts.count(False)) > 500
 
 
 @pytest.mark.slow
@@ -64,7 +70,8 @@ def test_columns_have_the_same_changed_keys(files):
 def test_a_simulated_database_has_the_same_analysis(files, format):
     path = files[WRITE_SKEWS][format]
     assert compare(path, verdicts=False)
-    found = compare_analyses(read_history(path).history)
+    found = replayed_analysis(read_history(path).history)
+    assert found == analyse(History([*read_history(path).history.operations]))
     assert found.counted_all
     assert sum(found.counts.values()) > 10
 
@@ -101,23 +108,23 @@ def _serial(transactions):
     )
 
 
-def test_python_decides_a_further_level_unless_a_main_one_implies_it():
-    writes = [("append", 1, 1), ("append", 2, 1)]
-    assert compare_analyses(_serial([writes, [("r", 1, (1,)), ("r", 2, (1,))]]), CAUSAL)
-    assert not compare_analyses(_serial([writes, [("r", 1, (1,)), ("r", 2, None)]]), CAUSAL)
+@pytest.mark.parametrize(("second", "verdict"), [((1,), Verdict.VALID), (None, Verdict.INVALID)])
+def test_a_further_level_is_decided_if_it_is_promised(second, verdict):
+    history = _serial([[("append", 1, 1), ("append", 2, 1)], [("r", 1, (1,)), ("r", 2, second)]])
+    assert analyse(history, CAUSAL).levels[CAUSAL] is verdict
 
 
 def test_a_level_is_violated_if_every_order_of_unread_appends_has_a_cycle():
     # Both append to key 0, so one must see the other. But neither does.
     one = [("append", 0, 1), ("append", 1, 1), ("r", 2, None)]
     other = [("append", 0, 2), ("append", 2, 1), ("r", 1, None)]
-    assert any(it.assumed for it in compare_analyses(_serial([one, other])).violations)
+    assert any(it.assumed for it in replayed_analysis(_serial([one, other])).violations)
 
 
 def test_read_uncommitted_holds_with_an_aborted_read_and_empty_lists():
     aborted, *others = _serial([[("append", 1, 1)], [("r", 1, (1,)), ("r", 2, ())]]).operations
     history = History((replace(aborted, outcome=Outcome.FAIL, result=None), *others))
-    assert [it.name for it in compare_analyses(history).violations] == ["G1a"]
+    assert [it.name for it in replayed_analysis(history).violations] == ["G1a"]
 
 
 def test_the_time_limit_ends_the_analysis():
@@ -125,4 +132,4 @@ def test_the_time_limit_ends_the_analysis():
     appends = [[("append", 1, it)] for it in range(10_000)]
     history = _serial(appends + [[("r", 1, None)]] * 10_000)
     with pytest.raises(LimitReached):
-        Analyser(Compiled(history, Budget(Limits(time_s=0))), MAIN).run()
+        analyse(history, limits=Limits(time_s=0))

@@ -1,9 +1,10 @@
-"""Compares the compiled core with Python on random histories of transactions.
+"""Compares the columns of random transactions with their Python objects.
 
-    python -m tests.oracles.fuzz_compiled_transactions --count 100000 [--seed 1]
+    python -m tests.oracles.fuzz_transaction_columns --count 100000 [--seed 1]
 
-Both must give the same analysis, with the same examples. Every tenth history is also written to a
-file, which may be unusual or damaged. Both must read the same from it, and give the same verdict.
+The replay on columns must accept the same orders as a replay of the objects. Every tenth history is
+also written to a file, which may be unusual or damaged. Both readers must read the same from it,
+and give the same verdict.
 """
 
 from __future__ import annotations
@@ -12,26 +13,25 @@ import argparse
 import sys
 import tempfile
 from collections import Counter
-from dataclasses import fields, replace
+from dataclasses import replace
 from pathlib import Path
 from random import Random
-from unittest.mock import patch
 
-from harness.checker.search.limits import Budget
-from harness.checker.transactions import analysis
-from harness.checker.transactions.compiled import Compiled, NeedsPython
+from harness.checker.transactions.analysis import analyse
 from harness.checker.transactions.levels import MAIN, levels_for
-from harness.checker.transactions.projection import only_acknowledged
 from harness.checker.transactions.replay import replays
 from harness.checker.transactions.steps import steps_of, with_steps
+from harness.checker.transactions.table import transactions_of
+from harness.columns.arrays import numbers
 from harness.core.errors import UsageError
-from harness.core.history.columns import Columns
-from harness.core.isolation import READ_UNCOMMITTED, STRICT_SERIALIZABLE
+from harness.core.isolation import PREFIX, READ_UNCOMMITTED
 from harness.core.operations import FIRST_FINAL, History, Outcome
-from harness.core.protocols import Limits
-from harness.core.transactions import LIST_APPEND
+from harness.core.transactions import INIT, LIST_APPEND
+from tests.oracles import transaction_replay
 from tests.oracles.fuzz_reader import ERRORS, ODD, Raw, compare, keyword, random_file
 from tests.oracles.random_transactions import random_history
+
+STRONG_SI = "strong-snapshot-isolation"
 
 
 def varied_history(seed):
@@ -53,42 +53,42 @@ def varied_history(seed):
     return History(tuple(operations))
 
 
-def _outcome(analyse):
+def replayed_analysis(history):
+    """The analysis, unless a value was written twice. Its orders must replay as objects."""
     try:
-        return analyse()
-    except NeedsPython:
-        return None
+        found = analyse(history)
     except UsageError as error:
-        return str(error).partition("the second time")[2]
-
-
-def compare_analyses(history, promise=STRICT_SERIALIZABLE):
-    """The analysis of the core, if it has one. Raises AssertionError if Python differs."""
-    levels = levels_for(promise, sessions_only=False)
-    found = _outcome(
-        lambda: analysis.Analyser(Compiled(history, Budget(Limits())), levels).run(promise)
-    )
-    if found is None:
-        return None
-    with patch.object(analysis, "SHORT", len(history)):
-        wanted = _outcome(lambda: analysis.analyse(history, promise))
-    if isinstance(found, str) or isinstance(wanted, str):
-        assert found == wanted, f"{found}\n{wanted}"
+        assert "written twice" in str(error)
         return None
     lists = found.model == LIST_APPEND
     for name, order in found.orders.items():
-        weak = lists and MAIN[name].base == READ_UNCOMMITTED
-        operations = [*only_acknowledged(history.operations)] if weak else history.operations
-        assert replays(operations, MAIN[name], order, lists=lists), name
-    one, other = (replace(it, orders=dict.fromkeys(it.orders, ())) for it in (found, wanted))
-    for name in (it.name for it in fields(one)):
-        in_core, in_python = getattr(one, name), getattr(other, name)
-        assert in_core == in_python, f"{name}:\n{in_core}\n{in_python}"
+        operations = history.operations
+        if lists and MAIN[name].base == READ_UNCOMMITTED:
+            operations = [*transaction_replay.only_acknowledged(operations)]
+        assert transaction_replay.replays(operations, MAIN[name], order, lists=lists), name
     return found
 
 
+def compare_replays(seed):
+    """Whether a random order replays at each level. Raises AssertionError if the objects differ."""
+    rng, (_, history) = Random(seed), random_history(seed, 4)
+    operations, table = history.operations, transactions_of(history.operations)
+    chances = {Outcome.OK: 0.98, Outcome.INFO: 0.5, Outcome.FAIL: 0.05}
+    calls = (it for it in operations if it.call.f != INIT)
+    chosen = [it.index for it in calls if rng.random() < chances[it.outcome]]
+    verdicts = []
+    levels = levels_for(PREFIX, sessions_only=False) | levels_for(STRONG_SI, sessions_only=False)
+    for name, level in levels.items():
+        blur = rng.choice((1, 2, 9))
+        order = sorted(chosen * (1 + level.snapshots), key=lambda it: it + blur * rng.random())
+        wanted = transaction_replay.replays(operations, level, order, lists=table.lists is not None)
+        assert replays(table, level, numbers(order)) == wanted, f"{name}: {order}"
+        verdicts.append(wanted)
+    return verdicts
+
+
 def events_of(history, rng):
-    """The events of a history. Some have values and fields that the core leaves to Python."""
+    """The events of a history. Some have values and fields that need the general reader."""
     odd = rng.choice((0, 0, 0.03))
     keys = rng.choice([[0, 1, 2], [0, 1, 2], [*map(keyword, "xyz")], ["a", 2**40, -1], ["1", 1, 2]])
     scale = rng.choice((1, 1, 11, 111, -1, 2**33))
@@ -140,20 +140,10 @@ def events_of(history, rng):
 
 
 def compare_files(history, seed, path):
-    """Whether the core has read a file of the history. Raises AssertionError if Python differs."""
+    """Whether its file was read as columns. Raises AssertionError if objects differ."""
     rng = Random(seed)
     path.write_bytes(random_file(rng, events_of(history, rng)))
-
-    def only_columns(read, *rest, **more):
-        if not isinstance(read.operations, Columns):
-            raise NeedsPython
-        return Compiled(read, *rest, **more)
-
-    with (
-        patch.object(analysis, "SHORT", 0),
-        patch.object(analysis, "Compiled", only_columns),
-    ):
-        return compare(path)
+    return compare(path)
 
 
 def main():
@@ -169,7 +159,8 @@ def main():
             history = varied_history(seed := f"{options.seed} {number}")
             path.write_bytes(b"")
             try:
-                found = compare_analyses(history)
+                found = replayed_analysis(history)
+                compare_replays(seed)
                 read += number % 10 == 0 and compare_files(history, seed, path)
             except AssertionError as error:
                 text = path.read_bytes().decode(errors="replace")
@@ -177,7 +168,7 @@ def main():
                 return 1
             analysed += found is not None
             names.update({it.name for it in found.violations} if found else ())
-    print(f"No difference. The core has analysed {analysed:,} histories, and read {read:,} files.")
+    print(f"No difference. Analysed {analysed:,} histories, and read {read:,} files as columns.")
     print(", ".join(f"{name}: {count:,}" for name, count in names.most_common()))
     return 0
 
