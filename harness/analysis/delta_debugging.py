@@ -5,7 +5,7 @@ After Zeller & Hildebrandt, "Simplifying and Isolating Failure-Inducing Input", 
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import combinations
 from typing import TypeVar
 
@@ -37,25 +37,33 @@ def minimize(
         pairs_up_to: the search also tries to remove two items at once if at most this number of
             items is left.
     """
+    for rest in remainders(kept, closed, pairs_up_to):
+        if fails(rest):
+            kept.intersection_update(rest)
+
+
+def remainders(
+    kept: set[int], closed: Callable[[set[int]], set[int]] = set, pairs_up_to: int = 0
+) -> Iterator[set[int]]:
+    """The parts that :func:`minimize` tries. The caller reduces ``kept`` to each one that fails."""
     tried = {hash(frozenset(kept))}  # hashes, because the sets may be large
 
-    def remove(items: Iterable[int]) -> bool:
+    def without(items: Iterable[int]) -> Iterator[set[int]]:
         rest = closed(kept.difference(items))
-        key = hash(frozenset(rest))
-        if key in tried:
-            return False
-        tried.add(key)
-        if not fails(rest):
-            return False
-        kept.intersection_update(rest)
-        return True
+        if (key := hash(frozenset(rest))) not in tried:
+            tried.add(key)
+            yield rest
 
     width = 2 * len(kept)
     while True:
-        width = max(1, width // 2)
-        order = sorted(kept)
-        removed = [remove(order[it : it + width]) for it in range(0, len(order), width)]
-        if width == 1 and not any(removed):
-            pairs = combinations(sorted(kept), 2) if len(kept) <= pairs_up_to else ()
-            if not any(map(remove, pairs)):
-                return
+        width, order = max(1, width // 2), sorted(kept)
+        for start in range(0, len(order), width):
+            yield from without(order[start : start + width])
+        if width > 1 or len(kept) < len(order):
+            continue
+        for pair in combinations(order, 2) if len(order) <= pairs_up_to else ():
+            yield from without(pair)
+            if len(kept) < len(order):
+                break
+        else:
+            return

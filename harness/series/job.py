@@ -401,7 +401,7 @@ class SuiteJob(Job):
         attempts = Trials(wanted, self.folder, until, each=1, most=TRIALS)
         try:
             with reporting_full_disk(self.folder):
-                least = search(first_failure(record, wanted), attempts, lambda _words: None)
+                least = search(first_failure(record, wanted), attempts)
         except DiskFull:
             return ""  # The violation itself needs no more space.
         if attempts.is_over():

@@ -17,7 +17,7 @@ from harness.debug.course import WRITTEN, Course
 from harness.debug.shrink.shrink import TRIALS, failure_of
 from harness.debug.shrink.shrinking import Failure
 from harness.debug.shrink.walk_needs import MOST_RUNS, REPETITIONS, Needs
-from harness.debug.shrink.walk_shrinking import WalkSearch
+from harness.debug.shrink.walk_shrinking import PlanSearch
 from harness.debug.shrink.walk_trials import WalkTrial, rate_of
 from harness.debug.shrink.walk_variations import Variations
 from harness.debug.wanted import Shown, Wanted, worst_violation
@@ -94,7 +94,7 @@ class Reducer:
         effort: Effort,
         observer: Callable[[str, Failure], None],
     ) -> None:
-        self.search = WalkSearch(first, effort.each, observer, repeats=True)
+        self.search = PlanSearch(first, effort.each, observer, repeats=True)
         self.wanted, self._effort, known = order.wanted, effort, order.known
         self._plain, self._observer = plain, observer
         self._cause = known.cause_id if known else ""

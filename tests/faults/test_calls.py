@@ -11,8 +11,7 @@ import pytest
 import harness
 from harness.core.capabilities.calls import HITS, Hit
 from harness.core.results.outcome import RunOutcome
-from harness.debug.shrink.shrink import first_failure
-from harness.debug.shrink.shrinking import shrink
+from harness.debug.shrink.shrink import first_failure, shrink
 from harness.debug.wanted import wanted_of
 from harness.runs.plan import rehearsal
 from harness.store import load_run

@@ -29,7 +29,8 @@ from harness.core.plan import Plan, RunSpec, Script, ScriptedCall
 from harness.core.protocols import Evidence, Limits, WorkloadOptions
 from harness.core.values import freeze
 from harness.core.verdict import CheckResult, Verdict
-from harness.debug.shrink.shrinking import Failure, shrink
+from harness.debug.shrink.shrink import shrink
+from harness.debug.shrink.shrinking import Failure
 from harness.workloads.application import workload_of
 
 

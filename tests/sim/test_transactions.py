@@ -12,8 +12,7 @@ from harness.core.history.steps import steps_of
 from harness.core.plan import RunSpec
 from harness.core.verdict import Verdict
 from harness.debug.shrink.needed_faults import with_needed_faults
-from harness.debug.shrink.shrink import Trials, first_failure
-from harness.debug.shrink.shrinking import shrink
+from harness.debug.shrink.shrink import Trials, first_failure, shrink
 from harness.debug.wanted import wanted_of
 from harness.hypothesis import Schedule, execute, operations, scenarios, simulate
 from harness.runs.execute import run_quietly
@@ -84,7 +83,7 @@ def test_a_violation_stops_the_load_and_shrinks_to_its_steps(run, tmp_path):
     assert record.noticed.stopped and len(record.history) < 100
     wanted = wanted_of(record)
     trials = Trials(wanted, tmp_path, time.monotonic() + 3600, each=1)
-    script = shrink(first_failure(record, wanted), trials).plan.script
+    script = shrink(first_failure(record, wanted), trials.once).plan.script
     assert script is not None
     calls = [*(it.call for it in script.calls), *(call for _, call in script.final)]
     assert len(calls) == 3 and sum(len(steps_of(it)) for it in calls) <= 6

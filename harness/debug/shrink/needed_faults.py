@@ -55,22 +55,22 @@ def with_needed_faults(record: RunRecord) -> RunRecord:
     killed = any(parse_fault(name).family == "kill" for name in shorter.spec.nemeses)
     nemeses = shorter.spec.nemeses if killed else (*shorter.spec.nemeses, "kill")
     killing = replace(shorter, spec=replace(shorter.spec, nemeses=nemeses))
-    trials = Trials(wanted, None, time.monotonic() + LIMIT_S, each=1)
+    trials = Trials(wanted, None, time.monotonic() + LIMIT_S)
     try:
-        if trials(replace(shorter, schedule=before)) is None:
+        if trials.once(replace(shorter, schedule=before)) is None:
             return record
         rest = {step.id: tuple(it for it in before if it is not step) for step in before}
         needed = [
             name
             for name, others in rest.items()
-            if trials(replace(shorter, schedule=others)) is None
+            if trials.once(replace(shorter, schedule=others)) is None
         ]
         restarts = [
             fault.id
             for fault in record.faults
             if fault.id in needed
             and any(
-                trials(replace(killing, schedule=schedule))
+                trials.once(replace(killing, schedule=schedule))
                 for schedule in _with_plain_restart(before, fault, record)
             )
         ]

@@ -20,10 +20,11 @@ from harness.core.util.signals import noting_ctrl_c
 from harness.core.values import freeze
 from harness.core.verdict import ExitCode
 from harness.debug.calm_run import calm_plan, damage_words
-from harness.debug.shrink.shrinking import Failure, shrink
+from harness.debug.shrink.shrinking import Failure, Observer
 from harness.debug.shrink.walk_failures import with_walk
-from harness.debug.shrink.walk_shrinking import shrink_walk
-from harness.debug.wanted import Wanted
+from harness.debug.shrink.walk_shrinking import PlanSearch
+from harness.debug.shrink.walk_trials import seeded
+from harness.debug.wanted import Shown, Wanted
 from harness.engine.clients.scripts import script_of
 from harness.reports.words import counted
 from harness.runs.execute import completed, run_quietly
@@ -93,22 +94,12 @@ class Trials:
         """Whether the remaining time is too short for another run."""
         return time.monotonic() + self.took_s > self.until
 
-    def __call__(self, plan: Plan) -> Failure | None:
-        """Runs a plan until it fails. Returns the failure, or None if it passed with all seeds.
-
-        See :data:`harness.debug.shrink.shrinking.Trial`.
+    def once(self, plan: Plan) -> Failure | None:
+        """Runs a plan. Returns its failure, if it fails in the same way as the original run.
 
         Raises:
             SearchEnded: no more runs are allowed.
         """
-        for number in range(self.each):
-            spec = replace(plan.spec, seed=plan.spec.seed + number)
-            if failure := self.once(replace(plan, spec=spec)):
-                return failure
-        return None
-
-    def once(self, plan: Plan) -> Failure | None:
-        """Like a call, but with only the plan's own seed."""
         if self.interrupted or self.is_over() or 0 < self.most <= self.tried:
             raise SearchEnded
         if self.is_guarded and not self._is_sound:
@@ -166,30 +157,33 @@ def first_failure(record: RunRecord, wanted: Wanted) -> Failure:
     return replace(failure_of(wanted, plan, record), suspects=steps, held=held)
 
 
-def search(first: Failure, attempts: Trials, observer: Callable[[str], None]) -> Failure:
-    """Searches for smaller plans that still fail. ``observer`` gets a line for each one.
+def shrink(
+    first: Failure,
+    trial: Callable[[Plan], Failure | None],
+    each: int = 1,
+    observer: Observer = lambda *_: None,
+) -> Failure:
+    """The smallest failure that one trial at a time finds, until one raises SearchEnded."""
+    smaller = PlanSearch(first, each, observer)
+    with suppress(SearchEnded):
+        while attempt := smaller.next():
+            found = trial(attempt.plan)
+            smaller.learn(attempt, Shown.SAME if found else Shown.PASSED, found)
+    return smaller.failure
 
-    Returns the smallest failure that was found before the search ended.
-    """
-    smallest = first
 
-    def smaller(change: str, failure: Failure) -> None:
-        nonlocal smallest
-        smallest = failure
-        observer(f"{change}: {size(failure)}")
+def search(first: Failure, attempts: Trials, observer: Observer = lambda *_: None) -> Failure:
+    """Like :func:`shrink`. A Ctrl-C only ends the search, but the result may then be ``first``."""
 
     def note_interruption() -> None:
         attempts.interrupted = True
 
-    with suppress(SearchEnded), noting_ctrl_c(note_interruption):
+    with noting_ctrl_c(note_interruption):
         try:
-            least = first
-            if first.walk:
-                least = shrink_walk(first, attempts.once, attempts.each, smaller)
-            return least if least.walk else shrink(least, attempts, smaller)
+            return shrink(first, attempts.once, attempts.each, observer)
         except KeyboardInterrupt:
             note_interruption()
-    return smallest
+    return first
 
 
 def require_failure(first: Failure, attempts: Trials) -> None:
@@ -203,7 +197,7 @@ def require_failure(first: Failure, attempts: Trials) -> None:
     tried = attempts.tried
     attempts.until, attempts.most = float("inf"), 0
     with suppress(SearchEnded):  # now only by an interruption
-        if attempts(first.plan) is None:
+        if not any(attempts.once(seeded(first.plan, run)) for run in range(attempts.each)):
             raise UsageError(
                 "The run no longer fails. Run `harness replay` to see what is different."
             )

@@ -14,14 +14,16 @@ The load never becomes a script, because a walk makes its own calls.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from itertools import accumulate
 from math import prod
 from operator import mul
 
+from harness.analysis.reduction import Search
 from harness.core.plan import Plan
-from harness.debug.shrink.shrinking import Failure, Observer, Trial
-from harness.debug.shrink.walk_trials import WalkTrial, WalkTrials
+from harness.debug.shrink.plan_candidates import plan_candidates
+from harness.debug.shrink.shrinking import Failure, Observer
+from harness.debug.shrink.walk_trials import WalkTrial, WalkTrials, seeded
 from harness.debug.shrink.walk_variations import Variations
 from harness.debug.walk_plans import rounds_in, steps_in
 from harness.debug.wanted import Shown
@@ -38,24 +40,12 @@ USUAL_RATE, RARE_RATE = 0.8, 0.3
 GUESS, REPETITION = "the likely steps", "a repetition"
 
 
-def shrink_walk(failure: Failure, trial: Trial, each: int, observer: Observer) -> Failure:
-    """Like :func:`~harness.debug.shrink.shrinking.shrink`. The result may need no walk at all.
+class PlanSearch(Search[Failure, WalkTrial]):
+    """Chooses smaller plans: first those with fewer steps, and then those without a walk.
 
-    ``trial`` makes one run.
-    """
-    search = WalkSearch(failure, each, observer)
-    while attempt := search.next():
-        found = trial(attempt.plan)
-        search.learn(attempt, Shown.SAME if found else Shown.PASSED, found)
-    return search.failure
-
-
-class WalkSearch:
-    """Chooses smaller plans, and keeps the smallest failure.
-
-    A plan gets up to ``each`` runs, but all get their first run before any gets its second, because
-    most plans that can fail do so at once. If the search ``repeats``, it also finds out whether the
-    violation is rare.
+    A plan gets up to ``each`` runs. All walks get their first run before any gets its second,
+    because most plans that can fail do so at once. If the search ``repeats``, it also finds out
+    whether the violation is rare, and keeps all calls, because fewer would make it rarer.
 
     Attributes:
         failure: the smallest one so far. Its plan has the steps that were really taken.
@@ -67,7 +57,8 @@ class WalkSearch:
     def __init__(
         self, first: Failure, each: int, observer: Observer, *, repeats: bool = False
     ) -> None:
-        self.failure, self.trials = first, WalkTrials(first.walk)
+        super().__init__(first, self._lists())
+        self.trials = WalkTrials(first.walk)
         self.is_rare = self.is_closed = False
         self.each, self._observer, self._repeats = each, observer, repeats
         self._bases: dict[WalkTrial, Failure] = {}
@@ -84,7 +75,14 @@ class WalkSearch:
         is_open = self._repeats and not self.has_repeated
         return Variations(self.failure, self.is_rare or is_open)
 
-    def next(self) -> WalkTrial | None:
+    def _lists(self) -> Iterator[Iterable[WalkTrial | None]]:
+        while self.failure.walk or self._repeats:
+            yield [self._of_walk()]  # Each result changes the chances of all steps.
+        for plans in plan_candidates(self, self._observer):
+            runs = (seeded(plan, run) for plan in plans if plan for run in range(self.each))
+            yield (WalkTrial(plan, "", frozenset()) for plan in runs)
+
+    def _of_walk(self) -> WalkTrial | None:
         """Begins a trial. None if none is left, at least until another one has ended."""
         if self.is_closed or not self.failure.walk:
             return None
@@ -97,6 +95,9 @@ class WalkSearch:
 
     def learn(self, trial: WalkTrial, shown: Shown, found: Failure | None) -> None:
         """``found`` is the trial's failure, if it may replace the original one."""
+        if not (self.failure.walk or self._repeats):
+            self.failure = found or self.failure
+            return
         trial.shown = shown
         trial.is_prompt = found is not None and not Variations(found).is_late
         is_repetition = self.has_repeated and trial in self.trials.of(self.variations.same())

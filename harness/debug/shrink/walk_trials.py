@@ -37,6 +37,11 @@ class WalkTrial:
     wall_s: float = 0.0
 
 
+def seeded(plan: Plan, run: int) -> Plan:
+    """Each further run of a plan gets another seed."""
+    return replace(plan, spec=replace(plan.spec, seed=plan.spec.seed + run))
+
+
 def rate_of(trials: Iterable[WalkTrial]) -> Rate:
     """The trial that was chosen for its failure does not count."""
     return Rate.of(trial.shown for trial in trials if not trial.is_chosen)
@@ -57,11 +62,10 @@ class WalkTrials:
     _by_plan: dict[_Key, list[WalkTrial]] = field(default_factory=dict)
 
     def begin(self, plan: Plan, change: str) -> WalkTrial:
-        """Adds a trial. Each further run of a plan gets another seed."""
+        """Adds a trial."""
         earlier = self.of(plan)
-        spec = replace(plan.spec, seed=plan.spec.seed + len(earlier))
         numbers = frozenset(step.number for step in steps_in(plan, self.walk))
-        trial = WalkTrial(replace(plan, spec=spec), change, numbers)
+        trial = WalkTrial(seeded(plan, len(earlier)), change, numbers)
         earlier.append(trial)
         self.every.append(trial)
         return trial

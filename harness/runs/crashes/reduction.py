@@ -6,6 +6,7 @@ from collections.abc import Awaitable, Callable, Iterator
 from copy import copy
 from dataclasses import replace
 
+from harness.analysis.reduction import Search
 from harness.core.capabilities.crash_states import ASSUMPTIONS, KILL, NAMES, UNSYNCED, CrashState
 from harness.core.verdict import LIVENESS
 from harness.runs.crashes.cases import LAST_LIFE, Case
@@ -68,11 +69,11 @@ class Reduction:
 
     async def adopt(self, *cases: Case, is_needed: bool = False) -> bool:
         """Continues with the first of these cases that fails. Returns whether there is one."""
-        for case in cases:
+        before, search = self.last, Search(self.last, [cases])
+        while case := search.next():
             if is_violation(result := await self.trial(case, is_needed=is_needed)):
-                self.last = result
-                return True
-        return False
+                self.last = search.failure = result
+        return self.last is not before
 
     def depths(self, fits: Callable[[Timeline], object]) -> list[int]:
         """The places of some lives in the lineage. The first life has no crash before it."""
@@ -81,7 +82,10 @@ class Reduction:
     async def reduce(self, *, syncs: bool) -> None:
         """Removes the error, weakens the crashes from the last on, and then omits the first."""
         for depth in self.depths(lambda timeline: timeline.life.error):
-            await self._without_error(depth)
+            # A needless error would give the finding its name, so this trial is never too late.
+            unharmed = replace(self.last.lineage()[depth].life, error=None)
+            if not await self.adopt(self.varied(depth, unharmed), is_needed=True):
+                await self.adopt(*self._instead_of_error(depth))
         for depth in reversed(self.depths(lambda timeline: timeline.life.state.kind != KILL)):
             if depth < len(lineage := self.last.lineage()):
                 milder = (await self._milder(lineage[depth]))[: MOST_MILDER if syncs else 1]
@@ -91,31 +95,20 @@ class Reduction:
             if lineage[depth] is not self.last and not self.servers.are_cluster:
                 await self.adopt(*self._without_first(lineage[depth], depth))
 
-    async def _without_error(self, depth: int) -> None:
-        """Omits the error, or crashes in its place, because it may only have ended the server."""
-        hit = self.last.lineage()[depth]
-        life = hit.life
+    def _instead_of_error(self, depth: int) -> Iterator[Case]:
+        """Power losses in its place, as it may only have ended the server, and a milder error."""
+        lineage = self.last.lineage()
+        hit, life = lineage[depth], lineage[depth].life
         assert life.error
-        # A needless error would give the finding its name, so this trial is never too late.
-        if await self.adopt(self.varied(depth, replace(life, error=None)), is_needed=True):
-            return
         if (position := hit.failed_position()) is not None:
             unharmed = copy(hit)
             unharmed.life = replace(life, error=None)
-            if await self.adopt(*self.crashes_at(unharmed, position)):
-                return
+            first, *rest = [timeline.life for timeline in lineage[depth + 1 :]] or [LAST_LIFE]
+            for variant in 0, 1:  # It undoes everything unsynced, or only data.
+                state = CrashState(position, UNSYNCED, "", variant)
+                yield Case(unharmed, (replace(first, state=state, is_early=False), *rest))
         if life.error.how == "short-then-full":
-            short = replace(life, error=replace(life.error, how="short"))
-            await self.adopt(self.varied(depth, short))
-
-    def crashes_at(self, base: Timeline, position: int) -> list[Case]:
-        """Power losses that undo everything unsynced, or only data, each with the later lives."""
-        later = [timeline.life for timeline in self.last.lineage()[len(base.lineage()) :]]
-        first, *rest = later or [LAST_LIFE]
-        states = (CrashState(position, UNSYNCED, "", variant) for variant in (0, 1))
-        return [
-            Case(base, (replace(first, state=state, is_early=False), *rest)) for state in states
-        ]
+            yield self.varied(depth, replace(life, error=replace(life.error, how="short")))
 
     def _without_first(self, first: Timeline, depth: int) -> Iterator[Case]:
         """Cases in which the first crash is left out, or is the end of a complete life."""

@@ -16,7 +16,9 @@ from harness.core.operations import FIRST_FINAL, Call, Completion, History, Oper
 from harness.core.plan import Plan, RunSpec, Script, ScriptedCall, node_names
 from harness.core.protocols import WorkloadOptions
 from harness.core.units import MILLISECOND, SECOND
-from harness.debug.shrink.shrinking import SHORTEST_FAULT_NS, Failure, shrink, size
+from harness.debug.shrink.plan_candidates import SHORTEST_FAULT_NS
+from harness.debug.shrink.shrink import shrink
+from harness.debug.shrink.shrinking import Failure
 from harness.engine.clients.scripts import Scripted, script_of
 from harness.workloads.register import Register
 
@@ -39,6 +41,12 @@ def plan(faults: int, calls: int, clients: int = 6, nodes: int = 5) -> Plan:
     spec = RunSpec(nodes=nodes, names=names, concurrency=clients, time_limit_s=30.0)
     schedule = tuple(step(number, number * 2 + 1, names) for number in range(faults))
     return Plan(spec, "sim", names, schedule, script=script)
+
+
+def size(plan: Plan) -> tuple[float, ...]:
+    script = plan.script or Script((), ())
+    parts = plan.schedule, plan.nodes, script.clients, (*script.calls, *script.final)
+    return *map(len, parts), sum(it.duration_ns for it in plan.schedule), plan.spec.time_limit_s
 
 
 @given(
@@ -70,7 +78,7 @@ def test_only_needed_parts_are_left(faults: set[int], calls: set[int], at_end: b
     first = trial(whole)
     assert first is not None
     sizes: list[tuple[int, ...]] = []
-    least = shrink(first, trial, lambda _change, found: sizes.append(size(found.plan))).plan
+    least = shrink(first, trial, 1, lambda _change, found: sizes.append(size(found.plan))).plan
     assert sizes == sorted(sizes, reverse=True)
     assert {item.id for item in least.schedule} == wanted
     assert least.script is not None

@@ -21,7 +21,7 @@ from harness.core.walks import ROUNDS
 from harness.debug.course import Course
 from harness.debug.shrink.shrinking import Failure
 from harness.debug.shrink.walk_needs import Needs
-from harness.debug.shrink.walk_shrinking import WalkSearch
+from harness.debug.shrink.walk_shrinking import PlanSearch
 from harness.debug.shrink.walk_trials import WalkTrials
 from harness.debug.shrink.walk_variations import Variations
 from harness.debug.walk_plans import steps_in, with_steps
@@ -53,7 +53,7 @@ def failure_of(plan):
 def reduced(steps, result_of, *, jobs=4, syncs=(), closes=False):
     """Takes the trials in turn, as on real nodes. ``closes`` ends the search at its first find."""
     first = failure_of(with_steps(real_plan(), "WK1", numbered(steps)))
-    search, running = WalkSearch(first, 1, lambda *_: None, repeats=True), deque()
+    search, running = PlanSearch(first, 1, lambda *_: None, repeats=True), deque()
 
     def needs():
         return Needs(search.variations, search.trials, syncs)

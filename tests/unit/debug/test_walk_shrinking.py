@@ -8,8 +8,8 @@ from dataclasses import replace
 from harness.core.faults import FaultSpec, FaultStep
 from harness.core.plan import Plan, RunSpec, Script
 from harness.core.units import SECOND
+from harness.debug.shrink.shrink import shrink
 from harness.debug.shrink.shrinking import Failure
-from harness.debug.shrink.walk_shrinking import shrink_walk
 from harness.debug.walk_plans import steps_in, with_steps
 from harness.nemesis.walk.steps import Ending, Heal, Late, Step, Stop
 from harness.runs.plan.prepare import prepare
@@ -41,7 +41,7 @@ def shrunk(
         given = steps_in(plan, "WK1")
         return replace(first, plan=plan, walk="WK1" * bool(given)) if fails(given, plan) else None
 
-    return shrink_walk(replace(first, likely=likely), trial, each, lambda *_: None), tried
+    return shrink(replace(first, likely=likely), trial, each), tried
 
 
 def numbers_of(plan: Plan) -> list[int]:
