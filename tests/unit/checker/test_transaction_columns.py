@@ -6,7 +6,6 @@ from dataclasses import replace
 
 import pytest
 
-from benchmarks.transactions.histories import FORMATS, STALE_READ, VARIANTS, WRITE_SKEWS, write
 from harness.checker.search.limits import LimitReached
 from harness.checker.transactions.analysis import analyse
 from harness.core.history import columns
@@ -24,6 +23,7 @@ from tests.oracles.fuzz_transaction_columns import (
     replayed_analysis,
     varied_history,
 )
+from tests.support.list_transactions import FORMATS, STALE_READ, VARIANTS, WRITE_SKEWS, write
 
 
 @pytest.fixture(scope="module")

@@ -8,13 +8,13 @@ from pathlib import Path
 
 import pytest
 
-from benchmarks.transactions.histories import FORMATS, WRITE_SKEWS, write
 from harness.core.history import columns
 from harness.histories import long_files
 from harness.histories.fast import chunks, syntaxes
 from harness.histories.fast.reader import read_plain
 from harness.histories.formats import read_history, read_in_python
 from tests.oracles.fuzz_reader import compare
+from tests.support.list_transactions import FORMATS, WRITE_SKEWS, write
 
 EDN = """\
 {:type :invoke, :process 0, :f :txn, :value [[:append :x 1] [:append :x 12] [:r 7 nil]]}

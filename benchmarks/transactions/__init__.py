@@ -1,1 +1,0 @@
-"""Measures the check of transactions, and compares it with other checkers."""
