@@ -3,7 +3,7 @@
     python -m benchmarks.checker --porcupine COMMAND --seed 7
     python -m benchmarks.checker --size 10000 --limit 1        # a quick pass
 
-The seed draws a shape for each family, so a new seed gives histories that nobody has tuned on.
+The seed draws a shape for each family, so a new seed gives histories that we have not tuned on.
 Each history is checked as it is, and with one wrong answer. All times are processor seconds.
 
   API        `harness.check` on a history from `read_history`, with `explain=False` if it fails.

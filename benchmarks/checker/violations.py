@@ -53,7 +53,7 @@ def second_holder(operations: Sequence[Operation], first: int, _new: Thing) -> O
 
 
 def _repeated_read(operations: Sequence[Operation], first: int) -> Operation | None:
-    """Finds a read, a change and a read in a row, during which nobody writes the first answer."""
+    """Finds a read, a change and a read in a row, while no write repeats the first answer."""
     written_until: dict[Value, float] = {}
     for place, old in enumerate(operations):
         for value in _written(old):
