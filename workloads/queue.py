@@ -60,7 +60,9 @@ class Queue(Keyed):
         empty.
         """
         names = (*self._keys.older(), *self._keys.recent(), *self._twins.values())
-        dequeues = (self.read(name) for name in names for _ in range(self._sizes[name] + 1))
+        # If elements came out twice, the count is too low.
+        counts = {name: max(self._sizes[name], 0) + 1 for name in names}
+        dequeues = (self.read(name) for name in names for _ in range(counts[name]))
         return spread(self._nodes, dequeues)
 
 

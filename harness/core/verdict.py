@@ -200,14 +200,15 @@ it. The last four levels are the session guarantees (Terry et al. 1994). Here, e
 guarantee includes ``monotonic-writes``.
 """
 
-READ_AFTER_WRITE, EVENTUAL = "read-after-write", "eventual"
+READ_AFTER_WRITE, EVENTUAL, AT_LEAST_ONCE = "read-after-write", "eventual", "at-least-once"
 OBJECT_PROMISES: Mapping[str, str] = {
     **LEVELS,
     READ_AFTER_WRITE: "a read reflects each write that was acknowledged before it began",
     EVENTUAL: "after the last write all replicas come to agree, and nothing is lost",
+    AT_LEAST_ONCE: "a queue delivers each acknowledged element once or more, and invents none",
 }
-"""What a system without transactions can promise. The last two promise no common order."""
-FRESH_READS = LINEARIZABLE, READ_AFTER_WRITE
+"""What a system without transactions can promise. The last three promise no common order."""
+FRESH_READS = LINEARIZABLE, READ_AFTER_WRITE, AT_LEAST_ONCE
 """The promises under which no read may lack an acknowledged write."""
 
 IDLE = "idle"

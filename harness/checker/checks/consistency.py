@@ -10,6 +10,7 @@ from harness.core.isolation import describe_level
 from harness.core.protocols import Evidence, Limits
 from harness.core.values import Value
 from harness.core.verdict import (
+    AT_LEAST_ONCE,
     EVENTUAL,
     LINEARIZABLE,
     READ_AFTER_WRITE,
@@ -55,6 +56,10 @@ class LinearizabilityCheck:
             from harness.checker.checks.read_after_write import ReadAfterWriteCheck
 
             return ReadAfterWriteCheck().check(evidence, limits)
+        if self.name == AT_LEAST_ONCE:
+            from harness.checker.checks.queues import AtLeastOnceCheck
+
+            return AtLeastOnceCheck().check(evidence, limits)
         if evidence.model is None:
             return CheckResult(self.name, Verdict.UNKNOWN, "no model was named")
         if not evidence.history.operations:

@@ -104,7 +104,7 @@ def _of_counters(history: History, suspects: Sequence[Operation], _budget: Budge
 def _of_queues(history: History, _suspects: Sequence[Operation], _budget: Budget) -> Found:
     flows = []
     with suppress(Uncheckable):
-        flows = [queues.ending(*item) for item in by_key(history.operations).items()]
+        flows = [queues.Flow(*item) for item in by_key(history.operations).items()]
     return queues.losses(flows, len(_acknowledged(history))), ()
 
 

@@ -2,13 +2,16 @@
 
 The order of the elements does not matter, so the check also works for queues without an order.
 Elements are unique within a key. An unanswered dequeue may have removed one element.
+
+The promise ``at-least-once`` allows an element to come out, and to be enqueued, several times.
 """
 
 from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
-from collections.abc import Iterator, Sequence
-from math import inf
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
+from typing import TypeAlias
 
 from harness.checker.anomalies.losses import Loss, last_reads, loss_words, successful, summed
 from harness.checker.anomalies.results import (
@@ -22,12 +25,27 @@ from harness.checker.anomalies.results import (
 )
 from harness.checker.checks.elements import MOST_UNSEEN
 from harness.checker.checks.key_check import KeyCheck, Keys
+from harness.checker.models.registry import parse_model
 from harness.checker.search.limits import Budget
 from harness.core import findings
-from harness.core.history.columns import between, distinct, latest, of_form, samples, unread
+from harness.core.errors import UsageError
+from harness.core.history.columns import (
+    between,
+    counts,
+    distinct,
+    having,
+    latest,
+    of_form,
+    unmatched,
+    unread,
+)
+from harness.core.isolation import describe_level
 from harness.core.operations import History, Operation, Outcome
+from harness.core.protocols import Evidence, Limits
 from harness.core.values import Value, show
-from harness.core.verdict import Anomaly, CheckResult
+from harness.core.verdict import AT_LEAST_ONCE, Anomaly, CheckResult
+
+Suspects: TypeAlias = Mapping[Value, Sequence[Operation]]
 
 HIDDEN = "lost_or_taken"
 """The name of the figure that sums up :meth:`Flow.hidden`."""
@@ -39,64 +57,61 @@ class Flow:
     """The enqueues and dequeues of one queue.
 
     Attributes:
-        entered: the enqueues, by element.
-        refused: the refused enqueues, by element. These elements were definitely not added.
-        left: the dequeues that returned an element, by element.
+        entered: the enqueues that may have added their element.
+        refused: the other enqueues.
+        acknowledged: the first acknowledged enqueue of each element.
+        taken: the dequeues that returned an element.
+        inside: those of ``acknowledged`` whose element never came out.
         empty: the dequeues that found the queue empty.
         unanswered: the dequeues without an answer.
         last: the last dequeue that found the queue empty.
     """
 
-    def __init__(self, key: Value, operations: Sequence[Operation] = ()) -> None:
-        """Raises :class:`Uncheckable` if the elements are not unique."""
+    def __init__(
+        self, key: Value, operations: Sequence[Operation], *, may_repeat: bool = False
+    ) -> None:
+        """Raises :class:`Uncheckable` if an element is nil, or is repeated although it may not."""
         self.key = key
-        self.entered: dict[Value, Operation] = {}
-        self.refused: dict[Value, Operation] = {}
-        self.left: dict[Value, list[Operation]] = {}
-        self.empty: list[Operation] = []
-        self.unanswered: list[Operation] = []
-        for it in operations:
-            match it.call.f, it.outcome:
-                case "enqueue", outcome:
-                    if it.call.value is None or it.call.value in self.entered:
-                        enqueues = f"event {it.index} enqueues {show(it.call.value)}"
-                        raise Uncheckable(f"{enqueues}, which is not unique")
-                    (self.refused if outcome is Outcome.FAIL else self.entered)[it.call.value] = it
-                case _, Outcome.INFO:
-                    self.unanswered.append(it)
-                case _, Outcome.OK if it.result is None:
-                    self.empty.append(it)
-                case _, Outcome.OK:
-                    self.left.setdefault(it.result, []).append(it)
-        self.last = max(self.empty, key=lambda it: it.start, default=None)
+        enqueues = of_form(operations, lambda it: it.call.f == "enqueue")
+        dequeues = of_form(operations, lambda it: it.call.f != "enqueue")
+        self.entered = of_form(enqueues, lambda it: it.outcome is not Outcome.FAIL)
+        self.refused = of_form(enqueues, lambda it: it.outcome is Outcome.FAIL)
+        unclear = [*of_form(enqueues, lambda it: it.call.value is None)[:1]]
+        if not may_repeat and len(first := distinct(self.entered, "written")) < len(self.entered):
+            unclear += having(self.entered, "index", counts(first, "index"), not_=True)[:1]
+        for it in unclear:
+            words = f"event {it.index} enqueues {show(it.call.value)}, which is not unique"
+            raise Uncheckable(words)
+        self.acknowledged = distinct(successful(enqueues), "written")
+        self.taken = of_form(successful(dequeues), lambda it: it.result is not None)
+        self.inside = unread(self.acknowledged, self.taken)
+        self.empty = of_form(successful(dequeues), lambda it: it.result is None)
+        self.unanswered = of_form(dequeues, lambda it: it.outcome is Outcome.INFO)
+        self.last = next(iter(latest(self.empty, "start")), None)
 
-    def kept(self, before: float) -> list[Operation]:
-        """The enqueues that were acknowledged before a time, and whose element never came out."""
-        inside = [it for value, it in self.entered.items() if value not in self.left]
-        return [it for it in successful(inside) if (it.end or 0) < before]
+    def kept(self, dequeue: Operation) -> Sequence[Operation]:
+        """Those of ``inside`` that were acknowledged before a dequeue began."""
+        return between(self.inside, "end", high=dequeue.start - 1)
 
     def undrained(self) -> int:
         """How many acknowledged elements may still be in the queue.
 
         They never came out, and no later dequeue found the queue empty.
         """
-        return len(self.kept(inf)) - len(self.kept(self.last.start if self.last else 0))
+        return len(self.inside) - (len(self.kept(self.last)) if self.last else 0)
 
     def hidden(self) -> int:
         """How many acknowledged elements are gone, but unanswered dequeues may have taken."""
         last = self.last
-        return 0 if last is None else min(len(self.kept(last.start)), len(self.takers(last)))
+        return 0 if last is None else min(len(self.kept(last)), len(self.takers(last)))
 
-    def takers(self, dequeue: Operation) -> list[Operation]:
+    def takers(self, dequeue: Operation) -> Sequence[Operation]:
         """Unanswered dequeues that can have removed an element before ``dequeue`` ended."""
-        return [it for it in self.unanswered if it.start <= (dequeue.end or 0)]
+        return between(self.unanswered, "start", high=dequeue.end or 0)
 
-    def short(self, dequeue: Operation) -> int:
-        """How many elements were certainly in the queue when ``dequeue`` found it empty.
-
-        If this is positive, ``dequeue`` missed an element.
-        """
-        return len(self.kept(dequeue.start)) - len(self.takers(dequeue))
+    def short(self) -> int:
+        """How many elements were certainly in the queue when it was last found empty."""
+        return len(self.kept(self.last)) - self.hidden() if self.last else 0
 
     def proof_of_loss(self) -> Operation | None:
         """The dequeue that found the queue empty at the end, if elements never came out.
@@ -105,31 +120,52 @@ class Flow:
         counts as several dequeues of one process that begin together. The last one found the queue
         empty.
         """
-        if (last := self.last) is None or self.short(last) <= 0:
+        if (last := self.last) is None or not self.short():
             return None
         drain = last.process, last.start
-        took = (it for group in self.left.values() for it in group)
-        others = (it for it in took if (it.process, it.start) != drain)
-        return last if last_reads([last], (*self.entered.values(), *others)) else None
+        late = between(self.taken, "end", low=last.start)
+        if any((it.process, it.start) != drain for it in late):
+            return None
+        return last if last_reads([last], self.entered) else None
+
+    def suspects(self) -> Suspects:
+        """The dequeues of each element that came out twice, or before it was enqueued."""
+        found: dict[Value, list[Operation]] = {}
+        values = counts(unmatched(self.taken, self.entered), "result")
+        for it in having(self.taken, "result", values):
+            found.setdefault(it.result, []).append(it)
+        return found
 
 
+@dataclass(frozen=True)
 class QueueCheck(KeyCheck):
-    """Finds lost, duplicate and phantom elements of queues."""
+    """Finds lost, duplicate and phantom elements of queues.
+
+    Attributes:
+        at_first: the elements that the queues held at first. None if these are unknown.
+    """
 
     name = "queue"
     description = "Dequeues return each acknowledged element once, and only enqueued ones."
     functions = frozenset({"enqueue", "dequeue"})
+    may_repeat = False
+    at_first: tuple[Value, ...] | None = ()
 
     def judge(self, keys: Keys, _history: History, budget: Budget) -> CheckResult:
         """Runs the check. The time is linear in the number of operations."""
-        flows = [Flow(*item) for item in keys.items()]
-        acknowledged = len(successful([it for known in flows for it in known.entered.values()]))
-        dequeued = sum(len(known.left) for known in flows)
-        inside = sum(known.undrained() for known in flows)
+        flows = [Flow(*item, may_repeat=self.may_repeat) for item in keys.items()]
+        acknowledged = sum(len(known.acknowledged) for known in flows)
+        dequeued = sum(len(distinct(known.taken, "result")) for known in flows)
+        # Until an element is delivered again, the queue may look empty.
+        unproven = sum(it.short() for it in flows if self.may_repeat and not it.proof_of_loss())
+        inside = sum(known.undrained() for known in flows) + unproven
         scope = (
             f"{counted(acknowledged, 'acknowledged element')}, {dequeued:,} dequeued, of "
             f"{counted(len(flows), 'key')}"
         )
+        if self.may_repeat:
+            repeats = sum(len(known.taken) for known in flows) - dequeued
+            scope = f"{scope}; {counted(repeats, 'dequeue')} returned an element again"
         hidden = sum(known.hidden() for known in flows)
         if hidden:
             scope = f"{scope}; {hidden_words(hidden)}"
@@ -139,7 +175,7 @@ class QueueCheck(KeyCheck):
         elif inside:
             words = f"{counted(inside, 'element')} may be lost or still in the queue"
             scope = f"{scope}; {words}"
-            if inside > MOST_UNSEEN * acknowledged:
+            if unproven or inside > MOST_UNSEEN * acknowledged:
                 unknown = scope
         figures = {
             "acknowledged": acknowledged,
@@ -149,9 +185,42 @@ class QueueCheck(KeyCheck):
             HIDDEN: hidden,
             "keys": len(flows),
         }
-        found = (item for known in flows for item in _wrong(known, budget))
+        found = (item for known in flows for item in self._wrong(known, budget))
         lost = losses(flows, acknowledged)
         return result_of(self.name, found, scope, unknown, figures, lost)
+
+    def _wrong(self, known: Flow, budget: Budget) -> Iterator[Anomaly]:
+        budget.check()
+        suspects = known.suspects()
+        entered = _first_of_each(known.entered, suspects)
+        if self.at_first is not None:
+            new = {value: took for value, took in suspects.items() if value not in self.at_first}
+            yield from _phantoms(known, new, entered)
+        if not self.may_repeat:
+            yield from _duplicates(known, suspects, entered)
+            if known.proof_of_loss() is None:
+                yield from _missed(known)
+
+
+class AtLeastOnceCheck(QueueCheck):
+    """Finds lost and phantom elements of queues that may deliver an element again."""
+
+    name = AT_LEAST_ONCE
+    description = describe_level(AT_LEAST_ONCE)
+    may_repeat = True
+
+    def check(self, evidence: Evidence, limits: Limits) -> CheckResult:
+        """Runs the check. The model only says what the queues held at first.
+
+        Raises:
+            UsageError: the history is not of queues.
+        """
+        for f in evidence.history.called().keys() - self.functions:
+            raise UsageError(f"--promise {self.name} is for queues, but this history calls {f}.")
+        model = parse_model(evidence.model or "unordered-queue")
+        at_first = model.init if isinstance(model.init, tuple) else ()
+        filled = replace(self, at_first=None if model.initial_states else at_first)
+        return KeyCheck.check(filled, evidence, limits)
 
 
 def hidden_words(hidden: int) -> str:
@@ -161,45 +230,24 @@ def hidden_words(hidden: int) -> str:
     return f"{elements} never came out, but unanswered dequeues may have taken {them}"
 
 
-def ending(key: Value, operations: Sequence[Operation]) -> Flow:
-    """A queue with only the operations that :func:`losses` needs."""
-    enqueues = of_form(operations, lambda it: it.call.f == "enqueue")
-    dequeues = of_form(operations, lambda it: it.call.f == "dequeue")
-    if len(distinct(enqueues, "written")) < len(enqueues) or any(
-        it.call.value is None for it in samples(enqueues)
-    ):
-        return Flow(key, operations)
-    last = latest(of_form(successful(dequeues), lambda it: it.result is None), "start")
-    if not last:
-        return Flow(key)
-    done = successful(enqueues)
-    taken = of_form(successful(dequeues), lambda it: it.result is not None)
-    kept = between(unread(done, taken), "end", high=last[0].start - 1)
-    # These show whether the queue still changed. One is enough, unless it is part of the drain.
-    late = between(taken, "end", low=last[0].start)
-    changes = {*late[:1], *late[-1:], *between(late, "start", last[0].start, last[0].start)}
-    changes.update(between(done, "end", low=last[0].start)[:1])
-    unanswered = of_form(dequeues, lambda it: it.outcome is Outcome.INFO)
-    return Flow(key, [*kept, *sorted(changes, key=lambda op: op.index), *unanswered, *last])
+def _first_of_each(
+    enqueues: Sequence[Operation], values: Collection[Value]
+) -> Mapping[Value, Operation]:
+    return {it.call.value: it for it in distinct(having(enqueues, "written", values), "written")}
 
 
-def _wrong(known: Flow, budget: Budget) -> Iterator[Anomaly]:
-    budget.check()
-    yield from _phantoms(known)
-    yield from _duplicates(known)
-    if known.proof_of_loss() is None:
-        yield from _missed(known)
-
-
-def _phantoms(known: Flow) -> Iterator[Anomaly]:
-    for value, (first, *_) in known.left.items():
-        entered = known.entered.get(value)
+def _phantoms(
+    known: Flow, suspects: Suspects, enqueues: Mapping[Value, Operation]
+) -> Iterator[Anomaly]:
+    refused = _first_of_each(known.refused, suspects)
+    for value, took in suspects.items():
+        entered, first = enqueues.get(value), min(took, key=lambda it: it.end or 0)
         if entered is not None and entered.start <= (first.end or 0):
             continue
         if entered is not None:
             cause, other = "which was enqueued only later", [entered]
-        elif value in known.refused:
-            cause, other = "although its enqueue had been refused", [known.refused[value]]
+        elif value in refused:
+            cause, other = "although its enqueue had been refused", [refused[value]]
         else:
             cause, other = "which was never enqueued", []
         yield anomaly(
@@ -209,13 +257,15 @@ def _phantoms(known: Flow) -> Iterator[Anomaly]:
         )
 
 
-def _duplicates(known: Flow) -> Iterator[Anomaly]:
-    for value, took in known.left.items():
+def _duplicates(
+    known: Flow, suspects: Suspects, enqueues: Mapping[Value, Operation]
+) -> Iterator[Anomaly]:
+    for value, took in suspects.items():
         if len(took) > 1:
             who = listed([it.who for it in took])
             last = max(took, key=lambda it: it.end or 0)
             others = [it for it in took if it is not last]
-            entered = [known.entered[value]] if value in known.entered else []
+            entered = [enqueues[value]] if value in enqueues else []
             yield anomaly(
                 findings.DUPLICATE_ELEMENT,
                 f"{capitalized(who)} each dequeued {show(value)}{in_key(known.key)}, but "
@@ -231,16 +281,16 @@ def _missed(known: Flow) -> Iterator[Anomaly]:
     out. Unanswered dequeues may have removed some of them, at most one each. If there are more
     elements than such dequeues, the queue was not empty.
     """
-    ends = sorted(it.end or 0 for it in known.kept(inf))
+    ends = sorted(it.end or 0 for it in known.inside)
     starts = sorted(it.start for it in known.unanswered)
-    for dequeue in known.empty:
+    for dequeue in between(known.empty, "start", low=ends[0]) if ends else ():
         if bisect_left(ends, dequeue.start) > bisect_right(starts, dequeue.end or 0):
             yield _empty(findings.MISSED_ELEMENT, known, dequeue)
             return
 
 
 def _empty(kind: str, known: Flow, dequeue: Operation) -> Anomaly:
-    kept, takers = known.kept(dequeue.start), known.takers(dequeue)
+    kept, takers = known.kept(dequeue), known.takers(dequeue)
     names = ", ".join(show(it.call.value) for it in kept[:SHOWN])
     names += ", …" if len(kept) > SHOWN else ""
     words = f"although {names} had been acknowledged and never came out"
@@ -260,8 +310,8 @@ def losses(flows: Sequence[Flow], acknowledged: int) -> tuple[Loss, ...]:
     for known in flows:
         if last := known.proof_of_loss():
             proof.append(last)
-            changes = () if known.takers(last) else tuple(known.kept(last.start))
+            changes = () if known.takers(last) else tuple(known.kept(last))
             shown = _empty(findings.LOST_ELEMENT, known, last)
-            found.append(Loss(known.short(last), shown, {}, changes))
+            found.append(Loss(known.short(), shown, {}, changes))
     least = not all(it.changes for it in found)
     return summed(found, loss_words(acknowledged, "element", proof, least=least))

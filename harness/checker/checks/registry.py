@@ -20,7 +20,7 @@ from harness.checker.checks.echoes import EchoCheck
 from harness.checker.checks.eventual import EventualCheck
 from harness.checker.checks.isolation import IsolationCheck, level_of_transactions
 from harness.checker.checks.locks import LeaseCheck, LockCheck
-from harness.checker.checks.queues import QueueCheck
+from harness.checker.checks.queues import AtLeastOnceCheck, QueueCheck
 from harness.checker.checks.read_after_write import ReadAfterWriteCheck
 from harness.checker.checks.revisions import RevisionCheck
 from harness.checker.checks.sets import SetCheck
@@ -33,7 +33,7 @@ from harness.core.errors import UsageError, unknown
 from harness.core.isolation import ISOLATION_LEVELS, STRICT_SERIALIZABLE
 from harness.core.operations import History
 from harness.core.protocols import Checker, Evidence, Limits
-from harness.core.verdict import LEVELS, LINEARIZABLE, OBJECT_PROMISES, CheckResult
+from harness.core.verdict import AT_LEAST_ONCE, LEVELS, LINEARIZABLE, OBJECT_PROMISES, CheckResult
 
 
 @dataclass(frozen=True, slots=True)
@@ -65,6 +65,7 @@ _ALL: tuple[Checker, ...] = (
     CounterCheck(),
     AppendCheck(),
     QueueCheck(),
+    AtLeastOnceCheck(),
     LogCheck(),
     LockCheck(),
     LeaseCheck(),
@@ -123,8 +124,12 @@ def checks_for_promise(promise: str, names: Iterable[str]) -> tuple[str, ...]:
             f"--promise {promise} is about transactions. Pass --workload list-append, rw-register "
             "or closed-predicate."
         )
+    if promise == AT_LEAST_ONCE:
+        names = tuple(promise if name == QueueCheck.name else name for name in names)
+        if promise not in names:
+            raise UsageError(f"--promise {promise} is for queues. Pass --workload queue.")
     replaced = {*OBJECT_PROMISES, *(() if promise in LEVELS else _GROWING)}
-    held = tuple(promise if name in replaced else name for name in names)
+    held = tuple(dict.fromkeys(promise if name in replaced else name for name in names))
     if promise == LINEARIZABLE:
         return held
     held = tuple(name for name in held if name != QuorumCheck.name)

@@ -9,7 +9,7 @@ from harness.core.history.columns import FOREVER
 from harness.core.service_events import FinalReadsEnded
 from harness.core.transactions import TXN
 from harness.core.units import SECOND
-from harness.core.verdict import EVENTUAL, FRESH_READS
+from harness.core.verdict import AT_LEAST_ONCE, EVENTUAL, FRESH_READS
 from harness.engine.clients.fresh_clients import FreshClients
 from harness.engine.clients.scripts import Scripted
 from harness.engine.final_reads.eventual_rules import QUIET
@@ -59,6 +59,7 @@ async def read_all(run: PreparedRun, fresh: FreshClients, *, is_stuck: bool) -> 
         insist_s=plan.longest_recovery_s if style.checks_service else 0.0,
         reuse=style.reads_everywhere,
         at_once=style.reads_everywhere,
+        drains=plan.spec.promise == AT_LEAST_ONCE,
         make_client=run.client,
         is_stuck=is_stuck,
         fresh=fresh,

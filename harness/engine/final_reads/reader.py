@@ -17,7 +17,7 @@ from functools import partial
 from itertools import count, groupby
 from math import inf
 
-from harness.analysis.keys import final_reads, keys_of, unread
+from harness.analysis.keys import TAKING, final_reads, keys_of, unread
 from harness.analysis.replicas import final_differences
 from harness.analysis.service import LEAST_CALLS
 from harness.core.clients.eventual import WithCalls, calls_by_key
@@ -55,6 +55,9 @@ FIRST_PAUSE_S = 0.5
 SETTLE_S = 1.0
 """Replicas that have the data after this time were only late, and have lost nothing."""
 
+MOST_REPEATS = 10_000
+"""The number of further dequeues for all queues together. A queue may never become empty."""
+
 Step = tuple[Call, Sequence[str]]
 """A call, and the nodes that the workload wants to ask."""
 
@@ -80,6 +83,8 @@ class FinalReads:
         reuse: whether one client makes all calls at a node. A real client may take long to start.
         at_once: whether the nodes get the same read at the same time. A read may take as long as
             a write, and a walk leaves many keys.
+        drains: whether to dequeue until each queue is empty. The workload cannot count the
+            elements of a queue that may deliver them again.
         make_client: makes the clients, if the target does not.
         is_stuck: whether the cluster has already used up the time for its recovery.
         fresh: asks with fresh clients if no node answers. The reads then continue with these.
@@ -106,6 +111,7 @@ class FinalReads:
     quiet_s: float = field(default=inf, kw_only=True)
     reuse: bool = False
     at_once: bool = field(default=False, kw_only=True)
+    drains: bool = field(default=False, kw_only=True)
     make_client: MakeClient | None = None
     is_stuck: bool = False
     fresh: FreshClients | None = field(default=None, kw_only=True)
@@ -120,6 +126,8 @@ class FinalReads:
     _unanswered: list[str] = field(default_factory=list)
     """The nodes of the calls since the last answer."""
     _has_doubted: bool = False
+    _is_empty: dict[Call, bool] = field(default_factory=dict)
+    """Whether the last answer to each dequeue was that the queue is empty."""
 
     async def run(self) -> bool:
         """Makes all calls. Returns whether it gave up waiting for data that may be late.
@@ -163,6 +171,8 @@ class FinalReads:
                 left = await self._make(left)
             if self.insist_s:
                 await self._insist(left, until_ns)
+        if self.drains:
+            await self._drain()
         if self.journal.now() >= self.hurry_ns and len(self.nodes) > 1:
             outdated = outdated_reads(self.journal.operations)
             await self._make((call, self._serving()) for call in outdated)
@@ -177,6 +187,15 @@ class FinalReads:
             waited_s += pause_s
             await self._repeat(old, pause_s)
         return waited_s >= self.lag_s > 0
+
+    async def _drain(self) -> None:
+        """Repeats the dequeues that returned an element, while they get an answer."""
+        left = MOST_REPEATS
+        for call in [*self._is_empty]:
+            while left and not self._is_empty[call]:
+                left -= 1
+                if not await self._is_answered(call, self._serving()[:1]):
+                    break
 
     async def _insist(self, left: Sequence[Step], until_ns: float) -> None:
         """Asks for each unread key on its own, until one has used up the time.
@@ -295,6 +314,8 @@ class FinalReads:
         if done.outcome is Outcome.INFO or not self.reuse:
             await self._clients.pop(node).close()
         self.workload.ended(call, done)
+        if call.f == TAKING and is_answer(done.outcome, done.error):
+            self._is_empty[call] = done.value is None
         if is_answer(done.outcome, done.error):
             self._unanswered.clear()
         else:

@@ -26,6 +26,7 @@ from harness.core.transactions import TXN
 from harness.core.units import SECOND
 from harness.core.util.tasks import task_group
 from harness.core.verdict import (
+    AT_LEAST_ONCE,
     EVENTUAL,
     FRESH_READS,
     LIVENESS,
@@ -360,6 +361,7 @@ class Steps:
                 recovery_s=spec.recovery_timeout_s if self.is_patient else self.wait_s,
                 quiet_s=0,  # Each of thousands of crash states would have to wait.
                 reuse=True,
+                drains=spec.promise == AT_LEAST_ONCE,
                 make_client=self.servers.run.client,
                 is_stuck=True,
             ).run()

@@ -414,10 +414,11 @@ def _same_for_all_models(
         names.append("semaphore:permits=N")
         if condition == guessed.condition:
             condition += ", but not for a semaphore or a reentrant lock"
-    raise UsageError(
+    words = (
         f"{sentence.removesuffix('.')}. This is wrong {condition}. Name the object with "
         f"--model {' or --model '.join(names)}."
     )
+    raise UsageError(" ".join((words, *judged.record.ending.remarks)))
 
 
 def _judge_as(

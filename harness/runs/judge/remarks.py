@@ -11,6 +11,7 @@ from math import inf
 from harness.analysis.quorum_watch import watch_words
 from harness.analysis.replicas import difference_words, final_differences
 from harness.analysis.walk_remarks import broken_method, excused_majorities, slow_elections
+from harness.checker.checks.queues import QueueCheck
 from harness.core import findings
 from harness.core.application import INVARIANTS, MODEL
 from harness.core.cluster.set_up_signs import SetUpSigns
@@ -19,7 +20,7 @@ from harness.core.modes import simulated_fix
 from harness.core.operations import Outcome
 from harness.core.run import RunRecord
 from harness.core.units import SECOND
-from harness.core.verdict import REMARK, CheckResult, Verdict, gravest
+from harness.core.verdict import AT_LEAST_ONCE, REMARK, CheckResult, Verdict, gravest
 from harness.core.walks import tallies_of
 from harness.reports.words import counted
 from harness.runs.judge.copies import copies_remark
@@ -41,6 +42,7 @@ def remarks(record: RunRecord, results: Sequence[CheckResult]) -> tuple[str, ...
     elif record.plan and record.plan.spec.client + record.plan.spec.embedded:
         found += _early_exception(record)
     found += _documented_weakness(record, results)
+    found += repeated_delivery(results)
     found += quorum_remarks(record, results)
     found += [simulated_fix(record.plan)] if record.plan else []
     for tally in tallies_of(record.faults) if not anomalies else ():
@@ -50,6 +52,18 @@ def remarks(record: RunRecord, results: Sequence[CheckResult]) -> tuple[str, ...
     watched = watch_words(record.faults, broken=bool(anomalies))
     count = copies_remark(record, broken=bool(anomalies))
     return tuple(dict.fromkeys(filter(None, (count, *watched, *found, *_hidden_reports(record)))))
+
+
+def repeated_delivery(results: Sequence[CheckResult]) -> tuple[str, ...]:
+    """Names the promise for queues that may deliver an element twice, if a queue did so."""
+    repeats = any(
+        it.kind == findings.DELIVERED_TWICE
+        or (it.kind == findings.DUPLICATE_ELEMENT and result.checker == QueueCheck.name)
+        for result in results
+        for it in result.anomalies
+    )
+    words = f"If the queue may deliver an element again, pass --promise {AT_LEAST_ONCE}."
+    return (words,) if repeats else ()
 
 
 def _documented_weakness(record: RunRecord, results: Sequence[CheckResult]) -> Iterator[str]:

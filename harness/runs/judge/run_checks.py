@@ -17,6 +17,7 @@ from harness.core.run import Ending, RunRecord
 from harness.core.traits import CheckerTraits
 from harness.core.verdict import CheckResult, Verdict, gravest, worst
 from harness.histories.reading import Recorded
+from harness.runs.judge.remarks import repeated_delivery
 from harness.runs.judge.verdict import ending_of_history
 
 
@@ -154,6 +155,7 @@ def judged_history(
     """The verdict on a recorded history, from the result of :func:`run_timed`."""
     history, (results, check_ms, explain_ms) = recorded.history, timed
     decisive, _ = gravest(results) or (results[0], None)
+    ending = ending_of_history(history, decisive, model_given=model_given)
     record = RunRecord(
         folder=path,
         plan=None,
@@ -161,7 +163,7 @@ def judged_history(
         history=history,
         faults=(),
         results=results,
-        ending=ending_of_history(history, decisive, model_given=model_given),
+        ending=replace(ending, remarks=(*ending.remarks, *repeated_delivery(results))),
         duration_ns=history.until_ns(),
     )
     return Judged(path, record, model, recorded.format, check_ms, explain_ms)

@@ -19,7 +19,7 @@ from harness.core.protocols import Client, Evidence, Limits
 from harness.core.transactions import TXN
 from harness.core.util.tasks import cancel_all
 from harness.core.values import show
-from harness.core.verdict import EVENTUAL, FRESH_READS, CheckResult, Verdict
+from harness.core.verdict import AT_LEAST_ONCE, EVENTUAL, FRESH_READS, CheckResult, Verdict
 from harness.engine.clients.scripts import Scripted
 from harness.engine.clients.worker import perform
 from harness.engine.final_reads.reader import FinalReads
@@ -149,6 +149,7 @@ class CheckedCalls:
             agree_s=spec.recovery_timeout_s if spec.promise == EVENTUAL else 0,
             recovery_s=spec.recovery_timeout_s,
             reuse=True,
+            drains=spec.promise == AT_LEAST_ONCE,
             make_client=self._make_client,
         ).run()
 
