@@ -146,7 +146,7 @@ def _read_fast(file: BinaryIO, path: Path, format: str) -> Recorded | None:
     if not is_long(file):
         return None
     from harness.histories.fast.reader import read_plain
-    from harness.histories.fast.syntaxes import JSON, SYNTAXES
+    from harness.histories.fast.syntaxes import SYNTAXES
 
     start = len(BOM_UTF8) if file.read(len(BOM_UTF8)) == BOM_UTF8 else 0
     file.seek(start)
@@ -164,29 +164,25 @@ def _read_fast(file: BinaryIO, path: Path, format: str) -> Recorded | None:
     plain = read_plain(file, syntax, lambda raw: read_in_python(raw, path, format))
     if plain is None or SYNTAXES.get(plain.recorded.format.partition(":")[0]) != syntax:
         return None
-    # The doubts need the text only for ignored fields, repeated lines, and lists as sets.
     names = (name for assumption in plain.recorded.assumptions for name in assumption.fields)
-    ignored = [name for name in names if not is_unimportant(name)]
+    # The sample has a line of each shape, so it shows where fields and sets occur.
+    has_answers = may_be_answers([it for it in names if not is_unimportant(it)], plain.sample)
+    has_sets = b"#{" in plain.sample and "append" in plain.recorded.history.called()
     source: bytes | Path = b""
-    if (
-        ignored
-        or plain.repeats
-        or (syntax is not JSON and "append" in plain.recorded.history.called())
-    ):
+    if has_answers or has_sets or plain.repeats:  # No other doubt needs the text.
         large = not isinstance(file, BytesIO) and file.tell() > _KEPT_BYTES
         file.seek(0)
         source = path.resolve() if large else file.read()
-    return replace(
-        plain.recorded, doubts=partial(_doubts_without_text, source, plain.recorded, ignored)
-    )
+    doubts = partial(_doubts_without_text, source, plain.recorded, has_answers=has_answers)
+    return replace(plain.recorded, doubts=doubts)
 
 
 def _doubts_without_text(
-    source: bytes | Path, recorded: Recorded, ignored: Sequence[str]
+    source: bytes | Path, recorded: Recorded, *, has_answers: bool
 ) -> Iterable[Doubt]:
     """The fast reader keeps no values of ignored fields. If they may matter, they are read now."""
     content = read_bytes(source) if isinstance(source, Path) else source
-    if may_be_answers(ignored, content):
+    if has_answers:
         return read_in_python(content, Path(), recorded.format).doubts()
     return _doubts(content, recorded, IgnoredAnswers())
 

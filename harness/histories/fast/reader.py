@@ -41,6 +41,7 @@ class Plain(NamedTuple):
     """A history that was read fast. ``repeats``: whether lines may be recorded twice."""
 
     recorded: Recorded
+    sample: bytes
     repeats: bool
 
 
@@ -66,7 +67,7 @@ def read_or_refuse(chunks: Chunks, syntax: Syntax, interpret: Callable[[bytes], 
     index, position = indexes(lines, pairs), _positions(lines, pairs)
     times = times_of(lines, pairs)
     groups = groups_of(lines, pairs, forms_of(steps, lines))
-    sample = interpret(chunks.around(sample_of(lines, pairs, groups)))
+    sample = interpret(text := chunks.around(sample_of(lines, pairs, groups)))
     assumed = [it for it in sample.assumptions if it.id not in _OF_ORDER]
     require_plain_meaning(lines, sample.history, assumed, times)
     events = [it for it in lines.templates if it.kind <= Kind.NEMESIS]
@@ -92,7 +93,7 @@ def read_or_refuse(chunks: Chunks, syntax: Syntax, interpret: Callable[[bytes], 
         history = replace(history, untied=History(of_file(Rows(untied), tuple)))
     has_ties = lacks_index and times.order in (Order.TIED, Order.UNSORTED)
     repeats = has_ties and may_be_recorded_twice(pairs, times.given, chunks)
-    return Plain(Recorded(sample.format, sample.header, history).assuming(*assumed), repeats)
+    return Plain(Recorded(sample.format, sample.header, history).assuming(*assumed), text, repeats)
 
 
 def _scanned(chunks: Chunks, syntax: Syntax) -> Lines:
