@@ -12,8 +12,8 @@ from harness.histories.fast import require
 from harness.histories.fast.holes import Spans, hiding_escapes, with_escapes
 from harness.histories.fast.syntaxes import EDN, JSON, LOG, NotOneEvent, Syntax
 
-_CHUNK = 1 << 18
-"""The arrays for this number of bytes fit into the processor's cache."""
+_CHUNK = 1 << 19
+"""Smaller chunks need more calls of NumPy, and larger ones leave the processor's cache."""
 _HEAD = 4096
 _LONGEST_LINE = 1 << 26
 _OPENING = re.compile(rb"(?:\s|;[^\n:\r]*+\r?\n)*+([\[(])\s*(?=[{#])")

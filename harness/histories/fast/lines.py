@@ -31,7 +31,7 @@ _STEP = re.compile(rb'\[(?::(?:r|w|append) |"(?:r|w|append)",)%s(?:\[%s\])?\]' %
 _TRANSACTION = rb"(\[%s(?>(?:%%s)%s)*+\])" % (_STEP.pattern, _STEP.pattern)
 _TRANSACTIONS = {True: _TRANSACTION % rb", ?", False: _TRANSACTION % rb"[, ]*+"}
 """For JSON and for EDN, what looks like a transaction in a skeleton."""
-_KEPT_BYTES = 1 << 23
+_KEPT_BYTES = 1 << 24
 _SKELETON_BYTES, _SHARE_OF_SKELETONS = 500_000, 50
 """It saves no time if the different skeletons have more than these bytes, plus one in so many of
 the file's bytes."""
@@ -164,7 +164,7 @@ class _Scanner:
 
     def add(self, chunk: bytes) -> None:
         cut = self._cutter.cut(chunk)
-        if b"[[" in cut.skeleton:
+        if b"[" in cut.skeleton and b"[[" in cut.skeleton:  # One byte is found much faster.
             cut = self._without_transactions(cut)
         known, skeletons = self._lines.known, cut.skeleton.split(b"\n")[:-1]
         self._lines.skeleton.add(numbers(map(known.__getitem__, skeletons), len(skeletons)))

@@ -132,8 +132,10 @@ def may_be_recorded_twice(pairs: Pairs, given: Span, chunks: Iterable[bytes]) ->
     if not any((times[earlier] == times[later]).any() for times in given):
         return False
     hashes = np.concatenate([numbers(map(hash, it.split(b"\n")[:-1])) for it in chunks])
+    order = np.argsort(hashes)  # A stable sort would be several times slower.
+    runs = np.flatnonzero(np.diff(hashes[order], prepend=~hashes[order[0]]))
     is_first = np.zeros(len(hashes), np.bool_)
-    is_first[np.unique(hashes, return_index=True)[1]] = True
+    is_first[np.minimum.reduceat(order, runs)] = True
     events = np.stack((pairs.call, pairs.end), axis=1)[pairs.by_process].ravel()
     is_kept = is_first[events] & (events != NO_LINE)
     if is_kept.sum() == (events != NO_LINE).sum():
