@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections import defaultdict
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from itertools import chain, count, islice, pairwise
 
@@ -14,7 +14,17 @@ from harness.columns.arrays import Numbers, numbers, offsets, ranked
 from harness.columns.codes import Codes
 from harness.core.values import EXACT, Value
 from harness.histories.fast import Unusual, require
-from harness.histories.fast.holes import FLOAT, INTEGER, LIST, STEPS, TEXT, Cut, Cutter, Growing
+from harness.histories.fast.holes import (
+    FLOAT,
+    INTEGER,
+    LIST,
+    STEPS,
+    TEXT,
+    Cut,
+    Cutter,
+    Growing,
+    Spans,
+)
 from harness.histories.fast.syntaxes import Syntax, quoted
 from harness.histories.fast.templates import (
     Hole,
@@ -31,6 +41,8 @@ _STEP = re.compile(rb'\[(?::(?:r|w|append) |"(?:r|w|append)",)%s(?:\[%s\])?\]' %
 _TRANSACTION = rb"(\[%s(?>(?:%%s)%s)*+\])" % (_STEP.pattern, _STEP.pattern)
 _TRANSACTIONS = {True: _TRANSACTION % rb", ?", False: _TRANSACTION % rb"[, ]*+"}
 """For JSON and for EDN, what looks like a transaction in a skeleton."""
+_BATCH = 1 << 20
+"""The number of items for which objects are made at once."""
 _KEPT_BYTES = 1 << 24
 _SKELETON_BYTES, _SHARE_OF_SKELETONS = 500_000, 50
 """It saves no time if the different skeletons have more than these bytes, plus one in so many of
@@ -103,18 +115,19 @@ class Lines:
         if pattern.kind == FLOAT:
             return self.codes.encode(found.view(np.float64).tolist())
         require(pattern.kind != STEPS, "a transaction within a value")
-        return self.codes.encode(self._lists(found)) if pattern.kind == LIST else found
+        return self.codes.encode([*self._lists(found)]) if pattern.kind == LIST else found
 
-    def _lists(self, wanted: Numbers) -> list[Value]:
-        """Some long lists. Equal items are one object, because reads of a set repeat them."""
-        bounds = zip(self.list_bounds[wanted], self.list_bounds[wanted + 1], strict=True)
-        parts = [self.items[first:last] for first, last in bounds]
-        ranks, size = ranked(items := np.concatenate(parts))
-        distinct = np.empty(size, np.int64)
-        distinct[ranks] = items
-        objects = np.array(self.codes.decode(distinct), object)
-        spans = pairwise(offsets(numbers(map(len, parts))).tolist())
-        return [tuple(objects[ranks[first:last]].tolist()) for first, last in spans]
+    def _lists(self, wanted: Numbers) -> Iterator[Value]:
+        """Some long lists. Equal items share objects, because the reads of a set repeat them."""
+        firsts, lasts = self.list_bounds[wanted], self.list_bounds[wanted + 1]
+        batches = np.flatnonzero(np.diff(np.cumsum(lasts - firsts) // _BATCH)) + 1
+        for starts, ends in zip(np.split(firsts, batches), np.split(lasts, batches), strict=True):
+            ranks, size = ranked(items := self.items[Spans(starts, ends).places()])
+            distinct = np.empty(size, np.int64)
+            distinct[ranks] = items
+            objects = np.array(self.codes.decode(distinct), object)[ranks]
+            for first, last in pairwise(offsets(ends - starts).tolist()):
+                yield tuple(objects[first:last].tolist())
 
     def text(self, line: int, longest: int | None = None) -> str:
         """A line that means the same as the one in the file. ``longest`` shortens its lists."""

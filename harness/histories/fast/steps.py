@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import numpy as np
 
-from harness.columns.arrays import Numbers, grouped, members, offsets
+from harness.columns.arrays import Numbers, grouped, members, numbers, offsets
 from harness.columns.codes import NIL
 from harness.columns.steps import FUNCTIONS, NO_LIST, READ, Steps
 from harness.histories.fast import Unusual, require
@@ -37,7 +37,9 @@ def _parsed(lines: Lines, skeleton: bytes) -> tuple[int, Pattern, Pattern]:
 
 def all_steps(lines: Lines) -> Steps:
     """The steps of all calls and completions. The rows are the tokens of the transactions."""
-    pieces, items, used = lines.steps, [lines.items], len(lines.items)
+    pieces = lines.steps
+    items = [lines.items if pieces.skeletons else numbers(())]  # Other lists need not be kept.
+    used = len(items[0])
     require(len(pieces.skeletons) < _MOST_SKELETONS, "too many different steps")
     size = len(pieces.skeleton)
     f, key, offset = (np.zeros(size, np.int64) for _ in range(3))
@@ -59,7 +61,7 @@ def all_steps(lines: Lines) -> Steps:
         else:
             value[steps] = lines.encoded(given, pieces.tokens, first)
     first, count = lines.step_bounds[:-1], np.diff(lines.step_bounds)
-    joined = np.concatenate(items) if len(items) > 1 else lines.items
+    joined = np.concatenate(items) if len(items) > 1 else items[0]
     return Steps(first, count, f, key, value, offset, length, joined)
 
 
