@@ -160,6 +160,7 @@ def random_transactions(rng):
     keys = rng.choice([[0, 1, 2], ["x", "y"], [keyword("x"), keyword("y"), -1], [1, "1", True]])
     change, spell = rng.choice(["append", "append", "w"]), rng.choice([int, int, int, str])
     odd, timed = rng.choice([0, 0, 0.02]), rng.random() < 0.7
+    skew = rng.choice([0, 0, 2])
     events, pending, held = [], {}, {}
 
     def answer(f, place, value):
@@ -189,7 +190,7 @@ def random_transactions(rng):
                 )
         value = [written(*it) for it in steps if rng.random() >= odd]
         event = {"process": process, "type": keyword(kind), "f": keyword("txn"), "value": value}
-        events.append(event | ({"time": now} if timed else {}))
+        events.append(event | ({"time": now + skew * process} if timed else {}))
     return events
 
 

@@ -40,6 +40,7 @@ class Syntax:
     def text(self, literal: str) -> str:
         """Reads a text in quotes."""
         text = str(self.value(literal))
+        text.encode()  # Half of a surrogate pair raises, because the general readers differ in it.
         # The error in a log is free text, so the sample must spell it as the file does.
         require(self is not LOG or quoted(text) == literal, "an escape in a log")
         return text
