@@ -32,6 +32,7 @@ from dataclasses import dataclass, replace
 from harness.core.findings import MISSING, VIOLATES_EVERY_LEVEL, WRONG_BALANCES
 from harness.core.history.columns import between, having, latest, of_form, samples
 from harness.core.operations import FIRST_FINAL, Operation, Outcome
+from harness.core.units import SECOND
 from harness.core.verdict import Anomaly
 
 READ_BACK = 3
@@ -39,6 +40,13 @@ READ_BACK = 3
 
 LOAD_READS = 10
 """With this number of earlier reads, the last reads may be just the end of the load."""
+
+CATCH_UP_NS = SECOND
+"""A correct replica may be this far behind.
+
+If the promise allows old reads, a read that follows a write more closely proves no loss, unless it
+is marked as final.
+"""
 
 FOR_GOOD = "gone for good"
 """What a sentence says about data that no final read has returned."""

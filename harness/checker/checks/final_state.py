@@ -12,18 +12,18 @@ from collections.abc import Collection, Iterator, Sequence, Set
 from dataclasses import replace
 from itertools import pairwise
 
-from harness.checker.anomalies.losses import KINDS, LOAD_READS, READ_BACK, as_final
+from harness.checker.anomalies.losses import CATCH_UP_NS, KINDS, READ_BACK, as_final
 from harness.checker.anomalies.progress import unless_catching_up
 from harness.checker.anomalies.writes import WRITES, answered_reads
 from harness.checker.checks import endings
 from harness.checker.checks.linearizability import check, with_violations
 from harness.checker.checks.stale_reads import delays
+from harness.checker.explain.phrases import tells_state
 from harness.checker.models.registry import ANY, loss_checks
 from harness.core import findings
 from harness.core.history.columns import by_key
 from harness.core.operations import PLAIN_READS, History, Operation, Outcome
 from harness.core.protocols import Evidence, Limits
-from harness.core.units import SECOND
 from harness.core.values import Value
 from harness.core.verdict import Anomaly, CheckResult, Verdict
 
@@ -32,6 +32,8 @@ COUNTING_S = 5.0
 
 PAUSE = 10
 """A pause is long if it takes this many times as long as everything before it."""
+
+_AT_EVERY_LEVEL = KINDS - {findings.MISSING}
 
 _AT_THE_END = {
     findings.STALE_READ: findings.LOST_WRITE,
@@ -56,25 +58,18 @@ def with_losses(result: CheckResult, evidence: Evidence, limits: Limits) -> Chec
         proven = _asked_everywhere(operations, {*evidence.nodes})
     else:
         operations, proven = _with_final_reads(operations)
-        proven -= _usual_delays(operations, timed=evidence.history.timed)
-
-    kinds = KINDS - {findings.MISSING}
-
-    def checked(keys: Set[Value]) -> list[CheckResult]:
-        some = [it for it in operations if it.call.key in keys or not _observes(it)]
-        part = replace(evidence, history=History(some, timed=evidence.history.timed))
-        counted = [*_counted(part, limits)]
-        found = any(it.kind in kinds for other in counted for it in other.anomalies)
-        return counted if found else [*counted, _by_model(part, limits)]
-
-    results = checked(proven)
-    if anomalies := (*_first(results, kinds), *result.anomalies):
+        proven -= _usual_delays(operations)
+        if evidence.history.timed and not any(it.final for it in evidence.history.operations):
+            proven -= _too_early(evidence, operations, proven, limits)
+    results = _checked(evidence, operations, proven, limits)
+    if anomalies := (*_first(results, _AT_EVERY_LEVEL), *result.anomalies):
         broken = with_violations(result, anomalies)
         return broken if result.anomalies else unless_catching_up(broken, evidence.history)
     if result.verdict is not Verdict.VALID:
         return result
-    for other in results + checked({it.call.key for it in operations if it.final} - proven):
-        if any(it.kind in kinds for it in other.anomalies):
+    unproven = {it.call.key for it in operations if it.final} - proven
+    for other in results + _checked(evidence, operations, unproven, limits):
+        if any(it.kind in _AT_EVERY_LEVEL for it in other.anomalies):
             words = (
                 "the last reads lack data that was written before. It is lost, or the node that "
                 "answered is behind. At the end, wait and then read each key from every node"
@@ -84,6 +79,41 @@ def with_losses(result: CheckResult, evidence: Evidence, limits: Limits) -> Chec
             words = f"it was not decided whether data is lost (limit: {other.limit})"
             return replace(result, verdict=Verdict.UNKNOWN, reason=words, limit=other.limit)
     return result
+
+
+def _checked(
+    evidence: Evidence, operations: Sequence[Operation], keys: Set[Value], limits: Limits
+) -> list[CheckResult]:
+    """Looks for losses in the reads of some keys."""
+    some = [it for it in operations if it.call.key in keys or not _observes(it)]
+    part = replace(evidence, history=History(some, timed=evidence.history.timed))
+    counted = [*_counted(part, limits)]
+    found = any(it.kind in _AT_EVERY_LEVEL for other in counted for it in other.anomalies)
+    return counted if found else [*counted, _by_model(part, limits)]
+
+
+def _too_early(
+    evidence: Evidence, operations: Sequence[Operation], keys: Set[Value], limits: Limits
+) -> set[Value]:
+    """The keys whose last read may lack only what a correct replica has not got yet.
+
+    Such a key shows no loss if its recent writes count as unanswered, and no recent read saw them.
+    """
+    last = {it.call.key: it for it in operations if it.final and it.outcome is Outcome.OK}
+    settled: list[Operation] = []
+    recent: set[Value] = set()
+    for it in operations:
+        read = last.get(it.call.key)
+        if read is None or it is read or it.end is None or read.start - it.end >= CATCH_UP_NS:
+            settled.append(it)
+        elif it.outcome is Outcome.OK and not tells_state(it):
+            settled.append(replace(it, outcome=Outcome.INFO, end=None))
+            recent.add(it.call.key)
+        elif it.call.f not in PLAIN_READS:
+            settled.append(it)
+    results = _checked(evidence, settled, recent & keys, limits) if recent & keys else []
+    anomalies = (it for result in results for it in result.anomalies)
+    return recent - {it.key for it in anomalies if it.kind in _AT_EVERY_LEVEL}
 
 
 def _first(results: Sequence[CheckResult], kinds: Set[str]) -> Sequence[Anomaly]:
@@ -167,11 +197,10 @@ def _with_final_reads(operations: Sequence[Operation]) -> tuple[Sequence[Operati
     return operations, proven
 
 
-def _usual_delays(operations: Sequence[Operation], *, timed: bool) -> set[Value]:
+def _usual_delays(operations: Sequence[Operation]) -> set[Value]:
     """The registers whose final reads are not further behind than some earlier read was.
 
-    Such a history may have ended before the nodes had the last writes. If clients read all the
-    time, their last reads may also be a second behind, or half the duration of a shorter history.
+    Such a history may have ended before the nodes had the last writes.
     """
     if any(it.call.f not in PLAIN_READS | WRITES for it in operations):
         return set()
@@ -182,8 +211,6 @@ def _usual_delays(operations: Sequence[Operation], *, timed: bool) -> set[Value]
         written = max((it.end or it.start for it in some if it.call.f in WRITES), default=0)
         usual = max(usual, *(-1 if it.final else found.get(it.index, -1) for it in some))
         behind[key] = max(found.get(it.index, it.start - written) if it.final else 0 for it in some)
-    if timed and sum(it.call.f in PLAIN_READS and not it.final for it in operations) >= LOAD_READS:
-        usual = max(usual, min(SECOND, (operations[-1].start - operations[0].start) // 2))
     return {key for key, delay in behind.items() if delay <= usual}
 
 

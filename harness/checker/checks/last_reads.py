@@ -4,8 +4,8 @@ The last reads of a key are those that began after its last commit. Most levels 
 old data. So a write that all of them lack is lost only if a slow replica is no likely explanation.
 
 The write is lost if they have a later append, or if two clients read at all nodes after all
-changes. If the end of a load on a slow replica can explain them, the verdict is INCONCLUSIVE. A
-single stale read passes, unless the test reads all keys at its end.
+changes, when the replicas have had time to catch up. If a slow replica can explain them, the
+verdict is INCONCLUSIVE. A single stale read passes, unless the test reads all keys at its end.
 
 A transaction without an answer has committed if a read shows one of its writes. If the last reads
 lack another one, the verdict is INCONCLUSIVE.
@@ -20,7 +20,7 @@ from itertools import takewhile
 from math import inf
 from typing import NamedTuple
 
-from harness.checker.anomalies.losses import LOAD_READS, READ_BACK, successful
+from harness.checker.anomalies.losses import CATCH_UP_NS, LOAD_READS, READ_BACK, successful
 from harness.checker.anomalies.results import counted
 from harness.checker.checks.isolation import check_isolation
 from harness.checker.transactions.analysis import Violation
@@ -246,7 +246,8 @@ class _Ending:
             old = self._is_old(write[0], last[-1][0], overtaken=overtaken)
             several = len(clients[old]) > 1
             if overtaken or several or self._read_back or (old and self._has_load):
-                yield _Gap(write, last[-1], old and (overtaken or everywhere))
+                settled = everywhere and self._has_caught_up(write[0], last[-1][0])
+                yield _Gap(write, last[-1], old and (overtaken or settled))
 
     def _vanished(self, key: _Key, last: Sequence[_Access]) -> Iterator[_Gap]:
         """The writes that were still there after the last commit, and then no longer."""
@@ -254,10 +255,15 @@ class _Ending:
         if len(same) < len(last) and self._are_everywhere(same):
             for write, _ in key.lacking(same, lists=self._lists):
                 if self._is_old(write[0], last[-1][0], overtaken=True):
-                    yield _Gap(write, last[-1], _clients(same) == _clients(last))
+                    settled = self._has_caught_up(write[0], last[-1][0])
+                    yield _Gap(write, last[-1], settled and _clients(same) == _clients(last))
 
     def _are_everywhere(self, reads: Sequence[_Access]) -> bool:
         return len(_clients(reads)) > 1 and self._nodes <= {it.node for it, _ in reads}
+
+    def _has_caught_up(self, writer: Operation, reader: Operation) -> bool:
+        """Whether a correct replica had the time to get a commit before a read."""
+        return not self._history.timed or reader.start - (writer.end or 0) >= CATCH_UP_NS
 
     def _is_old(self, writer: Operation, reader: Operation, *, overtaken: bool) -> bool:
         """Whether a read came too long after a commit to be just the end of a load."""

@@ -8,6 +8,7 @@ from harness.checker.checks.registry import CHECKERS
 from harness.core import findings
 from harness.core.operations import FIRST_FINAL, Call, History, Operation, Outcome
 from harness.core.protocols import Evidence, Limits
+from harness.core.units import SECOND
 from harness.core.verdict import LEVELS, Verdict
 
 NODES = ("n1", "n2", "n3")
@@ -30,13 +31,13 @@ def final(*values, key="x"):
     return [read(FIRST_FINAL + at, value, key, NODES[at]) for at, value in enumerate(values)]
 
 
-def judged(level, steps, model="register", nodes=()):
-    """Checks operations that were made one after the other. None is a pause."""
+def judged(level, steps, model="register", nodes=(), apart=2 * SECOND):
+    """Checks operations that began ``apart`` from each other. None is a pause."""
     operations = [
-        Operation(at, process, call, outcome, 10 * at, end, result, node=node)
+        Operation(at, process, call, outcome, apart * at, end, result, node=node)
         for at, step in enumerate(steps)
         for process, call, outcome, result, node in ([step] if step else [])
-        for end in [None if outcome is Outcome.INFO else 10 * at + 5]
+        for end in [None if outcome is Outcome.INFO else apart * at + apart // 2]
     ]
     return CHECKERS[level].check(Evidence(History(operations), nodes, model), Limits())
 
@@ -122,5 +123,23 @@ def test_only_the_reads_after_a_long_pause_are_final(level):
 
 def test_the_end_of_a_load_proves_no_loss(level):
     load, last = [*[read(1, None)] * 10, change("write", 1)], [read(1, None), read(2, None)]
-    assert judged(level, load + last).verdict is Verdict.UNKNOWN
-    assert judged(level, [*load, *[None] * 20, *last]).verdict is Verdict.INVALID
+    assert judged(level, load + last, apart=SECOND // 10).verdict is Verdict.UNKNOWN
+    assert (
+        judged(level, [*load, *[None] * 20, *last], apart=SECOND // 10).verdict is Verdict.INVALID
+    )
+
+
+@pytest.mark.parametrize(
+    ("model", "f", "old"), [("register", "write", 1), ("set", "add", (1,)), ("counter", "add", 1)]
+)
+def test_a_replica_that_is_milliseconds_behind_has_lost_nothing(level, model, f, old):
+    steps = [change(f, 1), change(f, 2), read(1, old), read(2, old)]
+    assert judged(level, steps, model, apart=SECOND // 500).verdict is Verdict.UNKNOWN
+    assert judged(level, steps, model).verdict is Verdict.INVALID
+    marked = [*steps[:2], read(FIRST_FINAL, old), read(FIRST_FINAL + 1, old)]
+    assert judged(level, marked, model, apart=SECOND // 500).verdict is Verdict.INVALID
+
+
+def test_a_recent_write_does_not_hide_an_old_loss(level):
+    steps = [change("add", 1), *[None] * 20, change("add", 2), read(1, ()), read(2, ())]
+    assert judged(level, steps, "set", apart=SECOND // 10).verdict is Verdict.INVALID

@@ -136,6 +136,18 @@ def test_two_clients_of_one_node_prove_no_loss(ending):
     assert ending(it | {"node": "n2" if at > 1 else "n1"} for at, it in some).exit_code == 4
 
 
+@pytest.mark.parametrize(
+    "lines", ["x+1; x:[]; x:[]", "x=1; x=2; x:1; x:1", "x+1; 1@x:[1]; 1@x:[]; x:[]"]
+)
+@pytest.mark.parametrize(("apart_ns", "code"), [(10**6, 4), (10**9, 1)])
+def test_a_replica_that_is_milliseconds_behind_has_lost_nothing(ending, lines, apart_ns, code):
+    timed = (
+        it | {"time": (1_700_000_000 * 10**9) + at * apart_ns}
+        for at, it in enumerate(events(lines))
+    )
+    assert ending(timed, SI).exit_code == code
+
+
 def test_strong_snapshot_isolation_allows_a_concurrent_write_skew(ending):
     first, done, second, *rest = events("x:null y+1; y:null x+1; x:[1] y:[1]")
     assert ending([first, second, done, *rest], "strong-snapshot-isolation").exit_code == 0
