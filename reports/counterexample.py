@@ -67,6 +67,7 @@ class ShownOperation:
         step: the checker's sentence about the operation.
         culprit: whether it is the operation that violates the promise.
         lacks: the number of acknowledged elements that are missing in the result of a read.
+        keyed: whether to name its key, because the proof has several.
     """
 
     operation: Operation
@@ -74,6 +75,7 @@ class ShownOperation:
     step: str = ""
     culprit: bool = False
     lacks: int = 0
+    keyed: bool = False
 
     @property
     def words(self) -> str:
@@ -95,7 +97,8 @@ class ShownOperation:
         missing = f", {self.lacks} missing" if self.lacks else ""
         failed = " failed" if item.outcome is Outcome.FAIL else ""
         cut = without_middle if result == item.result else shorten
-        return cut(words, LABEL) + missing + failed
+        key = f" on {shorten(show(item.call.key), 12)}" if self.keyed else ""
+        return cut(words, LABEL) + key + missing + failed
 
     @property
     def label(self) -> str:
@@ -178,6 +181,7 @@ def counterexample_of(record: RunRecord, anomaly: Anomaly) -> Counterexample | N
     if not chosen:
         return None
     steps = dict(zip(anomaly.operations, anomaly.steps, strict=False))
+    keys = {it.call.key for it in chosen}
     actors = tuple(
         ShownOperation(
             operation=item,
@@ -185,6 +189,7 @@ def counterexample_of(record: RunRecord, anomaly: Anomaly) -> Counterexample | N
             step=without_middle(steps.get(item.index, ""), LONGEST),
             culprit=item.index == anomaly.culprit,
             lacks=lacking(record, item) if item.index == anomaly.culprit else 0,
+            keyed=len(keys) > 1 and None not in keys,
         )
         for number, item in enumerate(chosen, 1)
     )

@@ -196,8 +196,8 @@ LEVELS: Mapping[str, str] = {
 """Consistency levels, and what each promises.
 
 The first three levels are ordered from strong to weak, and each of them implies all levels after
-it. The last four levels are the session guarantees (Terry et al. 1994). Here, every session
-guarantee includes ``monotonic-writes``.
+it. The last four levels are the session guarantees (Terry et al. 1994). Here, they are about
+each key, and every one includes ``monotonic-writes``.
 """
 
 READ_AFTER_WRITE, EVENTUAL, AT_LEAST_ONCE = "read-after-write", "eventual", "at-least-once"
@@ -228,8 +228,9 @@ TAKEN_OVER = "taken_over_ns"
 class Strength:
     """The consistency levels that a history satisfies although it is not linearizable.
 
-    Each key is checked separately. For transactions, these are the isolation levels of the whole
-    history, and UNKNOWN means that no violation was found.
+    The sequential levels are about all keys together, and the session guarantees about each key.
+    For transactions, these are the isolation levels of the whole history, and UNKNOWN means that no
+    violation was found.
 
     Attributes:
         levels: whether the history satisfies each weaker level. UNKNOWN means that the search

@@ -38,7 +38,6 @@ from harness.core.verdict import (
     LINEARIZABLE,
     Anomaly,
     CheckResult,
-    Strength,
     Verdict,
     gravity,
     plain_result,
@@ -46,8 +45,6 @@ from harness.core.verdict import (
 
 if TYPE_CHECKING:
     import networkx as nx
-
-    from harness.checker.levels.strength import Parts
 
 __all__ = ["Judged", "Linearizability", "check", "judge", "judge_all"]
 
@@ -197,39 +194,27 @@ def check(
     weaker = bool(anomalies) and levels != "never"
     if weaker or promise != LINEARIZABLE:
         # Loaded only when needed, because this takes time.
-        from harness.checker.levels.strength import judged_by, strength
+        from harness.checker.levels.parts import Whole
+        from harness.checker.levels.promise import judged_by
+        from harness.checker.levels.strength import strength
 
-        parts = functools.cache(lambda: _open_parts(judged, history, model, limits))
-
-        def kept() -> Strength:
-            bad = {it.key: parts()[it.key] for it in judged if it.culprit is not None}
-            return strength(bad, model, anomalies[0], limits, several=len(judged) > 1)
-
-    if weaker:
-        result = replace(result, strength=extras.attempt("list of weaker levels", kept, None))
+        whole = functools.cache(lambda: Whole(judged, history, model, limits))
     if promise != LINEARIZABLE:
-        result = judged_by(promise, result, parts(), model, extras, _number_judged(history, model))
+        result = judged_by(promise, result, whole(), extras, _number_judged(history, model))
         result = _with_invented(result, anomalies)
         if _DESCRIPTION in extras.missing and result.verdict is Verdict.VALID:
             words = "it was not decided whether a read returned data that was never written"
             result = replace(result, verdict=Verdict.UNKNOWN, reason=words, limit=_DESCRIPTION)
+    if weaker:
+        known = {promise: result.verdict}
+        kept = functools.partial(strength, whole(), anomalies[0], limits, known)
+        result = replace(result, strength=extras.attempt("list of weaker levels", kept, None))
     figures = {**result.figures, "explain_ms": explain_ms, **extras.figures()}
     witness = {it.key: (*it.witness,) if orders else () for it in judged if it.witness is not None}
     assumed = {item.key: item.assumed.init for item in judged if item.assumed is not None}
     return replace(
         result, figures=figures, witness=witness, assumed=assumed, history=history, model=model
     )
-
-
-def _open_parts(judged: Sequence[Judged], history: History, model: Model, limits: Limits) -> Parts:
-    """The objects that are not known to be linearizable."""
-    from harness.checker.levels.sessions import as_sessions
-    from harness.checker.levels.strength import Part
-
-    culprits = {item.key: item.culprit for item in judged}
-    parts = {item.key: item.operations for item in judged if item.witness is None}
-    parts = parts if model.by_process else as_sessions(parts, history.operations)
-    return {key: Part(it, model, limits, culprits[key]) for key, it in parts.items()}
 
 
 def _with_invented(result: Linearizability, anomalies: Sequence[Anomaly]) -> Linearizability:

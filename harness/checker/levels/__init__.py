@@ -1,4 +1,5 @@
 """Consistency levels weaker than linearizability.
 
-After a call with an unknown outcome, a client counts as a new one, because it may have reconnected.
+A level holds if the operations have a legal order that keeps the level's precedences
+(:mod:`.precedences`), and in which no operation sees the future (:mod:`.future`).
 """

@@ -4,14 +4,21 @@ from __future__ import annotations
 
 from collections.abc import Hashable, Sequence
 from contextlib import suppress
+from dataclasses import replace
 from typing import TYPE_CHECKING, cast
 
+from harness.analysis.delta_debugging import minimize
 from harness.checker.anomalies.results import capitalized, in_key
 from harness.checker.explain.excerpt import in_order_of_call
-from harness.checker.explain.minimize import smallest
-from harness.checker.explain.phrases import did, had_happened, step
-from harness.checker.levels.decide import Suspects, violation
+from harness.checker.explain.minimize import focused, smallest
+from harness.checker.explain.phrases import asked, did, had_happened, step
+from harness.checker.levels.decide import Question, Suspects
+from harness.checker.levels.effort import Effort
+from harness.checker.levels.future import FutureRead
+from harness.checker.levels.parts import Part, Whole
 from harness.checker.levels.precedences import REAL_TIME, SESSION
+from harness.checker.levels.sessions import Sessions
+from harness.checker.levels.store import Store
 from harness.checker.levels.version_graph import (
     AT_FIRST,
     INITIAL,
@@ -25,8 +32,9 @@ from harness.checker.levels.version_graph import (
 from harness.checker.model import Model
 from harness.checker.models.registry import parse_model
 from harness.checker.search.limits import Budget, LimitReached
-from harness.checker.search.problem import Problem, partition, to_problem
+from harness.checker.search.problem import partition, to_problem
 from harness.core.errors import UsageError, unknown
+from harness.core.findings import READ_FROM_THE_FUTURE
 from harness.core.operations import History, Operation
 from harness.core.protocols import Limits
 from harness.core.values import Value, show
@@ -41,8 +49,11 @@ NO_LEGAL_ORDER = "no legal order"
 SHRINK_S = 3.0
 """The time limit for making a counterexample smaller, in seconds."""
 
-SHORT = 5_000
-"""The most operations of a register that are shrunk if the suspects show no violation."""
+_PAIRS = 24
+"""Among at most this many operations, shrinking also tries to remove pairs."""
+
+_TOLD = 8
+"""A sentence tells at most this many operations."""
 
 
 def order_graph(
@@ -73,26 +84,26 @@ def order_graph(
     parts = partition(history, model)
     if key not in parts:
         raise UsageError(f"The history has no key {show(key)}.")
-    problem = to_problem(parts[key], model)
-    versions = version_graph(problem, level)
+    store = Store([to_problem(parts[key], model)], Sessions(history.operations))
+    versions = version_graph(store, level)
     if versions is None:
         raise UsageError("Only registers in which each value was written once have a graph.")
 
     def index(node: int) -> int:
-        return problem.operations[node].index if node > INITIAL else node
+        return store.operations[node].index if node > INITIAL else node
 
     graph: nx.DiGraph[int] = nx.DiGraph()
     for node, places in versions.places.items():
         value = model.describe(model.init)
         if node > INITIAL:
-            value = problem.operations[node].words()
+            value = store.operations[node].words()
         elif node < INITIAL:
-            value = model.describe(problem.table.states[INITIAL - 1 - node])
-        operations = tuple(problem.operations[place].index for place in places)
+            value = model.describe(store.problems[0].table.states[INITIAL - 1 - node])
+        operations = tuple(store.operations[place].index for place in places)
         graph.add_node(index(node), value=value, operations=operations)
     for one, others in versions.after.items():
         for other, because in others.items():
-            graph.add_edge(index(one), index(other), because=_reason(because, problem))
+            graph.add_edge(index(one), index(other), because=_reason(because, store))
     return graph
 
 
@@ -107,39 +118,95 @@ def kind_of(level: str) -> str:
 
 
 def counterexample(
-    key: Hashable,
-    operations: Sequence[Operation],
-    model: Model,
-    level: str,
-    limits: Limits,
-    suspects: Suspects,
+    key: Hashable, part: Part, level: str, limits: Limits, suspects: Suspects, longest: int
 ) -> Anomaly:
     """The smallest part of one object's history that does not satisfy a level.
 
     If the time is used up, the part may not be minimal. If the suspects do not show the violation
-    and the history is long, the anomaly has no operations.
+    and the history has more than the ``longest`` number of operations, the anomaly has none.
     """
+    if suspects.future:
+        return _from_the_future(suspects.future, cast("Value", key))
     kind = kind_of(level)
-    part = _smallest_part(operations, model, level, Budget(limits.at_most(SHRINK_S)), suspects)
-    if not part:
+    small = _smallest_part(part, level, Budget(limits.at_most(SHRINK_S)), suspects, longest)
+    if not small:
         return only_named(kind, key)
-    problem = to_problem(part, model)
-    graph = version_graph(problem, level)
+    store = Store([to_problem(small, part.model)], part.sessions)
+    graph = version_graph(store, level)
     cycle = [] if graph is None else shortest_cycle(graph)
     mentioned = {place for it in cycle if it.why != REPLACED for place in it[:2]}
     cycle = [it for it in cycle if it.why != REPLACED or it.first not in mentioned]
-    words = "; ".join(dict.fromkeys(_reason(it, problem) for it in cycle))
+    words = "; ".join(dict.fromkeys(_reason(it, store) for it in cycle))
     words = words or "no order of these operations explains all answers"
     if cycle and {SESSION, REAL_TIME}.isdisjoint(it.why for it in cycle):
         kind = NO_LEGAL_ORDER
-    last = max(part, key=lambda it: (it.end is not None, it.end or 0, it.index))
+    return _shown(kind, f"{capitalized(kind)}{in_key(cast('Value', key))}: {words}.", small)
+
+
+def across_keys(
+    whole: Whole, level: str, limits: Limits, suspects: Suspects, longest: int
+) -> Anomaly:
+    """Like :func:`counterexample`, for keys that violate a level only together."""
+    kind, model, budget = kind_of(level), whole.model, Budget(limits.at_most(SHRINK_S))
+    head = f"{capitalized(kind)} across keys"
+
+    def fails(operations: Sequence[Operation]) -> bool:
+        problems = []
+        for key, some in partition(History(operations), model).items():
+            assumed = whole.parts[key].assumed
+            actions = filter(None, map(model.action, some))
+            written = {value for it in actions for value in model.traffic(it).brings}
+            problems.append(to_problem(focused(some, assumed, written), assumed))
+        # A key fails alone only if the part lacks something that it needs.
+        groups = (*([it] for it in problems), problems)
+        *alone, together = (
+            _is_violated(Question(it, whole.sessions), level, budget) for it in groups
+        )
+        return bool(together) and all(it is False for it in alone)
+
+    candidates = [in_order_of_call(suspects.operations)]
+    if sum(len(it.operations) for it in whole.parts.values()) <= longest:
+        candidates.append(
+            in_order_of_call([op for it in whole.parts.values() for op in it.operations])
+        )
+    kept: set[int] = set()
+    with suppress(LimitReached):
+        operations = next(filter(fails, candidates), [])
+        kept.update(range(len(operations)))
+        minimize(kept, lambda places: fails([operations[it] for it in sorted(places)]), set, _PAIRS)
+    if not kept:
+        return Anomaly(kind, f"{head}.")
+    small = [operations[it] for it in sorted(kept)]
+    deeds: dict[str, list[str]] = {}
+    for it in small:
+        deeds.setdefault(it.who, []).append(did(it, it.call.key))
+    words = "; ".join(f"{who} {' and then '.join(some)}" for who, some in deeds.items())
+    writes = " that keeps the real order of the writes" if level != "sequential" else ""
+    summary = f"no single order of these operations{writes} explains all answers"
+    sentence = f"{head}: {words}. {capitalized(summary)}."
+    return _shown(kind, sentence if len(small) <= _TOLD else f"{head}: {summary}.", small)
+
+
+def _from_the_future(found: FutureRead, key: Value) -> Anomaly:
+    read, write = found
+    sentence = (
+        f"{capitalized(read.who)} {did(read, key)} before {write.who} had asked to "
+        f"{asked(write, key)}."
+    )
+    shown = _shown(READ_FROM_THE_FUTURE, sentence, found)
+    return replace(shown, culprit=read.index, at_ns=read.end)
+
+
+def _shown(kind: str, sentence: str, operations: Sequence[Operation]) -> Anomaly:
+    """An anomaly with some operations. The one that returned last is the culprit."""
+    last = max(operations, key=lambda it: (it.end is not None, it.end or 0, it.index))
     return Anomaly(
         kind=kind,
-        sentence=f"{capitalized(kind)}{in_key(cast('Value', key))}: {words}.",
-        operations=tuple(operation.index for operation in part),
+        sentence=sentence,
+        operations=tuple(it.index for it in operations),
         culprit=last.index,
-        steps=tuple(step(operation, cast("Value", key), timed=False) for operation in part),
-        key=cast("Value", key),
+        steps=tuple(step(it, it.call.key, timed=False) for it in operations),
+        key=last.call.key,
         at_ns=last.end,
     )
 
@@ -151,33 +218,45 @@ def only_named(kind: str, key: Hashable) -> Anomaly:
 
 
 def _smallest_part(
-    operations: Sequence[Operation], model: Model, level: str, budget: Budget, suspects: Suspects
+    whole: Part, level: str, budget: Budget, suspects: Suspects, longest: int
 ) -> list[Operation]:
-    def fails(part: Sequence[Operation]) -> bool:
-        try:
-            return violation(part, model, level, budget, limited=True) is not None
-        except LimitReached:
-            budget.check()  # If there is time left, only this part is undecided.
-            return False
+    model = whole.model
+
+    def fails(operations: Sequence[Operation]) -> bool:
+        part = Part(operations, model, whole.sessions)
+        # Otherwise, a read could lose its write to a later one of the same value.
+        return not part.question(model).future and bool(_is_violated(part, level, budget))
 
     if suspects.closed:
-        part = in_order_of_call(suspects.operations)
+        guess = in_order_of_call(suspects.operations)
         with suppress(LimitReached):
-            if fails(part):
-                return smallest(part, model, fails, ())
-        if len(operations) > SHORT:
+            if fails(guess):
+                return smallest(guess, model, fails, ())
+        if len(whole.operations) > longest:
             return []
-    return smallest(operations, model, fails, suspects.operations)
+    return smallest(whole.operations, model, fails, suspects.operations)
+
+
+def _is_violated(subject: Part | Question, level: str, budget: Budget) -> bool | None:
+    """None if a short search does not decide it.
+
+    Raises:
+        LimitReached: the budget is used up.
+    """
+    budget.check()
+    with suppress(LimitReached):
+        return subject.violation(level, Effort(budget, limited=True)) is not None
+    return None
 
 
 _UNEXPLAINED = {"release": "no client held then"}
 
 
-def _reason(because: Because, problem: Problem) -> str:
-    one, other = problem.operations[because.first], problem.operations[because.then]
+def _reason(because: Because, store: Store) -> str:
+    one, other = store.operations[because.first], store.operations[because.then]
     first = f"process {one.process} {did(one, None)}"
     then = f"process {other.process} {did(other, None)}"
-    model = problem.table.model
+    model = store.problems[0].table.model
     action = model.action(one)
     counts = action is not None and model.traffic(action).reaches is not None
     unwritten = "never its value" if counts else "never written"

@@ -1,100 +1,91 @@
-"""Decides whether one object's history satisfies a consistency level.
+"""Decides whether the operations of some objects satisfy a level, with known initial states.
 
-This is the case if there is a legal order of its operations that keeps the precedences of the
-level. :mod:`harness.checker.levels.growing` decides this for most sets and lists.
-:mod:`harness.checker.levels.version_graph` decides
-most registers, and :mod:`harness.checker.levels.search` decides the rest.
+:mod:`.growing` decides this for most sets and lists, :mod:`.arrangement` for registers with unique
+values, and :mod:`.search` for the rest.
 """
 
 from __future__ import annotations
 
 from collections.abc import Sequence
+from functools import cached_property
 from typing import NamedTuple
 
-from harness.checker.levels.growing import contradiction
-from harness.checker.levels.search import has_order
-from harness.checker.levels.version_graph import shortest_cycle, version_graph
-from harness.checker.model import REGISTER, Kind, Model
-from harness.checker.models.initial_states import own_work
-from harness.checker.models.registers import UNKNOWN_REGISTERS
-from harness.checker.search.limits import Budget, LimitReached
-from harness.checker.search.problem import Problem, to_problem
+from harness.checker.levels.arrangement import arrange
+from harness.checker.levels.effort import Effort
+from harness.checker.levels.future import FutureRead, future_read
+from harness.checker.levels.growing import Growing, as_growing, contradiction
+from harness.checker.levels.search import search
+from harness.checker.levels.sessions import Sessions
+from harness.checker.levels.store import Store
+from harness.checker.levels.versions import Versions
+from harness.checker.model import State
+from harness.checker.search.problem import Problem
 from harness.core.operations import Operation
-
-MOST = 5_000
-"""A limited search is made only for objects with at most this many operations.
-
-It keeps a set of operations for each state that it visits.
-"""
 
 
 class Suspects(NamedTuple):
     """A few operations that probably show why a level is violated.
 
     Attributes:
-        operations: in any order. Empty if none are known.
+        operations: in any order.
         closed: whether they include the writes that they read from.
+        for_any_initial: whether no other initial state can satisfy the level.
+        future: the read from the future, if that is the violation.
     """
 
     operations: Sequence[Operation]
     closed: bool = False
+    for_any_initial: bool = False
+    future: FutureRead | None = None
 
 
-def violation(
-    operations: Sequence[Operation],
-    model: Model,
-    level: str,
-    budget: Budget,
-    problem: Problem | None = None,
-    *,
-    limited: bool = False,
-) -> Suspects | None:
-    """The suspects if one object's history violates a consistency level, otherwise None.
+class Question:
+    """The problems of some objects, with all that is the same for each level."""
 
-    If the initial state is unknown, it is enough that one of ``model.initial_states`` allows a
-    legal order. These are the states that were observed early. If a read returns another value that
-    was never written, no level allows it.
+    def __init__(self, problems: Sequence[Problem], sessions: Sessions) -> None:
+        self.store = Store(problems, sessions)
 
-    ``problem`` is the result of ``to_problem``, if the caller has it already. A ``limited`` search
-    gives up early (:data:`MOST`).
+    @cached_property
+    def _versions(self) -> Versions | None:
+        return Versions(self.store) if self.store.has_only_registers else None
 
-    Raises:
-        LimitReached: the budget is used up, or a limited search gave up. Also raised if the result
-            depends on an initial state that the operations themselves may have produced. For
-            collections, it is also raised if no state that was tried allows a legal order, because
-            another one may allow it.
-    """
-    budget.check()
-    problem = problem or to_problem(operations, model)
-    if (places := contradiction(problem, level)) is not None:
-        return Suspects([problem.operations[it] for it in places]) if places else None
-    found = _decide(problem, level, budget, limited)
-    if found is None or model.initial_states is None:
-        return found
-    is_own = own_work(operations, model)
-    # Whether the candidates replace all initial states.
-    complete = {*problem.kinds} <= REGISTER
-    for other in model.initial_states(operations):
-        complete = complete or other.init is UNKNOWN_REGISTERS
-        more = _decide(to_problem(operations, other), level, budget, limited)
-        if more is None:
-            if is_own(other.init):
-                break
+    @cached_property
+    def _growing(self) -> list[Growing] | None:
+        return as_growing(self.store)
+
+    @cached_property
+    def future(self) -> FutureRead | None:
+        """A read from the future, if there is one."""
+        if self._versions and not self._versions.unexplained:
             return None
-        found = Suspects([*found.operations, *more.operations], found.closed and more.closed)
-    else:
-        if complete:
-            return found
-    raise LimitReached("the unknown initial state")
+        problems = self.store.problems
+        initial: list[State] = [it.table.model.init for it in problems]
+        if self._growing:
+            initial = [it.there for it in self._growing]
+        return next(filter(None, map(future_read, problems, initial)), None)
 
+    def violation(self, level: str, effort: Effort) -> Suspects | None:
+        """The suspects if the operations violate a level, otherwise None.
 
-def _decide(problem: Problem, level: str, budget: Budget, limited: bool) -> Suspects | None:
-    graph = version_graph(problem, level)
-    if graph is not None:
-        if cycle := shortest_cycle(graph):
-            return Suspects([problem.operations[place] for it in cycle for place in it[:2]])
-        if Kind.READ_OTHER not in {problem.kinds[cls] for cls in problem.classes}:
+        Raises:
+            LimitReached: the effort is used up.
+        """
+        models = [it.table.model for it in self.store.problems]
+        for_any = all(it.initial_states for it in models) and self._growing is not None
+        if self.future:
+            return Suspects(self.future, for_any_initial=for_any, future=self.future)
+        places = self._violating(level, effort)
+        if places is None:
             return None
-    if limited and len(problem.classes) > MOST:
-        raise LimitReached(f"{MOST:,} operations")
-    return None if has_order(problem, level, graph, budget) else Suspects(())
+        found = self._versions.with_sources(places) if self._versions else places
+        operations = [self.store.operations[it] for it in found]
+        return Suspects(operations, closed=self._versions is not None, for_any_initial=for_any)
+
+    def _violating(self, level: str, effort: Effort) -> Sequence[int] | None:
+        if self._growing:
+            return contradiction(self.store, self._growing, level) or None
+        if self._versions:
+            holds, places = arrange(self._versions, level, effort)
+            if holds is not None:
+                return None if holds else places
+        return search(self.store, level, effort)

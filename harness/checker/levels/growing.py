@@ -1,4 +1,4 @@
-"""Decides a consistency level for a set or a list that only grows, if every element was added once.
+"""Decides a consistency level for sets or lists that only grow, if every element was added once.
 
 A read comes after the additions of all elements that it returned, and before those of all others.
 So the results of the reads form a chain in which each contains the one before it. The elements of a
@@ -13,26 +13,46 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from itertools import pairwise
-from typing import TypeAlias
+from typing import NamedTuple, TypeAlias
 
 from harness.checker.levels.cycles import short_cycle
 from harness.checker.levels.precedences import precedences
-from harness.checker.model import Action, common_length
-from harness.checker.search.problem import Problem
+from harness.checker.levels.store import Store
+from harness.checker.model import Action, Model, common_length
 from harness.core.values import Value
 
 Elements: TypeAlias = tuple[Value, ...] | frozenset[Value]
 """The result of a read: a tuple for a list, a frozenset for a set."""
 
 
-def contradiction(problem: Problem, level: str) -> Sequence[int] | None:
-    """A few operations for which no legal order satisfies a level.
+class Growing(NamedTuple):
+    """The history of one set or list.
 
-    Returns:
-        Positions in ``problem.operations``. Empty if the history has a legal order that satisfies
-        the level. None if this cannot be decided here.
+    Attributes:
+        adds: the place of each element's addition.
+        reads: the places of the reads with each result.
+        there: the elements that are there at first.
     """
-    model = problem.table.model
+
+    adds: dict[Value, int]
+    reads: dict[Elements, list[int]]
+    there: Elements
+
+
+def as_growing(store: Store) -> list[Growing] | None:
+    """The history of each object. None unless each one only grows, by elements added once."""
+    places: list[list[int]] = [[] for _ in store.problems]
+    for place, number in enumerate(store.objects):
+        places[number].append(place)
+    found = []
+    for problem, own in zip(store.problems, places, strict=True):
+        if (growing := _as_growing(store, problem.table.model, own)) is None:
+            return None
+        found.append(growing)
+    return found
+
+
+def _as_growing(store: Store, model: Model, places: Sequence[int]) -> Growing | None:
     is_list = "append" in model.functions
     there = model.init
     if not isinstance(there, tuple | frozenset) or is_list is not (there == ()):
@@ -42,8 +62,8 @@ def contradiction(problem: Problem, level: str) -> Sequence[int] | None:
     adds: dict[Value, int] = {}
     reads: dict[Elements, list[int]] = {}
     twice: set[Value] = set()
-    for place, cls in enumerate(problem.classes):
-        match problem.table.actions[cls]:
+    for place in places:
+        match store.action(place):
             case Action(f="add" | "append", value=value):
                 if adds.setdefault(value, place) != place:
                     twice.add(value)
@@ -55,14 +75,22 @@ def contradiction(problem: Problem, level: str) -> Sequence[int] | None:
     if model.initial_states is not None and reads:
         # A legal order stays legal if elements that are in every read were there from the start.
         there = frozenset.intersection(*map(frozenset, reads))
-    if not twice.issubset(there):
-        return None
-    known = {*adds, *there}
-    for elements, readers in reads.items():
-        if len({*elements}) < len(elements) or not known.issuperset(elements):
-            return readers[:1]
-    after: list[list[int]] = [[] for _ in problem.classes]
-    return _read_order(after, adds, reads, there) or _cycle(after, problem, level)
+    return Growing(adds, reads, there) if twice.issubset(there) else None
+
+
+def contradiction(store: Store, objects: Sequence[Growing], level: str) -> Sequence[int]:
+    """A few operations for which no legal order satisfies a level. Empty if there is one."""
+    after: list[list[int]] = [[] for _ in range(len(store))]
+    for adds, reads, there in objects:
+        known = {*adds, *there}
+        for elements, readers in reads.items():
+            if len({*elements}) < len(elements) or not known.issuperset(elements):
+                return readers[:1]
+        if places := _read_order(after, adds, reads, there):
+            return places
+    for one, other, _ in precedences(store, level, range(len(store))):
+        after[one].append(other)
+    return [node for node in short_cycle(dict(enumerate(after))) if node < len(store)]
 
 
 def _read_order(
@@ -112,11 +140,3 @@ def _difference(held: Elements, items: Elements) -> tuple[Sequence[Value], Seque
     old = tuple(held)
     same = len(old) if items[: len(old)] == old else common_length(old, items)
     return items[same:], old[same:]
-
-
-def _cycle(after: list[list[int]], problem: Problem, level: str) -> list[int]:
-    """Adds the precedences of a level. Returns the operations of a short cycle if there is one."""
-    count = len(problem.classes)
-    for one, other, _ in precedences(problem, level, range(count)):
-        after[one].append(other)
-    return [node for node in short_cycle(dict(enumerate(after))) if node < count]

@@ -1,4 +1,4 @@
-"""Defines the consistency levels of one object by the operations that must keep their order.
+"""Defines the consistency levels by the operations that must keep their order.
 
 An operation *precedes* another one if it returned before the other was called. Each level requires
 that some of these pairs keep their order: for example only pairs of operations by the same client,
@@ -10,13 +10,13 @@ guarantees. Ordered sequential is what ZooKeeper promises.)
 from __future__ import annotations
 
 from bisect import bisect_left
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Hashable, Iterator, Mapping, Sequence
 from itertools import accumulate
 from typing import NamedTuple
 
+from harness.checker.levels.store import Store
 from harness.checker.model import Kind
-from harness.checker.search.problem import Problem
-from harness.core.operations import Operation, Outcome
+from harness.core.history.columns import FOREVER
 
 SESSION, REAL_TIME = "session", "real time"
 
@@ -59,76 +59,42 @@ RULES: Mapping[str, tuple[Rule, ...]] = {
 }
 
 
-def renumbered_clients(operations: Sequence[Operation]) -> Mapping[int, int]:
-    """Gives a process a new number after each unanswered call, as if it were a new client.
+ACROSS_KEYS = ("ordered-sequential", "sequential")
+"""The levels that require one order of the operations of all keys.
 
-    The reason is that a process reconnects before it continues after such a call.
-
-    Returns:
-        Operation index → the new process number, for the operations that get one.
-    """
-    next_number = 1 + max((it.process for it in operations), default=0)
-    renumbered: dict[int, int] = {}
-    numbers: dict[int, int] = {}
-    unanswered: set[int] = set()
-    for operation in operations:  # in order of call
-        process = operation.process
-        if process in unanswered:
-            unanswered.remove(process)
-            renumbered[process], next_number = next_number, next_number + 1
-        if process in renumbered:
-            numbers[operation.index] = renumbered[process]
-        if operation.outcome is Outcome.INFO:
-            unanswered.add(process)
-    return numbers
+A history can violate them although each key satisfies them. The session guarantees are promises
+about each key.
+"""
 
 
-def precedes(problem: Problem, level: str, one: int, other: int) -> bool:
-    """Whether a level requires that one operation comes before another.
-
-    Both are given by their position in ``problem.operations``. An unanswered operation precedes no
-    other one.
-    """
-    first, then = problem.operations[one], problem.operations[other]
-    kinds = [problem.kinds[problem.classes[place]] for place in (one, other)]
-    return (
-        problem.returned[one]
-        and (first.end or 0) < then.start
-        and any(
-            kinds[0] in rule.first
-            and kinds[1] in rule.then
-            and (rule.scope == REAL_TIME or first.process == then.process)
-            for rule in RULES[level]
-        )
+def precedes(store: Store, level: str, one: int, other: int) -> bool:
+    """Whether a level requires that one operation comes before another."""
+    return store.ends[one] < store.starts[other] and any(
+        store.kinds[one] in rule.first
+        and store.kinds[other] in rule.then
+        and (rule.scope == REAL_TIME or store.sessions[one] == store.sessions[other])
+        for rule in RULES[level]
     )
 
 
-def precedences(
-    problem: Problem, level: str, places: Sequence[int]
-) -> Iterator[tuple[int, int, str]]:
-    """The pairs of operations that must keep their order, each with the scope of its rule.
+def precedences(store: Store, level: str, places: Sequence[int]) -> Iterator[tuple[int, int, str]]:
+    """The pairs among some ascending places that must keep their order, each with its scope.
 
-    Pairs that follow from others are left out.
+    Pairs that follow from others are left out. An unanswered operation precedes no other one.
     """
-    operations, returned = problem.operations, problem.returned
-    for rule in RULES[level]:
-        groups: dict[int, list[int]] = {}
-        for place in places:
-            session = operations[place].process if rule.scope == SESSION else 0
-            groups.setdefault(session, []).append(place)
-        for group in groups.values():
-            kinds = {place: problem.kinds[problem.classes[place]] for place in group}
-            ended = [place for place in group if returned[place]]
-            ended.sort(key=lambda place: operations[place].end or 0)
-            firsts = [place for place in ended if kinds[place] in rule.first]
-            between = [place for place in ended if kinds[place] in rule.between]
-            ends, passed = ([operations[it].end or 0 for it in them] for them in (firsts, between))
+    sessions: dict[Hashable, list[int]] = {}
+    for place in places:
+        sessions.setdefault(store.sessions[place], []).append(place)
+    kinds, starts, ends = store.kinds, store.starts, store.ends
+    for scope, *chosen in RULES[level]:
+        for group in sessions.values() if scope == SESSION else (places,):
+            firsts, thens, between = ([it for it in group if kinds[it] in some] for some in chosen)
+            returns, passed = [ends[it] for it in firsts], [ends[it] for it in between]
             # Operations that returned before the latest of these began precede it, so their pairs
             # follow from others.
-            latest = [-1, *accumulate((operations[it].start for it in between), max)]
-            for then in group:
-                if kinds[then] in rule.then:
-                    start = operations[then].start
-                    since = bisect_left(ends, latest[bisect_left(passed, start)])
-                    for place in firsts[since : bisect_left(ends, start)]:
-                        yield place, then, rule.scope
+            latest = [-FOREVER, *accumulate((starts[it] for it in between), max)]
+            for then in thens:
+                start = starts[then]
+                since = bisect_left(returns, latest[bisect_left(passed, start)])
+                for place in firsts[since : bisect_left(returns, start)]:
+                    yield place, then, scope

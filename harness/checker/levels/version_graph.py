@@ -8,8 +8,8 @@ Each of these constraints is an edge between two versions. The level is satisfie
 no cycle, because any topological order of the versions then gives a legal order of the operations.
 (For linearizability see Gibbons & Korach 1997.)
 
-Refused compare-and-sets belong to no version. :mod:`harness.checker.levels.search` finds a place
-for them.
+The graph explains violations, but does not decide them. Refused compare-and-sets belong to no
+version, and the graph ignores reads from the future.
 """
 
 from __future__ import annotations
@@ -18,8 +18,8 @@ from typing import NamedTuple
 
 from harness.checker.levels.cycles import short_cycle
 from harness.checker.levels.precedences import SESSION, precedences, precedes
-from harness.checker.model import REGISTER, Kind
-from harness.checker.search.problem import Problem
+from harness.checker.levels.store import SEES, SETS, Store
+from harness.checker.model import Kind
 
 INITIAL = -1
 """The version of the initial value."""
@@ -35,7 +35,7 @@ REPLACED, REPLACED_TWICE, AT_FIRST, UNWRITTEN = (
 class Because(NamedTuple):
     """The reason why one version comes before another: two operations and how they are related.
 
-    The operations are given by their position. ``why`` is the scope of a rule in
+    The operations are given by their place. ``why`` is the scope of a rule in
     :mod:`harness.checker.levels.precedences`, or a constant of this module, such as
     :data:`REPLACED`.
     """
@@ -48,11 +48,11 @@ class Because(NamedTuple):
 class VersionGraph(NamedTuple):
     """The versions of a register, and the edges between them.
 
-    The number of a version is the position of its write, :data:`INITIAL` for the initial value, or
+    The number of a version is the place of its write, :data:`INITIAL` for the initial value, or
     a lower number for a value that was never written.
 
     Attributes:
-        places: the positions of the operations of each version.
+        places: the places of the operations of each version.
         after: for each version, the versions that must come after it, each with the reason.
     """
 
@@ -60,33 +60,31 @@ class VersionGraph(NamedTuple):
     after: dict[int, dict[int, Because]]
 
 
-def version_graph(problem: Problem, level: str) -> VersionGraph | None:  # noqa: C901
-    """A graph of the order that a level requires between the versions of a register.
+def version_graph(store: Store, level: str) -> VersionGraph | None:  # noqa: C901
+    """A graph of the order that a level requires between the versions of one register.
 
     Returns:
         None if a value was written twice, or if there are operations besides reads, writes and
             compare-and-set.
     """
-    classes, kinds, at, to = problem.classes, problem.kinds, problem.at, problem.to
-    if not {*kinds} <= REGISTER:
+    kinds, at, to, (initial,) = store.kinds, store.at, store.to, store.initial
+    if not store.has_only_registers:
         return None
-    observes, changes = (Kind.READ, Kind.CAS), (Kind.WRITE, Kind.CAS)
-    seen = {at[cls] for cls in classes if kinds[cls] in observes}
+    seen = {state for state, kind in zip(at, kinds, strict=True) if kind in SEES}
     writers: dict[int, int] = {}
-    for place, cls in enumerate(classes):
-        if kinds[cls] in changes and to[cls] in seen:
-            if to[cls] in writers or to[cls] == problem.initial:
+    for place in range(len(store)):
+        if kinds[place] in SETS and to[place] in seen:
+            if to[place] in writers or to[place] == initial:
                 return None
-            writers[to[cls]] = place
+            writers[to[place]] = place
 
     def version(state: int) -> int:
-        return INITIAL if state == problem.initial else writers.get(state, INITIAL - 1 - state)
+        return INITIAL if state == initial else writers.get(state, INITIAL - 1 - state)
 
-    places = [place for place, returned in enumerate(problem.returned) if returned]
+    places = [*range(store.answered)]
     included = set(places)
     for place in places:  # grows: an unanswered write took effect if its value was observed
-        cls = classes[place]
-        source = version(at[cls]) if kinds[cls] in observes else INITIAL
+        source = version(at[place]) if kinds[place] in SEES else INITIAL
         if source >= 0 and source not in included:
             included.add(source)
             places.append(source)
@@ -104,18 +102,17 @@ def version_graph(problem: Problem, level: str) -> VersionGraph | None:  # noqa:
             graph.after[one][other] = Because(first, then, why)
 
     for place in sorted(places):
-        cls = classes[place]
-        if kinds[cls] == Kind.READ_OTHER:
+        if kinds[place] == Kind.READ_OTHER:
             continue
-        versions[place] = place if kinds[cls] in changes else version(at[cls])
+        versions[place] = place if kinds[place] in SETS else version(at[place])
         operations_of(versions[place]).append(place)
-        if kinds[cls] not in observes:
+        if kinds[place] not in SEES:
             continue
-        source = version(at[cls])
+        source = version(at[place])
         operations_of(source)
         if source < INITIAL:
             add(source, source, place, place, UNWRITTEN)
-        if kinds[cls] == Kind.CAS:
+        if kinds[place] == Kind.CAS:
             add(source, place, place, place, REPLACED)
             rival = successor.setdefault(source, place)
             if rival != place:
@@ -125,7 +122,7 @@ def version_graph(problem: Problem, level: str) -> VersionGraph | None:  # noqa:
     # Node → the chain of versions that directly follow each other, and its place in this chain.
     chains: dict[int, tuple[list[int], int]] = {}
     for head in graph.after:
-        if head < 0 or kinds[classes[head]] == Kind.WRITE:
+        if head < 0 or kinds[head] == Kind.WRITE:
             chain = [head]
             while chain[-1] in successor:
                 chain.append(successor[chain[-1]])
@@ -135,15 +132,15 @@ def version_graph(problem: Problem, level: str) -> VersionGraph | None:  # noqa:
             add(INITIAL, head, head, head, AT_FIRST)
             add(chains[INITIAL][0][-1], head, head, head, AT_FIRST)
     for place in places:
-        if kinds[classes[place]] == Kind.READ_OTHER:
+        if kinds[place] == Kind.READ_OTHER:
             # A refused cas cannot be between two operations of the version that it expected.
-            node = version(at[classes[place]])
+            node = version(at[place])
             same = graph.places.get(node, ())
-            if any(precedes(problem, level, it, place) for it in same):
+            if any(precedes(store, level, it, place) for it in same):
                 for later in same:
-                    if precedes(problem, level, place, later):
+                    if precedes(store, level, place, later):
                         add(node, node, place, later, SESSION)
-    for first, then, scope in precedences(problem, level, sorted(versions)):
+    for first, then, scope in precedences(store, level, sorted(versions)):
         one, other = versions[first], versions[then]
         if one == other:
             if then == other:

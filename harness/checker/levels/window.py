@@ -1,9 +1,11 @@
-"""Cuts the part around a violation out of a long history of a register.
+"""Cuts short pieces around a violation out of a long history of a register.
 
-The search for a weaker level takes three times as long as that for linearizability. But if only a
-few reads are wrong, the other operations have a legal order that respects real time, and so every
-level. Only a *window* of this order has to be arranged again, together with the reads. If the
-window satisfies a level, so does the whole history. The reverse is not true.
+If only a few reads are wrong, the other operations have a legal order that respects real time, and
+so every level. Only a *window* of this order has to be arranged again, together with the reads. If
+the window satisfies a level, so does the whole history.
+
+An *excerpt* has some operations, and all writes of the values that they read. If the excerpt
+violates a level, so does the whole history.
 """
 
 from __future__ import annotations
@@ -11,25 +13,28 @@ from __future__ import annotations
 from bisect import bisect_left
 from collections.abc import Sequence
 from dataclasses import replace
-from typing import TypeAlias
+from typing import TypeAlias, cast
 
+from harness.checker.levels.store import SEES
 from harness.checker.model import Kind, Model
 from harness.checker.objects import judge_all
 from harness.checker.search.limits import Budget
-from harness.core.history.columns import FOREVER, between, distinct, having, of_form
+from harness.core.history.columns import FOREVER, between, having, of_form
 from harness.core.operations import PLAIN_READS, History, Operation, Outcome
 from harness.core.protocols import Limits
+from harness.core.values import Value
 
-LONG = 30_000
-"""For a shorter history, a window saves no time."""
-NEAR = 500
+LONG = 15_000
+"""For a shorter history, the pieces save no time."""
+NEAR = 200
 """The reads among this many operations from the culprit on may be wrong.
 
 The window has about twice as many operations before and after them.
 """
 _PER_SECOND = 500_000
 """If the search for the legal order is slower than this, the history is too hard for a window."""
-
+_ROUNDS = 12
+"""An excerpt follows a chain of compare-and-sets back by at most this many steps."""
 
 Window: TypeAlias = tuple[Sequence[Operation], Model]
 """Operations in order of call, and the model with the state before them."""
@@ -42,9 +47,6 @@ def window(
     is_register = model.builtin is not None and model.builtin.kind in ("register", "kv")
     if len(operations) <= LONG or not is_register or not _changes_nothing(culprit):
         return None
-    changes = of_form(operations, lambda it: not _changes_nothing(it))
-    if len(distinct(changes, "written")) == len(changes):
-        return None  # The graph of versions decides this without a search.
     later = between(operations, "start", low=culprit.start)[:NEAR]
     reads = [it for it in later if _changes_nothing(it) and it.end is not None]
     others = having(operations, "index", [it.index for it in reads], not_=True)
@@ -60,6 +62,32 @@ def window(
     order = [by_index[it] for it in indexes]
     ends = places.start == 0, places.stop == len(found.witness)
     return _within(order, *ends, reads, found.assumed or model)
+
+
+def excerpt(operations: Sequence[Operation], culprit: Operation, model: Model) -> Window | None:
+    """The excerpt with the operations before a culprit. None if it would not be short."""
+    if len(operations) <= LONG or model.builtin is None or model.builtin.kind != "register":
+        return None
+    new = [*between(operations, "start", high=culprit.start)[-NEAR:]]
+    if candidates := model.initial_states:  # The excerpt may not show them.
+        model = replace(model, initial_states=lambda _: candidates(operations))
+    writes = of_form(operations, lambda it: not _changes_nothing(it))
+    found: dict[int, Operation] = {}
+    needed: set[Value] = set()
+    for _ in range(_ROUNDS):
+        # A refused compare-and-set may depend on any write.
+        new = [it for it in new if it.outcome is not Outcome.FAIL]
+        found.update((it.index, it) for it in new)
+        shapes = (action and model.shape(action) for action in map(model.action, new))
+        values = {cast("Value", it.at) for it in shapes if it and it.kind in SEES} - needed
+        if not values:
+            return sorted(found.values(), key=lambda it: (it.start, it.index)), model
+        needed |= values
+        sources = having(writes, "written", values)
+        if len(sources) > 4 * NEAR:
+            break
+        new = [*sources]
+    return None
 
 
 def _within(

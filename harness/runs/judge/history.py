@@ -17,7 +17,7 @@ from harness.checker.checks.sums import SumCheck, comparable
 from harness.checker.checks.unique_ids import UniqueIdsCheck
 from harness.checker.checks.versions import UNCLEAR, VersionCheck
 from harness.checker.checks.watches import WatchCheck
-from harness.checker.levels.precedences import renumbered_clients
+from harness.checker.levels.sessions import has_new_sessions
 from harness.checker.logs.check import LogCheck
 from harness.checker.models.guess import Guess, guess
 from harness.checker.models.registry import MODELS, parse_model
@@ -490,7 +490,7 @@ def _not_judged(
         yield Assumption("sums", words)
     if promise != LINEARIZABLE and history.versions:
         yield Assumption("versions", f"versions are judged only with --promise {LINEARIZABLE}")
-    if promise not in FRESH_READS and renumbered_clients(history.operations):
+    if promise not in FRESH_READS and has_new_sessions(history.operations):
         yield Assumption(
             "new-clients",
             "after an unknown outcome a process counts as a new client, because it may have "

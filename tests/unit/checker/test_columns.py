@@ -14,7 +14,7 @@ import pytest
 from harness.checker import check, parse_model, verify_witness
 from harness.checker.checks.revisions import RevisionCheck
 from harness.checker.checks.stale_reads import delays
-from harness.checker.levels.sessions import as_sessions
+from harness.checker.levels.sessions import Sessions
 from harness.checker.model import Refused
 from harness.checker.objects import judge_all
 from harness.checker.search.limits import Budget, LimitReached
@@ -76,7 +76,7 @@ def test_columns_answer_like_lists(seed):
             yield columns.between(operations, "start", low, high), delays(operations)
             yield columns.between(operations, "end", high=high)
             yield columns.called_within(operations, [(high, None), (low, high), (2, low + 2)])
-            yield as_sessions(dict(columns.by_key(operations).items()), operations)
+            yield [*map(Sessions(operations).of, operations)]
             yield RevisionCheck().check(Evidence(history), Limits())
             for field in ("index", "key", "written", "result"):
                 values = [0, 2, 9] if field == "index" else wanted

@@ -12,16 +12,17 @@ from dataclasses import replace
 import networkx as nx
 import pytest
 
-from harness.checker import check, parse_model
+from harness.checker import check
 from harness.checker.checks.registry import CHECKERS
-from harness.checker.levels import decide
-from harness.checker.levels.strength import Part, strength
+from harness.checker.levels import effort
 from harness.core.operations import FIRST_FINAL, MISMATCH, Call, History, Operation, Outcome
 from harness.core.protocols import Evidence, Limits
 from harness.core.values import Value
-from harness.core.verdict import LEVELS, Anomaly, Verdict
-from tests.oracles.fuzz_levels import disagreement, random_case
-from tests.support.toolchain import needs_core
+from harness.core.verdict import LEVELS, Verdict
+from tests.oracles.fuzz_levels import (
+    disagreement,
+    random_case,
+)
 
 VALID, INVALID = Verdict.VALID, Verdict.INVALID
 ORDERED = "ordered-sequential"
@@ -188,7 +189,6 @@ def test_same_result_as_trying_all_orders() -> None:
         assert disagreement(operations, model, initial_states) is None, number
 
 
-@needs_core
 @pytest.mark.parametrize(
     ("end", "violated"),
     [
@@ -199,27 +199,25 @@ def test_same_result_as_trying_all_orders() -> None:
     ],
 )
 def test_the_levels_of_a_long_register_with_few_values(end: str, violated: int) -> None:
-    rounds = "1:w1 2:r1 1:c12 2:x13 1:w2 " * (decide.MOST // 5 + 1)
-    operations = history_of(f"1:w0 {rounds} {end}").operations
-    model, other = parse_model("cas-register"), Anomaly("stale read", "")
-    found = strength(
-        {"k": Part(operations, model, Limits())}, model, other, Limits(), several=False
-    )
+    rounds = "1:w1 2:r1 1:c12 2:x13 1:w2 " * 1_001
+    found = check(history_of(f"1:w0 {rounds} {end}"), "cas-register").strength
+    assert found is not None
     assert Verdict.UNKNOWN not in found.levels.values()
     assert [*found.levels.values()].count(INVALID) == violated
     assert found.anomaly is not None
-    assert len(found.anomaly.operations) in ((2, 3, 4) if violated else (0,))
+    assert len(found.anomaly.operations) in (2, 3, 4)
+    assert (found.anomaly.kind == "stale read") == (not violated)
 
 
-@needs_core
-def test_only_the_search_for_the_promise_has_no_limit_of_steps(
+def test_only_the_search_for_the_promise_has_no_limit_of_length(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr(decide, "STEPS", 0)
+    monkeypatch.setattr(effort, "MOST", 0)
     found = check(history_of("1:w1 1:w2 1:w1 1:w2 1:r1"), "register", promise="sequential")
     assert found.verdict is INVALID
     assert found.strength is not None
-    assert found.strength.levels["sequential"] is Verdict.UNKNOWN
+    assert found.strength.levels["read-your-writes"] is Verdict.UNKNOWN
+    assert found.strength.levels["sequential"] is INVALID
 
 
 def test_the_levels_are_decided_without_networkx() -> None:
@@ -253,8 +251,8 @@ def test_losses_depend_on_the_model(model: str, read: Value, verdict: Verdict) -
     assert any("lost" in it.kind for it in found.anomalies) == (verdict is INVALID)
 
 
-def test_a_lock_that_is_sequential_has_a_legal_order() -> None:
-    """Without the release, two acquires would have none."""
+def test_a_later_release_does_not_excuse_two_holders_of_a_lock() -> None:
+    """The second acquire would have seen the future."""
     calls = (0, "acquire"), (1, "acquire"), (0, "release")
     history = History(
         [
@@ -264,9 +262,7 @@ def test_a_lock_that_is_sequential_has_a_legal_order() -> None:
     )
     found = check(history, "mutex").strength
     assert found is not None
-    assert found.levels["sequential"] is VALID
-    assert found.anomaly is not None
-    assert found.anomaly.kind == "two holders of one lock"
+    assert {*found.levels.values()} == {INVALID}
 
 
 def test_a_counter_is_read_but_not_written() -> None:
