@@ -153,7 +153,7 @@ class Analyser:
         for name, level in reversed([*levels.items()]):
             if verdicts[name] is Verdict.VALID:
                 continue
-            order = self._order(name, EFFORT if name == promise else EFFORT // 5)
+            order = self._order(name, promised=name == promise)
             if order is not None and prover.confirms(level, order):
                 orders[name] = tuple(calls.event[order].tolist())
                 verdicts |= {it: Verdict.VALID for it in levels if level.implies(levels[it])}
@@ -175,11 +175,11 @@ class Analyser:
         """Like :meth:`run`, but without the proof that the other levels hold."""
         self._add_flaws_of_all_levels()
         for name in reversed([*self._levels]):
-            self._order(name, EFFORT // 5)
+            self._order(name)
         self._explain_all()
         return self._violations
 
-    def _order(self, name: str, effort: int) -> Numbers | None:
+    def _order(self, name: str, *, promised: bool = False) -> Numbers | None:
         """An order that may prove a level. Records if the level is violated."""
         if name in self._broken:
             return None
@@ -187,7 +187,7 @@ class Analyser:
         weak = level.base == READ_UNCOMMITTED and self._prover.has_weak_facts
         if weak and self._add_flaws(True, lambda it: READ_UNCOMMITTED in it.weakest):
             return None
-        order = self._prover.order(level, effort)
+        order = self._prover.order(level, EFFORT if promised else EFFORT // 5, promised=promised)
         if not isinstance(order, NoOrder):
             return order
         if order is not NoOrder.GAVE_UP:

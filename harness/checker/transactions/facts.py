@@ -224,15 +224,15 @@ class Facts:
         """The place of each transaction in the order of the returns."""
         return inverse(self.transactions.calls.end.argsort(kind="stable"))
 
-    @cached_property
-    def time_line(self) -> tuple[Edges, Numbers]:
-        """Edges for real time, and the number of returns before each point in time that they add.
+    def time_line(self, wanted: Flags) -> tuple[Edges, Numbers]:
+        """Edges for real time between the committed transactions that are ``wanted``.
 
         A transaction leads to a point after its return. Each point leads to the next one, and to
         the transactions that are called in between. So the number of edges is linear. The points
-        have the places after those of the transactions.
+        have the places after those of the transactions. Also returns the number of returns before
+        each point.
         """
-        calls, places = self.transactions.calls, self.committed.nonzero()[0]
+        calls, places = self.transactions.calls, (self.committed & wanted).nonzero()[0]
         returned = np.sort(calls.end).searchsorted(calls.start[places])
         counts = np.bincount(returned).nonzero()[0]
         points = len(self.committed) + np.arange(len(counts))

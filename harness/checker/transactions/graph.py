@@ -45,17 +45,27 @@ class Graph:
         component, breakers: see :class:`Sorted`.
     """
 
-    def __init__(self, facts: Facts, level: Level, assumed: Sequence[Edges] = ()) -> None:
+    def __init__(
+        self,
+        facts: Facts,
+        level: Level,
+        assumed: Sequence[Edges] = (),
+        *,
+        timely_writes: bool = False,
+    ) -> None:
+        """With ``timely_writes``, the commits of writers keep their order in real time."""
         facts.budget.check()
-        self.facts, self.level = facts, level
+        self.facts, self.level, self._timely_writes = facts, level, timely_writes
         self.width = width = 2 if level.snapshots else 1
         kinds = level.kinds
         parts = [it for it in facts.edges if it.kind in kinds]
         times = _APART * (facts.return_ranks + 1)
         if level.order:
             parts.append(facts.sessions)
-        if level.order is Order.REALTIME:
-            edges, returned = facts.time_line
+        if level.order is Order.REALTIME or timely_writes:
+            table = facts.transactions
+            writes = np.bincount(table.owner[table.is_write], minlength=len(table)) > 0
+            edges, returned = facts.time_line(writes if timely_writes else facts.committed)
             parts.append(edges)
             times = np.concatenate((times, _APART * returned + width))
         self._parts = [*sorted(parts, key=lambda it: _PLAINEST[it.kind]), *assumed]
@@ -76,6 +86,8 @@ class Graph:
             return 0, 0
         if kind in MISSES:
             return 0, 1
+        if kind == REALTIME and self._timely_writes:
+            return 1, 1
         return 1, int(kind == WW and self.level.base == PREFIX)
 
     def commit(self, place: int) -> int:

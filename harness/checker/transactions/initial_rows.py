@@ -12,10 +12,12 @@ from math import inf
 from typing import NamedTuple
 
 from harness.checker.anomalies.losses import successful
+from harness.checker.transactions.joins import Index, padded
 from harness.checker.transactions.projection import written
 from harness.checker.transactions.steps import checked, list_of, rows_of, steps_of, with_steps
+from harness.checker.transactions.table import transactions_of
 from harness.core.findings import GARBAGE_READ
-from harness.core.history.columns import between, samples
+from harness.core.history.columns import FOREVER, between, samples
 from harness.core.history.steps import changed_keys
 from harness.core.operations import Call, History, Operation, Outcome
 from harness.core.transactions import INIT, READ, SELECT, WRITE
@@ -46,6 +48,8 @@ def initial_rows(history: History, result: CheckResult, *, lists: bool) -> Assum
     empty = any(answer in nothing for _, answer in _reads(samples(history.operations)))
     if empty and not _may_be_initial(history, result, nothing):
         return None
+    if not (GARBAGE_READ in result.figures if lists else _reads_too_early(history)):
+        return None
     transactions = [*checked(history.operations)]
     rows = _beginnings(transactions) if lists else _values(transactions, empty=empty)
     if not rows:
@@ -67,6 +71,15 @@ def _reads(transactions: Sequence[Operation]) -> Iterator[tuple[Value, Value]]:
     """The key and the answer of each read."""
     for name, key, value in (step for it in successful(transactions) for step in steps_of(it)):
         yield from rows_of(value) if name == SELECT else [(key, value)] * (name == READ)
+
+
+def _reads_too_early(history: History) -> bool:
+    """Whether a read returned a value before any write of it had begun."""
+    table = transactions_of(history.operations)
+    writes, reads = table.is_write, ~table.is_write
+    first = Index(table.key[writes], table.value[writes]).find(table.key[reads], table.value[reads])
+    began = padded(table.calls.start[table.owner[writes]], FOREVER)[first]
+    return bool((table.calls.end[table.owner[reads]] < began).any())
 
 
 def _may_be_initial(history: History, result: CheckResult, nothing: Sequence[Value]) -> bool:

@@ -56,6 +56,8 @@ class Shrinker:
         self._steps: list[tuple[int, Step]] = []
         self._incomplete: set[Value] = set()
         """The keys that also have writes outside ``_operations``, if that matters."""
+        self._tried: dict[object, Sequence[Violation]] = {(): ()}
+        """Many sets of steps are the same without the reads whose writes are gone."""
 
     def shrunk(self) -> tuple[Violation, list[Part]]:
         """The violation in the smallest part that was found in time, and this part."""
@@ -152,7 +154,11 @@ class Shrinker:
         return Analyser(prover, levels).violations()
 
     def _found(self, kept: set[int]) -> Violation | None:
-        found = self._violations(self._parts(self._closed(kept)), {"level": self._level})
+        parts = self._parts(self._closed(kept))
+        trial = tuple((it.operation.index, *(less for _, less in it.steps)) for it in parts)
+        if trial not in self._tried:
+            self._tried[trial] = self._violations(parts, {"level": self._level})
+        found = self._tried[trial]
         if self._violation.assumed:  # Its name depends on the order that was assumed.
             return next(iter(found), None)
         return next(

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 from enum import Enum, auto
 from functools import cached_property
-from itertools import groupby
+from itertools import chain, groupby
 from operator import attrgetter
 
 import numpy as np
@@ -14,7 +14,7 @@ from harness.checker.transactions.cycles import CycleSearch
 from harness.checker.transactions.facts import INITIAL, Chain, Chains, Edge, Facts
 from harness.checker.transactions.flaws import Flaws
 from harness.checker.transactions.graph import Graph
-from harness.checker.transactions.levels import PREDICATE_RW, Level
+from harness.checker.transactions.levels import PREDICATE_RW, RW, Level, Order
 from harness.checker.transactions.lifetimes import widest_overlap
 from harness.checker.transactions.lists import observe_lists, only_acknowledged
 from harness.checker.transactions.registers import observe_registers
@@ -26,10 +26,10 @@ from harness.checker.transactions.write_orders import Impossible, WriteOrderSear
 from harness.columns.arrays import Numbers
 from harness.core.isolation import (
     PREFIX,
-    READ_COMMITTED,
     READ_UNCOMMITTED,
     REPEATABLE_READ,
     SERIALIZABLE,
+    SNAPSHOT_ISOLATION,
 )
 from harness.core.operations import Operation
 from harness.core.transactions import CLOSED_PREDICATE
@@ -87,7 +87,7 @@ class Prover:
             second = np.where((other != INITIAL) & (other != first), other, second)
         self._used.update(first.tolist(), second.tolist())
 
-    def order(self, level: Level, effort: int) -> Numbers | NoOrder:
+    def order(self, level: Level, effort: int, *, promised: bool = False) -> Numbers | NoOrder:
         """An order of the transactions for a level that no flaw breaks. It needs a replay."""
         graph = self._graph(level)
         if graph.has_cycle:
@@ -95,27 +95,43 @@ class Prover:
         if level.of_visibility(self.sessions_only):
             nodes = order_with_visibility(graph)
             return NoOrder.CYCLE if nodes is None else graph.committed(nodes)
-        if level.base in (READ_UNCOMMITTED, READ_COMMITTED):
+        if not self._has_choices(graph.level):
             return graph.committed(graph.order)
+        if promised and level.order is not Order.REALTIME and not self.sessions_only:
+            # Most databases commit writes on time, even if reads lag. This leaves few choices.
+            timely = Graph(graph.facts, graph.level, timely_writes=True)
+            found = None if timely.has_cycle else self._search(timely, effort)
+            if isinstance(found, np.ndarray):
+                return graph.committed(found)
         return self._with_writes_in_order(graph, effort)
 
-    def _with_writes_in_order(self, graph: Graph, effort: int) -> Numbers | NoOrder:
-        facts, level = graph.facts, graph.level
+    def _unordered(self, level: Level) -> tuple[Chains, Sequence[Sequence[Chain]]]:
+        """The chains and the gaps that a level must put in order."""
+        facts = self.facts
         chains = facts.versions if level.base == PREFIX else facts.chains
-        gaps = facts.gaps if PREDICATE_RW in level.kinds else ()
-        if not len(chains.key) and not gaps:
-            return graph.committed(graph.order)
+        return chains, facts.gaps if PREDICATE_RW in level.kinds else ()
+
+    def _has_choices(self, level: Level) -> bool:
+        chains, gaps = self._unordered(level)
+        return RW in level.kinds and bool(len(chains.key) or gaps)
+
+    def _with_writes_in_order(self, graph: Graph, effort: int) -> Numbers | NoOrder:
+        """Levels with the same graph share the failure of a search."""
+        level = graph.level
         found: Numbers | Impossible | None = self._impossible.get(level)
         if found is None and effort > self._efforts.get(level, -1):
-            groups = [[*it] for _, it in groupby(chains.objects, attrgetter("key"))]
-            found = WriteOrderSearch(graph, [*groups, *gaps]).run(effort, self._suspect(chains))
-        if found is None:
-            self._efforts[level] = max(effort, self._efforts.get(level, -1))
-            return NoOrder.GAVE_UP
+            found = self._search(graph, effort)
+            if found is None:
+                self._efforts[level] = effort
         if isinstance(found, Impossible):
             self._impossible[level] = found
             return NoOrder.IMPOSSIBLE
-        return graph.committed(found)
+        return NoOrder.GAVE_UP if found is None else graph.committed(found)
+
+    def _search(self, graph: Graph, effort: int) -> Numbers | Impossible | None:
+        chains, gaps = self._unordered(graph.level)
+        groups = [[*it] for _, it in groupby(chains.objects, attrgetter("key"))]
+        return WriteOrderSearch(graph, [*groups, *gaps]).run(effort, self._suspect(chains))
 
     def _suspect(self, chains: Chains) -> tuple[Chain, Chain] | None:
         if self.sessions_only or self.facts.transactions.lists is not None:
@@ -144,15 +160,15 @@ class Prover:
         """A cycle of a level that has no order. A level of visibility may have none."""
         graph = self._graph(level)
         if impossible := self._impossible.get(graph.level):
-            return impossible.cycle
+            # If only one of them violates snapshot isolation, its name would claim too much.
+            snapshots = Level(SNAPSHOT_ISOLATION, level.order)
+            return min(impossible, key=lambda cycle: snapshots.forbids([it.kind for it in cycle]))
         return (self._searches.get(graph.level) or CycleSearch(graph)).shortest()
 
     def needed_for(self, cycle: Sequence[Edge], level: Level) -> Iterator[int]:
         """Further transactions without which a cycle of a level cannot be shown."""
         graph = self._graph(level)
-        impossible = self._impossible.get(graph.level)
-        other = impossible.other if impossible else ()
-        for edge in (*cycle, *other):
+        for edge in chain(*self._impossible.get(graph.level, [cycle])):
             yield edge.before
             yield from graph.facts.needed_for(edge)
 

@@ -33,7 +33,7 @@ _NAMES = WRITES | {READ, SELECT}
 def steps_of(operation: Operation) -> tuple[Step, ...]:
     """The steps of a transaction. Reads have their answers only if it committed."""
     steps = operation.result if operation.outcome is Outcome.OK else None
-    return cast("tuple[Step, ...]", steps or operation.call.value or ())
+    return steps or operation.call.value or ()  # type: ignore[return-value]  # A cast is slow.
 
 
 def with_steps(operation: Operation, steps: Iterable[Step]) -> Operation:
@@ -147,23 +147,34 @@ def _problem(operation: Operation) -> str | None:
     if operation.call.f not in (TXN, INIT):
         return f"is a {operation.call.f!r}, but isolation levels are checked for transactions"
     for steps in (called, answered):
-        if not isinstance(steps, tuple) or not all(map(_is_step, steps)):
+        if not _are_steps(steps):
             return f"has {show(steps)[:60]} instead of a list of steps, such as [r 1 nil]"
-    unread = any(name not in WRITES and value is None for name, _, value in called)
-    if operation.outcome is Outcome.OK and operation.result is None and unread:
+    is_bare = operation.result is None and operation.outcome is Outcome.OK
+    if is_bare and any(name not in WRITES and value is None for name, _, value in called):
         return "committed, but the answers of its reads are missing"
-    if len(called) != len(answered) or any(
-        asked[:2] != got[:2] or (asked[0] in WRITES and asked[2] != got[2])
-        for asked, got in zip(called, answered, strict=True)
-    ):
+    if called is not answered and not _answers(called, answered):
         return f"has other steps in its answer than in its call: {show(answered)[:60]}"
     return None
 
 
-def _is_step(step: Value) -> bool:
-    if not isinstance(step, tuple) or len(step) != 3 or step[0] not in _NAMES:
+def _answers(called: Sequence[Step], answered: Sequence[Step]) -> bool:
+    """Whether two lists of steps differ only in the answers of reads."""
+    for asked, got in zip(called, answered, strict=False):
+        if asked != got and (asked[0] in WRITES or asked[0] != got[0] or asked[1] != got[1]):
+            return False
+    return len(called) == len(answered)
+
+
+def _are_steps(steps: Value) -> bool:
+    if not isinstance(steps, tuple):
         return False
-    rows = step[2]
-    if step[0] != SELECT or rows is None:
-        return True
+    for step in steps:
+        if not isinstance(step, tuple) or len(step) != 3 or step[0] not in _NAMES:
+            return False
+        if step[0] == SELECT and step[2] is not None and not _are_rows(step[2]):
+            return False
+    return True
+
+
+def _are_rows(rows: Value) -> bool:
     return isinstance(rows, tuple) and all(isinstance(it, tuple) and len(it) == 2 for it in rows)

@@ -186,7 +186,7 @@ class WriteOrderSearch:
         if gap < 1e-9:  # Floats would soon be too coarse.
             place[:] = np.unique(place, return_inverse=True)[1].astype(float).tolist()
             self._neighbours.renumbered()
-            self._effort += len(place) // 2
+            self._effort += 2 * len(place)
             return self._move_before(node, target)
         self._effort += _EFFORT_OF_MOVE * len(moved)
         moved.sort(key=place.__getitem__)

@@ -133,11 +133,17 @@ def _with_initial_hint(judged: Judged, recorded: Recorded, choices: Choices) -> 
 
 def _reads_unwritten(history: History) -> bool:
     known: set[tuple[Value, Value]] = set()
+    began = {  # A transaction may read the write of one that was called later.
+        (key, value): op.start
+        for op in reversed(history.operations[: 2 * EARLY])
+        for f, key, value in steps_of(op.call)
+        if f not in READING
+    }
     for op in history.operations[:EARLY]:
         known.add((op.call.key, written(op)))
-        known.update((key, value) for f, key, value in steps_of(op.call) if f not in READING)
         steps = as_steps(op.result) if op.call.f == TXN else [(op.call.f, op.call.key, op.result)]
-        if any(value is not None and (key, value) not in known for _, key, value in steps):
+        new = ((key, it) for _, key, it in steps if it is not None and (key, it) not in known)
+        if any(it not in began or began[it] > (op.end or 0) for it in new):
             return True
     return False
 

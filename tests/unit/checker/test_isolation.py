@@ -152,6 +152,30 @@ def test_the_search_finds_an_order_of_many_blind_writes():
     assert set(found.levels.values()) == {Verdict.VALID}
 
 
+def test_a_very_stale_read_among_blind_writes_has_a_short_proof(monkeypatch):
+    monkeypatch.setattr(analysis, "EFFORT", 0)  # The refutation needs no choice.
+    operations = blind_writes(1000, seed=1).operations
+    first = next(step for it in operations for step in it.result if step[:2] == ("w", 4))
+    steps = (("r", *first[1:]),)
+    stale = Operation(1000, 1000, Call("txn", None, steps), Outcome.OK, 2000, 2001, steps)
+    (anomaly,) = check(History([*operations, stale]), "strict-serializable").anomalies
+    assert (anomaly.kind, len(anomaly.transactions)) == ("G-single-item-realtime", 3)
+    assert stale.index in anomaly.operations
+
+
+def test_reads_that_lag_behind_timely_writes_need_little_search(monkeypatch):
+    monkeypatch.setattr(analysis, "EFFORT", 10_000)
+    late = [
+        replace(it, start=it.start + 60, end=it.end + 60)
+        if all(step[0] == "r" for step in it.result)
+        else it
+        for it in blind_writes(1000, seed=1).operations
+    ]
+    found = analysis.analyse(History(sorted(late, key=lambda it: it.start)), "serializable")
+    assert found.levels["serializable"] is Verdict.VALID
+    assert found.levels["strict-serializable"] is Verdict.INVALID
+
+
 def test_a_search_that_gives_up_is_neither_a_pass_nor_a_violation(monkeypatch):
     monkeypatch.setattr(analysis, "EFFORT", 0)
     result = check(blind_writes(200, seed=1))
