@@ -18,7 +18,14 @@ from harness.core.units import SECOND
 from harness.core.util.rng import derive
 from harness.core.verdict import ExitCode
 from harness.debug.calm_run import calm_plan, why_no_write
-from harness.debug.confirmation import MEASURING, Answer, Tally, is_vague, runs_needed
+from harness.debug.confirmation import (
+    LONGEST_MEASUREMENT,
+    MEASURING,
+    Answer,
+    Tally,
+    is_vague,
+    runs_needed,
+)
 from harness.debug.course import has_written
 from harness.debug.rate import Rate
 from harness.debug.repeats import add_replays, is_same_system
@@ -42,7 +49,8 @@ from harness.suite_results.campaign import RunSummary
 _WORDS = {Shown.SAME: "failed", Shown.RELATED: "failed in another way", Shown.PASSED: "passed"}
 _SEEDS = 10**7
 LONGEST_LOAD_S = 600
-ENOUGH_SEARCHES = 4
+FEWEST_RUNS = 4
+"""If all of these fail, the rate is good enough."""
 START_S, SIMULATION_S = 3.0, 1.0
 """The usual time that a run needs for its processes and its checks, and that of a simulation."""
 
@@ -128,6 +136,10 @@ class Repetitions:
     def next(self) -> Plan | None:
         if len(self._running) >= self.tally.missing or not self._running.has_room:
             return None
+        return self.with_new_seed()
+
+    def with_new_seed(self) -> Plan:
+        """Begins a run."""
         earlier = Rate.stored_in(self.original).tried
         seed = derive(self.plan.spec.seed, f"trial/{earlier}/{self._begun}").randrange(_SEEDS)
         self._begun += 1
@@ -274,27 +286,41 @@ class _Together:
     """The measurements of several findings, which the same runs can show."""
 
     each: Sequence[Repetitions]
+    _begun: int = 0
+    _ended: int = 0
 
     def next(self) -> Plan | None:
-        return self.each[0].next()
+        """After the first few runs, one at a time follows while any finding's rate is vague."""
+        is_vague_one = any(is_vague(runs.tally.rate) for runs in self.each)
+        is_due = is_vague_one and self._ended == self._begun < LONGEST_MEASUREMENT
+        if self._begun >= FEWEST_RUNS and not is_due:
+            return None
+        self._begun += 1
+        return self.each[0].with_new_seed()
 
     def learn(self, plan: Plan, run: RunSummary, record: RunRecord | None) -> bool:
-        """Each finding counts the run. The first one decides when there are enough."""
-        first, *others = self.each
-        for other in others:
-            other.learn(plan, run, record)
-        return first.learn(plan, run, record)
+        self._ended += 1
+        for runs in self.each:
+            runs.learn(plan, run, record)
+            if run.cut:  # Failed runs end sooner, so the rate would be too high without this one.
+                runs.tally.rate += Rate(passed=1)
+        return False
 
 
-def measure_search(
-    found: Sequence[RunRecord], out: Path, accepted: Accepted, limit_s: float
+def measure_unreduced(
+    found: Sequence[RunRecord], out: Path, accepted: Accepted, limit_s: float, jobs: int = 0
 ) -> None:
-    """Repeats a search of crash states, and stores the rate of each run that it has found."""
+    """Repeats a plan with new seeds, and stores the rate of each run that it has given.
+
+    These are the findings of a search of crash states, or one run that repeats exactly. The own
+    seed of such a run gives no rate, because any change of the code sends the run another way.
+    """
     plan = _plan(found[0], yes=True)
     measuring = partial(Repetitions, plan=plan, say=lambda _: None, is_fresh=True)
-    each = [measuring(one, _wanted(one), tally=Tally(None, 1, ENOUGH_SEARCHES)) for one in found]
+    each = [measuring(one, _wanted(one), tally=Tally(None)) for one in found]
+    budget = Budget(time.time() + limit_s)
     with scratch_in(out) as scratch:
-        run_trials(_Together(each), plan, scratch, accepted, budget=Budget(time.time() + limit_s))
+        run_trials(_Together(each), plan, scratch, accepted, jobs=jobs, budget=budget)
     for runs in each:
         add_replays(runs.original, runs.measured)
 

@@ -6,6 +6,7 @@ from collections import defaultdict
 from collections.abc import Callable
 from dataclasses import dataclass
 from datetime import datetime
+from math import ceil
 from pathlib import Path
 
 from harness.core.errors import HarnessError
@@ -20,8 +21,8 @@ from harness.debug.rate import Rate
 from harness.debug.wanted import Wanted
 from harness.privacy.public import public, redactor_for
 from harness.reports.exports.suites import title
-from harness.reports.words import counted
-from harness.series.confirmation import measure_search
+from harness.reports.words import budget_words, counted
+from harness.series.confirmation import measure_unreduced
 from harness.series.job import in_suite
 from harness.series.reducer import Effort, Order
 from harness.series.reduction import INTERRUPTED, is_reducible, reduce_run
@@ -34,6 +35,7 @@ from harness.suite_results.campaign import Failure
 
 LIMIT_S = 55.0
 """The usual time for the trials of one finding."""
+EMULATED_LIMIT_S = 600.0
 
 
 @dataclass(slots=True)
@@ -56,7 +58,7 @@ class SmallRuns:
         """Afterwards, the link ``latest`` names the small run that the summary shows first."""
         suite = self.results.suite(self.suite)
         began = datetime.fromisoformat(suite.began)
-        searches = defaultdict[RunSpec, list[tuple[Failure, RunRecord]]](list)
+        unreduced = defaultdict[RunSpec, list[tuple[Failure, RunRecord]]](list)
         for failure in suite.failures:
             is_done = failure.has_rate or (failure.reduction and not failure.reduction.obstacle)
             if is_done or not failure.defect:
@@ -65,11 +67,11 @@ class SmallRuns:
                 small = self._reduce(failure, *run, began)
                 small = public(small, redactor_for(failure.first.spec, run[0].secrets))
                 self.results.add_small_run(self.suite, failure, small)
-            elif failure.first.folder and failure.first.spec.nemeses and not failure.first.beside:
+            elif failure.first.folder and not failure.first.beside:
                 record = load_run(self.out / failure.first.folder)
-                if record.plan and record.plan.searches_crashes and record.plan.runtime != VM:
-                    searches[record.plan.spec].append((failure, record))
-        for found in searches.values():
+                if record.plan and not is_reducible(record):
+                    unreduced[record.plan.spec].append((failure, record))
+        for found in unreduced.values():
             self._measure(found)
         reductions = (failure.reduction for failure in self.results.suite(self.suite).failures)
         if folder := next((one.folder for one in reductions if one and one.folder), ""):
@@ -89,17 +91,24 @@ class SmallRuns:
         return None
 
     def _measure(self, found: list[tuple[Failure, RunRecord]]) -> None:
-        """The findings of one search share its repetitions."""
+        """Measures the rate of a run that is not reduced. The findings of a search share it."""
         records = [record for _, record in found]
-        if self.is_interrupted or records[0].duration_ns > LIMIT_S * SECOND / 2:
+        plan = records[0].plan
+        assert plan
+        limit_s = EMULATED_LIMIT_S if plan.runtime == VM else LIMIT_S
+        is_slow = not plan.simulated and records[0].duration_ns > limit_s * SECOND / 2
+        if self.is_interrupted or is_slow:
             return
-        self.say("Repeating the search, so that `harness confirm` can test a fix. Ctrl-C skips it.")
+        self.say(
+            f"Repeating “{title(found[0][0])}”, so that `harness confirm` can test a fix. "
+            f"This takes up to {budget_words(ceil(limit_s))}, and Ctrl-C skips it."
+        )
         try:
-            measure_search(records, self.out, self.accepted, LIMIT_S)
+            measure_unreduced(records, self.out, self.accepted, limit_s, self.jobs)
         except KeyboardInterrupt:
             self.is_interrupted = True
         except (HarnessError, OSError) as error:
-            self.say(f"The search could not run: {error}")
+            self.say(f"The repetitions could not run: {error}")
         for failure, record in found:
             if runs_needed(Rate.stored_in(load_run(record.folder))):
                 self.results.add_small_run(self.suite, failure, SmallRun(None))

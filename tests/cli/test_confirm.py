@@ -13,14 +13,16 @@ from harness.core.verdict import ExitCode
 from harness.core.walks import ROUNDS, story_of
 from harness.debug.confirmation import Answer
 from harness.debug.shrink.plain_runs import plain_plans
+from harness.debug.wanted import Shown, Wanted
 from harness.nemesis.walk.steps import Heal, Stop
 from harness.reports import reduction
 from harness.reports.words import TESTED
 from harness.runs.plan.prepare import prepare_again
 from harness.series import trials
-from harness.series.confirmation import confirm
+from harness.series.confirmation import confirm, measure_unreduced
 from harness.series.reduction import MEASURE_FIRST
 from harness.store import load_run
+from harness.suite_results.accepted import NOTHING
 from tests.cli.commands import harness, last_json, need
 from tests.programs.example_store import SERVER, STORE
 from tests.support.walks import walked
@@ -65,6 +67,37 @@ def test_a_fix_is_confirmed_with_the_rate_from_before_it(run):
     assert (after["answer"], after["exit_code"], after["passed"]) == ("fixed", 0, 3)
     assert "It failed in 11 of 11 runs, so a fix needs 3 runs without it." in after["text"]
     assert "Fewer may be enough" not in after["text"]
+
+
+def test_a_simulated_suite_leaves_a_rate_so_that_one_call_confirms_the_fix(tmp_path):
+    (tmp_path / "harness.toml").write_text("[run]\n")
+    options = "--workload=register", "--bug=local-read-follower", "--rate=400", "--test-count=1"
+    done = harness("suite", *SIMULATED, *options, "--jobs=1", "--json", cwd=tmp_path)
+    run = tmp_path / "runs" / last_json(done)["failures"][0]["first"]["run"]
+    assert f"harness confirm {run.relative_to(tmp_path)}" in done.stdout
+    assert load_run(run).repeats.counts["replays"] == (4, 4)
+    fix(run)
+    assert confirmed(run)["answer"] == "fixed"
+
+
+@pytest.mark.parametrize(("rare", "counts"), [(False, (4, 4)), (True, (1, 12))])
+def test_findings_share_their_repetitions_until_the_rarest_has_a_rate(
+    run, monkeypatch, rare, counts
+):
+    other = shutil.copytree(run, run.with_name("other"))
+    seeds, judge = [], Wanted.judge
+
+    def judged(wanted, record):
+        """The second finding is judged after the first. If it is rare, only one run has it."""
+        is_second = record.plan.spec.seed in seeds
+        seeds.append(record.plan.spec.seed)
+        shown = judge(wanted, record)
+        return shown._replace(shown=Shown.PASSED) if rare and is_second and seeds[2:] else shown
+
+    monkeypatch.setattr(Wanted, "judge", judged)
+    measure_unreduced([load_run(run), load_run(other)], run.parent, NOTHING, 10**6, jobs=1)
+    assert load_run(other).repeats.counts == {"replays": counts}
+    assert load_run(run).repeats.counts == {"replays": (counts[1], counts[1])}
 
 
 def test_a_single_failure_leads_to_the_advice_to_measure(run):
