@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterator
 from itertools import groupby
 from math import inf
@@ -25,15 +26,17 @@ from harness.analysis.reachability import isolations
 from harness.core import findings
 from harness.core.effects import DATA_LOSS, Effect, EffectSpan, damaged_name
 from harness.core.faults import FaultRecord
-from harness.core.operations import Operation, Outcome
+from harness.core.history.columns import called_within
+from harness.core.operations import Operation, Outcome, is_answer
 from harness.core.results.defects import Harm
 from harness.core.run import RunRecord
-from harness.core.units import show_ms
+from harness.core.units import SECOND, show_ms
 from harness.core.verdict import Anomaly
 from harness.core.walks import short_name
 from harness.reports.words import clean, joined, shorten, without_middle
 
-LONGEST_CALL, LONGEST_PATH = 40, 60
+LONGEST_CALL, LONGEST_PATH, LONGEST_ERROR = 40, 60, 80
+AROUND_NS = 2 * SECOND
 MOST_EVENTS = 3
 _EXITS = findings.DOES_NOT_START_AGAIN, findings.SERVER_CRASHED
 _EVENTS = {
@@ -93,7 +96,8 @@ def _of_answer(record: RunRecord, read: Operation, write: Operation | None) -> s
     did = "acknowledged" if write.outcome is Outcome.OK else "refused"
     is_cut_off = cut_off_since(record, write.node, at_ns) is not None
     words += f" “{name}” had been {did} by {leader}{write.node}"
-    words += ", which was cut off." if is_cut_off else "."
+    words += ", which was cut off" if is_cut_off else ""
+    words += f", with “{_error(write.error)}”." if write.error else "."
     nodes = dict.fromkeys((read.node, write.node))
     between = (_events(record, node, write.start, end_of(read)) for node in nodes)
     events = "; ".join(filter(None, between))
@@ -114,9 +118,25 @@ def _of_service(record: RunRecord, anomaly: Anomaly, node: str | None, at_ns: in
     if any(span.role == "leader" for span in record.roles):
         led = f"During the outage, {joined(leaders, 'and') or 'no node'} claimed to be the leader."
     if not node or len(anomaly.nodes) == len(record.plan.nodes):
-        return led
-    served = f"{node} served no {anomaly.unserved or 'call'}.{_before(record, node, at_ns)}"
-    return f"{served} {led}".strip()
+        return f"{led}{_refusal(record, None, at_ns)}".strip()
+    served = f"{node} served no {anomaly.unserved or 'call'}.{_refusal(record, node, at_ns)}"
+    return f"{served}{_before(record, node, at_ns)} {led}".strip()
+
+
+def _refusal(record: RunRecord, node: str | None, at_ns: int) -> str:
+    """A further sentence with the most frequent error of the calls around a moment of an outage."""
+    calls = called_within(record.history.operations, [(at_ns - AROUND_NS, at_ns + AROUND_NS)])
+    errors = Counter(
+        call.error
+        for call in calls
+        if call.error and not is_answer(call.outcome, call.error)
+        if node in (None, call.node)
+    )
+    return f" Most failed calls got “{_error(errors.most_common(1)[0][0])}”." if errors else ""
+
+
+def _error(error: str) -> str:
+    return without_middle(error, LONGEST_ERROR)
 
 
 def _before(record: RunRecord, node: str, at_ns: int) -> str:
@@ -138,7 +158,9 @@ def _events(record: RunRecord, node: str, since_ns: int, until_ns: int) -> str:
     for kind, words in _EVENTS.items():
         for _, span in _spans(record, node, kind):
             if span.overlaps(since_ns, until_ns + 1):
-                by_time.setdefault(span.start_ns, words)
+                is_named = kind is Effect.DISK_FAILING and span.detail
+                file = f" on {without_middle(span.detail, LONGEST_PATH)}" if is_named else ""
+                by_time.setdefault(span.start_ns, words + file)
     for exit_ns in exit_times(record).get(node, ()):
         if since_ns <= exit_ns < until_ns:
             by_time.setdefault(exit_ns, "exited and was restarted")

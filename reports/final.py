@@ -116,8 +116,7 @@ def details(
 def _findings(report: Report, room: int = sys.maxsize) -> list[str]:
     """Each finding with its cause. They share ``room`` lines, and the longest ones are cut."""
     small = report.reduction if report.has_small_run else None
-    texts = [*filter(None, report.evidence)]
-    texts += [": ".join(reduction.cause(small))] if small else []
+    texts = [*filter(None, (*report.evidence, reduction.cause_line(small) if small else ""))]
     texts += [f"{report.cause_label}: {report.short_cause}"] if report.causes else []
     texts += [note for note in report.notes if note == UNCLEAR]
     if report.not_accepted:  # The accepted cause would only distract.

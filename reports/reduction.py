@@ -18,17 +18,26 @@ def heading(reduction: Reduction) -> str:
     rounds = f" (each had up to {reduction.rounds} rounds)" if reduction.rounds > 1 else ""
     if reduction.tried and not reduction.failed:
         return f"It failed once with {counted(count, 'step')}, but not in {runs} after that{rounds}"
-    return f"{words}, in {reduction.failed} of {runs}{rounds}" if reduction.tried else words
+    words += f", in {reduction.failed} of {runs}{rounds}" if reduction.tried else ""
+    if reduction.length:
+        words += f". This run failed in a later round, after {len(reduction.steps)} steps in all"
+    return words
 
 
 def cause(reduction: Reduction) -> tuple[str, str]:
-    """A label, and what the tests have shown."""
+    """A label, and what the tests have shown. A plain run has no steps that a test could name."""
     sync = reduction.missing_sync.words if reduction.missing_sync else ""
     if words := " ".join(filter(None, (sync, reduction.cause))):
         return TESTED, clean(words)
     if reduction.guess:
         return GUESSED, clean(reduction.guess)
-    return UNKNOWN, "Unknown. No test has shown what it needs."
+    return UNKNOWN, "" if reduction.plain else "Unknown. No test has shown which steps it needs."
+
+
+def cause_line(reduction: Reduction) -> str:
+    """The cause with its label. Empty if there is nothing to say."""
+    label, words = cause(reduction)
+    return words and f"{label}: {words}"
 
 
 def evidence(reduction: Reduction) -> str:
@@ -62,7 +71,7 @@ def with_cause(reduction: Reduction | None) -> list[str]:
     """The :func:`lines`, and then the cause and its evidence."""
     if reduction is None or reduction.obstacle:
         return lines(reduction) if reduction else []
-    paragraphs = ": ".join(cause(reduction)), evidence(reduction), observed(reduction)
+    paragraphs = cause_line(reduction), evidence(reduction), observed(reduction)
     return [*lines(reduction), *filter(None, paragraphs)]
 
 

@@ -92,4 +92,6 @@ def _call_words(call: Operation, words: str) -> str:
     node = f" at {call.node}" if call.node else ""
     is_answer = call.outcome is Outcome.OK and "→" in words
     end = "was answered" if is_answer else _ENDS[call.outcome]
-    return f"“{words.removesuffix(' failed')}”{key} {end}{node}"
+    is_refused = call.outcome is Outcome.FAIL and call.error
+    error = f", with “{shorten(call.error or '', LONGEST_CALL)}”" if is_refused else ""
+    return f"“{words.removesuffix(' failed')}”{key} {end}{node}{error}"

@@ -692,7 +692,8 @@ class Agent:
         ``timed`` slow syncs have ended, and took ``timed_ns`` in all.
         """
         counts = self._ask_disk(node, "counts") + self._ask_disk(node, "sync_times")
-        return dict(zip(("refused", "slowed", "limited", "timed", "timed_ns"), counts))
+        answer = dict(zip(("refused", "slowed", "limited", "timed", "timed_ns"), counts))
+        return {**answer, "first_refused": self._ask_disk(node, "first_refused")}
 
     def _do_damage(self, node: str, how: str) -> Answer:
         """Damages a file while the server does not run.

@@ -231,14 +231,14 @@ def as_ordinary(fault: FaultRecord) -> FaultRecord:
 
 
 def short_name(fault: FaultRecord) -> str:
-    """The id of a fault. A part of a walk has its step instead, which the reader can look up."""
-    return f"step {fault.resolved[STEP]}" if STEP in fault.resolved else fault.id
+    """For example ``fault K1``. A part of a walk has its step instead, such as ``step 4``."""
+    return f"step {fault.resolved[STEP]}" if STEP in fault.resolved else f"fault {fault.id}"
 
 
 def long_name(fault: FaultRecord) -> str:
-    """For example ``kill K1``, or ``the kill fault of step 4``."""
+    """For example ``the kill fault K1``, or ``the kill fault of step 4``."""
     kind, name = as_ordinary(fault).kind, short_name(fault)
-    return f"the {kind} fault of {name}" if STEP in fault.resolved else f"{kind} {name}"
+    return f"the {kind} fault of {name}" if STEP in fault.resolved else f"the {kind} {name}"
 
 
 def ordinary_faults(faults: Sequence[FaultRecord]) -> tuple[FaultRecord, ...]:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from dataclasses import dataclass, replace
 from pathlib import Path
 
@@ -29,7 +29,6 @@ from harness.debug.shrink.walk_needs import Needs
 from harness.debug.shrink.walk_variations import MOST_ROUNDS, Variations
 from harness.debug.walk_plans import steps_in, waiting, with_steps
 from harness.debug.wanted import Shown, Wanted
-from harness.nemesis.walk.steps import stride_of
 from harness.privacy.public import public, redactor_for
 from harness.reports.model import build
 from harness.reports.told_steps import proof_events, told_steps
@@ -111,7 +110,7 @@ def reduce_run(
         plan = waiting(_repeating(failure, needs), recovery_s)
         plan = as_result(plan, path_words(original.folder))
         record = copy_run(reducer.record_of(failure).folder, plan, out, order.began)
-    rate, notes = needs.rate, [*_round_words(failure)]
+    rate, notes = needs.rate, list[str]()
     is_impatient = patience_s < recovery_s and family_of(wanted.kind) == Family.OUTAGE
     if is_impatient:
         notes.append(f"These runs waited {patience_s:g} s for a recovery, not {recovery_s:g} s.")
@@ -153,13 +152,6 @@ def _plain_words(plan: Plan) -> str:
     return (
         f"{f'the fault {faults}' if faults else 'no fault'} in {plan.spec.time_limit_s:g} s of load"
     )
-
-
-def _round_words(failure: Failure) -> Iterator[str]:
-    if Variations(failure).is_late:
-        stride = stride_of(steps_in(failure.plan, failure.walk))
-        done = max(failure.before_violation) // stride
-        yield f"This run failed in round {done + 1}, so its steps show {done + 1} times."
 
 
 def _with_story(

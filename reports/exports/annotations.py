@@ -90,7 +90,7 @@ def _lines(level: str, reports: Sequence[Report]) -> list[str]:
     for number, report in enumerate(reports[:PER_KIND], 1):
         more = len(reports) - PER_KIND
         small = report.reduction if report.has_small_run else None
-        causes = [": ".join(reduction.cause(small))] if small else []
+        causes = [*filter(None, [reduction.cause_line(small)])] if small else []
         causes += [f"{report.cause_label}: {words}" for words in report.causes[:1]]
         end = [shorten(words, LONGEST_CAUSE) for words in causes]
         end += [shorten(f"{one.label}: {one.text}", LONGEST_COMMAND) for one in report.commands[:1]]

@@ -160,7 +160,8 @@ class _Issue:
             return
         label, cause = reduction.cause(small)
         yield self._block(reduction.lines(small))
-        yield f"**{label}:** {self._prose(f'{cause} {reduction.evidence(small)}'.strip())}"
+        if words := self._prose(f"{cause} {reduction.evidence(small)}".strip()):
+            yield f"**{label}:** {words}" if cause else words
 
     def _system(self) -> Iterator[str]:
         plan, setup, known = self.plan, self.setup, self.plan.versions

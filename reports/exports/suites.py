@@ -216,7 +216,7 @@ def cause(failure: Failure) -> str:
     """The cause of a failure with its label. Empty if there is not even a guess."""
     defect, small = failure.defect, small_run(failure)
     if small:
-        return ": ".join(reduction.cause(small))
+        return reduction.cause_line(small)
     words = cause_words(failure)
     return words and f"{cause_label(defect)}: {shorten(words)}"
 

@@ -213,7 +213,8 @@ class Summary:
             lines = [f"{reduction.heading(failure.reduction)}. The report lists them."]
         for line in lines:
             yield from self._wrapped(f"  {line}", 8)
-        yield from self._wrapped(f"  {suites.cause(failure)}")
+        if cause := suites.cause(failure):
+            yield from self._wrapped(f"  {cause}")
         for evidence in suites.evidence(failure) if detail is Detail.ALL else ():
             yield from self._wrapped(f"  {evidence}")
 

@@ -115,7 +115,9 @@ def test_the_load_ends_when_a_server_keeps_exiting(tmp_path):
     last = record.faults[-1]
     assert last.asked_ns < 60 * SECOND
     said = [it.sentence for result in record.results for it in result.anomalies]
-    assert any(it.endswith(f"does not start again after {last.kind} {last.id}") for it in said)
+    assert any(
+        it.endswith(f"does not start again after the {last.kind} fault {last.id}") for it in said
+    )
 
 
 @pytest.mark.slow

@@ -190,6 +190,7 @@ class Device:
 
     def __init__(self, rng: random.Random) -> None:
         self.refused = self.slowed = self.limited = 0
+        self._first_refused = ""
         self._timed = self._timed_ns = 0
         self.stalls = Stalls(rng)
         self._rng = rng
@@ -225,6 +226,16 @@ class Device:
         self._slow_ns, self._bytes_per_s, self._loses_sync = slow_ns, bytes_per_s, loses_sync
         errors = (broken, errno.EIO), (read_only, errno.EROFS), (full, errno.ENOSPC)
         self._error = next((number for fault, number in errors if fault), 0)
+        if self._error or loses_sync or unreadable:
+            self._first_refused = ""
+
+    def _refuse(self, path: str) -> None:
+        self.refused += 1
+        self._first_refused = self._first_refused or path
+
+    def first_refused(self) -> str:
+        """The file that got the first error of the last fault. Empty if there was none."""
+        return self._first_refused
 
     @property
     def delays_syncs(self) -> bool:
@@ -242,7 +253,7 @@ class Device:
     def check_read(self, path: str) -> None:
         """Raises OSError if a fault prevents reads of a file."""
         if self.is_unreadable(path):
-            self.refused += 1
+            self._refuse(path)
             raise OSError(errno.EIO, os.strerror(errno.EIO), path)
 
     def change(self, path: str = "", *, frees: bool = False) -> None:
@@ -254,7 +265,7 @@ class Device:
             OSError: the disk is full, read-only or broken.
         """
         if self._error and not (frees and self._error == errno.ENOSPC) and self.hits(path):
-            self.refused += 1
+            self._refuse(path)
             raise OSError(self._error, os.strerror(self._error), path)
 
     def delay_ns(self, unsynced: int, path: str = "") -> int:
@@ -309,7 +320,7 @@ class Disk(Device):
         self._synced, self._synced_path = file, path
         if self._loses_sync and len(file.data) > file.durable and self.hits(path):
             self._loses_sync = False
-            self.refused += 1
+            self._refuse(path)
             self._lose(file)
             raise OSError(errno.EIO, os.strerror(errno.EIO), path)
         file.sync()

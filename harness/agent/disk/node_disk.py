@@ -279,7 +279,7 @@ class NodeDisk(Device):
             self._synced = inode
             if self._loses_sync and self.hits(inode.path):
                 self._loses_sync = False
-                self.refused += 1
+                self._refuse(inode.path)
                 error, loss = errno.EIO, states.draw(tree, self._rng, inode)
         if error:
             (loss or Loss([inode], data=0)).inflict(tree)

@@ -42,7 +42,7 @@ def may_have_lost_power(record: RunRecord, node: str, at_ns: int) -> bool:
 
 
 def fault_words(fault: FaultRecord) -> str:
-    """Names a fault: ``kill K1``, or ``disk F2 (flip)``."""
+    """Names a fault: ``the kill fault K1``, or ``the disk fault F2 (flip)``."""
     # A fault with many steps needs its description, because its variant says too little.
     how = fault.words if fault.spans(Effect.INTERRUPTED) else fault.resolved.get("how")
     return long_name(fault) + (f" ({how})" if how else "")

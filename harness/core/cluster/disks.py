@@ -39,7 +39,8 @@ class DiskCounts:
 
     ``refused`` counts failed reads, writes and syncs, ``slowed`` counts slow syncs, and ``limited``
     counts requests that waited because of the rate limit. ``timed`` counts the slow syncs that have
-    ended, and ``timed_ns`` is the sum of their durations.
+    ended, and ``timed_ns`` is the sum of their durations. On real nodes, ``first_refused`` is the
+    file that got the first error of the last fault.
     """
 
     refused: int = 0
@@ -47,6 +48,7 @@ class DiskCounts:
     limited: int = 0
     timed: int = 0
     timed_ns: int = 0
+    first_refused: str = ""
 
 
 class DiskControl(Protocol):

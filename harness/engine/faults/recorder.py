@@ -103,6 +103,11 @@ class Recorder:
     async def _trouble(self, act: Act, /, node: str, trouble: DiskTrouble) -> None:
         at_ns = self._log.now()
         await act(node, trouble)
+        failing = [
+            place
+            for place, it in enumerate(self._log.spans)
+            if (it.kind, it.nodes, it.end_ns) == (Effect.DISK_FAILING, (node,), None)
+        ]
         fails = trouble.full or trouble.read_only or trouble.broken or trouble.loses_sync
         effects = {
             Effect.DISK_FAILING: fails or trouble.unreadable,
@@ -113,3 +118,6 @@ class Recorder:
             self._log.end(kind, (node,))
             if is_on:
                 self._log.spans.append(EffectSpan(kind, (node,), (), at_ns))
+        if failing and isinstance(self.cluster, HasDisks) and tracker_of(self.cluster):
+            file = (await self.cluster.disks.counts(node)).first_refused
+            self._log.spans[failing[0]] = replace(self._log.spans[failing[0]], detail=file)

@@ -10,6 +10,7 @@ from harness.core.faults import Effect
 from harness.core.history.columns import FOREVER
 from harness.core.run import RunRecord
 from harness.core.verdict import Anomaly
+from harness.core.walks import short_name
 
 SHOWN = 3
 
@@ -37,7 +38,9 @@ def _power_losses(record: RunRecord, anomaly: Anomaly) -> list[str]:
     This is the first one after the writes that the anomaly names. Without such writes, it is the
     last one before the anomaly.
     """
-    spans = [(it, fault.id) for fault in record.faults for it in fault.spans(Effect.POWER_LOST)]
+    spans = [
+        (it, short_name(fault)) for fault in record.faults for it in fault.spans(Effect.POWER_LOST)
+    ]
     if not (losses := [it for it in spans if it[0].detail]):
         return []
     named = named_by(record, anomaly)

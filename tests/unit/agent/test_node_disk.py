@@ -60,6 +60,18 @@ def test_a_full_disk_accepts_writes_that_need_no_space(disk):
         disk.write(log, 8192, b"x")
 
 
+def test_each_fault_keeps_the_file_of_its_first_error(disk):
+    files = [create(disk.tree, name, SOUND) for name in ("log", "vote")]
+    for order in files, files[::-1]:
+        disk.obey(broken=True)
+        assert disk.first_refused() == ""
+        for file in order:
+            with pytest.raises(OSError, match="Errno 5"):
+                disk.write(file, 0, b"x")
+        disk.obey()
+        assert disk.first_refused() == order[0].path
+
+
 @pytest.mark.parametrize("trouble", ["full", "broken", "read_only"])
 def test_mapped_pages_are_kept_and_their_sync_fails(disk, trouble):
     log = create(disk.tree, "log", b"old")

@@ -192,7 +192,8 @@ def test_a_single_node_has_no_majority_to_wait_for() -> None:
 def test_one_lost_write_is_singular() -> None:
     words = reported(losing("n4", 34_990, faults=[KILL]), LOST)
     assert words == (
-        "The lost addition was acknowledged by n4 in the last 20 ms before it was killed (F3)."
+        "The lost addition was acknowledged by n4 in the last 20 ms before it was killed "
+        "(fault F3)."
     )
 
 

@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from harness.checker.anomalies.healthy_majority import windows
-from harness.core.cluster import PowerControl
+from harness.core.cluster import DiskCounts, DiskTrouble, PowerControl
 from harness.core.effects import EffectLog
 from harness.core.faults import Effect, EffectSpan, FaultRecord, FaultSpec, FaultStep, Proof
 from harness.core.protocols import FaultContext, Resolved
@@ -79,6 +79,17 @@ def test_declared_effects_get_the_times_of_the_fault() -> None:
     ).record()
     times = [(it.start_ns, it.end_ns) for it in fault.spans(node="n4")]
     assert times == [(fault.began_ns, fault.healing_ns), (fault.began_ns, None)]
+
+
+def test_a_disk_error_on_real_nodes_has_its_file(monkeypatch) -> None:
+    real: Any = FakeCluster()
+    real.disks.counts = lambda _: asyncio.sleep(0, DiskCounts(refused=1, first_refused="wal/1"))
+    monkeypatch.setattr("harness.engine.faults.recorder.tracker_of", lambda cluster: cluster.disks)
+    log = EffectLog()
+    disks = Recorder(real, log).cluster.disks
+    run(disks.trouble("n1", DiskTrouble(broken=True)))
+    run(disks.trouble("n1", DiskTrouble()))
+    assert log.spans == [EffectSpan(Effect.DISK_FAILING, ("n1",), (), 0, 0, "wal/1")]
 
 
 def test_a_failed_call_has_no_effect_and_a_missing_one_stays_missing() -> None:

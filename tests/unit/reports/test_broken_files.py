@@ -104,7 +104,7 @@ def dead(message: str, *faults: FaultRecord, led_at_s: int = 0) -> tuple[RunReco
 )
 def test_the_file_is_the_cause_only_with_evidence(message: str, led_at_s: int, files: str) -> None:
     words = broken_file(*dead(message, LOSS, KILL, led_at_s=led_at_s))
-    assert words == (files and f"The power loss of n1 (P1) emptied {files}")
+    assert words == (files and f"The power loss of n1 (fault P1) emptied {files}")
 
 
 def test_a_file_explains_other_harm_only_if_the_node_complains_about_it() -> None:
@@ -112,7 +112,7 @@ def test_a_file_explains_other_harm_only_if_the_node_complains_about_it() -> Non
     loss, line = replace(anomaly, kind=findings.LOST_WRITE), "node-id is empty, making a new one"
     assert not broken_file(replace(record, logs={"n1": f"INFO {line}"}), loss)
     assert broken_file(replace(record, logs={"n1": f"WARN {line}"}), loss) == (
-        f"The power loss of n1 (P1) emptied server/node-id, and n1 logged “WARN {line}”."
+        f"The power loss of n1 (fault P1) emptied server/node-id, and n1 logged “WARN {line}”."
     )
 
 
@@ -122,7 +122,7 @@ def test_a_small_run_without_a_tested_cause_names_the_file_once() -> None:
     text = " ".join(
         " ".join(final.lines(build(replace(record, repeats=Repeats(reduction=small))))).split()
     )
-    assert "Likely cause (a guess): The power loss of n1 (P1) emptied server/node-id." in text
+    assert "Likely cause (a guess): The power loss of n1 (fault P1) emptied server/node-id." in text
     assert "Unknown" not in text and text.count("emptied") == 1
 
 
@@ -145,5 +145,5 @@ def test_a_long_list_of_files_is_cut_after_the_emptied_one() -> None:
     remarks = tuple(lost_files(record, anomaly))
     report = build(replace(record, ending=replace(record.ending, remarks=remarks)))
     assert span.detail in remarks[0]
-    assert f"The power loss of n1 (P1) undid {words}." in report.notes
+    assert f"The power loss of n1 (fault P1) undid {words}." in report.notes
     assert words in issue.text(report) and span.detail not in issue.text(report)

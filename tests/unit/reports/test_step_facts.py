@@ -220,7 +220,7 @@ def test_a_server_that_does_not_start_is_down_from_its_first_failed_start() -> N
 def test_the_cause_of_a_failed_start_names_what_the_power_loss_undid() -> None:
     cause = exits(*dead_after_a_power_loss())
     assert cause and "the log is damaged" in cause.evidence[0]
-    assert cause.evidence[1:] == ("The power loss of n1 (P1) undid 7 bytes of wal.",)
+    assert cause.evidence[1:] == ("The power loss of n1 (fault P1) undid 7 bytes of wal.",)
 
 
 def test_a_server_is_not_called_dead_without_evidence() -> None:
