@@ -49,8 +49,8 @@ def ranked(items: Numbers) -> tuple[Numbers, int]:
     places = items - low
     present = np.zeros(high - low + 1, np.bool_)
     present[places] = True
-    counted = np.cumsum(present)
-    return counted[places] - 1, int(counted[-1])
+    counted = np.cumsum(present, dtype=np.int32)  # This table is the peak of a check's memory.
+    return np.subtract(counted[places], 1, dtype=np.int64), int(counted[-1])
 
 
 def grouped(first: Numbers, *others: Numbers) -> tuple[Numbers, int]:

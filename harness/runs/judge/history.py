@@ -23,7 +23,7 @@ from harness.checker.models.guess import Guess, guess
 from harness.checker.models.registry import MODELS, parse_model
 from harness.core.errors import UsageError
 from harness.core.history import logs
-from harness.core.history.columns import of_form, samples
+from harness.core.history.columns import SHORT, having, of_form, samples
 from harness.core.history.steps import READING, as_steps, steps_of
 from harness.core.history.watches import LISTEN, REQUEST_PROGRESS, WATCH
 from harness.core.isolation import BETWEEN, ISOLATION_LEVELS, OTHER_NAMES, STRICT_SERIALIZABLE
@@ -122,7 +122,13 @@ def _with_initial_hint(judged: Judged, recorded: Recorded, choices: Choices) -> 
     promise = choices.promise if choices.promise in OBJECT_PROMISES else None
     limits = explaining(choices.limits).at_most(HINT_S)
     wider = replace(choices, model=model, promise=promise, limits=limits, verdict_only=True)
+    operations = recorded.history.operations
+    of_key = having(operations, "key", [record.results[0].anomalies[0].key])
     with suppress(UsageError):
+        if len(operations) > max(SHORT, 2 * len(of_key)):  # One key is checked much faster.
+            part = replace(recorded, history=replace(recorded.history, operations=of_key))
+            if _judge_object(judged.path, part, wider).outcome is RunOutcome.BROKEN:
+                return judged
         if _judge_object(judged.path, recorded, wider).outcome is RunOutcome.PASSED:
             hint = f"If there was data at first, the history passes: use --model {model}"
             hint += "." if promise == choices.promise else ", without --promise."
