@@ -7,6 +7,7 @@ from collections.abc import Hashable, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
+from itertools import compress, pairwise
 
 import numpy as np
 
@@ -16,11 +17,12 @@ from harness.checker.search.built_in import Posed, kinds_of, pose
 from harness.checker.search.engines import ENGINES, Engine, solve
 from harness.checker.search.limits import Budget, LimitReached, in_turns
 from harness.checker.search.monitors import monitored
+from harness.checker.search.monitors.lists import growing_list, legal_lists
 from harness.checker.search.orders import with_idle
 from harness.checker.search.problem import Problem, partition, to_problem
 from harness.checker.search.timeline import Solution, timeline
 from harness.checker.search.wgl import wgl
-from harness.columns.arrays import Numbers, numbers
+from harness.columns.arrays import Numbers, in_order_of_appearance, numbers
 from harness.columns.rows import Rows, as_columns
 from harness.core.history.columns import Columns, between, by_key
 from harness.core.operations import History, Operation
@@ -71,9 +73,14 @@ def judge_all(
         if columns is not None and (posed := pose(columns, model)):
             found = _together(columns, posed, budget, chosen, stops=stops)
         else:
-            is_readable = columns is not None and kinds_of(columns, model) is not None
-            parts = by_key(columns) if columns and is_readable else partition(history, model)
-            found = _in_turns([*parts.items()], model, budget, chosen, stops=stops)
+            kinds = None if columns is None else kinds_of(columns, model)
+            parts = by_key(columns) if columns and kinds is not None else partition(history, model)
+            known = {}
+            if columns and kinds is not None and chosen is Engine.FASTEST:
+                known = _legal_lists(columns, kinds, [*parts.items()], model)
+            others = [it for it in parts.items() if it[0] not in known]
+            known |= {it.key: it for it in _in_turns(others, model, budget, chosen, stops=stops)}
+            found = [known[key] for key in parts if key in known]
         if model.initial_states is None:
             return found
         return [_with_other_initial(it, model, budget, chosen) for it in found]
@@ -130,6 +137,27 @@ def _together(
         else:
             found.append(Judged(key, operations, indexes[own]))
     return [it for it in found if it.culprit][:1] if stops and solved.culprits else found
+
+
+def _legal_lists(
+    columns: Columns,
+    kinds: Numbers,
+    parts: Sequence[tuple[Hashable, Sequence[Operation]]],
+    model: Model,
+) -> dict[Hashable, Judged]:
+    """The verdicts for those keys of lists that pass their monitor. It checks all keys at once."""
+    if model.monitor is not growing_list or len(parts) == 1:
+        return {}
+    is_kept = kinds > Kind.IDLE
+    keys, _ = in_order_of_appearance(columns.rows.column("key"))
+    rows, owner = columns.rows[is_kept], keys[is_kept]
+    is_legal, order = legal_lists(rows, owner, len(parts), model.init)
+    indexes = array("q", rows[order].column("index").tobytes())
+    bounds = pairwise(np.searchsorted(owner[order], np.arange(len(parts) + 1)).tolist())
+    return {
+        key: Judged(key, operations, indexes[first:last])
+        for (key, operations), (first, last) in compress(zip(parts, bounds, strict=True), is_legal)
+    }
 
 
 def _in_turns(

@@ -18,10 +18,13 @@ import numpy as np
 import pytest
 
 from harness.checker import check, parse_model, verify_witness
-from harness.checker.search.monitors import growing, orphans, queues
+from harness.checker.objects import judge_all
+from harness.checker.search.limits import Budget
+from harness.checker.search.monitors import lists, orphans, queues, sets, stages
 from harness.checker.search.monitors.orphans import Passages
 from harness.checker.search.problem import to_problem
 from harness.core.operations import Call, History, Operation, Outcome
+from harness.core.protocols import Limits
 from harness.core.values import Value
 from harness.core.verdict import Verdict
 from tests.oracles.fuzz_checker import SUBJECTS, UNIQUE, random_history
@@ -95,9 +98,32 @@ def test_a_long_queue_with_empty_answers_and_time_outs_needs_no_search(name: str
     )
     answers = {(it.outcome, it.result) for it in history.operations if it.call.f == "dequeue"}
     assert {(Outcome.OK, None), (Outcome.INFO, None)} <= answers
+    assert model.monitor is not None
+    assert model.monitor(to_problem(history.operations, model)) is not None
     result = check(history, model)
-    assert (result.verdict, result.figures["widest"]) == (Verdict.VALID, 1)
+    assert result.verdict is Verdict.VALID
     assert verify_witness(history, model, result.witness) is None
+
+
+@pytest.mark.parametrize("name", [LIST, FILLED_LIST])
+def test_many_lists_at_once_get_the_verdicts_of_the_second_opinion(name: str) -> None:
+    operations = [
+        replace(it, call=replace(it.call, key=key)) for key in range(60) for it in trial(name, key)
+    ]
+    unclear = [("put", (1,), None), ("append", 3, None), ("read", None, "13")]
+    for key, step in enumerate(unclear):
+        operations += [
+            replace(it, call=replace(it.call, key=60 + key)) for it in after_one_another(step, step)
+        ]
+    operations.sort(key=lambda it: it.start)
+    history = History([replace(it, index=at) for at, it in enumerate(operations)])
+    model, budget = parse_model(name), Budget(Limits())
+    ours, theirs = (judge_all(history, model, budget, it) for it in ("auto", "wgl"))
+    assert [(it.key, it.culprit) for it in ours] == [(it.key, it.culprit) for it in theirs]
+    orders = {it.key: it.witness for it in ours if it.witness is not None}
+    assert 10 < len(orders) < 55
+    legal = History([it for it in history.operations if it.call.key in orders])
+    assert verify_witness(legal, model, orders) is None
 
 
 def after_one_another(*steps: tuple[str, Value, Value]) -> list[Operation]:
@@ -166,15 +192,15 @@ MUTATIONS = [
     (orphans, " if gap >= low]", "]", None),
     (orphans, "<= spare[moment]", "<= 99", None),
     (orphans, "min(choices, key=len)", "max(choices, key=len)", None),
-    (growing, "size - len(members) == len(old) or", "True or", SET),
-    (growing, " or size - len(members) == len(set(old))", "", SET),
-    (growing, " or growth(prefix, true_sizes())", "", SET),
-    (growing, "not np.isin(elements[owners > 0], known.values).all()", "False", SET),
-    (growing, "is_first & ", "", SET),
-    (growing, " & (stages > 0)", "", FILLED_SET),
-    (growing, "(times >= prefix.ends[places]).any()", "False", SET),
-    (growing, "not all(extends(*pair) for pair in pairwise(results))", "False", FILLED_LIST),
-    (growing, "is_read.sum() < len(elements)", "False", LIST),
+    (sets, "size - len(members) == len(old) or", "True or", SET),
+    (sets, " or size - len(members) == len(set(old))", "", SET),
+    (sets, " or self._chain(seen, self.sizes)", "", SET),
+    (sets, "(place_in(self.values, elements[owners > 0]) < 0).any()", "False", SET),
+    (sets, "self.is_first & ", "", SET),
+    (sets, " & (stages[self.adds] > 0)", "", FILLED_SET),
+    (stages, "times >= prefix.ends[places]", ":0", SET),
+    (lists, "holders[~fits]", "holders[:0]", FILLED_LIST),
+    (lists, "minlength=len(lists)) < sizes", "minlength=len(lists)) < 0", LIST),
 ]
 """A module, a text in it, a wrong replacement, and the model that shows it (None: ``crowded``)."""
 
@@ -189,7 +215,7 @@ def test_a_broken_condition_is_noticed(
     broken = {"__name__": module.__name__}
     exec(compile(source.replace(right, wrong), "broken", "exec"), broken)
     for item, code in broken.items():
-        for user in (growing, orphans, queues):
+        for user in (lists, orphans, queues, sets):
             if getattr(code, "__module__", None) == module.__name__ and hasattr(user, item):
                 monkeypatch.setattr(user, item, code)
 
@@ -197,7 +223,8 @@ def test_a_broken_condition_is_noticed(
         if name is None:
             return has_order(crowded(seed)) is (fewest_displaced(crowded(seed)) is None)
         model = parse_model(name)
-        monitor = getattr(growing if module is growing else queues, model.monitor.__name__)  # type: ignore[union-attr]
+        assert model.monitor is not None
+        monitor = getattr(inspect.getmodule(model.monitor), model.monitor.__name__)
         try:
             return wrong_prefix(trial(name, seed), replace(model, monitor=monitor)) is not None
         except (IndexError, ValueError):

@@ -1,4 +1,4 @@
-"""Makes short histories that stand for a long one of a set, a queue, a counter or a lock.
+"""Makes short histories that stand for a long one of a collection, a counter or a lock.
 
 Such a *digest* is explained instead of the whole history. It has the operations that probably
 contradict the culprit, and those that decide the kind of the violation. The caller has to check
@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import replace
+from functools import partial
 from types import MappingProxyType
 from typing import NamedTuple, cast
 
@@ -48,6 +49,8 @@ class Digest(NamedTuple):
 def digests(operations: Sequence[Operation], culprit: Operation, model: Model) -> Iterator[Digest]:
     """Digests that may fail at the culprit, the best one first."""
     make = _BY_KIND.get(model.builtin.kind) if model.builtin else None
+    if model.restrict and model.init:  # A digest would drop the initial elements from the reads.
+        make = None
     return make(operations, culprit) if make else iter(())
 
 
@@ -60,14 +63,16 @@ def _unanswered(operations: Sequence[Operation]) -> Sequence[Operation]:
     return of_form(operations, lambda it: it.outcome is Outcome.INFO)
 
 
-def _of_set(operations: Sequence[Operation], culprit: Operation) -> Iterator[Digest]:
+def _of_elements(f: str, operations: Sequence[Operation], culprit: Operation) -> Iterator[Digest]:
     """The history as if it had only an element that the culprit lacks, and the last element.
 
-    There is none if something else may be wrong with the culprit.
+    ``f`` adds an element. There is no digest if something else may be wrong with the culprit.
     """
-    if not isinstance(culprit.result, tuple):
+    others = (it for it in samples(operations) if it.call.f not in (f, "read"))
+    texts = (it for it in samples(operations) if it.call.f != f and isinstance(it.result, str))
+    if not isinstance(culprit.result, tuple) or any(others) or any(texts):
         return
-    adds, reads = _calls(operations, "add"), successful(_calls(operations, "read"))
+    adds, reads = _calls(operations, f), successful(_calls(operations, "read"))
     done, own = successful(adds), having(reads, "index", [culprit.index])
     missed = unlisted(between(done, "end", high=culprit.start - 1), own)
     called = distinct(between(adds, "start", high=culprit.end or 0), "written")
@@ -146,7 +151,8 @@ def _of_lock(operations: Sequence[Operation], culprit: Operation) -> Iterator[Di
 
 
 _BY_KIND: Mapping[str, Callable[[Sequence[Operation], Operation], Iterator[Digest]]] = {
-    "set": _of_set,
+    "set": partial(_of_elements, "add"),
+    "list": partial(_of_elements, "append"),
     "fifo-queue": _of_queue,
     "unordered-queue": _of_queue,
     "counter": _of_counter,

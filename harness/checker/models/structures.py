@@ -36,8 +36,9 @@ from harness.checker.models.registers import (
     merge_unread,
     register_step,
 )
-from harness.checker.search.monitors.growing import growing_list, growing_set
+from harness.checker.search.monitors.lists import growing_list
 from harness.checker.search.monitors.queues import bag, fifo
+from harness.checker.search.monitors.sets import growing_set
 from harness.core.history.columns import distinct, having, of_form, unmatched
 from harness.core.operations import MISMATCH, PLAIN_READS, Operation, Outcome
 from harness.core.values import EXACT, Value, freeze, show

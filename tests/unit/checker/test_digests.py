@@ -27,6 +27,7 @@ from harness.core.values import Value
 
 THINGS: dict[str, Callable[[], Thing]] = {
     "set": things.Members,
+    "kv-append": things.KeyValue,
     "counter": things.Counter,
     "fifo-queue": partial(things.Queue, 3),
     "unordered-queue": partial(things.Queue, 3, orderly=False),
@@ -57,7 +58,7 @@ def faulty(model, seed, length=40):
     how = Clients(length, 3, lost=rng.choice([0, 0, 3]))
     operations = [*history(cast("type[Thing]", Faulty), how, seed).operations]
     now, first = max(it.end or it.start for it in operations), rng.choice([50, FIRST_FINAL])
-    call = Call("dequeue" if "queue" in model else "read")
+    call = Call("dequeue" if "queue" in model else "read", operations[0].call.key)
     for number in range(0 if model == "mutex" else rng.choice([0, 2, 8, 8])):
         start, (_, result, _) = now + 2 * number + 1, Faulty().take(call, 0)
         if model == "set" and result and rng.random() < 0.3:
