@@ -90,6 +90,24 @@ def test_unanswered_dequeues_go_to_the_right_orphans() -> None:
     assert min(seen[it] for it in (None, 0, 1, 2)) >= 10
 
 
+def test_a_gap_leaves_an_unanswered_dequeue_for_an_overtaken_element() -> None:
+    """An early gap displaces only a. But x needs the only early unanswered dequeue."""
+    puts = {"a": (0, 5), "b": (2, 18), "x": (3, 20), "y": (22, 23), "c": (24, 26), "d": (25, 27)}
+    takes = [("a", 21, 90), ("b", 29, 91), ("y", 28, 30), ("c", 60, 92), ("d", 61, 93)]
+    takes += [(None, 10, 50), (None, 1, None), (None, 35, None), (None, 36, None)]
+    calls = [(Call("enqueue", None, it), *times, None) for it, times in puts.items()]
+    calls += [(Call("dequeue"), start, end, it) for it, start, end in takes]
+    operations = [
+        Operation(at, at, call, Outcome.OK if end else Outcome.INFO, start, end, result)
+        for at, (call, start, end, result) in enumerate(sorted(calls, key=lambda it: it[1]))
+    ]
+    problem = to_problem(operations, parse_model(FIFO))
+    decide = queues.fifo(problem)
+    assert decide is not None
+    empty = [it.end for it in problem.operations].index(50)
+    assert decide(int(problem.ends[empty]) + 1) is not None
+
+
 @pytest.mark.parametrize("name", [FIFO, BAG])
 def test_a_long_queue_with_empty_answers_and_time_outs_needs_no_search(name: str) -> None:
     subject, model = replace(UNIQUE[name], answer=SUBJECTS[name].answer), parse_model(name)
