@@ -21,9 +21,11 @@ from harness.histories.field_names import is_unimportant
 from harness.histories.guesses import kafka
 from harness.histories.guesses.ignored_answers import may_be_answers, other_answers
 from harness.histories.guesses.order import interpret
+from harness.histories.guesses.other_fields import parts_of_keys
 from harness.histories.jsonl import Header
 from harness.histories.jsonl_reader import read_jsonl
 from harness.histories.long_files import is_long, read_own, with_columns
+from harness.histories.meanings import NO_MEANINGS, Meanings
 from harness.histories.memory_cap import within_memory
 from harness.histories.merging import MERGEABLE, JoinedText, read_parts
 from harness.histories.reading import Assumption, Doubt, Doubted, IgnoredAnswers, Reading, Recorded
@@ -68,41 +70,45 @@ _KEPT_BYTES = 1 << 25
 """A larger file is not kept in memory for the doubts, but read again."""
 
 
-def read_history(path: Path, format: str = "auto") -> Recorded:
+def read_history(
+    path: Path, format: str = "auto", meanings: Mapping[str, str] | None = None
+) -> Recorded:
     """Reads a history.
 
     ``path`` is a file or a pipe, which may be compressed, or ``-`` for standard input, or the
     folder of a Jepsen test. The format ``auto`` means that the format is recognised by the content.
+    ``meanings`` explains fields and words as ``--map`` does, such as ``{"account": "key"}``.
 
     Raises:
-        UsageError: the path cannot be read, the format is unknown, or memory runs out.
+        UsageError: the path cannot be read, the format or a meaning is unknown, or memory runs out.
         FormatError: this is not a history, or it is damaged or of a newer version. The message has
             path, line and column.
     """
     if format not in FORMATS:
         raise UsageError(f"unknown format {format!r} (there are: {', '.join(FORMATS)})")
+    given = Meanings(meanings or {})
     if path.is_dir():
         found = find_history(path)
-        recorded = read_history(found, format)
+        recorded = read_history(found, format, meanings)
         printed = (
             maybe_compressed(found.with_name("history.txt")) if ".edn" in found.suffixes else None
         )
         if printed and any(a.id == kafka.UNRECORDED for a in recorded.assumptions):
             # Without a readable history.txt, the warning about these polls remains.
             with within_memory(path), suppress(UsageError, FormatError):
-                recorded = _with_printed_answers(found, printed)
+                recorded = _with_printed_answers(found, printed, given)
         if found.parent == path:
             return recorded
         words = f"the folder has several runs: {found.parent.resolve().name} was read"
         return recorded.assuming(Assumption("newest-run", words))
     with within_memory(path), opened(path) as file:
-        if plain := _read_fast(file, path, format):
+        if not given and (plain := _read_fast(file, path, format)):
             return plain
         file.seek(0)
-        return with_columns(read_in_python(read_whole(file, _COPIES), path, format))
+        return with_columns(read_in_python(read_whole(file, _COPIES), path, format, given))
 
 
-def read_merged(paths: Sequence[Path], format: str = "auto") -> Recorded:
+def read_merged(paths: Sequence[Path], format: str, meanings: Meanings) -> Recorded:
     """Reads the files of one test's clients as one history.
 
     Raises:
@@ -122,13 +128,13 @@ def read_merged(paths: Sequence[Path], format: str = "auto") -> Recorded:
                     f"{path}: --merge needs files of one format, which is json, csv or edn. "
                     f"This one is {name}."
                 )
-        recorded = read_text(JoinedText.of(texts), known)
+        recorded = read_text(JoinedText.of(texts), known, meanings)
     if not recorded.history.timed:
         raise UsageError("--merge needs a time in each event, to order those of different files.")
     return recorded
 
 
-def _with_printed_answers(path: Path, printed_path: Path) -> Recorded:
+def _with_printed_answers(path: Path, printed_path: Path, meanings: Meanings) -> Recorded:
     """Reads a ``history.edn`` with the answers of polls that only its ``history.txt`` has."""
     text, printed_text = (decoded(read_bytes(file), file) for file in (path, printed_path))
 
@@ -137,7 +143,7 @@ def _with_printed_answers(path: Path, printed_path: Path) -> Recorded:
         read_edn(reading)
         kafka.add_answers(reading.events, printed.events)
 
-    _read(reading := Reading("edn", text), read_both)
+    _read(reading := Reading("edn", text, meanings=meanings), read_both)
     return Recorded("edn", Header(), reading.history).assuming(*reading.assumptions)
 
 
@@ -187,22 +193,32 @@ def _doubts_without_text(
     return _doubts(content, recorded, IgnoredAnswers())
 
 
-def _doubts(source: Text | bytes, recorded: Recorded, ignored: IgnoredAnswers) -> Iterator[Doubt]:
+def _doubts(
+    source: Text | bytes,
+    recorded: Recorded,
+    ignored: IgnoredAnswers,
+    meanings: Meanings = NO_MEANINGS,
+) -> Iterator[Doubt]:
     """The other readings of all assumptions about a file."""
 
     def read(changed: str) -> History:
         raw = BytesIO(changed.encode())
         plain = None if isinstance(source, Text) else _read_fast(raw, Path(), recorded.format)
-        return (plain or read_text(replace(text, content=changed), recorded.format)).history
+        return (
+            plain or read_text(replace(text, content=changed), recorded.format, meanings)
+        ).history
 
     text = source if isinstance(source, Text) else decoded(source, Path())
     for assumption in recorded.assumptions:
         if assumption.other_reading is not None:
             yield from assumption.other_reading(Doubted(recorded.history, text, read))
     yield from other_answers(recorded.history, ignored)
+    yield from parts_of_keys(recorded.history)
 
 
-def read_in_python(raw: bytes, path: Path, format: str = "auto") -> Recorded:
+def read_in_python(
+    raw: bytes, path: Path, format: str = "auto", meanings: Meanings = NO_MEANINGS
+) -> Recorded:
     """Reads the content of a file with the general reader. This defines what histories mean.
 
     Raises:
@@ -211,26 +227,30 @@ def read_in_python(raw: bytes, path: Path, format: str = "auto") -> Recorded:
     if other := describe_binary(raw):
         raise FormatError(f"{path}:1:1: expected a history, but {other}")
     if format == "jsonl" or (format == "auto" and _OWN_HEADER.match(raw)):
-        return read_jsonl(raw.removeprefix(BOM_UTF8), str(path))
+        return read_jsonl(raw.removeprefix(BOM_UTF8), str(path), meanings)
     text = decoded(raw, path)
     del raw
     known = recognise(text) if format == "auto" else format
     try:
-        return read_text(text, known)
+        return read_text(text, known, meanings)
     except FormatError as error:
         hint = f" (read as {known}; --format selects another format)" if format == "auto" else ""
         raise FormatError(f"{error}{hint}") from None
 
 
-def read_text(text: Text, format: str) -> Recorded:
+def read_text(text: Text, format: str, meanings: Meanings = NO_MEANINGS) -> Recorded:
     """Reads a text in the format of another tool.
 
     Raises:
         FormatError: see :func:`read_history`.
     """
     name, colon, how = format.partition(":")
-    reading = Reading(name, text, keyed=_KEYED[colon + how])
-    syntax = _READERS[name]
+
+    def again(more: Mapping[str, str]) -> History:
+        return read_text(text, format, meanings | more).history
+
+    begin = partial(Reading, name, text, keyed=_KEYED[colon + how], meanings=meanings, again=again)
+    reading, syntax = begin(), _READERS[name]
     if isinstance(text, JoinedText):
         syntax = partial(read_parts, text, syntax)
     try:
@@ -238,10 +258,12 @@ def read_text(text: Text, format: str) -> Recorded:
     except FormatError:
         if not reading.assumes(OPEN_END):
             raise
-        reading = Reading(name, text, keyed=_KEYED[colon + how])
+        reading = begin()
         _read(reading, partial(read_jepsen_log, cut_off=True))
     recorded = Recorded(format, Header(), reading.history).assuming(*reading.assumptions)
-    return replace(recorded, doubts=partial(_doubts, text, recorded, reading.ignored_answers))
+    return replace(
+        recorded, doubts=partial(_doubts, text, recorded, reading.ignored_answers, meanings)
+    )
 
 
 def _read(reading: Reading, syntax: Callable[[Reading], None]) -> None:

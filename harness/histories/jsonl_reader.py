@@ -6,7 +6,7 @@ refused ``cas`` found another value. In other files, other spellings count too.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
@@ -26,11 +26,13 @@ from harness.core.util.gc_control import gc_disabled
 from harness.histories.assemble import EventError, assemble, pair
 from harness.histories.field_names import version_names
 from harness.histories.guesses.clients import numbers_with_final_reads, process_numbers
+from harness.histories.guesses.completion_keys import take_keys
 from harness.histories.guesses.ignored_answers import other_answers
 from harness.histories.guesses.late_values import take_values
-from harness.histories.guesses.outcomes import is_refusal
+from harness.histories.guesses.outcomes import apply_words, doubt_failed_reads, is_refusal
 from harness.histories.guesses.times import usable_times
 from harness.histories.jsonl import FORMAT, VERSION, Header, Line, frozen
+from harness.histories.meanings import NO_MEANINGS, Meanings
 from harness.histories.reading import (
     CUT_OFF,
     Assumption,
@@ -41,6 +43,7 @@ from harness.histories.reading import (
     ignored_fields,
 )
 from harness.histories.source import Text
+from harness.histories.syntax.mapped import mapped
 
 _DECODE_ERRORS = (msgspec.DecodeError, UnicodeDecodeError, RecursionError)
 
@@ -49,7 +52,7 @@ class _KnownLine(Line, forbid_unknown_fields=True, kw_only=True, gc=False):
     """A line without unknown fields. If all lines are such, they need not be searched for some."""
 
 
-def read_jsonl(raw: bytes, path: str) -> Recorded:
+def read_jsonl(raw: bytes, path: str, meanings: Meanings = NO_MEANINGS) -> Recorded:
     """Reads the header and the history from the content of a file.
 
     If the last line is cut off (it has no newline and is not JSON), it is left out with a warning.
@@ -62,8 +65,10 @@ def read_jsonl(raw: bytes, path: str) -> Recorded:
     first = raw[: raw.find(b"\n") + 1] or raw
     header = _read_header(first, path)
     rest = memoryview(raw)[len(first) :]  # no copy of a long history
-    if header.version != STORED["history.jsonl"].version:
-        rest = memoryview(_converted(bytes(rest), header.version, path))
+    if header.version != (current := STORED["history.jsonl"]).version:
+        rest = _converted(rest, path, lambda data, at: current.convert(data, header.version, at))
+    if meanings:
+        rest = _converted(rest, path, lambda data, _: mapped(data, meanings))
     with gc_disabled():
         lines, assumed = _decode(rest, path)
         fields = [] if isinstance(next(iter(lines), None), _KnownLine) else _other_fields(rest)
@@ -77,8 +82,9 @@ def read_jsonl(raw: bytes, path: str) -> Recorded:
             for line in lines if _has_many_brackets(raw) else ():
                 if is_too_deep([line.key, line.value]):
                     raise EventError(line, TOO_DEEP)
-            recorded = _recorded(header, lines).assuming(*assumed)
-            return replace(recorded, doubts=partial(_doubts, recorded, _ignored(lines, fields)))
+            recorded = _recorded(header, lines, meanings).assuming(*assumed)
+            ignored = replace(_ignored(lines, fields), mapped={*meanings.fields})
+            return replace(recorded, doubts=partial(_doubts, recorded, ignored))
         except EventError as error:
             place = next(at for at, line in enumerate(lines) if line is error.event)
             raise FormatError(f"{path}:{_line_number(rest, place)}:1: {error}") from None
@@ -96,17 +102,21 @@ def _read_header(line: bytes, path: str) -> Header:
         raise FormatError(f"{path}:1:{_column(line, error)}: {expected}: {error}") from error
 
 
-def _converted(raw: bytes, version: int, path: str) -> bytes:
-    """Converts the lines of events to the current version of the format.
-
-    Damaged lines stay as they are.
-    """
-    current, rows = STORED["history.jsonl"], raw.split(b"\n")
-    for place, row in enumerate(rows):
-        with suppress(*_DECODE_ERRORS):
-            data = current.convert(msgspec.json.decode(row), version, f"{path}:{place + 2}:1")
-            rows[place] = msgspec.json.encode(data)
-    return b"\n".join(rows)
+def _converted(
+    raw: memoryview, path: str, convert: Callable[[dict[str, Any], str], object]
+) -> memoryview:
+    """Converts the lines of events. ``convert`` also gets the place. Damaged lines stay."""
+    rows = bytes(raw).split(b"\n")
+    for number, row in enumerate(rows):
+        place = f"{path}:{number + 2}:1"
+        try:
+            data = convert(msgspec.json.decode(row, type=dict[str, Any]), place)
+        except _DECODE_ERRORS:
+            continue
+        except ValueError as error:
+            raise FormatError(f"{place}: {error}") from None
+        rows[number] = msgspec.json.encode(data)
+    return memoryview(b"\n".join(rows))
 
 
 def _decode(raw: memoryview, path: str) -> tuple[list[Line], list[Assumption]]:
@@ -213,7 +223,7 @@ def _of_clients(lines: list[Line]) -> tuple[list[Line], Sequence[int]]:
     return [lines[place] for place in places], places
 
 
-def _recorded(header: Header, lines: list[Line]) -> Recorded:
+def _recorded(header: Header, lines: list[Line], meanings: Meanings) -> Recorded:
     """Combines events to operations. Places in the file stand for missing indexes and times.
 
     Equal times are used as they are. A call and a return at one instant count as concurrent, so no
@@ -234,6 +244,9 @@ def _recorded(header: Header, lines: list[Line]) -> Recorded:
         if call.f is None:
             raise EventError(call, "expected an event: this call has no `f`")
         call.key, call.value, end.value = frozen(call.key), frozen(call.value), frozen(end.value)
+        end.f, end.key = call.f, frozen(end.key)
+        if meanings:
+            apply_words((call, end), meanings)
         # The harness has judged its own runs by the exact error, and must do so again.
         error = None if header.origin_monotonic_ns else end.error
         if is_refusal(call.f, end.type, end.value, error):
@@ -245,7 +258,9 @@ def _recorded(header: Header, lines: list[Line]) -> Recorded:
         processes, numbered = process_numbers(map(attrgetter("process"), lines), inf)
     else:
         processes, numbered = numbers_with_final_reads([call for call, _ in pairs])
+        ordered += take_keys(pairs, meanings)
         ordered += take_values(pairs)
+        ordered += doubt_failed_reads(lines, meanings)
     history = History(assemble(pairs, processes), timed=timed)
     if given > len(lines):
         words = f"events of processes that never call are left out: {given - len(lines):,}"

@@ -14,6 +14,7 @@ from typing import NamedTuple
 
 from harness.core.errors import FormatError
 from harness.core.operations import History
+from harness.core.transactions import TXN
 from harness.core.values import Value
 from harness.histories.guesses.times import is_date
 from harness.histories.reading import Reading
@@ -68,7 +69,10 @@ def read_parts(text: JoinedText, syntax: Callable[[Reading], None], whole: Readi
     Raises:
         FormatError: a file is damaged, or has another kind of records than the first one.
     """
-    parts = {start: Reading(whole.format, own) for start, own in text.parts().items()}
+    parts = {
+        start: Reading(whole.format, own, meanings=whole.meanings)
+        for start, own in text.parts().items()
+    }
     for part in parts.values():
         syntax(part)
     _separate_processes([*parts.values()])
@@ -105,13 +109,15 @@ class Outline(NamedTuple):
     keys: set[Value]
     start_ns: int
     end_ns: int
+    has_transactions: bool
 
     @staticmethod
     def of(history: History) -> Outline:
         """Looks only at the beginning of a long history."""
         first = history.operations[:_SAMPLE]
         processes, keys = {op.process for op in first}, {op.call.key for op in first}
-        return Outline(processes, keys, first[0].start if first else 0, history.until_ns())
+        start_ns, has_transactions = first[0].start if first else 0, TXN in history.called()
+        return Outline(processes, keys, start_ns, history.until_ns(), has_transactions)
 
     def belongs_with(self, other: Outline) -> bool:
         """Whether two histories look like parts of one test."""
@@ -120,4 +126,5 @@ class Outline(NamedTuple):
         are_simultaneous = overlap and is_date(self.start_ns // 10**9)
         are_single = len(self.processes) == len(other.processes) == 1
         have_own_clients = are_single or self.processes.isdisjoint(other.processes)
-        return bool(self.keys & other.keys) and (have_own_clients or are_simultaneous)
+        share_data = self.has_transactions == other.has_transactions and self.keys & other.keys
+        return bool(share_data) and (have_own_clients or are_simultaneous)

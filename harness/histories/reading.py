@@ -4,12 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence, Set
 from dataclasses import dataclass, field, replace
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, TypeAlias
 
+from harness.core.errors import FormatError
 from harness.core.operations import History, Operation
 from harness.core.values import Value
 from harness.histories.entry import Answer, Entry, Stray
 from harness.histories.jsonl import Header
+from harness.histories.meanings import Meanings
 from harness.histories.source import Text
 
 CUT_OFF = "cut-off"
@@ -19,13 +21,14 @@ _NAMED = 20
 
 
 class Doubt(NamedTuple):
-    """Another reading of a file. A violation is certain only if every reading has one.
+    """Another reading of a file. A verdict is certain only if every reading has it.
 
     Attributes:
-        assumption: the end of the sentence "There is a violation only if".
+        assumption: the end of the sentence "There is a violation only if", or of "The history
+            passes only if".
         advice: what the user can do, as a sentence.
         otherwise: the history if the assumption is wrong. None if it is unknown.
-        unlikely: whether the other reading counts only if it passes.
+        unlikely: whether the other reading counts only if it has the opposite verdict.
         model: the model for the other reading, if it needs another one.
         settled_by: the models with which a user rules out the other reading.
     """
@@ -39,7 +42,7 @@ class Doubt(NamedTuple):
 
 
 class Doubted(NamedTuple):
-    """A history with a violation, its text, and a function that reads a changed text."""
+    """A history with a verdict, its text, and a function that reads a changed text."""
 
     history: History
     text: Text
@@ -50,25 +53,28 @@ class Doubted(NamedTuple):
         return replace(self.history, operations=operations)
 
 
+OtherReading: TypeAlias = Callable[[Doubted], Iterable[Doubt]]
+
+
 class Assumption(NamedTuple):
     """Something that a verdict relies on, although the file does not state it.
 
     Attributes:
         id: the name by which code and tests recognise it.
-        text: the warning. Empty if the assumption matters only after a violation.
+        text: the warning. Empty if the assumption matters only if it decides the verdict.
         other_reading: what the file may mean if the assumption is wrong. It is called only after a
             violation, because it may read the file again.
         depends_only_on_forms: whether a sample with one operation of each form leads to the same
             assumption as the whole file. Then the fast reader can read the file.
-        may_hide_violation: whether the other reading must also be checked after a pass.
+        stricter_reading: like ``other_reading``, but it is called only after a pass.
         fields: the names of the fields that it is about.
     """
 
     id: str
     text: str = ""
-    other_reading: Callable[[Doubted], Iterable[Doubt]] | None = None
+    other_reading: OtherReading | None = None
     depends_only_on_forms: bool = False
-    may_hide_violation: bool = False
+    stricter_reading: OtherReading | None = None
     fields: tuple[str, ...] = ()
 
 
@@ -79,10 +85,12 @@ class IgnoredAnswers:
     Attributes:
         fields: the values of each one, by the index of the operation.
         of_calls: those to which the calls give other values, as to a counter of events.
+        mapped: those whose meaning the user has given. They cause no doubt.
     """
 
     fields: dict[str, dict[int, Value]] = field(default_factory=dict)
     of_calls: set[str] = field(default_factory=set)
+    mapped: set[str] = field(default_factory=set)
 
     def add(self, index: int | None, fields: Iterable[tuple[str, Value]]) -> None:
         """Keeps the names and values of one operation's fields."""
@@ -118,14 +126,18 @@ class Recorded:
         """The other readings that may have a violation although this one has none."""
         file = Doubted(self.history, Text("", ""), lambda _: self.history)
         for assumption in self.assumptions:
-            if assumption.may_hide_violation and assumption.other_reading is not None:
-                yield from assumption.other_reading(file)
+            if assumption.stricter_reading is not None:
+                yield from assumption.stricter_reading(file)
 
     def assuming(self, *more: Assumption) -> Recorded:
         """A copy with further assumptions and their warnings."""
         warnings = (*self.history.warnings, *(it.text for it in more if it.text))
         history = replace(self.history, warnings=warnings)
         return replace(self, history=history, assumptions=(*self.assumptions, *more))
+
+
+def _only_once(_: Mapping[str, str]) -> History:
+    raise FormatError("this history has no text that could be read again")
 
 
 @dataclass(slots=True)
@@ -135,6 +147,8 @@ class Reading:
     Attributes:
         text: what the offsets of the events refer to.
         keyed: whether values are ``[key value]``. None if the user has not said it.
+        meanings: what the user has said about fields and words.
+        again: reads the file with further meanings.
         functions: those of the model, once it is known.
         answers: the completions that state no outcome.
         records: the same, but empty unless the file has one record for each operation.
@@ -150,6 +164,8 @@ class Reading:
     text: Text = field(default=Text("", ""))
     history: History = field(default_factory=lambda: History(()))
     keyed: bool | None = None
+    meanings: Meanings = field(default_factory=Meanings)
+    again: Callable[[Mapping[str, str]], History] = _only_once
     functions: Set[str] | None = None
     events: list[Entry] = field(default_factory=list)
     answers: Sequence[Answer] = ()

@@ -6,6 +6,10 @@ import re
 from enum import Enum, auto
 from functools import lru_cache
 
+from harness.privacy.redaction import Redactor
+
+LONGEST_QUOTE = 80
+
 
 class Status(Enum):
     """The meaning of a status. If an operation has several, the first one in this list counts."""
@@ -59,6 +63,12 @@ _LONGEST = 300
 def status_of(data: object) -> Status | None:
     """The meaning of a status or an error. None if it is empty, such as ``<nil>`` or ``-``."""
     return None if data is None else _status(str(data)[:_LONGEST])[0]
+
+
+def quoted(status: object) -> str:
+    """Hides secrets before it cuts the text, because a part of one may not be recognised."""
+    words = Redactor().output(str(status).removeprefix(":"))
+    return words if len(words) <= LONGEST_QUOTE else f"{words[:LONGEST_QUOTE]}…"
 
 
 def is_phrase(data: object) -> bool:

@@ -48,18 +48,7 @@ WROTE = ("write", 3)
         ([("read", None, 0), WROTE], 0, "assumed that k held 0 at first"),
         ([("read", None, 0), WROTE, ("read", None, 4)], 1, "4 was never written; assumed that k"),
         ([("cas", (0, 5)), ("read", None, 5)], 0, "assumed that k held 0 at first"),
-        ([("get", None, "a"), ("delete", None), ("get", None)], 0, "assumed that k held a at"),
-        ([("add", 1), ("read", None, 8)], 0, "assumed that k held 7 at first"),
-        ([("add", 1), ("read", None, (1, 9))], 0, "assumed that k held {9} at first"),
-        ([("append", 1), ("read", None, (9, 1))], 0, "assumed that k held [9] at first"),
-        ([("release", None), ("acquire", None)], 0, "assumed that k was held by process 0 at"),
         ([WROTE, ("read", None, 0)], 1, "read 0 from key k, but 0 was never written."),
-        # A value that was read before several writes of it was there before.
-        ([("read", None, 3), WROTE, ("write", 1), WROTE], 0, "assumed that k held 3 at first"),
-        ([("cas", (3, 1)), WROTE, WROTE, ("read", None, 3)], 0, "assumed that k held 3 at first"),
-        ([("read", None, 1), ("add", 1), ("read", None, 2)], 0, "assumed that k held 1 at first"),
-        # The refused cas cannot have written 4, because 2 was never there.
-        ([("cas", (2, 4), None, FAIL, None), ("read", None, 4), WROTE], 0, "k held 4 at"),
         ([("txn", (("r", 1, 0),)), ("txn", (("w", 1, 0),))], 0, "assumed that it held 1 = 0 at"),
         # A counter that only grows begins at 0 or more.
         ([("add", 1), ("add", 1), ("read", None, 1)], 1, "lost data"),
@@ -78,7 +67,6 @@ WROTE = ("write", 3)
             1,
             "trans",
         ),
-        ([("txn", (("r", 1, 5),)), ("txn", (("w", 1, 6),))], 0, "assumed that it held 1 = 5 at"),
         # A failed cas without a reason says nothing about the value.
         ([WROTE, ("cas", (3, 4), None, FAIL, None), ("read", None, 3)], 0, "PASSED"),
         ([WROTE, ("cas", (3, 4), None, FAIL, MISMATCH)], 1, "because it held another value"),
@@ -96,7 +84,7 @@ WROTE = ("write", 3)
         ([("generate", None, 1), ("generate", None, 1)], 1, "the id 1"),
         # The history has no reads, no writes, no successful operation, or no operation.
         ([WROTE], 0, "but nothing was read, only written."),
-        ([("read", None, 1), ("read", None, 1)], 0, "but nothing was written, only read."),
+        ([("read", None, 0), ("read", None, 0)], 0, "but nothing was written, only read."),
         ([("write", 1, None, INFO, None), ("read", None, None, INFO, None)], 4, "none of 2 oper"),
         ([("write", 1, None, FAIL, None)], 4, "its only operation was not acknowledged"),
         ([], 4, "it has no operations"),
@@ -114,6 +102,34 @@ def test_a_history_without_a_named_model_is_judged(
     data = json.loads(capsys.readouterr().out)
     assert data["exit_code"] == code
     assert bool(data["inadequate"]) == (code == 4)
+
+
+@pytest.mark.parametrize(
+    ("steps", "words"),
+    [
+        ([("get", None, "a"), ("delete", None), ("get", None)], "k held a at"),
+        ([("add", 1), ("read", None, 8)], "k held 7 at first"),
+        ([("add", 1), ("read", None, (1, 9))], "k held {9} at first"),
+        ([("append", 1), ("read", None, (9, 1))], "k held [9] at first"),
+        ([("release", None), ("acquire", None)], "k was held by process 0 at"),
+        # A value that was read before several writes of it was there before.
+        ([("read", None, 3), WROTE, ("write", 1), WROTE], "k held 3 at first"),
+        ([("cas", (3, 1)), WROTE, WROTE, ("read", None, 3)], "k held 3 at first"),
+        ([("read", None, 1), ("add", 1), ("read", None, 2)], "k held 1 at first"),
+        # The refused cas cannot have written 4, because 2 was never there.
+        ([("cas", (2, 4), None, FAIL, None), ("read", None, 4), WROTE], "k held 4 at"),
+        ([("txn", (("r", 1, 5),)), ("txn", (("w", 1, 6),))], "it held 1 = 5 at"),
+    ],
+)
+def test_old_data_counts_only_if_the_user_allows_it(
+    steps: Sequence[Step], words: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    path = write_history(tmp_path / "h", steps, "k")
+    assert main(["check", path]) == 2
+    message = capsys.readouterr().err
+    assert f"only if {words}" in message
+    assert main(["check", path, "--model", message.split()[-1].removesuffix(".")]) == 0
+    assert f"assumed that {words}" in " ".join(capsys.readouterr().out.split())
 
 
 @pytest.mark.parametrize(

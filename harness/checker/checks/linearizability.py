@@ -57,6 +57,9 @@ IN_FULL = 3
 The others get only one sentence.
 """
 
+ASSUMED = "assumed_at_first"
+"""The figure with the initial states that a pass needs, if the model allows any."""
+
 DOUBTFUL = "doubtful_assumption"
 """The figure with the assumed initial states that may be the work of the history itself.
 
@@ -282,6 +285,7 @@ def _result(
     assumed = [(item.key, item.assumed) for item in judged if item.assumed is not None]
     if assumed:
         reason = f"{reason}; assumed that {assumption(assumed)}"
+        figures[ASSUMED] = assumption(assumed)
         doubtful = [(item.key, item.assumed) for item in judged if item.assumed and item.doubtful]
         if doubtful:
             figures[DOUBTFUL] = assumption(doubtful)

@@ -32,12 +32,14 @@ _NEAR = 1000
 class Assumed(NamedTuple):
     """The transactions if there was initial data, and this data in words.
 
-    ``likely`` means that the history may pass with this assumption.
+    ``likely`` means that the history may pass with this assumption. ``is_blank`` means that all
+    values are 0 or empty.
     """
 
     operations: Sequence[Operation]
     words: str
     likely: bool
+    is_blank: bool = False
 
 
 def initial_rows(history: History, result: CheckResult, *, lists: bool) -> Assumed | None:
@@ -64,7 +66,7 @@ def initial_rows(history: History, result: CheckResult, *, lists: bool) -> Assum
     init = Operation(index, first.process, call, Outcome.OK, first.start, first.start, steps)
     unwritten = rows.items() - written(step for it in transactions for step in steps_of(it))
     likely = not empty and {*rows.values()} == {value for _, value in unwritten}
-    return Assumed([init, *transactions], words, likely)
+    return Assumed([init, *transactions], words, likely, not any(rows.values()))
 
 
 def _reads(transactions: Sequence[Operation]) -> Iterator[tuple[Value, Value]]:

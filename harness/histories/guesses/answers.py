@@ -20,6 +20,8 @@ from harness.histories.entry import Answer, Entry
 from harness.histories.field_names import Fields
 from harness.histories.guesses.function_names import usual_name
 from harness.histories.guesses.outcomes import FINDS, WITHOUT_ARGUMENT, unanswered
+from harness.histories.guesses.unknown_words import Unclear, unclear_words
+from harness.histories.meanings import OUTCOMES, Meanings, option
 from harness.histories.reading import Assumption, Doubt, Doubted, Reading
 from harness.histories.reasons import Reason, reason_of
 from harness.histories.statuses import (
@@ -28,14 +30,15 @@ from harness.histories.statuses import (
     is_indefinite,
     is_phrase,
     is_word,
+    quoted,
     status_of,
 )
-from harness.privacy.redaction import Redactor
-
-LONGEST_QUOTE = 80
+from harness.histories.syntax.mapped import unknown_status
 
 _HTTP = frozenset({200, 201, 204, 400, 404, 408, 409, 412, 429, 500, 502, 503, 504})
 """The usual codes of HTTP. If writes return only these numbers, they are no versions."""
+
+_CHANGES = ("write", "cas", "delete", "add", "append", "enqueue")
 
 _NIL = "an answer that says that there was no such key counts as a read of nil"
 
@@ -55,6 +58,15 @@ class _Answer:
     signs: list[_Sign]
     blank: bool
     """Whether there is a field for the status, but it is empty."""
+    inner: Fields | None
+    """The fields within the result. None if there are none, which saves memory."""
+
+    def words(self, written: Set[Value]) -> Iterator[Any]:
+        """The contents of all fields that may tell the outcome, whether they decide it or not."""
+        for fields in (self.fields, self.inner) if self.inner else (self.fields,):
+            yield from (word for _, word in (*_signs(fields, self.f), *_errors(fields)))
+        if is_word(result := self.fields.get("result")) and result not in written:
+            yield result
 
     @property
     def sign(self) -> _Sign:
@@ -83,14 +95,46 @@ def unstated_outcomes(reading: Reading) -> Iterator[Assumption]:
     for answer in answers:
         alike.setdefault((answer.f, answer.call.condition is None), []).append(answer)
     for group in alike.values():
+        _apply(reading.meanings, group, written)  # The comparison must know the successes.
         _compare(group, written)
         for answer in group if group[0].f == "cas" else ():
             _add_comparison(answer)
+        _apply(reading.meanings, group, written)
         others = [it for it in group if it.sign[0] is Status.OTHER]
         if len(others) > 1 and not any(it.succeeded for it in group):
-            words = f"the status {others[0].sign[1]!r:.40} is unknown. Write ok, rejected or error"
-            raise EventError(others[0].call, words)
-    return _complete(answers)
+            raise EventError(others[0].call, unknown_status(others[0].sign[1]))
+    yield from _complete(answers, reading.meanings)
+    yield from unclear_words(reading, _unclear(answers, written))
+
+
+def _apply(meanings: Meanings, answers: Sequence[_Answer], written: Set[Value]) -> None:
+    """A word that the user has explained decides the outcome. Only a success needs all signs."""
+    for answer in answers if meanings else ():
+        given = [
+            (OUTCOMES[kind], word)
+            for word in answer.words(written)
+            if (kind := meanings.type_of(word)) in OUTCOMES
+        ]
+        if failures := [sign for sign in given if sign[0] is not Status.SUCCESS]:
+            answer.signs = failures
+        elif given:
+            answer.signs = given + [sign for sign in answer.signs if not meanings.type_of(sign[1])]
+
+
+def _unclear(answers: Sequence[_Answer], written: Set[Value]) -> Unclear:
+    """The words that may stand for other outcomes than those that the completions now have."""
+    found = Unclear([], [], [])
+    for answer in answers:
+        (status, word), result = answer.sign, answer.result
+        if status is Status.OTHER:
+            found.statuses.append(word)
+        if answer.f in FINDS and answer.completion.type != "ok":
+            words = answer.words(written)
+            found.absences.extend(word for word in words if status_of(word) is Status.MISSING)
+        is_unknown = is_word(result) and result not in written and status_of(result) is Status.OTHER
+        if answer.f in _CHANGES and answer.succeeded and is_unknown:
+            found.results.append(result)
+    return found
 
 
 def _add_failures(answers: Sequence[_Answer], written: Set[Value]) -> None:
@@ -120,7 +164,7 @@ def _add_comparison(answer: _Answer) -> None:
             answer.signs = [(Status.REFUSED, compared)]
 
 
-def _complete(answers: Sequence[_Answer]) -> Iterator[Assumption]:
+def _complete(answers: Sequence[_Answer], meanings: Meanings) -> Iterator[Assumption]:
     """Writes the outcomes into the completions.
 
     The word ``fail`` is a definite refusal only if the file has another word for unknown outcomes.
@@ -133,27 +177,22 @@ def _complete(answers: Sequence[_Answer]) -> Iterator[Assumption]:
     for it in answers:
         (status, word), end = it.sign, it.completion
         refusals = (word for status, word in it.signs if types.get(status) == "fail")
-        if types.get(status) == "fail" and all(map(is_phrase, refusals)):
+        is_given = meanings.type_of(word) is not None
+        if types.get(status) == "fail" and not is_given and all(map(is_phrase, refusals)):
             phrased.append(it)
         if status is Status.MISSING and it.f in FINDS:
             status, it.result, nil = Status.SUCCESS, "" if it.result == "" else None, True
         end.type, end.value = types.get(status, "info"), freeze(it.result)
         end.error = None if status in (Status.SUCCESS, Status.UNKNOWN) else freeze(word)
-        if end.type == "info" and status is not Status.UNKNOWN:
+        if end.type == "info" and status is not Status.UNKNOWN and not is_given:
             unclear[str(word)] += 1
     if nil:
         yield Assumption("missing-as-nil", _NIL)
     if phrased:
         yield Assumption("phrases", other_reading=partial(_other_errors, phrased))
     for word, count in unclear.most_common(5):
-        words = f"operations with the status {_quoted(word)} may have taken effect: {count}"
+        words = f"operations with the status {quoted(word)} may have taken effect: {count}"
         yield Assumption("unclear-status", words)
-
-
-def _quoted(error: object) -> str:
-    """Hides secrets before it cuts the text, because a part of one may not be recognised."""
-    words = Redactor().output(str(error))
-    return words if len(words) <= LONGEST_QUOTE else f"{words[:LONGEST_QUOTE]}…"
 
 
 def _other_errors(answers: Sequence[_Answer], file: Doubted) -> Iterator[Doubt]:
@@ -161,9 +200,10 @@ def _other_errors(answers: Sequence[_Answer], file: Doubted) -> Iterator[Doubt]:
     indexes = {it.call.index for it in answers}
     status, word = answers[0].sign
     meaning = "there was no such key" if status is Status.MISSING else "the call had no effect"
-    advice = "If it does, record it as not-found or rejected. Otherwise, record it as unknown."
+    stated = option(quoted(word), "missing" if status is Status.MISSING else "fail")
+    advice = f"If it does, pass {stated}. Otherwise, pass {option(quoted(word), 'info')}."
     other = [unanswered(it) if it.index in indexes else it for it in file.history.operations]
-    yield Doubt(f"the error “{_quoted(word)}” means that {meaning}", advice, file.having(other))
+    yield Doubt(f"the error “{quoted(word)}” means that {meaning}", advice, file.having(other))
 
 
 def _answer(answer: Answer, documents: Set[frozenset[str]], written: Set[Value]) -> _Answer:
@@ -185,7 +225,8 @@ def _answer(answer: Answer, documents: Set[frozenset[str]], written: Set[Value])
     if version is not None and (reads or version != 0):
         completion.version = freeze(version)
     blank = not signs and any(name in fields for name in ("status", "code", "ok"))
-    return _Answer(call, completion, fields, f, result, signs, blank)
+    within = inner if isinstance(fields.get("result"), dict) else None
+    return _Answer(call, completion, fields, f, result, signs, blank, within)
 
 
 def _result(f: str, fields: Fields, inner: Fields, written: Set[Value]) -> tuple[Any, list[_Sign]]:
@@ -260,6 +301,8 @@ def _signs(fields: Fields, f: str) -> Iterator[_Sign]:
         match name, data:
             case (("exit" | "code"), (0 | 1)):
                 yield Status.ERROR if data else Status.SUCCESS, data
+            case "status", 0 if data is not False:
+                yield Status.OTHER, data  # It may be an exit code, or a flag.
             case "timedout", True:
                 yield Status.ERROR, name
             case "timedout", _:

@@ -35,6 +35,7 @@ _EXPIRY = r"ttl\w*|expires?(?:[-_]?(?:at|in|after))?|expiry|expiration|exptime|e
 """Matches the name of a field that says when a value expires."""
 _EXPIRES = re.compile(rf'(?:"(?:{_EXPIRY})"\s*:|:(?:{_EXPIRY})\s)\s*"?[0.]*[1-9]', re.IGNORECASE)
 """Matches such a field with a positive number or a date, in JSON or EDN."""
+_NO_EXPIRY = "If none did, pass --map FIELD=ignore for the field with the time to live."
 _FENCE = re.compile(r"\bfenc(e|ing)", re.IGNORECASE)
 _FENCED = ("fenced-lock", "lease")
 _SORTED = (
@@ -45,6 +46,7 @@ _SORTED = (
 
 def usual_meanings(reading: Reading) -> Iterator[Assumption]:
     """The assumptions for the format of a file."""
+    ignores_expiry = may_expire(reading.meanings.fields, "")
     for id, other_reading, formats in (
         ("fail-is-definite", _failed_maybe, (*_WITH_FIELDS, "jepsen-log")),
         ("sets-are-ordered", _unordered_reads, ("edn", "jepsen-log")),
@@ -58,7 +60,7 @@ def usual_meanings(reading: Reading) -> Iterator[Assumption]:
         ("one-whole-table", _parts_of_tables, ("csv",)),
         ("amounts", _increments_of_one, ("json", "csv")),
     ):
-        if reading.format in formats:
+        if reading.format in formats and not (id == "no-expiry" and ignores_expiry):
             yield Assumption(id, "", other_reading, depends_only_on_forms=True)
 
 
@@ -69,7 +71,7 @@ def _failed_maybe(file: Doubted) -> Iterator[Doubt]:
     if any(map(maybe, samples(operations := file.history.operations))):
         other = file.having([unanswered(it) if maybe(it) else it for it in operations])
         words = "the writes that failed with ErrMaybe had no effect"
-        yield Doubt(words, "Record them as info.", other)
+        yield Doubt(words, "Pass --map ErrMaybe=info.", other)
 
 
 def _unordered_reads(file: Doubted) -> Iterator[Doubt]:
@@ -218,14 +220,14 @@ def _expiry(file: Doubted, *, table: bool) -> Iterator[Doubt]:
         return
     renamed = _renamed(file.history)
     if "acquire" in renamed.called():
-        advice = "If none did, remove the time to live. For fencing tokens, pass --model lease."
+        advice = f"{_NO_EXPIRY} For fencing tokens, pass --model lease."
         yield Doubt("no lock expired", advice, renamed, model="lease")
         for _ in _owner_tokens(file):  # Nothing is left to judge if both doubts are right.
             yield Doubt(
                 "no lock expired, or the tokens must grow", advice, None, settled_by=_FENCED
             )
     else:
-        advice = "Remove the field with the time to live, and record each expiry as a delete."
+        advice = f"{_NO_EXPIRY} Record each expiry as a delete."
         yield Doubt("no key expired", advice, _with_expiry(renamed))
 
 

@@ -24,6 +24,7 @@ from harness.histories.field_names import is_unimportant, operation_fields, vers
 from harness.histories.guesses.fences import has_token
 from harness.histories.guesses.function_names import usual_name
 from harness.histories.guesses.outcomes import WITHOUT_ARGUMENT, unanswered
+from harness.histories.guesses.questions import field_advice, field_doubt
 from harness.histories.guesses.versions import is_pair
 from harness.histories.reading import Doubt, IgnoredAnswers, Reading
 from harness.histories.statuses import Status, is_indefinite, is_word, status_of
@@ -33,7 +34,6 @@ FEW = 3
 MOST_CODES = 8
 """A field with more values is an outcome only if most changes have succeeded."""
 _WORD = re.compile(r"\w[\w.-]*")
-_RESULT_ADVICE = "If it is, name it `value`, and record only the data in it. Otherwise, remove it."
 _NO_ERROR = ("", "0", "false", "true")
 _PARTIES = ("process", "node")
 
@@ -86,21 +86,20 @@ def may_be_answers(names: Collection[str], content: bytes) -> bool:
 
 def other_answers(history: History, ignored: IgnoredAnswers) -> Iterator[Doubt]:
     """The readings for each field, and for several fields together."""
-    if not (fields := _flattened(ignored.fields)):
+    if not (fields := _flattened(ignored)):
         return
     # If a field is all that the reads have, it is rather their result than their outcome.
     for name, values in fields.items():
         if _is_only_answer(history.operations, values) or _is_only_rows(history.operations, values):
-            yield Doubt(f"the field {name} is not the result", _RESULT_ADVICE, None)
+            yield field_doubt(name, "result", None, unlikely=False)
     # A field that makes the history pass as its results is hardly the outcome.
     for name, other in _other_results(history, fields):
-        yield Doubt(f"the field {name} is not the result", _RESULT_ADVICE, other, unlikely=True)
+        yield field_doubt(name, "result", other, unlikely=True)
     yield from _other_outcomes(history, fields, ignored)
     for name, other in _other_results(history, fields):
         rest = {field: found for field, found in fields.items() if field != name}
         for doubt in _other_outcomes(other, rest, ignored):
-            assumption = f"the field {name} is not the result"
-            yield Doubt(assumption, _RESULT_ADVICE, doubt.otherwise, unlikely=True)
+            yield field_doubt(name, "result", doubt.otherwise, unlikely=True)
 
 
 def _other_results(
@@ -111,18 +110,25 @@ def _other_results(
             yield name, replace(history, operations=operations)
 
 
-def _flattened(fields: Mapping[str, _Values]) -> dict[str, dict[int, Value]]:
+def _flattened(ignored: IgnoredAnswers) -> dict[str, dict[int, Value]]:
     """Adds the fields within maps, with names such as ``reply.code``."""
     found: dict[str, dict[int, Value]] = {}
 
-    def add(name: str, index: int, value: Value) -> None:
-        found.setdefault(name, {})[index] = value
+    def add(name: str, index: int, value: Value) -> bool:
+        """Adds the inner fields first. Returns whether the user has mapped it, or a part of it."""
+        if name in ignored.mapped or name.rpartition(".")[2] in ignored.mapped:
+            return True
         inner = value[0] if isinstance(value, tuple) and len(value) == 1 else value
-        for part, item in inner.items if isinstance(inner, Record) else ():
-            if not is_unimportant(_name(part)):
-                add(f"{name}.{_name(part)}", index, item)
+        are_mapped = [
+            add(f"{name}.{_name(part)}", index, item)
+            for part, item in (inner.items if isinstance(inner, Record) else ())
+            if not is_unimportant(_name(part))
+        ]
+        if not any(are_mapped):
+            found.setdefault(name, {})[index] = value
+        return any(are_mapped)
 
-    for name, values in fields.items():
+    for name, values in ignored.fields.items():
         for index, value in () if is_unimportant(name) else values.items():
             add(name, index, value)
     return found
@@ -131,7 +137,7 @@ def _flattened(fields: Mapping[str, _Values]) -> dict[str, dict[int, Value]]:
 def _other_outcomes(
     history: History, fields: Mapping[str, _Values], ignored: IgnoredAnswers
 ) -> Iterator[Doubt]:
-    def doubt(name: str, indexes: Set[int]) -> Doubt:
+    def doubt(names: Sequence[str], indexes: Set[int]) -> Doubt:
         operations = [unanswered(op) if op.index in indexes else op for op in history.operations]
         other = replace(
             history,
@@ -141,11 +147,8 @@ def _other_outcomes(
                 index: one for index, one in history.versions.items() if index not in indexes
             },
         )
-        advice = (
-            "If it is, name it `status` in a whole operation or `type` in an event, with the "
-            "values ok, fail and info. Otherwise, remove it."
-        )
-        return Doubt(f"the field {name} is not the outcome", advice, other)
+        assumption = f"the field {' or '.join(names)} is not the outcome"
+        return Doubt(assumption, field_advice(names[0], "status"), other)
 
     successes = _Successes(history.operations)
     failed = [op for op in history.operations if op.outcome is Outcome.FAIL]
@@ -156,9 +159,9 @@ def _other_outcomes(
         groups = (*successes.in_doubt(values, has_meaning=has_meaning), unsure)
         for indexes in dict.fromkeys(unsure | group for group in groups if group):
             likeliest.setdefault(name, indexes)
-            yield doubt(name, indexes)
+            yield doubt([name], indexes)
     if len({*likeliest.values()}) > 1:
-        yield doubt(" or ".join(likeliest), frozenset[int]().union(*likeliest.values()))
+        yield doubt([*likeliest], frozenset[int]().union(*likeliest.values()))
 
 
 def _indefinite(failed: Iterable[Operation], values: _Values) -> frozenset[int]:

@@ -22,7 +22,7 @@ from harness.histories.reading import Assumption, Doubt, Doubted, IgnoredAnswers
 
 def ignored_fields(reading: Reading) -> Iterator[Assumption]:
     """Keeps the calls as they were recorded, if their answers have fields that are not judged."""
-    recorded = replace(reading, ignored_answers=IgnoredAnswers())
+    recorded = replace(reading, ignored_answers=IgnoredAnswers(mapped={*reading.meanings.fields}))
     fields_beside_answers(recorded)
     recorded.ignored_answers.fields.pop(kafka.REBALANCES, None)
     if recorded.ignored_answers.fields:

@@ -14,6 +14,7 @@ from harness.histories.assemble import assemble, pair
 from harness.histories.guesses import (
     answers,
     clients,
+    completion_keys,
     doubts,
     drains,
     fences,
@@ -57,7 +58,7 @@ Stage: TypeAlias = Literal[
 ]
 
 GUESSES: Mapping[Stage, Sequence[Callable[[Reading], Iterable[Assumption] | None]]] = {
-    "records": (markers.without_markers,),
+    "records": (outcomes.mapped_words, other_fields.mapped_fields, markers.without_markers),
     "events": (
         other_times.times_in_other_fields,
         records.numbered_functions,
@@ -75,6 +76,7 @@ GUESSES: Mapping[Stage, Sequence[Callable[[Reading], Iterable[Assumption] | None
         clients.without_nemesis,
         outcomes.failed_reads,
         drains.itemised_drains,
+        other_fields.possible_processes,
         transactions.missing_processes,
         transactions.steps,
         transactions.whole_records,
@@ -84,6 +86,7 @@ GUESSES: Mapping[Stage, Sequence[Callable[[Reading], Iterable[Assumption] | None
         nesting.refuse_whole_maps,
         ignored_answers.fields_within_answers,
         nesting.nested_values,
+        completion_keys.keys_in_completions,
         late_values.values_in_answers,
         clients.numbered_processes,
         clients.continued_processes,

@@ -1,30 +1,61 @@
 """Fields whose meaning is not clear from their names, such as ``id`` and ``path``.
 
-Such a field may have the key or the value. So it is never left out without a warning.
+Such a field may have the key or the value. So it is never left out without a warning, and
+the verdict must be the same with it.
 """
 
 from __future__ import annotations
 
 import re
+from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
+from itertools import pairwise
 
 from harness.core.operations import READS, History, Operation, Outcome, written
 from harness.core.transactions import TXN
-from harness.core.values import Value, show
+from harness.core.values import Record, Value, show
 from harness.histories.field_names import is_unimportant, plain_name
 from harness.histories.guesses.function_names import usual_name
-from harness.histories.reading import Assumption, Doubt, Doubted, Reading, ignored_fields
+from harness.histories.guesses.questions import field_advice, field_doubt, if_mapped, may_be
+from harness.histories.meanings import IGNORE, option
+from harness.histories.reading import (
+    Assumption,
+    Doubt,
+    Doubted,
+    OtherReading,
+    Reading,
+    ignored_fields,
+)
 from harness.histories.source import Text
+from harness.histories.syntax.transaction_steps import NO_PROCESS
 
 _SCOPES = "bucket table collection namespace field column queue topic"
 """Names of fields that are a part of the key."""
 _KEYS = "path url uri id pk name object item register account doc document resource lock counter"
 """Names of fields that may be the key, if there is no field ``key``."""
+_FEW = 3
+"""This number of a client's calls can have growing keys by chance."""
 _WRITING = ("write", "enqueue", "append", TXN)
 _ADDING = ("add", "increment")
 _SERVER = re.compile(r"^\w+://[^/]*|\?(?!.*\b(?:key|id|k)=).*")
 """Matches the parts of a URL that do not name an object."""
+
+
+def mapped_fields(reading: Reading) -> None:
+    """The syntax has copied the mapped fields within other fields. They are not unknown."""
+    reading.ignored_answers.mapped = mapped = {*reading.meanings.fields}
+    for event in reading.events if mapped else ():
+        event.others = tuple(field for field in event.others if field[0] not in mapped)
+
+
+def possible_processes(reading: Reading) -> Iterator[Assumption]:
+    """If calls name no process, another field may do so. Only weaker levels depend on it."""
+    first = next((event for event in reading.events if event.type == "invoke"), None)
+    if first is not None and first.process in ("", NO_PROCESS):
+        for name, value in first.others:
+            if type(value) in (int, str) and not is_unimportant(name):
+                yield may_be(reading, name, "process")
 
 
 def unread_fields(reading: Reading) -> Iterator[Assumption]:
@@ -40,10 +71,11 @@ def unread_fields(reading: Reading) -> Iterator[Assumption]:
         return
     lacking = _without_data(reading)
     keyless = all(call.key is None for call, _ in reading.pairs)
+    done = {call.index or 0 for call, end in reading.pairs if end.type == "ok"}
 
     def may_be_key(name: str) -> bool:
-        everywhere = len(unread[name]) == len(reading.pairs)
-        return everywhere and (keyless or _plain(name) in _SCOPES.split())
+        everywhere = done <= unread[name].keys()
+        return everywhere and (keyless or reading.hand_made or _plain(name) in _SCOPES.split())
 
     kept = {
         name: {index: value for index, value in values.items() if value is not None}
@@ -52,7 +84,9 @@ def unread_fields(reading: Reading) -> Iterator[Assumption]:
     }
     reading.change(unread={name: values for name, values in kept.items() if values})
     if kept:
-        yield Assumption("other-meanings", other_reading=_if_they_matter)
+        yield Assumption(
+            "other-meanings", other_reading=_if_they_matter, stricter_reading=_if_they_are_keys
+        )
 
 
 def _without_data(reading: Reading) -> set[int | None]:
@@ -84,10 +118,16 @@ def keys_in_other_fields(reading: Reading) -> Iterator[Assumption]:
             reading.ignored = [other for other in reading.ignored if other != name]
             if len({*values.values()}) > 1:
                 operations, part = keyed, "" if keyless else "a part of "
-                yield Assumption("field-as-key", f"the field {name} counts as {part}the key")
+                words = f"the field {name} counts as {part}the key"
+                yield Assumption("field-as-key", words, _if_no_key(reading, name))
     reading.change(operations=operations, unread=left)
     if left:
         _check_values(reading.text, reading.history)
+
+
+def _if_no_key(reading: Reading, name: str) -> OtherReading:
+    advice = field_advice(name, "key")
+    return if_mapped(reading, {name: IGNORE}, f"the field {name} is a key", advice, unlikely=True)
 
 
 def _plain(name: str) -> str:
@@ -114,31 +154,79 @@ def _check_values(text: Text, history: History) -> None:
             example = '[["r", "x", 1], ["w", "y", 2]]'
             advice = f"If they are in {' and '.join(names)}, write them as `value`: {example}"
             raise text.error(0, f"the transactions have no steps. {advice}")
-        advice = f"If it is in {' or '.join(names)}, name this field `value`"
+        advice = f"If it is in {' or '.join(names)}, pass {option(names[0], 'value')}"
         raise text.error(0, f"the writes have no value. {advice}")
 
 
 def _if_they_matter(file: Doubted) -> Iterator[Doubt]:
-    for name, values in file.history.unread.items():
-        for meaning, operations in _meanings(file.history.operations, values):
-            advice = f"If it is, name it `{meaning}`. Otherwise, remove it."
-            other = file.having(operations)
-            yield Doubt(f"the field {name} is not the {meaning}", advice, other, unlikely=True)
-
-
-def _meanings(
-    operations: Sequence[Operation], values: Mapping[int, Value]
-) -> Iterator[tuple[str, list[Operation]]]:
-    """What an unknown field with these values may be, each with the resulting operations."""
-    if len(values) == len(operations) and all(it.call.key is None for it in operations):
-        keyed = with_key(operations, values)
-        if len({*values.values()}) > 1 and _own_reads(keyed) == 1:
-            yield "key", keyed
+    """After a violation, a field may be the key, a part of it, or the missing value."""
+    operations = file.history.operations
     reads = {it.index for it in operations if usual_name(it.call.f) in ("read", "dequeue")}
-    in_reads, get = reads & values.keys(), values.get
-    if reads and not in_reads and all(it.call.value is None for it in operations):
-        valued = [replace(it, call=replace(it.call, value=get(it.index))) for it in operations]
-        yield "value", valued
+    for name, values in file.history.unread.items():
+        if (_names_key(name) or not _has_keys(operations)) and _may_be_key(
+            name, operations, values
+        ):
+            yield field_doubt(name, "key", file.having(with_key(operations, values)), unlikely=True)
+        if reads and reads.isdisjoint(values) and all(it.call.value is None for it in operations):
+            valued = [
+                replace(it, call=replace(it.call, value=values.get(it.index))) for it in operations
+            ]
+            yield field_doubt(name, "value", file.having(valued), unlikely=True)
+
+
+def parts_of_keys(history: History) -> Iterator[Doubt]:
+    """The least likely reading after a violation: a field with any name is a part of the key."""
+    operations = history.operations
+    for name, values in history.unread.items():
+        if _has_keys(operations) and not _names_key(name) and _may_be_key(name, operations, values):
+            other = replace(history, operations=with_key(operations, values))
+            yield field_doubt(name, "key", other, unlikely=True)
+
+
+def _if_they_are_keys(file: Doubted) -> Iterator[Doubt]:
+    """After a pass, only a file without keys is in doubt. In others, any label would be."""
+    operations = file.history.operations
+    for name, values in () if _has_keys(operations) else file.history.unread.items():
+        if _may_be_key(name, operations, values):
+            yield field_doubt(
+                name, "key", file.having(with_key(operations, values)), unlikely=False
+            )
+
+
+def _has_keys(operations: Sequence[Operation]) -> bool:
+    return any(it.call.key is not None or it.call.f == TXN for it in operations)
+
+
+def _names_key(name: str) -> bool:
+    return _plain(name) in _KEYS.split() and _plain(name) != "id"
+
+
+def _may_be_key(name: str, operations: Sequence[Operation], values: Mapping[int, Value]) -> bool:
+    """Whether a field can name the objects. Ids of requests and counters of calls cannot."""
+    done = [it for it in operations if it.outcome is Outcome.OK]
+    if len({*values.values()}) < 2 or not all(it.index in values for it in done):
+        return False
+    if any(isinstance(value, Record) for value in values.values()):
+        return False
+    if _names_key(name):
+        return True
+    functions: dict[Value, set[str]] = {}
+    for it in done:
+        functions.setdefault(values[it.index], set()).add(it.call.f)
+    shared = Counter(it.call.f for it in done if len(functions[values[it.index]]) > 1)
+    calls = Counter(it.call.f for it in done)
+    return any(2 * shared[f] >= calls[f] for f in calls) and not _counts_calls(done, values)
+
+
+def _counts_calls(operations: Sequence[Operation], values: Mapping[int, Value]) -> bool:
+    """Whether a field has numbers that grow with each call of a client."""
+    numbers: dict[int, list[int]] = {}
+    for it in operations:
+        if not isinstance(value := values[it.index], int):
+            return False
+        numbers.setdefault(it.process, []).append(value)
+    grows = all(one < other for some in numbers.values() for one, other in pairwise(some))
+    return grows and (_has_keys(operations) or max(map(len, numbers.values())) > _FEW)
 
 
 def with_key(operations: Sequence[Operation], parts: Mapping[int, Value]) -> list[Operation]:

@@ -1,4 +1,4 @@
-"""Finds the times of events in a field with any name, by how its values behave.
+"""Finds the times of events that have no field ``time``.
 
 Clients often write their lines late, so the order of the lines alone gives wrong verdicts.
 """
@@ -6,113 +6,69 @@ Clients often write their lines late, so the order of the lines alone gives wron
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from dataclasses import replace
-from functools import partial
-from operator import attrgetter, gt
-from typing import Any, NamedTuple
+from operator import gt
+from typing import Any
 
 from harness.histories.entry import Entry
 from harness.histories.field_names import names_time, operation_fields
-from harness.histories.guesses.times import as_number, is_date
-from harness.histories.reading import Assumption, Doubt, Doubted, Reading
-
-
-class _Clock(NamedTuple):
-    """The field that may have the times of calls, and that for completions.
-
-    ``certain`` means that its name or its dates show that it is no counter.
-    """
-
-    certain: bool
-    resolution: int
-    names: tuple[str, str]
+from harness.histories.guesses.questions import may_be
+from harness.histories.guesses.times import as_number
+from harness.histories.reading import Assumption, Reading
 
 
 def times_in_other_fields(reading: Reading) -> Iterator[Assumption]:
-    """If events have no times, uses a field that grows from each call to its completion."""
-    if reading.records:
-        return
-    events = [event for event in reading.events if event.process != "nemesis"]
+    """Uses a field with a name like ``t_ns``. Other clocks must not change the verdict."""
+    events = [] if reading.records else [it for it in reading.events if it.process != "nemesis"]
     first = next((event for event in events if event.type == "invoke"), None)
     if first is None or not first.others or any(event.time is not None for event in events):
         return
     called = {event.f for event in events if event.type == "invoke"}
     events = [event for event in events if event.f in called]
-    candidates = [(name, name) for name, _ in first.others]
+    named = [(name, name) for name, _ in first.others if names_time(name)]
     usual = operation_fields([*{name: None for event in events for name, _ in event.others}])
     if "start" in usual and "end" in usual:
-        candidates.append((usual["start"], usual["end"]))
-    clocks = filter(None, (_clock(events, names) for names in candidates))
-    if (clock := max(clocks, default=None)) is None:
-        return
-    for event in events:
-        event.time = _time(event, clock.names)
-        event.others = tuple(field for field in event.others if field[0] not in clock.names)
-    name = " and ".join(dict.fromkeys(clock.names))
-    words = f"the times are taken from {name}"
-    if clock.certain:
+        named.append((usual["start"], usual["end"]))
+    if clocks := [names for names in named if _grows_in_calls(events, names)]:
+        finest = max(clocks, key=lambda names: len({_time(event, names) for event in events}))
+        for event in events:
+            event.time = _time(event, finest)
+            event.others = tuple(field for field in event.others if field[0] not in finest)
+        words = f"the times are taken from {' and '.join(dict.fromkeys(finest))}"
         yield Assumption("field-as-time", words)
-    else:
-        yield Assumption(
-            "field-as-time", words, partial(_by_lines, name, reading), may_hide_violation=True
-        )
+        return
+    for name, _ in first.others:
+        if _may_reorder(events, name):
+            yield may_be(reading, name, "time")
 
 
 def _time(event: Entry, names: tuple[str, str]) -> Any:
+    """``names`` are those of the fields of calls and of completions."""
     return dict(event.others).get(names[event.type != "invoke"])
 
 
-def _clock(events: Sequence[Entry], names: tuple[str, str]) -> _Clock | None:
-    """None if the values of a field cannot be times, or if they would not matter."""
-    timed = [
-        (event, time) for event in events if (time := as_number(_time(event, names))) is not None
-    ]
-    durations = [*_durations(timed)]
-    if 2 * len(timed) <= len(events) or not durations or min(durations) < 0:
-        return None
-    times = [time for _, time in timed]
-    of_clients: dict[int | str, list[float]] = {}
-    for event, time in timed:
-        of_clients.setdefault(event.process, []).append(time)
-    steady = not any(map(_go_back, of_clients.values()))
-    named = names_time(names[0]) or names[0] != names[1]
-    dated = all(map(is_date, times)) or ":" in str(_time(timed[0][0], names))
-    if max(durations) > 0 and (named or (steady and dated)):
-        return _Clock(True, len({*times}), names)
-    if max(durations) > 0:
-        # If each client counts its own lines, all begin with the same number.
-        matters = len({some[0] for some in of_clients.values()}) > 1 and _go_back(times)
-    else:
-        # The id of an operation is the same in both events too, but so is the time of a slow clock.
-        matters = named and _go_back([time for event, time in timed if event.type == "invoke"])
-    is_possible = matters and steady and len(timed) == len(events)
-    return _Clock(False, len({*times}), names) if is_possible else None
-
-
-def _durations(timed: Sequence[tuple[Entry, float]]) -> Iterator[float]:
+def _grows_in_calls(events: Sequence[Entry], names: tuple[str, str]) -> bool:
+    """Whether a field grows from some calls to their completions, and never shrinks."""
     calls: dict[int | str, float] = {}
-    for event, time in timed:
+    durations = []
+    for event in events:
+        if (time := as_number(_time(event, names))) is None:
+            continue
         if event.type == "invoke":
             calls[event.process] = time
         elif event.process in calls:
-            yield time - calls.pop(event.process)
+            durations.append(time - calls.pop(event.process))
+    return 4 * len(durations) > len(events) and min(durations) >= 0 and max(durations) > 0
 
 
-def _go_back(times: Sequence[float]) -> bool:
-    return any(map(gt, times, times[1:]))
-
-
-def _by_lines(name: str, reading: Reading, file: Doubted) -> Iterator[Doubt]:
-    """The history in which the offsets of the events stand for their times."""
-    offsets = {call.index: (call.at, end.at) for call, end in reading.pairs}
-    operations = []
-    for operation in file.history.operations:
-        # The dequeues of a drain have no events of their own.
-        if operation.index not in offsets:
-            return
-        start, end = offsets[operation.index]
-        until = None if operation.end is None else end
-        operations.append(replace(operation, start=start, end=until))
-    history = replace(file.having(sorted(operations, key=attrgetter("start"))), timed=False)
-    advice = "If it does, name it `time`. Otherwise, remove it."
-    yield Doubt(f"the field {name} orders the events", advice, history)
+def _may_reorder(events: Sequence[Entry], name: str) -> bool:
+    """Whether a field may be a clock that orders the events differently than their lines."""
+    times: list[float] = []
+    firsts: dict[int | str, float] = {}
+    for event in events:
+        if (time := as_number(_time(event, (name, name)))) is None:
+            return False
+        times.append(time)
+        firsts.setdefault(event.process, time)
+    # The id of an operation does not grow. Counters of lines begin with the same number.
+    is_clock = names_time(name) or _grows_in_calls(events, (name, name))
+    return is_clock and len({*firsts.values()}) > 1 and any(map(gt, times, times[1:]))

@@ -1,6 +1,7 @@
-"""What the value and the error of a completion mean. A ``fail`` or an ``info`` always stays one.
+"""What the value and the error of a completion mean.
 
-- A failed read observed nothing, whatever its error says.
+- A failed read observed nothing. If its error is like ``not-found``, a pass must also hold if it
+  read nil.
 - A failed ``cas`` observed nothing, unless its error says that the value did not match
   (:mod:`harness.histories.reasons`).
 - The answer to a write (OK, nil, a version) says nothing about what was written.
@@ -16,14 +17,18 @@ their calls.
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import replace
+from functools import partial
+from typing import Any, cast
 
 from harness.core.operations import BLIND, MISMATCH, Operation, Outcome, built_in
-from harness.core.values import Record, Value, show
-from harness.histories.reading import Assumption, Reading
+from harness.core.values import Value, show
+from harness.histories.assemble import Event
+from harness.histories.meanings import OUTCOMES, Meanings, as_word, option, parts_of
+from harness.histories.reading import Assumption, Doubt, Doubted, Reading
 from harness.histories.reasons import Reason, reason_of
-from harness.histories.statuses import Status, status_of
+from harness.histories.statuses import Status, quoted, status_of
 
 WITHOUT_RESULT = BLIND | {"cas"}
 """Functions that return nothing. The value in their completion is not a result."""
@@ -41,13 +46,71 @@ FINDS = frozenset({"read", "get", "dequeue", "pop", "lpop", "rpop"})
 """Functions that may fail because they find nothing."""
 
 
+def mapped_words(reading: Reading) -> None:
+    """Applies what the user has said about functions and errors."""
+    if reading.meanings:
+        apply_words(reading.events, reading.meanings)
+
+
+def apply_words(events: Iterable[Event], meanings: Meanings) -> None:
+    """Renames functions, and gives completions the type that their error stands for."""
+    for event in events:
+        event.f = meanings.function_of(event.f) or event.f
+        kind = meanings.type_of(_reason(event))
+        if event.type == "invoke" or kind not in OUTCOMES:
+            continue
+        if kind == "missing" and event.f in FINDS:
+            event.type, event.value, event.error = "ok", None, None
+        else:
+            event.type = "fail" if kind == "missing" else cast("Any", kind)
+
+
+def _reason(event: Event) -> Any:
+    """The error of a completion. Old clients write that of a read in place of its value."""
+    is_in_value = event.error is None and event.type != "ok" and event.f in FINDS
+    return event.value if is_in_value and isinstance(event.value, str) else event.error
+
+
 def failed_reads(reading: Reading) -> Iterator[Assumption]:
-    """A read that failed with an error like ``not-found`` is no read of nil."""
-    if any(
-        it.type == "fail" and it.f in FINDS and _says_missing(it.error) for it in reading.events
-    ):
-        words = "failed reads are not judged. If a key had no value, record the read as ok with nil"
-        yield Assumption("failed-reads", words, depends_only_on_forms=True)
+    """The rule for the formats of other tools."""
+    return doubt_failed_reads(reading.events, reading.meanings)
+
+
+def doubt_failed_reads(events: Iterable[Event], meanings: Meanings) -> Iterator[Assumption]:
+    """A read that failed with an error like ``not-found`` may be a read of nil."""
+    words: dict[str, str] = {}
+    """The text of each such error → the word in it."""
+    for event in events:
+        if event.type == "fail" and event.f in FINDS and not meanings.type_of(_reason(event)):
+            missing = (it for it in parts_of(_reason(event)) if status_of(it) is Status.MISSING)
+            if (word := next(missing, None)) is not None:
+                words[_as_text(_reason(event))] = as_word(word)
+    if words:
+        yield Assumption(
+            "failed-reads",
+            "failed reads are not judged. If a key had no value, record the read as ok with nil",
+            depends_only_on_forms=True,
+            stricter_reading=partial(_as_reads_of_nil, words),
+        )
+
+
+def _as_reads_of_nil(words: Mapping[str, str], file: Doubted) -> Iterator[Doubt]:
+    def changed(op: Operation) -> Operation:
+        if op.outcome is Outcome.FAIL and op.call.f in FINDS and _as_text(op.error) in words:
+            return replace(op, outcome=Outcome.OK, result=None, error=None)
+        return op
+
+    other = file.having([*map(changed, file.history.operations)])
+    yield Doubt(*says_nothing(min(words.values())), other)
+
+
+def says_nothing(error: str) -> tuple[str, str]:
+    """The assumption that a failed read has not found nil, and the advice for it."""
+    word = quoted(error)
+    return (
+        f"the error {word} of a read does not mean that there was no value",
+        f"If it does, pass {option(word, 'missing')}. Otherwise, pass {option(word, 'fail')}.",
+    )
 
 
 def errors(reading: Reading) -> None:
@@ -58,8 +121,12 @@ def errors(reading: Reading) -> None:
             end.error = end.value  # Old clients write the reason in place of the value.
         if is_refusal(call.f, end.type, end.value, end.error):
             end.type, end.error = "fail", MISMATCH
-        elif (error := end.error) is not None:
-            end.error = error.removeprefix(":") if isinstance(error, str) else show(error)
+        elif end.error is not None:
+            end.error = _as_text(end.error)
+
+
+def _as_text(error: Value) -> str:
+    return error.removeprefix(":") if isinstance(error, str) else show(error)
 
 
 def sums(reading: Reading) -> None:
@@ -94,18 +161,3 @@ def is_refusal(f: str, type: str, answer: Value, error: Value) -> bool:
     if type == "ok" and answer is False:
         return f in _CONDITIONAL
     return type != "info" and error is not None and f == "cas" and reason_of(error) is Reason.VALUE
-
-
-def _says_missing(error: Value) -> bool:
-    """Whether an error says that there was no such key. A number within it may be anything."""
-    words = (it for it in _parts(error) if isinstance(it, str) or it is error)
-    return Status.MISSING in map(status_of, words)
-
-
-def _parts(error: Value) -> Iterator[Value]:
-    """The words and numbers in an error."""
-    if isinstance(error, tuple | Record):
-        for item in error if isinstance(error, tuple) else dict(error.items).values():
-            yield from _parts(item)
-    else:
-        yield error

@@ -21,7 +21,8 @@ OVERLAP = "overlap"
 
 def numbered_functions(reading: Reading) -> Iterator[Assumption]:
     """Raises EventError if the numbers of the functions are not those of Porcupine's examples."""
-    if not any(isinstance(it.fields.request().get("f"), int) for it in reading.records):
+    functions = (it.fields.request().get("f") for it in reading.records)
+    if not any(isinstance(f, int) and not reading.meanings.function_of(f) for f in functions):
         return
     for number, f in CODES.items():
         some = [it.call for it in reading.records if it.call.f == f != "get"]
@@ -43,7 +44,7 @@ def arguments_of_reads(reading: Reading) -> Iterator[Assumption]:
     if not any(asked) or any(it.call.key is not None for it in reading.records):
         return
     if not all(isinstance(it, list) and len(it) == 1 for it in asked):
-        words = "the arguments of reads are ignored. If they are keys, name the field `key`"
+        words = "the arguments of reads are ignored. If they are keys, pass --map FIELD=key"
         yield Assumption("read-arguments", words)
         return
     for call, _, fields in reading.records:

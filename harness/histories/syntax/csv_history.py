@@ -19,6 +19,7 @@ from typing import Any
 from harness.core.util.depth import TOO_DEEP, not_too_deep
 from harness.core.values import freeze, thaw
 from harness.histories.field_names import event_fields, operation_fields
+from harness.histories.meanings import NO_MEANINGS, Meanings, option
 from harness.histories.reading import Reading
 from harness.histories.source import Text
 from harness.histories.syntax.json_history import read_objects
@@ -47,17 +48,18 @@ def read_csv(reading: Reading) -> None:
             message has path, line and column.
     """
     text = reading.text
-    found = _header(text)
-    separator, place, names = found or ("", 0, ())
-    if "type" not in event_fields(names) and not {"start", "end"} <= operation_fields(names).keys():
+    separator, place, names = _header(text, reading.meanings) or ("", 0, ())
+    usual = _as_mapped(names, reading.meanings)
+    if "type" not in event_fields(usual) and not {"start", "end"} <= operation_fields(usual).keys():
         needed = "process, type and f, or f, start and end"
         given = f", found {', '.join(names):.100}" if names else ""
-        raise text.error(0, f"expected a table whose first row names the columns {needed}{given}")
+        words = f"expected a table whose first row names the columns {needed}{given}"
+        raise text.error(0, f"{words}. For other names, pass {option('COLUMN', 'start')} and so on")
     if place:
         reading.assume("title", f"rows above the names of the columns were left out: {place}")
     if text.content[-1] != "\n":
         reading.assume("open-row", "the last line has no line end: it may be cut off")
-    read_objects(reading, _objects(text, separator, place, names))
+    read_objects(reading, _objects(text, separator, place, names, usual))
 
 
 def is_table(text: Text) -> bool:
@@ -102,7 +104,11 @@ def _cells(text: Text) -> list[list[str]]:
     return [[cell.strip() for cell in row] for _, row in _rows(text, separator)][place + 1 :]
 
 
-def _header(text: Text) -> tuple[str, int, Sequence[str]] | None:
+def _as_mapped(names: Sequence[str], meanings: Meanings) -> list[str]:
+    return [meanings.fields.get(name, name) for name in names]
+
+
+def _header(text: Text, meanings: Meanings = NO_MEANINGS) -> tuple[str, int, Sequence[str]] | None:
     """The separator, the position of the row with the names of the columns, and the names.
 
     One necessary column may be missing, because the values may show the process or the function.
@@ -111,8 +117,9 @@ def _header(text: Text) -> tuple[str, int, Sequence[str]] | None:
         with suppress(csv.Error):
             for place, (_, row) in enumerate(islice(_rows(text, separator), _TITLE_ROWS)):
                 names = [name.strip() for name in row]
-                event = _EVENT & event_fields(names).keys()
-                operation = _OPERATION & operation_fields(names).keys()
+                usual = _as_mapped(names, meanings)
+                event = _EVENT & event_fields(usual).keys()
+                operation = _OPERATION & operation_fields(usual).keys()
                 if max(len(event), len(operation)) >= least:
                     return separator, place, names
     return None
@@ -141,13 +148,14 @@ def _rows(text: Text, separator: str) -> Iterator[tuple[int, list[str]]]:
 
 
 def _objects(
-    text: Text, separator: str, header: int, names: Sequence[str]
+    text: Text, separator: str, header: int, names: Sequence[str], usual: Sequence[str]
 ) -> Iterator[tuple[int, Mapping[str, Any]]]:
-    operation, event = operation_fields(names), event_fields(names)
+    """``names`` are those of the columns in the file, and ``usual`` those after ``--map``."""
+    operation, event = operation_fields(usual), event_fields(usual)
     times = {operation.get("start"), operation.get("end"), event.get("time")}
-    readers = [_time if separator != "," and name in times else _value for name in names]
+    readers = [_time if separator != "," and name in times else _value for name in usual]
     if "key" in event:
-        readers[names.index(event["key"])] = _key
+        readers[usual.index(event["key"])] = _key
     rows = _rows(text, separator)
     at = 0
     try:

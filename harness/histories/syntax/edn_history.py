@@ -7,8 +7,10 @@ from functools import lru_cache
 from harness.core.values import Value, show
 from harness.histories.entry import TYPES, Entry, Stray
 from harness.histories.field_names import event_fields, version_fields, version_names
+from harness.histories.meanings import Meanings, as_word, option
 from harness.histories.reading import Reading
 from harness.histories.syntax.edn import Form, Forms, record
+from harness.histories.syntax.mapped import mapped
 from harness.histories.syntax.transaction_steps import Omissions
 
 _FIELDS = (":process", ":type", ":f", ":value", ":error")
@@ -36,6 +38,10 @@ def read_edn(reading: Reading) -> None:
             case _:
                 raise text.error(at, f"expected the map of an event, found {_brief(form)}")
         try:
+            event = _mapped(event, reading.meanings) if reading.meanings else event
+        except ValueError as error:
+            raise text.error(at, str(error)) from None
+        try:
             entry = _entry(at, event, omissions)
         except ValueError as error:
             reading.strays.append(_stray(at, event, _other_map(event) or str(error)))
@@ -45,6 +51,11 @@ def read_edn(reading: Reading) -> None:
         reading.events.append(entry)
     if forms.cut is not None:
         reading.cut_off(forms.cut)
+
+
+def _mapped(event: dict[Value, Value], meanings: Meanings) -> dict[Value, Value]:
+    named = {as_word(name): value for name, value in event.items()}
+    return {f":{name}": value for name, value in mapped(named, meanings).items()}
 
 
 def _entry(at: int, event: dict[Value, Value], omissions: Omissions) -> Entry:
@@ -64,11 +75,12 @@ def _entry(at: int, event: dict[Value, Value], omissions: Omissions) -> Entry:
     if process is None:
         found = _brief(get(":process"))
         names = ", ".join(f":{name}" for name, _ in _others(event))
-        advice = f". If it is in one of {names:.100}, rename this field" if names else ""
+        advice = f". If it is in one of {names:.100}, pass --map FIELD=process" if names else ""
         raise ValueError(f"expected :process with a number or a name, found {found}{advice}")
     if kind not in TYPES:
         found = _brief(get(":type"))
-        raise ValueError(f"expected :type with :invoke, :ok, :fail or :info, found {found}")
+        advice = f". If it means ok, pass {option(kind[:40], 'ok')}" if kind else ""
+        raise ValueError(f"expected :type with :invoke, :ok, :fail or :info, found {found}{advice}")
     if f is None:
         raise ValueError(f"expected :f with the name of a function, found {_brief(get(':f'))}")
     index = get(":index")

@@ -23,15 +23,16 @@ from harness.histories.field_names import (
     version_fields,
 )
 from harness.histories.jsonl import frozen
+from harness.histories.meanings import option
 from harness.histories.reading import CUT_OFF, Reading
 from harness.histories.reasons import Reason, reason_of
 from harness.histories.source import Text
 from harness.histories.syntax.jepsen_log import read_jepsen_log
+from harness.histories.syntax.mapped import mapped
 from harness.histories.syntax.operation_records import is_operation, read_operations
 from harness.histories.syntax.other_names import (
     Object,
     Objects,
-    process_field,
     renamed,
     steps_field,
     whole_transactions,
@@ -74,6 +75,8 @@ def read_objects(reading: Reading, objects: Iterator[tuple[int, Object]]) -> Non
     Raises:
         FormatError: an object is none of these.
     """
+    if reading.meanings:
+        objects = ((at, _mapped(reading, at, data)) for at, data in objects)
     head = [*islice(objects, _HEAD)]
     if not head:
         return
@@ -88,31 +91,28 @@ def read_objects(reading: Reading, objects: Iterator[tuple[int, Object]]) -> Non
         reading.change(timed=False)
         read_operations(reading, joined(reading, objects))
     else:
-        _read_records(reading, _with_usual_names(reading, head, objects))
+        _read_records(reading, _with_steps(reading, head, objects))
 
 
-def _with_usual_names(reading: Reading, head: Objects, objects: Objects) -> Objects:
-    """Renames the fields with the steps and with the process, if only their values show them."""
-    first = next((data for _, data in head if _is_entry(data) or _has_type(data)), {})
+def _mapped(reading: Reading, at: int, data: Object) -> Object:
+    try:
+        return mapped(data, reading.meanings)
+    except ValueError as error:
+        raise reading.text.error(at, str(error)) from None
+
+
+def _with_steps(reading: Reading, head: Objects, objects: Objects) -> Objects:
+    """Renames the field with the steps of transactions, if only its values show it."""
     with_steps = next((data for _, data in head if steps_field(data)), None)
-    if with_steps is not None:
-        steps = steps_field(with_steps) or ""
-        names = event_fields([*with_steps])
-        if "value" not in names and steps != names.get("result"):
-            objects = renamed(objects, steps, "value")
-            reading.assume("field-as-steps", f"the field {steps} counts as the steps")
-        if not _has_type(with_steps) or (is_operation(with_steps) and not _is_call(with_steps)):
-            return whole_transactions(objects)
-    if any("process" in _plain(data) for _, data in head) or is_operation(first):
+    if with_steps is None:
         return objects
-    objects = [*objects]
-    events = [(_type(_plain(data)["type"]), data) for _, data in objects if _has_type(data)]
-    calls = [
-        (kind == "invoke", data) for kind, data in events if kind != "info" or "f" in _plain(data)
-    ]
-    if calls and (process := process_field(calls)):
-        reading.assume("field-as-process", f"the field {process} counts as the process")
-        return renamed(objects, process, "process")
+    steps = steps_field(with_steps) or ""
+    names = event_fields([*with_steps])
+    if "value" not in names and steps != names.get("result"):
+        objects = renamed(objects, steps, "value")
+        reading.assume("field-as-steps", f"the field {steps} counts as the steps")
+    if not _has_type(with_steps) or (is_operation(with_steps) and not _is_call(with_steps)):
+        return whole_transactions(reading, objects)
     return objects
 
 
@@ -228,10 +228,14 @@ def _brief(data: Object) -> str:
 
 
 def _hint(event: Object) -> str:
-    """How to get the events out of the messages of a log. Empty if the messages have no events."""
+    """What the user can do about an object that is no event. It may be a message of a log."""
     for name, value in event.items() if "process" not in event else ():
         if isinstance(value, dict) or (isinstance(value, str) and value.startswith("{")):
             return f". If the events are in {name!r}: jq -r '.{name}' FILE | harness check -"
+    if lacking := [field for field in _NAMES if field not in event]:
+        return f". If another field is the {lacking[0]}, pass {option('FIELD', lacking[0])}"
+    if isinstance(kind := event["type"], str) and _type(kind) not in TYPES:
+        return f". If this type means ok, pass {option(kind[:40], 'ok')}"
     return ""
 
 
@@ -281,7 +285,7 @@ def _beginning(reading: Reading) -> tuple[int, bool]:
     if content[at : at + 1] == "[":
         return _after_blanks(content, at + 1), True
     first, end = _peek(content, at)
-    if _is_entry(first):
+    if first is not None and _is_entry(_mapped(reading, at, first) if reading.meanings else first):
         return at, False
     lists = _lists_of_events(content, at)
     if len(lists) > 1:

@@ -19,6 +19,7 @@ from typing import Any
 from harness.core.values import freeze
 from harness.histories.entry import Answer, Entry, Stray, name_of, process_of
 from harness.histories.field_names import Fields
+from harness.histories.meanings import Meanings
 from harness.histories.reading import Reading
 
 CODES = {0: "get", 1: "put", 2: "append"}
@@ -42,7 +43,7 @@ def read_operations(reading: Reading, objects: Iterable[tuple[int, Mapping[str, 
     records: list[Answer] = []
     for at, data in objects:
         fields = Fields(data)
-        call = _call(at, fields)
+        call = _call(at, fields, reading.meanings)
         if isinstance(call, Stray):
             reading.strays.append(call)
             continue
@@ -51,7 +52,7 @@ def read_operations(reading: Reading, objects: Iterable[tuple[int, Mapping[str, 
     reading.answers = reading.records = records
     reading.events = [it.call for it in records] + [it.completion for it in records]
     if records and not any("end" in it.fields for it in records):
-        words = "the operations have no end. Add the time as the field `end`"
+        words = "the operations have no end. Add the field `end`, or pass --map FIELD=end"
         raise reading.text.error(records[0].call.at, words)
     for index, event in enumerate(reading.events):
         event.index = index
@@ -59,12 +60,12 @@ def read_operations(reading: Reading, objects: Iterable[tuple[int, Mapping[str, 
     reading.assume("records", words)
 
 
-def _call(at: int, fields: Fields) -> Entry | Stray:
+def _call(at: int, fields: Fields, meanings: Meanings) -> Entry | Stray:
     request = fields.request()
     node = fields.get("node", request.get("node"))
     given = fields.get("process", request.get("process"))
     process = process_of(given) if isinstance(given, int | float | str) else None
-    f = request.get("f")
+    f = meanings.function_of(request.get("f")) or request.get("f")
     if isinstance(f, int):
         # Porcupine's register has True for a read and False for a write.
         f = CODES.get(1 - f if isinstance(f, bool) else f)

@@ -10,7 +10,7 @@ from pathlib import Path
 
 from harness.checker.checks.consistency import LinearizabilityCheck
 from harness.checker.checks.duplicates import DuplicateCheck, has_repeated_elements
-from harness.checker.checks.linearizability import DOUBTFUL, DOUBTFUL_KEYS, When, explaining
+from harness.checker.checks.linearizability import When, explaining
 from harness.checker.checks.locks import LeaseCheck, LockCheck
 from harness.checker.checks.revisions import RevisionCheck
 from harness.checker.checks.sums import SumCheck, comparable
@@ -47,6 +47,7 @@ from harness.histories.guesses.streams import earlier_data
 from harness.histories.jsonl import Header
 from harness.histories.memory_cap import within_memory
 from harness.histories.reading import Assumption, Doubt, Recorded
+from harness.runs.judge.beginnings import with_known_beginning
 from harness.runs.judge.history_adequacy import why_untested
 from harness.runs.judge.refusals import with_unclear_refusals
 from harness.runs.judge.run_checks import Choices, Judged, judged_history, run_timed
@@ -92,9 +93,15 @@ def _if_certain(judged: Judged, recorded: Recorded, choices: Choices) -> Judged:
         return judged
     choices = replace(choices, limits=explaining(choices.limits), verdict_only=True)
     for doubt in recorded.doubts_of_pass():
-        if _outcome_otherwise(doubt, judged.path, recorded, choices) is RunOutcome.BROKEN:
-            words = f"The history passes only if {doubt.assumption}. {doubt.advice}"
-            return judged.undecided(words)
+        outcome = _outcome_otherwise(doubt, judged.path, recorded, choices)
+        if outcome is RunOutcome.BROKEN or (outcome is None and not doubt.unlikely):
+            return judged.undecided(
+                f"The history passes only if {doubt.assumption}. {doubt.advice}"
+            )
+        if outcome is RunOutcome.UNDECIDED:
+            return judged.undecided(
+                f"The history may pass only if {doubt.assumption}. {doubt.advice}"
+            )
     if recorded.header.origin_monotonic_ns:  # The harness records each failed comparison as such.
         return judged
     # A pass must not wait long for a search that only decides about a message.
@@ -110,6 +117,8 @@ def _if_certain(judged: Judged, recorded: Recorded, choices: Choices) -> Judged:
 def _with_initial_hint(judged: Judged, recorded: Recorded, choices: Choices) -> Judged:
     """Names the model with which the history passes, if only initial values make a violation."""
     record = judged.record
+    if judged.outcome is not RunOutcome.BROKEN:
+        return judged
     model = "multi-register" if judged.model == RW_REGISTER else judged.model or ""
     entry = MODELS.get(model.partition(":")[0])
     if entry is None or "initial" not in entry.options or "initial=" in model:
@@ -370,32 +379,13 @@ def _judge_guessed(path: Path, recorded: Recorded, choices: Choices) -> Judged:
     judged = judged_as(guessed.models[0])
     if any(it.verdict is Verdict.INVALID for it in judged.record.results[1:]):
         return judged  # These checks need no model.
-    if guessed.proves_violation and len(guessed.models) == 1:
-        return _without_doubt(judged, guessed.names[0], judged_as)
-    return _same_for_all_models(judged, guessed, judged_as)
+    if not guessed.proves_violation or len(guessed.models) > 1:
+        judged = _same_for_all_models(judged, guessed, judged_as)
 
+    def check(model: str, history: History, other: Choices) -> Judged:
+        return _judge_as(model, path, replace(recorded, history=history), other)
 
-def _without_doubt(judged: Judged, name: str, judged_as: Callable[[str], Judged]) -> Judged:
-    """Returns the verdict for the model ``name`` with an unknown initial state, if it is certain.
-
-    Raises:
-        UsageError: the history passes only for an initial state that it may have produced itself.
-    """
-    figures = judged.record.results[0].figures
-    doubtful, keys = figures.get(DOUBTFUL), figures.get(DOUBTFUL_KEYS)
-    if judged.outcome is not RunOutcome.PASSED or doubtful is None:
-        return judged
-    strict = judged_as(name).record
-    sentences = (
-        it.sentence
-        for it in strict.results[0].anomalies
-        if isinstance(keys, tuple) and it.key in keys
-    )
-    sentence = next(sentences, strict.ending.sentence)
-    raise UsageError(
-        f"{sentence.removesuffix('.')}. This is legal only if {doubtful}. Pass --model {name} if "
-        f"nothing was there at first, or --model {name}:initial=any."
-    )
+    return with_known_beginning(judged, choices, check)
 
 
 def _same_for_all_models(

@@ -6,14 +6,17 @@ import signal
 import threading
 import time
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import replace
 from pathlib import Path
 
-from harness.core.errors import OutOfTime, UsageError
+from harness.core.errors import HarnessError, OutOfTime, UsageError
 from harness.core.protocols import Limits
 from harness.core.util.signals import raise_lost_ctrl_c
 from harness.histories.formats import read_history, read_merged
+from harness.histories.merging import Outline
+from harness.histories.reading import Recorded
+from harness.histories.source import STANDARD_INPUT
 from harness.runs.judge.history import judge_history
 from harness.runs.judge.run_checks import Choices, Judged
 
@@ -51,16 +54,27 @@ def _judge(path: Path, choices: Choices, merged: tuple[Path, ...]) -> Judged:
                     require_whole(path)
                     record = load_run(path)
                 return judge_run(path, record, choices)
-        with _in_time(path, choices.limits):
-            if merged:
-                recorded = read_merged((path, *merged), choices.format)
-            else:
-                recorded = read_history(path, choices.format)
-        return judge_history(path, recorded, choices)
+        return judge_history(path, _read(path, choices, merged), choices)
     except UsageError as error:
         if str(error).startswith((str(path), *map(str, merged))):
             raise
         raise UsageError(f"{path}: {error}") from error
+
+
+def outline_of(path: Path, choices: Choices) -> Outline | None:
+    """The outline of a file. None if it cannot be read, or only once."""
+    with suppress(HarnessError, OSError, MemoryError):  # The check of this path reports it.
+        if path != STANDARD_INPUT and path.is_file():
+            choices = replace(choices, limits=choices.limits.from_now())
+            return Outline.of(_read(path, choices, ()).history)
+    return None
+
+
+def _read(path: Path, choices: Choices, merged: tuple[Path, ...]) -> Recorded:
+    with _in_time(path, choices.limits):
+        if merged:
+            return read_merged((path, *merged), choices.format, choices.meanings)
+        return read_history(path, choices.format, choices.meanings.given)
 
 
 @contextmanager

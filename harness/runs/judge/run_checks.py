@@ -16,6 +16,7 @@ from harness.core.results.outcome import RunOutcome
 from harness.core.run import Ending, RunRecord
 from harness.core.traits import CheckerTraits
 from harness.core.verdict import CheckResult, Verdict, gravest, worst
+from harness.histories.meanings import NO_MEANINGS, Meanings
 from harness.histories.reading import Recorded
 from harness.runs.judge.remarks import repeated_delivery
 from harness.runs.judge.verdict import ending_of_history
@@ -36,6 +37,7 @@ class Choices:
     limits: Limits = field(default_factory=Limits)
     promise: str | None = None
     verdict_only: bool = False
+    meanings: Meanings = NO_MEANINGS
 
     def flags(self) -> dict[str, str]:
         """The flags and values of a command with these choices. Defaults are left out."""
@@ -47,6 +49,7 @@ class Choices:
         return {
             "--model": self.model or "",
             "--format": self.format,
+            "--map": str(self.meanings),
             "--promise": self.promise or "",
             "--engine": self.engine,
             "--timeout": f"{self.limits.time_s:f}".rstrip("0").rstrip("."),

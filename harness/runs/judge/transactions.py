@@ -29,6 +29,9 @@ from harness.core.verdict import LEVELS, LINEARIZABLE
 from harness.histories.reading import Recorded
 from harness.runs.judge.run_checks import Choices, Judged, judged_history, run_timed
 
+WITH_OLD_DATA = "multi-register:initial=any"
+"""The model with which a user says that the keys may have had values at first."""
+
 
 def judge_transactions(
     path: Path, recorded: Recorded, choices: Choices, as_one_object: Callable[[Choices], Judged]
@@ -59,9 +62,11 @@ def judge_transactions(
     if model == LIST_APPEND:
         require_lists(samples(history.operations))
 
+    searched_model = given if given in (None, WITH_OLD_DATA) else "multi-register"
+
     def searched(*decisive: RunOutcome) -> Judged | None:
         with suppress(UsageError):
-            strict = replace(choices, promise=LINEARIZABLE, model=given and "multi-register")
+            strict = replace(choices, promise=LINEARIZABLE, model=searched_model)
             if (other := as_one_object(strict)).outcome in decisive:
                 return other
         return None
@@ -81,8 +86,8 @@ def judge_transactions(
     garbage = GARBAGE_READ in judged.record.results[0].figures
     if searchable and garbage and (passed := searched(RunOutcome.PASSED)):
         return passed
-    if given is None:
-        judged = _with_initial_rows(judged, judged_as)
+    if given in (None, WITH_OLD_DATA):
+        judged = _with_initial_rows(judged, judged_as, level, has_old_data=given is not None)
     if registers and judged.record.results[0].limit is not None:
         broken = [RunOutcome.BROKEN] if level == STRICT_SERIALIZABLE else []
         return searched(RunOutcome.PASSED, *broken) or judged
@@ -95,7 +100,9 @@ def _begins_empty(recorded: Recorded) -> bool:
     return of_elle or all_reads_failed(recorded.history)
 
 
-def _with_initial_rows(judged: Judged, judged_as: Callable[[History], Judged]) -> Judged:
+def _with_initial_rows(
+    judged: Judged, judged_as: Callable[[History], Judged], level: str, *, has_old_data: bool
+) -> Judged:
     """Checks a history with a violation again, if its keys may have had values at first."""
     record = judged.record
     if record.ending.outcome is not RunOutcome.BROKEN:
@@ -108,11 +115,11 @@ def _with_initial_rows(judged: Judged, judged_as: Callable[[History], Judged]) -
     if other.outcome is RunOutcome.PASSED:  # No proof needs the added transaction.
         history = replace(record.history, warnings=warnings)
         other = replace(other, record=replace(other.record, history=history))
-    if assumed.likely or other.outcome is RunOutcome.BROKEN:
+    if other.outcome is RunOutcome.BROKEN or has_old_data or (assumed.likely and assumed.is_blank):
         return other
     return judged.undecided(
-        f"There is a violation unless {assumed.words}. Record the initial data as the first "
-        f"transaction, or pass --model {judged.model} if there was none.",
+        f"There is a violation unless {assumed.words}. Pass --model {judged.model} if nothing was "
+        f"there at first, or --model {WITH_OLD_DATA} --promise {level}."
     )
 
 

@@ -108,8 +108,8 @@ def test_the_general_parser_reads_the_numbers_that_are_not_cut_out(tmp_path):
     [
         (":id 1", ":id 1", True),
         ("", ":error :cas-failed :debug 1", True),
-        ("", ":current nil", False),
-        ("", ":error :cas-failed :reason nil", False),
+        ("", ":current nil", True),
+        ("", ":error :conflict :reason nil", False),
         (":table nil", "", False),
     ],
 )

@@ -47,10 +47,9 @@ def renamed(events, old, new):
         ("t_ns", lambda place: 1_790_000_000 * 10**9 + place),
         ("when", lambda place: f"10:00:0{place}.5"),
         ("timestamp", lambda place: place / 8),
-        ("noted", lambda place: f"2026-03-01T10:00:0{place}Z"),
     ],
 )
-def test_times_in_any_field_order_lines_that_were_flushed_late(tmp_path, write, name, clock):
+def test_times_with_other_names_order_lines_that_were_flushed_late(tmp_path, write, name, clock):
     texts = (write(flushed_late(timed(events, name, clock))) for events in (STALE, FRESH))
     assert [check(tmp_path, text)["exit_code"] for text in texts] == [1, 0]
 
@@ -64,11 +63,14 @@ def test_calls_and_completions_may_name_their_times_differently(tmp_path):
 
 
 @pytest.mark.parametrize("write", [as_json, as_edn])
-@pytest.mark.parametrize("events", [STALE, FRESH], ids=["stale", "fresh"])
-def test_a_field_that_may_be_a_counter_does_not_decide_against_the_lines(tmp_path, write, events):
-    found = check(tmp_path, write(flushed_late(timed(events, "tick"))))
+@pytest.mark.parametrize("clock", [int, lambda place: f"2026-03-01T10:00:0{place}Z"])
+@pytest.mark.parametrize(("events", "code"), [(STALE, 1), (FRESH, 0)], ids=["stale", "fresh"])
+def test_a_field_that_may_be_a_clock_does_not_decide(tmp_path, write, clock, events, code):
+    text = write(flushed_late(timed(events, "tick", clock)))
+    found = check(tmp_path, text)
     assert found["exit_code"] == 3
-    assert "only if the field tick orders the events" in found["sentence"]
+    assert "only if the field tick is not the time" in found["sentence"]
+    assert check(tmp_path, text, "--map", "tick=time")["exit_code"] == code
 
 
 @pytest.mark.parametrize("numbers", [[1, 2, 3, 4, 1, 2], [7, 7, 9, 9, 8, 8]], ids=["lines", "ids"])
@@ -84,13 +86,14 @@ def test_counters_of_clients_and_ids_are_no_times(tmp_path, numbers):
 def test_other_names_of_the_process(tmp_path, write, name):
     events = timed(timed(renamed(STALE, "process", name)), "op_id", lambda place: (place + 1) // 2)
     (path := tmp_path / "history").write_text(write(events))
-    assert [operation.process for operation in read_history(path).history.operations] == [1, 1, 2]
+    history = read_history(path, meanings={} if name == "p" else {name: "process"}).history
+    assert [operation.process for operation in history.operations] == [1, 1, 2]
 
 
 @pytest.mark.parametrize("write", [as_json, as_edn])
-def test_a_refusal_names_the_fields_if_none_pairs_the_events(tmp_path, write):
-    events = timed(renamed(STALE, "process", "actor"), "actor")
-    found = check(tmp_path, write(events))
+def test_a_refusal_names_the_fields_that_may_be_the_process(tmp_path, write):
+    found = check(tmp_path, write(renamed(STALE, "process", "actor")))
+    assert "--map FIELD=process" in found["error"]
     assert (found["exit_code"], "actor" in found["error"]) == (2, True)
 
 
@@ -197,12 +200,14 @@ def test_a_field_of_edn_may_be_the_key(tmp_path):
     ("write", "name"), [(as_edn, "observed"), (as_json, "observed"), (as_csv, "total")]
 )
 def test_an_add_may_report_its_total(tmp_path, write, name):
-    def verdict(total):
+    def verdict(total, *options):
         adds = *call(0, "add", 2, **{name: 2}), *call(1, "add", 3, **{name: total})
-        return check(tmp_path, write(timed([*call(0, "read", result=0), *adds])))
+        return check(tmp_path, write(timed([*call(0, "read", result=0), *adds])), *options)
 
-    assert [verdict(total)["exit_code"] for total in (5, 8, 2)] == [0, 1, 1]
-    assert f"the field {name} counts as the total" in verdict(8)["warnings"]
+    assert [verdict(total)["exit_code"] for total in (5, 8, 2)] == [0, 3, 3]
+    assert f"--map {name}=result" in verdict(8)["sentence"]
+    mapped = (verdict(total, "--map", f"{name}=result") for total in (5, 8, 2))
+    assert [found["exit_code"] for found in mapped] == [0, 1, 1]
 
 
 @pytest.mark.parametrize(
@@ -256,7 +261,8 @@ def test_the_answer_to_a_send_may_be_no_offset(tmp_path, answer):
 
 def test_a_read_shows_what_a_watched_key_held_at_first(tmp_path):
     events = [*call(2, "read", result=9), *FIRST, *call(3, "watch", 0, result=[[1, 9], [2, 4]])]
-    assert [check(tmp_path, as_json(some))["exit_code"] for some in (events, events[2:])] == [0, 3]
+    assert [check(tmp_path, as_json(some))["exit_code"] for some in (events, events[2:])] == [2, 3]
+    assert check(tmp_path, as_json(events), "--model", "register:initial=any")["exit_code"] == 0
 
 
 def watched(*more, events=((1, 4), (2, 5))):

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+
 import pytest
 
 from harness.histories.guesses.ignored_answers import may_be_answers
@@ -59,7 +61,7 @@ def test_a_field_with_any_name_may_be_the_outcome(tmp_path, verdict, good, bad):
     for write, steps in ((as_csv, STALE), (as_json, STALE), (as_csv, EMPTY)):
         found = check(tmp_path, write(records(steps, zzz=[good, bad, good, good])))
         assert found["exit_code"] == UNDECIDED
-        assert "the field zzz" in str(found) and "`status`" in str(found)
+        assert "the field zzz" in str(found) and re.search(r"--map zzz(.n)?=status", str(found))
     other_call_failed = records([*STALE, ("put", "c")], zzz=[*[good] * 4, bad])
     assert verdict(as_csv(other_call_failed)) == BROKEN
 

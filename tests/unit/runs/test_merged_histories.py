@@ -1,5 +1,7 @@
 """The files of several clients can be checked as one history."""
 
+import json
+
 import pytest
 
 from tests.cli.commands import harness, last_json
@@ -40,11 +42,14 @@ def test_the_report_repeats_the_check_with_all_files(tmp_path):
     assert "harness check a b --merge" in (tmp_path / "page.html").read_text()
 
 
-def test_only_files_that_look_like_one_test_get_a_warning(tmp_path):
-    done = check(tmp_path, map(as_json, files(4)))
-    assert done.returncode == 0 and "--merge" in done.stderr
+def test_only_files_that_look_like_one_test_are_refused(tmp_path):
+    texts = [*map(as_json, files(4))]
+    done = check(tmp_path, texts, "--json")
+    assert done.returncode == 2 and "--merge" in done.stderr
+    assert [json.loads(line)["exit_code"] for line in done.stdout.splitlines()] == [2, 2]
+    assert check(tmp_path, texts, "--no-merge", "--model", "register:initial=any").returncode == 0
     whole = as_json(timed(call(0, "write", 4) + call(1, "read", result=4)))
-    assert not check(tmp_path, [whole, whole]).stderr
+    assert check(tmp_path, [whole, whole]).returncode == 0
 
 
 @pytest.mark.parametrize(

@@ -74,7 +74,9 @@ def test_a_number_may_have_an_unknown_value_at_first(tmp_path: Path) -> None:
         {"process": 0, "type": "ok", "f": "increment"},
     ]
     path.write_text("".join(f"{json.dumps(event)}\n" for event in events))
-    assert judge(path, Choices()).record.ending.outcome is RunOutcome.PASSED
+    with pytest.raises(UsageError, match="or --model number:initial=any"):
+        judge(path, Choices())
+    assert judge(path, Choices("number:initial=any")).outcome is RunOutcome.PASSED
 
 
 Step = tuple[int, str, Value, Value]

@@ -77,7 +77,7 @@ def ending(request, tmp_path, monkeypatch):
         ("x:10; x=11; !x=10; x:11", SERIAL, 3, "x held 10"),
         ("x:[9] y:null; x+1 y+1; x:[9,1] y:[1]", SERIAL, 3, "x held [9] at first"),
         ("x+1 y+1; x:[9,1] y:[1]", SERIAL, 1, "garbage"),
-        ("x:10 y:20 x=11; x:11 y:20", SERIAL, 0, "strict serializable in 2 committed"),
+        ("x:10 y:20 x=11; x:11 y:20", SERIAL, 3, "x held 10"),
         ("1@x:0 y:0 x=1; 1@x:1 x=0; 1@x:0", "strict-serializable", 0, "kept strict"),
         ("x=1; x:0; x:1", SERIAL, 0, "stale read"),
         ("x:10 x=11; x:10 x=12", SI, 1, "1 lost update"),
@@ -209,9 +209,10 @@ def test_single_operations_with_an_isolation_level(ending):
 
 
 @pytest.mark.parametrize("error", ["key not found", 404, "empty", ["timeout", "not found"]])
-def test_a_failed_read_proves_nothing(error, ending):
+def test_a_failed_read_proves_no_violation(error, ending):
     failed = "read", None, {"type": "fail", "error": error}
-    assert ending(calls(("write", 1), failed, ("read", 1))).exit_code == 0
+    assert ending(calls(("write", 1), failed, ("read", 1))).exit_code == 3
+    assert ending(calls(failed, ("write", 1), ("read", 1))).exit_code == 0
 
 
 def test_a_successful_read_stays_successful(ending):

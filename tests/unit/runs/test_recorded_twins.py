@@ -19,7 +19,7 @@ from harness.runs.judge.path import judge
 from harness.runs.judge.run_checks import Choices
 from tests.oracles.fuzz_shapes import text_of
 
-PASSED, BROKEN, UNDECIDED, INCONCLUSIVE = 0, 1, 3, 4
+PASSED, BROKEN, REFUSED, UNDECIDED, INCONCLUSIVE = range(5)
 CALL = re.compile(r"^(?:(\d+)@)?([!?]?)(\w+)(?: ([^ >#]+))?(?: >(\S+))?(?: #(\d+))?$")
 SENT, WROTE = "send 1 >4; send 2 >5", "write 1; write 2"
 HALF = '?txn [["append",1,5],["append",2,6]]'
@@ -114,10 +114,8 @@ def outcome(record):
         ("?write 1; read >0", INCONCLUSIVE),
         ("?write 1; read >1", PASSED),
         ("?add 1; read >[]", INCONCLUSIVE),
-        ("?add 1; read >[7]", INCONCLUSIVE),
         ("?add 1; read >[1]", PASSED),
         ("?add 1; ?add 1; read >2", PASSED),
-        ("?add 1; read >70", INCONCLUSIVE),
         ("!enqueue 1; dequeue", INCONCLUSIVE),
         ("enqueue 1; ?dequeue", INCONCLUSIVE),
         (f"{HALF}; {read(1, [])}", INCONCLUSIVE),
@@ -148,6 +146,12 @@ def test_all_formats_agree(calls, expected, checked):
 )
 def test_large_processes_are_final_after_all_changes(calls, expected, checked):
     assert outcome(checked(calls, "jsonl")) == outcome(checked(calls, "json")) == expected
+
+
+@pytest.mark.parametrize(("answer", "model"), [("[7]", "set"), ("70", "counter")])
+def test_old_data_shows_no_unanswered_addition(answer, model, checked):
+    record = checked(f"?add 1; read >{answer}", "edn", f"{model}:initial=any")
+    assert outcome(record) == INCONCLUSIVE
 
 
 def test_a_named_model_needs_reads_too(checked):
@@ -251,16 +255,16 @@ def test_no_verdict_depends_on_the_seed_of_hashes(tmp_path):
         (tmp_path / name).write_text(text_of([*events(calls)], "json"))
 
     def verdicts(seed):
-        command = [sys.executable, "-m", "harness", "check", "--json", *files]
+        command = [sys.executable, "-m", "harness", "check", "--json", "--no-merge", *files]
         environment = os.environ | {"PYTHONHASHSEED": seed}
         done = subprocess.run(
             command, cwd=tmp_path, env=environment, capture_output=True, check=False
         )
         return [
-            (line["exit_code"], line["sentence"])
+            (line["exit_code"], line.get("sentence") or line["error"])
             for line in map(json.loads, done.stdout.splitlines())
         ]
 
     first, *others = map(verdicts, "123")
-    assert [code for code, _ in first] == [PASSED, BROKEN, PASSED]
+    assert [code for code, _ in first] == [PASSED, BROKEN, REFUSED]
     assert others == [first, first]

@@ -82,15 +82,29 @@ def refused(*, held=3, f="cas", more=(), **fields):
         {"error": "precondition", "current": 2},
         {"error": ["cas-failed", 2], "f": "compare-and-set"},
         {"error": "BadVersion"},
-        {"status": 412},
-        {"message": "PreconditionFailed"},
-        {"error": "conflict", "actual": 2},
     ],
     ids=str,
 )
 def test_a_wrong_refusal_is_a_violation(tmp_path, write, fields):
     codes = [check(tmp_path, write(refused(held=held, **fields)))["exit_code"] for held in (3, 2)]
     assert codes == [1, 0]
+
+
+@pytest.mark.parametrize("write", FORMATS)
+@pytest.mark.parametrize(
+    ("fields", "option"),
+    [
+        ({"status": 412}, "--map status=error"),
+        ({"message": "PreconditionFailed"}, "--map message=error"),
+        ({"error": "conflict", "actual": 2}, "--model cas-register:initial=any,mismatch=conflict"),
+    ],
+    ids=str,
+)
+def test_a_refusal_in_another_field_needs_an_option(tmp_path, write, fields, option):
+    found = check(tmp_path, write(refused(**fields)))
+    assert (found["exit_code"], option in found["sentence"]) == (3, True)
+    texts = (write(refused(held=held, **fields)) for held in (3, 2))
+    assert [check(tmp_path, text, *option.split())["exit_code"] for text in texts] == [1, 0]
 
 
 @pytest.mark.parametrize("kind", ["ok", "error", "return"])
