@@ -104,8 +104,8 @@ def test_a_gap_leaves_an_unanswered_dequeue_for_an_overtaken_element() -> None:
     problem = to_problem(operations, parse_model(FIFO))
     decide = queues.fifo(problem)
     assert decide is not None
-    empty = [it.end for it in problem.operations].index(50)
-    assert decide(int(problem.ends[empty]) + 1) is not None
+    first_late = [it.end for it in problem.operations].index(90)
+    assert decide(int(problem.ends[first_late])) is not None
 
 
 @pytest.mark.parametrize("name", [FIFO, BAG])
