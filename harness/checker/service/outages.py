@@ -212,7 +212,7 @@ class Outages:
         since, until = outage.since, outage.until
         spans = _spans(ordinary_faults(self.faults))
         faults = (fault for began, ended, fault in spans if began < until and since < ended)
-        found = [f"{fault_name(fault.kind)} {fault.id}" for fault in faults][:1]
+        found = [f"the {fault_name(fault.kind)} fault {fault.id}" for fault in faults][:1]
         if self.excuses.starvation.excused_ns(since, until) >= outage.length_ns / 4:
             found.append("an overload of this machine")
         if self.excuses.stuck_during(outage) or self.excuses.of_clients_ns(outage, since, until):
