@@ -19,7 +19,6 @@ from harness.checker.transactions.joins import (
 from harness.checker.transactions.levels import RW, WR, WW
 from harness.checker.transactions.table import Answers, Transactions, answers_of, common_lengths
 from harness.columns.arrays import Flags, Numbers, first_of_each, grouped
-from harness.core.operations import FIRST_FINAL
 
 
 def observe_lists(facts: Facts, lists: Answers) -> None:
@@ -225,7 +224,7 @@ class _Observer:
     def add_losses(self) -> None:
         """Records the acknowledged elements that are in none of the final reads."""
         facts, table, lists, calls = self._facts, self._table, self._lists, self._table.calls
-        final = (~table.is_write & (calls.process >= FIRST_FINAL)[table.owner]).nonzero()[0]
+        final = (~table.is_write & calls.is_final[table.owner]).nonzero()[0]
         if not len(final):
             return
         shown = np.zeros(len(lists.source), np.int64)

@@ -20,7 +20,6 @@ from harness.checker.transactions.levels import WR, WW
 from harness.checker.transactions.predicates import observe_predicates
 from harness.columns.arrays import Flags, Numbers
 from harness.columns.codes import NIL
-from harness.core.operations import FIRST_FINAL
 from harness.core.transactions import CLOSED_PREDICATE
 
 
@@ -156,7 +155,7 @@ class _Versions:
     def add_losses(self) -> None:
         """Data is lost if an acknowledged write had replaced the version of each final read."""
         facts, table, calls = self._facts, self._table, self._table.calls
-        final = facts.reads.step[calls.process[table.owner[facts.reads.step]] >= FIRST_FINAL]
+        final = facts.reads.step[calls.is_final[table.owner[facts.reads.step]]]
         if not len(final):
             return
         acknowledged = self._writes[calls.acknowledged[table.owner[self._writes]]]

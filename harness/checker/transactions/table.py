@@ -18,7 +18,7 @@ from harness.columns.rows import Rows
 from harness.columns.steps import APPEND, NO_LIST, READ, WRITE, Steps
 from harness.core import transactions
 from harness.core.history.columns import FOREVER, Columns, samples
-from harness.core.operations import Operation, Outcome
+from harness.core.operations import FIRST_FINAL, Operation, Outcome
 from harness.core.transactions import DELETE, INIT, LIST_APPEND, SELECT, TXN, Step
 from harness.core.values import Value
 
@@ -27,7 +27,8 @@ class Calls(NamedTuple):
     """One row for each transaction.
 
     Attributes:
-        end: ``FOREVER`` if the outcome is unknown.
+        process, start, end: numbers that compare as those of the history do. The end is
+            ``FOREVER`` if the outcome is unknown.
         acknowledged: whether the client was told that the transaction committed.
         is_init: whether the call gives the initial registers. Such a call is not acknowledged.
     """
@@ -39,6 +40,7 @@ class Calls(NamedTuple):
     acknowledged: Flags
     aborted: Flags
     is_init: Flags
+    is_final: Flags
 
 
 class Answers(NamedTuple):
@@ -123,14 +125,17 @@ def transactions_of(operations: Sequence[Operation], model: str | None = None) -
 def of_checked(operations: Sequence[Operation], model: str) -> Transactions:
     """The table of Python objects whose form is checked."""
     is_init = np.array([it.call.f == INIT for it in operations], bool)
+    times = _comparable([it.start for it in operations] + [it.end or 0 for it in operations])
+    has_end = np.array([it.end is not None for it in operations], bool)
     calls = Calls(
         event=numbers([it.index for it in operations]),
-        process=numbers([it.process for it in operations]),
-        start=numbers([it.start for it in operations]),
-        end=numbers([FOREVER if it.end is None else it.end for it in operations]),
+        process=_comparable([it.process for it in operations]),
+        start=times[: len(operations)],
+        end=np.where(has_end, times[len(operations) :], FOREVER),
         acknowledged=np.array([it.outcome is Outcome.OK for it in operations], bool) & ~is_init,
         aborted=np.array([it.outcome is Outcome.FAIL for it in operations], bool),
         is_init=is_init,
+        is_final=np.array([it.final for it in operations], bool),
     )
     each = [*map(steps_of, operations)]
     if model == transactions.CLOSED_PREDICATE:
@@ -164,6 +169,14 @@ def common_lengths(items: Numbers, one: Numbers, other: Numbers, limit: Numbers)
     return common
 
 
+def _comparable(values: Sequence[int]) -> Numbers:
+    """The numbers, or their ranks if some need more than 64 bits."""
+    try:
+        return numbers(values)
+    except OverflowError:
+        return np.unique(np.array(values, object), return_inverse=True)[1]
+
+
 def _fits_columns(operation: Operation, model: str) -> bool:
     """Whether the steps of this form need no conversion."""
     if operation.call.f != TXN or operation.call.key is not None:
@@ -182,6 +195,7 @@ def _calls_of(rows: Rows) -> Calls:
         acknowledged=rows.labelled(lambda it: it.outcome is Outcome.OK),
         aborted=rows.labelled(lambda it: it.outcome is Outcome.FAIL),
         is_init=np.zeros(len(rows), bool),
+        is_final=rows.column("process") >= FIRST_FINAL,
     )
 
 

@@ -107,6 +107,16 @@ def test_a_stale_read_violates_only_strict_serializability():
     assert check(made, "strict-serializable").anomalies[0].kind == "G-single-item-realtime"
 
 
+def test_times_and_processes_may_need_more_than_64_bits():
+    made = [
+        replace(it, process=it.process - 2**64, start=it.start + 2**64, end=it.end + 2**64)
+        for it in history("x+1", "x:[]", "x:[1]", serial=True).operations
+    ]
+    levels = check(History(made)).strength.levels
+    assert levels["strong-session-serializable"] is Verdict.VALID
+    assert levels["strict-serializable"] is Verdict.INVALID
+
+
 def test_dirty_reads_of_unknown_transactions_keep_read_uncommitted():
     """The unknown transaction may have aborted, and then its append of y never happened."""
     made = history("?x+1 y+1", "x:[1]", "x+2 y+2", "x:[2] y:[2]")
