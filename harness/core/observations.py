@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from contextlib import AbstractAsyncContextManager
 from dataclasses import dataclass, field
 from itertools import takewhile
 from typing import TYPE_CHECKING, Protocol
@@ -47,6 +48,11 @@ class OwnCalls(Protocol):
 
     def write(self, node: str, *, overwrites: bool = False) -> Future[None]:
         """Makes one write at a node. With ``overwrites``, it may replace or delete another one."""
+
+    def writing_after(
+        self, node: str, writes: int, *, overwrites: bool = False
+    ) -> AbstractAsyncContextManager[None]:
+        """Connects this number of clients before the block. Each makes one write right after it."""
 
     def read(self, node: str, since_ns: int | None = None) -> Future[None]:
         """Reads the last write of :meth:`write` at a node.

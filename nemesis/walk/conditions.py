@@ -13,7 +13,7 @@ from collections.abc import (
     Mapping,
     Sequence,
 )
-from contextlib import asynccontextmanager, suppress
+from contextlib import AbstractAsyncContextManager, asynccontextmanager, nullcontext, suppress
 from functools import partial
 from itertools import count
 
@@ -105,6 +105,12 @@ class Conditions:
         if not self._calls:
             return []
         return [self._calls.write(node, overwrites=self.overwrites) for _ in range(writes)]
+
+    def writing_after(self, node: str, writes: int) -> AbstractAsyncContextManager[None]:
+        """Connects a client for each write before the block. They write right after it."""
+        if not self._calls:
+            return nullcontext()
+        return self._calls.writing_after(node, writes, overwrites=self.overwrites)
 
     @asynccontextmanager
     async def writing(self, present: Sequence[str], writers: int) -> AsyncIterator[None]:

@@ -32,6 +32,7 @@ from harness.nemesis.walk.steps import (
     Stop,
     Without,
 )
+from harness.nemesis.walk.steps.hop import LONG_TAIL
 from harness.runs.execute import run_quietly
 from harness.runs.plan.prepare import plan_of, prepare_again
 from harness.runtime.netns import NetnsRuntime
@@ -79,6 +80,16 @@ def test_the_reference_raft_passes_a_step_of_each_way(tmp_path):
     assert any(tallies_of(record.faults)[0].crash_points.values())
     (at_port,) = [fault for fault in record.faults if fault.resolved.get("port") == PEER_PORT]
     assert at_port.proven and at_port.took_effect.figures["at_port"] > 0
+
+
+def test_the_reference_raft_drops_a_long_tail(tmp_path):
+    need("netns")
+    tail = LONG_TAIL + 8
+    steps = [hop(1, 2, way="reset", tail=tail), Heal()]
+    record = walked(tmp_path, steps, runtime="netns", min_operations=1, recovery_timeout=120)
+    assert record.ending.exit_code is ExitCode.VALID, record.ending.sentence
+    cut = story_of(record.faults)[0]
+    assert f"got {tail} writes while cut off" in cut.words
 
 
 def test_a_file_operation_waits_through_an_election_and_another_one_fails(tmp_path):

@@ -8,8 +8,8 @@ from __future__ import annotations
 import asyncio
 from bisect import bisect_left
 from collections import defaultdict
-from collections.abc import Awaitable, Callable, Iterable, Iterator, Sequence
-from contextlib import AsyncExitStack
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterator, Sequence
+from contextlib import AsyncExitStack, asynccontextmanager
 from dataclasses import dataclass, field
 from functools import partial
 from itertools import takewhile
@@ -31,6 +31,8 @@ limit their connections.
 LATEST_READS, OTHER_READS, OLD_READS = 12, 12, 4
 """A look at a node reads the latest keys, some others of its period, and some from before."""
 POLL_S = 0.05
+CONNECT_S = 3.0
+"""How long the clients of a tail may take to connect."""
 DRAWS = 20
 """How many calls are drawn from the workload to find a write."""
 
@@ -84,8 +86,32 @@ class SteadyClients:
     def write(self, node: str, *, overwrites: bool = False) -> asyncio.Future[None]:
         return self._start(node, partial(self._write, overwrites))
 
+    @asynccontextmanager
+    async def writing_after(
+        self, node: str, writes: int, *, overwrites: bool = False
+    ) -> AsyncIterator[None]:
+        cue = asyncio.Event()
+
+        async def write_on_cue(connected: asyncio.Future[None], send: Send) -> None:
+            await self._read(self._last_read(), send)  # Many clients connect at their first call.
+            connected.set_result(None)
+            await cue.wait()
+            await self._write(overwrites, send)
+
+        connections = [asyncio.Future[None]() for _ in range(writes)]
+        try:
+            for connected in connections:
+                self._start(node, partial(write_on_cue, connected))
+            await asyncio.wait(connections, timeout=CONNECT_S)
+            yield
+        finally:
+            cue.set()
+
+    def _last_read(self) -> list[Call]:
+        return [read for _, read in self._written[-1:]]
+
     def read(self, node: str, since_ns: int | None = None) -> asyncio.Future[None]:
-        reads = [read for _, read in self._written[-1:]]
+        reads = self._last_read()
         if since_ns is not None:
             first = bisect_left(self._written, since_ns, key=itemgetter(0))
             older = self._written[:first][:: -(first // OLD_READS + 1)]

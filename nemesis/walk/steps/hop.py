@@ -32,6 +32,9 @@ from harness.nemesis.walk.traps import MISSED_POINT
 from harness.nemesis.walk.walker import Walker, listed
 from harness.nemesis.walk.ways import HOLD, KILL, RESET, STALL, WAYS
 
+LONG_TAIL = 32
+"""A longer tail needs more clients than stay connected."""
+
 
 class Late(NamedTuple):
     """What becomes of the old messages of a link that opens. See :class:`GateOrder`."""
@@ -209,8 +212,10 @@ class _Hopping:
         self._calls.elected.clear()
         self._calls.set_quiet(is_quiet=not hop.is_busy)
         self._calls.overwrites = hop.overwrites
+        has_given_tail = await self._give_long_tail()
         async with walker.separating(self._nodes, hop.way, hop.port):
-            self._give_tail()
+            if not has_given_tail:
+                self._give_tail()
             await walker.wake(self._nodes)
         if self._others and (hop.port or hop.way == RESET):
             how = f"only at port {hop.port}" if hop.port else "with resets"
@@ -236,15 +241,33 @@ class _Hopping:
             self._calls.write(walker.writer)
             await self._cut_short(ending)
 
+    async def _give_long_tail(self) -> bool:
+        """A real leader may step down soon after a cut, and then stores no more writes.
+
+        So the clients connect beforehand, and write as soon as the gates are closed.
+        """
+        walker, tail, leader = self._walker, self._hop.tail, self._walker.leader
+        is_possible = walker.context.seen.sets_pace and self._gates.exist
+        if not (tail > LONG_TAIL and is_possible and walker.serves_with(leader)):
+            return False
+        async with self._calls.writing_after(leader, tail):
+            await self._gates.close()
+        self._note_tail([leader])
+        return True
+
     def _give_tail(self) -> None:
         walker, tail = self._walker, self._hop.tail
         leaders = [walker.leader] if walker.leader else walker.majority
         if tail and (running := [node for node in leaders if node not in walker.stopped]):
             for node in running:
                 self._calls.write(node, tail)
-            walker.evidence.with_tail.update({walker.leader} & {*running})
-            writes = "a write" if tail == 1 else f"{tail} writes"
-            walker.say(f"{listed(running)} got {writes} while cut off.")
+            self._note_tail(running)
+
+    def _note_tail(self, nodes: Sequence[str]) -> None:
+        walker, tail = self._walker, self._hop.tail
+        walker.evidence.with_tail.update({walker.leader} & {*nodes})
+        writes = "a write" if tail == 1 else f"{tail} writes"
+        walker.say(f"{listed(nodes)} got {writes} while cut off.")
 
     def _outer_links(self) -> frozenset[Link]:
         """The gates outside the majority that open. The firewall cuts those across."""
