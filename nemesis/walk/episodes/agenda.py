@@ -13,6 +13,8 @@ ACCOUNT = "ms for "
 """Begins the name under which a suite counts the time of a row's episodes."""
 SHORTEST_MS = 100
 """An episode counts with at least this time. Otherwise one without steps would stay due."""
+EARLY_MS = 300_000
+"""Rows have their early weights for this time of episodes. They then make up what they lack."""
 
 
 @dataclass(slots=True)
@@ -41,16 +43,23 @@ class Agenda:
         self.tried.add(row)
         self.learnt.add(self._account(row), max(SHORTEST_MS, took_ns // MILLISECOND))
 
+    def _weights(self) -> dict[str, int]:
+        is_early = sum(self.learnt[self._account(name)] for name in rows.ROWS) < EARLY_MS
+        return {
+            name: row.early_weight if is_early and row.early_weight else row.weight
+            for name, row in rows.ROWS.items()
+        }
+
     def due(self, possible: Collection[str], reached: Collection[str]) -> str:
         """The row with the least time for its weight. Hops get the time of impossible rows.
 
         They get it only when each row has had an episode, because slow servers allow only a few.
         A row that neither the suite nor this walk has ``reached`` has twice its weight.
         """
-        weights = {name: rows.ROWS[name].weight for name in possible if rows.ROWS[name].episode}
+        every = self._weights()
+        weights = {name: every[name] for name in possible if rows.ROWS[name].episode}
         if not any(map(self.is_untried, weights)):
-            every = sum(row.weight for row in rows.ROWS.values())
-            weights[rows.HOP] += every - sum(weights.values())
+            weights[rows.HOP] += sum(every.values()) - sum(weights.values())
 
         def fullness(row: str) -> float:
             is_new = not (row in reached or self.learnt.earlier.get(row))

@@ -7,7 +7,7 @@ from hypothesis import strategies as st
 
 from harness.core import checklist as rows
 from harness.nemesis.walk.abilities import Learnt
-from harness.nemesis.walk.episodes.agenda import Agenda
+from harness.nemesis.walk.episodes.agenda import EARLY_MS, Agenda
 from harness.nemesis.walk.ways import WAYS
 from harness.series.choice.progress import Progress, due
 from harness.series.choice.scenarios import CLUSTER
@@ -74,11 +74,19 @@ def spent_by_suite(costs_s, walks, episodes, possible=WEIGHTS):
 
 @given(st.fixed_dictionaries(dict.fromkeys(WEIGHTS, st.integers(1, 10))))
 def test_each_row_gets_its_share_even_if_each_walk_is_short(costs_s):
-    spent_s = spent_by_suite(costs_s, walks=60, episodes=5)
+    spent_s = spent_by_suite(costs_s, walks=100, episodes=5)
     seconds_per_weight = min(spent_s[row] / WEIGHTS[row] for row in WEIGHTS)
     assert seconds_per_weight > 0
     for row, weight in WEIGHTS.items():
         assert spent_s[row] - costs_s[row] <= (seconds_per_weight + 0.5) * weight
+
+
+def test_waits_get_little_of_the_first_minutes_and_then_make_up_for_it():
+    costs_s, early_s = dict.fromkeys(WEIGHTS, 1), EARLY_MS // 1000
+    early = spent_by_suite(costs_s, 1, early_s)
+    assert early[rows.DISK_WAIT] < early[rows.STORM]
+    later = spent_by_suite(costs_s, 1, 4 * sum(WEIGHTS.values()))
+    assert abs(later[rows.DISK_WAIT] - 4 * WEIGHTS[rows.DISK_WAIT]) <= 1
 
 
 def test_hops_get_the_time_of_the_rows_that_are_impossible():
