@@ -31,6 +31,7 @@ HASTE = 16
 """After this number of steps without progress, a spare counts one return less."""
 PATIENCE = 200
 """The number of steps without progress before the first local proof."""
+_LONGEST_PATIENCE = 10_000
 _DISTANCES = (0, 8, 64, 512)
 """How many returns before the call of the stuck operation a local proof looks for its anchor."""
 _DEPTH = 20_000
@@ -46,8 +47,11 @@ class Found(NamedTuple):
     culprit: int = NONE
 
 
-def search(history: Numbered, owner: int, budget: Budget) -> Found:
+def search(history: Numbered, owner: int, budget: Budget, refuted: int | None = None) -> Found:
     """Searches for a legal order of the operations on one object.
+
+    ``refuted`` is an operation whose return is known to have none. The search then only looks for an
+    earlier culprit, and gives up where that is hard.
 
     Raises:
         LimitReached: the budget is used up.
@@ -58,14 +62,17 @@ def search(history: Numbered, owner: int, budget: Budget) -> Found:
     while True:
         window, initial = windows.around(windows.first), int(history.effects.initial[owner])
         start = (window, initial, window.all, window.changes, 0, None)
-        walk, patience = _Walk(Moves(windows), start, windows.last, depth), PATIENCE
+        goal = windows.last if refuted is None else refuted
+        walk, patience = _Walk(Moves(windows), start, goal, depth), PATIENCE
         while not walk.run(budget, patience):
             if _is_refuted(windows, walk.moves.furthest, budget, patience):
                 return Found(None, walk.moves.furthest)
+            if refuted is not None and patience > _LONGEST_PATIENCE:
+                return Found(None, refuted)
             patience = 4 * patience if walk.stuck_at == walk.moves.furthest else PATIENCE
             walk.stuck_at = walk.moves.furthest
         if walk.has_arrived:
-            return Found(walk.trail)
+            return Found(walk.trail) if refuted is None else Found(None, refuted)
         if not walk.has_forgotten:
             return Found(None, walk.moves.furthest)
         depth *= 16

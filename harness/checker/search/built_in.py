@@ -64,7 +64,7 @@ def kinds_of(columns: Columns, model: Model) -> Numbers | None:
 def pose(columns: Columns, model: Model) -> Posed | None:
     """The effects of the operations. None unless they are those of registers or counters."""
     family = model.builtin.kind if model.builtin else None
-    shapes = _shapes(columns, model) if family in ("register", "kv", "counter") else None
+    shapes = _shapes(columns, model) if family in ("register", "kv", "mutex", "counter") else None
     if shapes is None or (family != "counter" and any(it.kind == UPDATE for it in shapes)):
         return None
     kind = _by_form(columns, [it.kind for it in shapes])

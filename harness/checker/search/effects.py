@@ -64,6 +64,11 @@ class Effects:
             to=self.to[wanted],
         )
 
+    @property
+    def are_registers(self) -> bool:
+        """Whether ``at`` and ``to`` are numbers of states, which say all about each operation."""
+        return not self.commutes and not np.isin(self.kind, (QUERY, UPDATE, OTHER)).any()
+
     def before(self, last: int | Numbers) -> tuple[Effects, Numbers]:
         """The history before a position, and the places of its operations in this one.
 

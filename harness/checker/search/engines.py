@@ -24,11 +24,12 @@ from harness.checker.search.limits import Budget, LimitReached, in_turns
 from harness.checker.search.monitors.registers import registers
 from harness.checker.search.moves import Trail
 from harness.checker.search.orders import legal_order, periods_of
+from harness.checker.search.shortcuts import in_order_of_return, refuted
 from harness.checker.search.windows import Numbered
-from harness.columns.arrays import Numbers, order_of_groups
+from harness.columns.arrays import Flags, Numbers, order_of_groups
 
 TINY = 24
-"""Up to this number of operations, the search is faster than the monitor for registers."""
+"""Up to this number of operations, the search is faster than the monitor and the shortcuts."""
 
 
 class Engine(Enum):
@@ -71,21 +72,57 @@ def solve(effects: Effects, budget: Budget, engine: Engine, *, stops: bool = Fal
         LimitReached: the monitor has used up the budget.
     """
     objects = len(effects.initial)
-    solved, is_open = Solved(effects.owner[:0], {}, {}), np.ones(objects, bool)
-    if engine is Engine.FASTEST and len(effects) > TINY and not effects.commutes:
-        decided, culprits, solved.order = registers(effects, budget)
-        solved.culprits = {
-            it: int(culprits[it]) for it in np.flatnonzero(culprits != NONE).tolist()
-        }
-        is_open = ~decided
-    if not is_open.any() or (stops and solved.culprits):
-        return solved
+    orders, culprits, is_open = [effects.owner[:0]], dict[int, int](), np.ones(objects, bool)
+    suspects: Mapping[int, int] = {}
+    if engine is Engine.FASTEST and len(effects) > TINY:
+        if effects.are_registers:
+            is_open, culprits, orders = _without_search(effects, budget)
+        if is_open.any() and not (stops and culprits):
+            suspects = {it: place for it, place in refuted(effects).items() if is_open[it]}
+    if stops and (culprits or suspects):
+        return Solved(orders[0][:0], {**suspects, **culprits}, {})
+    limits: dict[int, LimitReached] = {}
+    if is_open.any():
+        places = np.flatnonzero(is_open[effects.owner])
+        known = {it: int(places.searchsorted(place)) for it, place in suspects.items()}
+        some = effects if len(places) == len(effects) else effects[places]
+        searched = _search(some, np.flatnonzero(is_open).tolist(), known, budget, stops=stops)
+        culprits |= {it: int(places[place]) for it, place in searched.culprits.items()}
+        orders.append(places[searched.order])
+        limits = searched.limits
+    order = np.concatenate(orders)
+    return Solved(order[order_of_groups(effects.owner[order], objects)], culprits, limits)
+
+
+def _without_search(
+    effects: Effects, budget: Budget
+) -> tuple[Flags, dict[int, int], list[Numbers]]:
+    """Which registers are left to the search, and the culprits and legal orders of the others."""
+    decided, culprits, order = registers(effects, budget)
+    orders = [order]
+    if not decided.all():
+        is_legal, order = in_order_of_return(effects)
+        orders.append(order[(is_legal & ~decided)[effects.owner[order]]])
+        decided |= is_legal
+    violated = np.flatnonzero(culprits != NONE).tolist()
+    return ~decided, {it: int(culprits[it]) for it in violated}, orders
+
+
+def _search(
+    effects: Effects, owners: list[int], suspects: Mapping[int, int], budget: Budget, *, stops: bool
+) -> Solved:
+    """Searches for the legal orders of some objects, or for earlier culprits than their suspects."""
     history, trails = Numbered(effects), dict[int, Trail]()
-    searches = {it: partial(search, history, it) for it in np.flatnonzero(is_open).tolist()}
-    sizes = np.bincount(effects.owner, minlength=objects).tolist()
+    solved = Solved(effects.owner[:0], {}, {})
+    goals = {it: int(history.ends.searchsorted(effects.ends[at])) for it, at in suspects.items()}
+    searches = {it: partial(search, history, it, refuted=goals.get(it)) for it in owners}
+    sizes = np.bincount(effects.owner, minlength=len(effects.initial)).tolist()
     for owner, found in in_turns(searches, sizes, budget):
         if isinstance(found, LimitReached):
-            solved.limits[owner] = found
+            if owner in suspects:
+                solved.culprits[owner] = suspects[owner]
+            else:
+                solved.limits[owner] = found
         elif found.culprit == NONE:
             trails[owner] = found.trail
         else:
@@ -94,6 +131,5 @@ def solve(effects: Effects, budget: Budget, engine: Engine, *, stops: bool = Fal
                 return solved
     if trails:
         required = np.isin(effects.owner, [*trails]) & (effects.ends != NEVER)
-        order = np.append(solved.order, legal_order(effects, periods_of(history, trails), required))
-        solved.order = order[order_of_groups(effects.owner[order], objects)]
+        solved.order = legal_order(effects, periods_of(history, trails), required)
     return solved
