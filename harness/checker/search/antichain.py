@@ -14,21 +14,22 @@ can do from the anchor on. If that is not enough to pass the return, no legal or
 
 from __future__ import annotations
 
+from bisect import bisect_left
 from collections import defaultdict
 from collections.abc import Iterator
+from functools import cached_property
 from heapq import heappop, heappush
 from itertools import count
-from typing import NamedTuple
+from typing import NamedTuple, TypeAlias
 
-from harness.checker.search.effects import CAS, NONE, READ, WRITE
+from harness.checker.search.effects import CAS, NEVER, NONE, READ, WRITE
 from harness.checker.search.limits import Budget
-from harness.checker.search.moves import Configuration, Moves, Trail
-from harness.checker.search.windows import Numbered, Windows
+from harness.checker.search.moves import Configuration, Moves, Trail, favourite
+from harness.checker.search.windows import Numbered, Windows, ceilings, places_of
+from harness.columns.arrays import Numbers
 
-PRICE = 12
+PRICE = 4
 """Using up a spare counts like going back by this number of returns."""
-HASTE = 16
-"""After this number of steps without progress, a spare counts one return less."""
 PATIENCE = 200
 """The number of steps without progress before the first local proof."""
 _LONGEST_PATIENCE = 10_000
@@ -38,6 +39,10 @@ _DEPTH = 20_000
 """The search can go back by this number of steps. If that is too few, it begins again."""
 _BATCH = 256
 """The number of steps between two checks of the budget."""
+
+
+_Choice: TypeAlias = tuple[Configuration, int, Iterator[Configuration] | None]
+"""A configuration, the bit of its next return, and its untried steps once they are needed."""
 
 
 class Found(NamedTuple):
@@ -86,80 +91,153 @@ class _Walk:
         self.has_arrived = self.has_forgotten = False
         self.trail: Trail = None
         self.stuck_at = NONE
-        self._stack: list[tuple[int, Iterator[Configuration]]] = [(0, iter([start]))]
-        """The untried steps of each configuration on the way, with its cost."""
-        self._costly: list[tuple[int, int, Configuration, int]] = []
-        """A heap of the configurations in which spares are still to be tried."""
+        self._way: list[_Choice] = [(start, 0, iter([start]))]
+        self._other_ways: list[tuple[int, int, list[_Choice]]] = []
+        """A heap of the ways that are costlier than the current one, such as those of spares."""
+        self._forgotten = start[0].first
         self._met = defaultdict[tuple[int, int, int], list[tuple[int, int, int]]](list)
         self._turn = count(0, -1)
 
     def run(self, budget: Budget, patience: int) -> bool:
         """Continues the search. False if it made no progress in ``patience`` steps."""
-        moves, stack, costly, goal = self.moves, self._stack, self._costly, self.goal
-        steps = failures = 0
-        while stack or costly:
-            if costly and (not stack or costly[0][0] - failures // HASTE < stack[-1][0]):
-                cost, _, here, stop = heappop(costly)
-                stack.append((cost, moves.of(here, stop, moves.spares)))
-            there = next(stack[-1][1], None)
+        moves, steps, failures = self.moves, 0, 0
+        while not self.has_arrived and failures <= patience:
+            there = self._next()
             if there is None:
-                stack.pop()
-                continue
-            window, state, due, left, used, trail = there
-            while True:  # Go on to the next return of an operation that is due or left.
-                size = window.size
-                allowed = window.at[state] & window.reads ^ window.refusals
-                waiting = (due | left) & ~allowed | 1 << size
-                stop = (waiting & -waiting).bit_length() - 1
-                opened = window.called[stop]
-                due &= ~(allowed & opened)  # rule 1
-                if window.queries and (
-                    served := moves.answered(window, state, due & opened & window.queries)
-                ):
-                    due ^= served
-                    continue
-                now = window.first + stop
-                if now >= goal:
-                    self.has_arrived, self.trail = True, trail
-                    budget.spend(steps)
-                    return True
-                if stop < size:
-                    break
-                window = moves.windows.around(now)
-                due = window.fresh | window.entered(due >> size)
-                left = window.fresh & window.changes | window.entered(left >> size)
-            steps += 1
-            if now > moves.furthest:
-                moves.furthest, failures = now, 0
-            else:
-                failures += 1
-                met = self._met[
-                    now, state, 0 if moves.reuses_all else due & window.changes & ~window.total
-                ]
-                if any(not (a & ~due or left & ~b or c & ~used) for a, b, c in reversed(met)):
-                    continue
-                met.append((due, left, used))
-            here = (window, state, due, left, used, trail)
-            cost = PRICE * used.bit_count() - now
-            stack.append((cost, moves.of(here, stop, window)))
-            if moves.spares.all:
-                heappush(costly, (cost + PRICE, next(self._turn), here, stop))
-            if steps >= _BATCH or failures > patience:
+                break
+            before = moves.furthest
+            steps += self._follow(there)
+            failures = 0 if moves.furthest > before else failures + 1
+            if steps >= _BATCH:
                 budget.spend(steps)
                 steps = 0
                 self._forget()
-                if failures > patience:
-                    return False
         budget.spend(steps)
+        return failures <= patience
+
+    def _next(self) -> Configuration | None:
+        """The configuration after the best step that has not been tried. None if there is none."""
+        moves, way, others = self.moves, self._way, self._other_ways
+        while way or others:
+            if others and (not way or others[0][0] < _cost(way[-1])):
+                _, _, other = heappop(others)
+                if way:
+                    heappush(others, (_cost(way[-1]), next(self._turn), way))
+                self._way = way = other
+            here, stop, steps = way[-1]
+            if steps is None:
+                if not self._is_new(here, stop):
+                    way.pop()
+                    continue
+                steps = moves.of(here, stop, here[0])
+                way[-1] = (here, stop, steps)
+                if moves.spares.all:
+                    choice = (here, stop, moves.of(here, stop, moves.spares))
+                    heappush(others, (_cost(choice) + PRICE, next(self._turn), [choice]))
+            there = next(steps, None)
+            if there is None:
+                way.pop()
+            elif moves.rises and there[4] != here[4] and self._is_overdrawn(there, stop):
+                heappush(others, (NEVER, next(self._turn), [(there, stop, iter([there]))]))
+            else:
+                return there
+        return None
+
+    def _is_overdrawn(self, there: Configuration, stop: int) -> bool:
+        """Whether the used spares of a counter add up to more than a later read allows."""
+        window, state, _, left, _, _ = there
+        early = (window.called[stop] & window.total & ~left) >> stop
+        taken = sum([window.tos[stop + it] for it in places_of(early)])
+        return state - taken > self._ceilings[window.first + stop - self.moves.windows.first]
+
+    @cached_property
+    def _ceilings(self) -> Numbers:
+        return ceilings(self.moves.windows, self.goal)
+
+    def _is_new(self, here: Configuration, stop: int) -> bool:
+        """Notes a configuration, unless one that was met before dominates it (rule 4)."""
+        window, state, due, left, used, _ = here
+        rigid = 0 if self.moves.reuses_all else due & window.changes & ~window.total
+        met = self._met[window.first + stop, state, rigid]
+        for other_due, other_left, other_used in reversed(met):
+            if not (other_due & ~due or left & ~other_left or other_used & ~used):
+                return False
+        met.append((due, left, used))
         return True
 
+    def _follow(self, there: Configuration) -> int:
+        """Goes on to the next return that needs a step, and adds that configuration to the way.
+
+        Beyond the furthest return so far, it also takes the favourite steps, while there are any.
+        Most of a history needs nothing else. Returns the number of configurations.
+        """
+        moves, way = self.moves, self._way
+        window, state, due, left, used, trail = there
+        known, steps = moves.furthest, 0
+        while True:
+            allowed = window.at[state] & window.reads ^ window.refusals
+            waiting = due ^ due & allowed | left | window.beyond
+            stop = (waiting & -waiting).bit_length() - 1
+            opened = window.called[stop]
+            due ^= due & allowed & opened  # rule 1
+            if window.queries and (served := moves.answered(window, state, due & opened)):
+                due ^= served
+                continue
+            now = window.first + stop
+            if now >= self.goal:
+                self.has_arrived, self.trail = True, trail
+                return steps
+            if stop == window.size:
+                window = moves.windows.around(now)
+                due = window.fresh | window.entered(due >> stop)
+                left = window.fresh & window.changes | window.entered(left >> stop)
+                continue
+            steps += 1
+            way.append(((window, state, due, left, used, trail), stop, None))
+            if now <= known or steps > _BATCH:
+                break
+            possible = left & opened & (window.anywhere | window.at[state] & window.cas)
+            if one := favourite(window, stop, due, possible):
+                place = one.bit_length() - 1
+                if one & window.computed:
+                    after = moves.step(state, window.tos[place])
+                    if not after or (moves.rises and due & window.below(after[0])):
+                        break
+                    state = after[0]
+                else:
+                    state = window.tos[place]
+                    if not one & window.cas:
+                        due ^= due & window.total & opened  # rule 2
+                trail = (trail, now, window.operations[place], state)
+                due ^= due & one
+                left ^= one
+            elif due >> stop & 1:
+                break
+            else:
+                left ^= 1 << stop
+        moves.furthest = max(known, now)
+        return steps
+
     def _forget(self) -> None:
-        """Forgets the older half of the way if it is long, so that the memory stays bounded."""
-        if len(self._stack) > self.depth:
-            del self._stack[: self.depth // 2]
-            self._costly[:] = sorted(it for it in self._costly if it[0] <= self._stack[0][0])
+        """Forgets the choices that are more than ``depth`` returns old, to bound the memory."""
+        oldest = self.moves.furthest - self.depth
+        if oldest > self._forgotten + self.depth:
+            for way in (self._way, *(way for _, _, way in self._other_ways)):
+                del way[: bisect_left(way, oldest, key=_position)]
+            self._other_ways[:] = sorted(it for it in self._other_ways if it[2])
             self._met.clear()
-            self.has_forgotten = True
+            self.has_forgotten, self._forgotten = True, oldest
+
+
+def _position(choice: _Choice) -> int:
+    here, stop, _ = choice
+    return here[0].first + stop
+
+
+def _cost(choice: _Choice) -> int:
+    """The search prefers configurations that have passed many returns with few spares."""
+    _, _, _, _, used, _ = choice[0]
+    return PRICE * used.bit_count() - _position(choice)
 
 
 def _is_refuted(windows: Windows, stuck: int, budget: Budget, patience: int) -> bool:

@@ -71,8 +71,28 @@ Trail: TypeAlias = "tuple[Trail, int, int, int] | None"
 Configuration: TypeAlias = tuple[Window, int, int, int, int, Trail]
 """The window, the state, the masks due, left and used, and the steps that led here."""
 
-_ALL = -1
 _IDEMPOTENT = (WRITE, CAS)
+
+
+def favourite(window: Window, stop: int, due: int, possible: int) -> int:
+    """The bit of the possible operation whose step is most promising before a return.
+
+    It is 0 if there is no favourite, or if the returning operation is best absorbed.
+    """
+    own, kind = 1 << stop, window.kinds[stop]
+    if not due & own:
+        is_wanted = kind == WRITE and due & window.called[stop] & window.at[window.tos[stop]]
+        return possible & own if is_wanted else 0
+    if kind == WRITE:  # An open cas may never get its state again.
+        best = possible & window.cas or possible & own
+    elif kind == READ_OTHER:
+        best = possible & window.cas or possible & ~window.to[window.ats[stop]]
+    elif possible & own or kind not in (READ, CAS):
+        return possible & own
+    else:
+        best = possible & window.to[window.ats[stop]] & window.assignments
+        best = best & window.cas or best
+    return best & -best
 
 
 class Moves:
@@ -101,57 +121,42 @@ class Moves:
         """
         window, state, due, left, used, trail = here
         own, opened, now = 1 << stop, window.called[stop], window.first + stop
-        if masks is window:
-            possible, preferences = left & opened, self._preferences(window, stop, due)
-        else:
-            possible, preferences = self._spares(here, stop), (_ALL,)
+        possible = left & opened if masks is window else self._spares(here, stop)
         possible &= masks.anywhere | masks.at[state] & masks.cas
+        may_be_absorbed = masks is window and not due & own
         hopeless = []
-        for preferred in preferences:
-            if preferred is None:
+        while possible or may_be_absorbed:
+            one = favourite(window, stop, due, possible) if masks is window else 0
+            if may_be_absorbed and not one:
+                may_be_absorbed = False
                 yield window, state, due, left ^ own, used, trail
                 continue
-            while choices := possible & preferred:
-                one = choices & -choices
-                place = one.bit_length() - 1
-                kind, to = masks.kinds[place], masks.tos[place]
-                same = masks.of_kind[kind] & masks.to[to]
-                is_free = masks is window and kind != WRITE and not due & one
-                possible &= ~(same & ~due if is_free else same)  # rule 3
-                still_due = due & ~(window.total & opened) if kind == WRITE else due  # rule 2
-                if masks is window:
-                    still_due, still_used = still_due & ~one, used
-                    still_left = left if self.reuses_all and kind in _IDEMPOTENT else left ^ one
-                else:
-                    still_left = left
-                    still_used = used if self.reuses_spares and kind in _IDEMPOTENT else used | one
-                is_needed = (one == own and masks is window) or not one & masks.total
-                for after in (to,) if kind in _IDEMPOTENT else self.step(state, to):
-                    step = (trail, now, masks.operations[place], after)
-                    there = (window, after, still_due, still_left, still_used, step)
-                    if self.rises and due & window.below(after):
-                        hopeless.append(there)
-                    elif is_needed or self._is_useful(there, stop):
-                        yield there
+            one = one or possible & -possible
+            place = one.bit_length() - 1
+            kind, to = masks.kinds[place], masks.tos[place]
+            same = masks.of_kind[kind] & masks.to[to]
+            is_free = masks is window and kind != WRITE and not due & one
+            possible &= ~(same & ~due if is_free else same)  # rule 3
+            still_due = due & ~(window.total & opened) if kind == WRITE else due  # rule 2
+            if masks is window:
+                still_due, still_used = still_due & ~one, used
+                still_left = left if self.reuses_all and kind in _IDEMPOTENT else left ^ one
+            else:
+                still_left = left
+                still_used = used if self.reuses_spares and kind in _IDEMPOTENT else used | one
+            is_needed = (one == own and masks is window) or not one & masks.total
+            for after in (to,) if kind in _IDEMPOTENT else self.step(state, to):
+                step = (trail, now, masks.operations[place], after)
+                there = (window, after, still_due, still_left, still_used, step)
+                if self.rises and due & window.below(after):
+                    hopeless.append(there)
+                elif is_needed or self._is_useful(there, stop):
+                    yield there
         for there in hopeless:  # rule 6
             missed = due & window.below(there[1])
             first = window.operations[(missed & -missed).bit_length() - 1]
             if first > self.furthest and (not there[2] & own or self._is_useful(there, stop)):
                 yield there
-
-    def _preferences(self, window: Window, stop: int, due: int) -> tuple[int | None, ...]:
-        """Masks of the operations whose steps are tried, in this order. The last one has all.
-
-        None stands for the case that the returning operation was absorbed.
-        """
-        own, kind = 1 << stop, window.kinds[stop]
-        if not due & own:
-            is_wanted = kind == WRITE and due & window.called[stop] & window.at[window.tos[stop]]
-            return (own, None, _ALL) if is_wanted else (None, _ALL)
-        if kind in (READ, CAS):
-            direct = window.to[window.ats[stop]]
-            return own, direct & window.cas, direct, _ALL
-        return (window.cas, _ALL) if kind in (WRITE, READ_OTHER) else (_ALL,)
 
     def _spares(self, here: Configuration, stop: int) -> int:
         """The spares that can be used, without those that rule 3 leaves to answered operations."""
@@ -163,9 +168,10 @@ class Moves:
             found &= ~(spares.of_kind[window.kinds[place]] & spares.to[window.tos[place]])
         return found
 
-    def answered(self, window: Window, state: int, queries: int) -> int:
-        """Those of some operations of kind ``QUERY`` that a state allows."""
-        return sum([1 << it for it in places_of(queries) if self.step(state, window.tos[it])])
+    def answered(self, window: Window, state: int, among: int) -> int:
+        """Those of some operations that have the kind ``QUERY``, and that a state allows."""
+        queries = places_of(among & window.queries)
+        return sum([1 << it for it in queries if self.step(state, window.tos[it])])
 
     def _is_useful(self, there: Configuration, stop: int) -> bool:
         """Whether rule 5 keeps the step that has led to a configuration."""
@@ -175,7 +181,7 @@ class Moves:
         expecting = window.at[state]
         if due & (expecting & window.reads ^ window.refusals) or left & expecting & window.cas:
             return True
-        if due & window.queries and self.answered(window, state, due & window.queries):
+        if due & window.queries and self.answered(window, state, due):
             return True
         if state == self.mute or not (left & window.computed or spares.all or self.commutes):
             return False

@@ -51,6 +51,7 @@ class Masks:
         of_kind, at, to: the operations with each value in a column of :class:`Effects`.
         reads: those that are allowed, or refused, only in the state ``at``.
         total: those that are allowed in every state, and change it.
+        assignments: the changes whose new state is ``to``.
         computed: the changes whose effect only ``Effects.step`` knows.
     """
 
@@ -74,6 +75,7 @@ class Masks:
         self.total = of_kind[WRITE] | of_kind[UPDATE]
         self.computed = of_kind[UPDATE] | of_kind[OTHER]
         self.anywhere = self.total | self.computed
+        self.assignments = of_kind[WRITE] | self.cas
         self.changes = self.anywhere | self.cas
 
 
@@ -96,6 +98,7 @@ class Window(Masks):
         self.carried = [bits[it] for it in earlier]
         called = [*accumulate(map(bits.__getitem__, new), initial=sum(self.carried))]
         self.called = [called[count - counts[0]] for count in counts[1:]] + [self.all]
+        self.beyond = 1 << self.size
         self.fresh = self.all ^ called[0]
 
     def entered(self, mask: int) -> int:
@@ -168,3 +171,20 @@ class Windows:
     def spares_before(self, operation: int) -> int:
         """The mask of the spares that were called before an operation returned."""
         return (1 << self.history.spares[operation] - self._earlier_spares) - 1
+
+
+def ceilings(windows: Windows, goal: int) -> Numbers:
+    """For each return of a rising counter, the highest state that the reads before a goal allow.
+
+    It counts the spares, and of the other additions only those that have returned. A later read must
+    still see all additions that return before its call.
+    """
+    history, own = windows.history, slice(windows.first, goal)
+    kind, at, to = (np.asarray(it[own]) for it in history.columns)
+    returned = np.append(0, np.cumsum(to))
+    before_call = np.searchsorted(history.ends[own], history.calls[own])
+    room = np.full(len(returned), NEVER)
+    reads = kind == READ
+    np.minimum.at(room, before_call[reads], (at - returned[before_call])[reads])
+    found: Numbers = np.minimum.accumulate(room[::-1])[::-1][1:] + returned[:-1]
+    return found

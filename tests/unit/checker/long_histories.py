@@ -40,3 +40,28 @@ def long_history(rng, length=600):
         last = Operation(number, first, Call("read"), Outcome.OK, start, start + 10, old)
         operations.append(replace(last, node="n1" if first else None))
     return History(sorted(operations, key=lambda it: it.start))
+
+
+def too_many_orders(count: int = 400) -> list[Operation]:
+    """Returns a history with too many possible orders for a search.
+
+    It has many unanswered compare-and-sets, which use only a few different values. There is no
+    legal order: 99 is read, overwritten and read again, but only one operation can have written it.
+    """
+
+    def op(index, f, value, start, end, result=None):
+        outcome = Outcome.INFO if end is None else Outcome.OK
+        return Operation(index, index, Call(f, None, value), outcome, start, end, result)
+
+    rng = random.Random(5)
+    unanswered = [
+        op(number, "cas", (rng.randrange(12), rng.randrange(12)), number, None)
+        for number in range(count - 1)
+    ]
+    once = op(count - 1, "cas", (3, 99), count - 1, None)
+    calls = [("write", 0, None), ("read", None, 99)] * 2
+    again = [
+        op(count + place, f, value, count + 2 * place, count + 2 * place + 1, result)
+        for place, (f, value, result) in enumerate(calls)
+    ]
+    return [*unanswered, once, *again]

@@ -5,8 +5,7 @@ They cover the meaning of INFO and FAIL, equal times, nil, the options of models
 
 from __future__ import annotations
 
-import random
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 
 import pytest
 
@@ -17,7 +16,7 @@ from harness.core.operations import MISMATCH, Call, History, Operation, Outcome
 from harness.core.protocols import Limits
 from harness.core.values import Value
 from harness.core.verdict import Verdict
-from tests.oracles.fuzz_checker import SUBJECTS, random_history
+from tests.unit.checker.long_histories import too_many_orders
 
 MS = 1_000_000
 OK, FAIL, INFO = Outcome.OK, Outcome.FAIL, Outcome.INFO
@@ -522,22 +521,8 @@ def test_only_the_first_anomalies_are_explained() -> None:
 
 
 def hard_history() -> History:
-    """Returns a history that takes long to judge.
-
-    It has many unanswered compare-and-sets, which use only six different values. Its last read
-    returns a value that was replaced long before.
-    """
-
-    def ask(rng: random.Random, number: int) -> tuple[str, Value]:
-        values = (rng.randrange(6), rng.randrange(6))
-        return rng.choice([("read", None), ("write", values[0]), ("cas", values), ("cas", values)])
-
-    subject = replace(SUBJECTS["cas-register:initial=0"], ask=ask)
-    rng = random.Random(5)
-    easy = random_history(rng, subject, operations=900, clients=8, lost=0.1, lies=0.0)
-    end = max(operation.end or 0 for operation in easy.operations) // MS
-    last = op(5000, "read", at=(end + 10, end + 11), result=99)
-    return History((op(4000, "write", 99, at=(0, 0)), *easy.operations, last))
+    """Returns a history that takes long to judge."""
+    return History(tuple(too_many_orders()))
 
 
 @pytest.mark.parametrize("engine", ["python", "antichain", "wgl"])

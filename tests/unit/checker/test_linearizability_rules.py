@@ -48,14 +48,14 @@ class Mutation:
 MUTATIONS = [
     Mutation(
         "1: an observer counts only while it is open",
-        "due &= ~(allowed & opened)",
-        "due &= ~allowed",
+        "due & allowed & opened",
+        "due & allowed",
         module=antichain,
     ),
     Mutation(
         "2: a free operation that returns may also take effect now",
-        "else (None, _ALL)",
-        "else (None,)",
+        "may_be_absorbed = False",
+        "may_be_absorbed = possible = 0",
     ),
     Mutation("2: only a blind write absorbs", "if kind == WRITE else due", "if True else due"),
     Mutation(
@@ -66,11 +66,11 @@ MUTATIONS = [
     Mutation("3: a spare takes effect at most once", "else used | one", "else used"),
     Mutation(
         "3: operations with one effect in order of return",
-        "one = choices & -choices",
-        "one = 1 << choices.bit_length() - 1",
+        "return best & -best",
+        "return 1 << best.bit_length() >> 1",
     ),
-    Mutation("4: what is due counts", "a & ~due or ", "", module=antichain),
-    Mutation("4: what is left counts", "left & ~b or ", "", module=antichain),
+    Mutation("4: what is due counts", "other_due & ~due or ", "", module=antichain),
+    Mutation("4: what is left counts", "left & ~other_left or ", "", module=antichain),
     Mutation(
         "5: a step that allows an observer is useful",
         "due & (expecting & window.reads ^ window.refusals) or ",
@@ -169,7 +169,7 @@ NEEDED: list[tuple[Mutation, Calls]] = [
         # choices leaves the other operation for the second read.
         Mutation(
             "4: a configuration with another unanswered operation does not dominate",
-            " or c & ~used",
+            " or other_used & ~used",
             "",
             module=antichain,
         ),

@@ -24,6 +24,7 @@ from harness.core.protocols import Limits
 from harness.core.values import Value
 from harness.core.verdict import Verdict
 from tests.oracles.fuzz_checker import SUBJECTS, random_history
+from tests.unit.checker.long_histories import too_many_orders
 
 ENGINES = (Engine.SEARCH, Engine.WGL)
 
@@ -172,33 +173,13 @@ def test_a_search_that_has_forgotten_its_way_begins_again(monkeypatch, value) ->
     assert verified_verdict([*first, *middle, wrong], "number") is Verdict.INVALID
 
 
-def hard_history(count: int = 400) -> list[Operation]:
-    """Returns a history with too many possible orders for a search.
-
-    It has many unanswered compare-and-sets, which use only a few different values. There is no
-    legal order: 99 is read, overwritten and read again, but only one operation can have written it.
-    """
-    rng = random.Random(5)
-    unanswered = [
-        op(number, "cas", (rng.randrange(12), rng.randrange(12)), number, None)
-        for number in range(count - 1)
-    ]
-    once = op(count - 1, "cas", (3, 99), count - 1, None)
-    calls: list[tuple[str, Value, Value]] = [("write", 0, None), ("read", None, 99)] * 2
-    again = [
-        op(count + place, f, value, count + 2 * place, count + 2 * place + 1, result)
-        for place, (f, value, result) in enumerate(calls)
-    ]
-    return [*unanswered, once, *again]
-
-
 def test_the_time_limit(monkeypatch) -> None:
     """The search ends at the first reading of the clock that is too late."""
     for engine in ENGINES:
         readings = iter([0.0, 0.1, 0.1, 0.3])
         clock = SimpleNamespace(perf_counter=readings.__next__)
         monkeypatch.setattr("harness.checker.search.limits.time", clock)
-        found = judge(None, hard_history(), parse_model("cas-register"), budget(0.2), engine)
+        found = judge(None, too_many_orders(), parse_model("cas-register"), budget(0.2), engine)
         assert found.limit == "0.2 s of time"
         assert not [*readings]
 
@@ -209,12 +190,12 @@ def test_the_memory_limit(monkeypatch) -> None:
     for engine in ENGINES:
         monkeypatch.setattr("harness.checker.search.limits.resident", count(0, 1 << 19).__next__)
         allowed = budget(memory=2 << 20)
-        found = judge(None, hard_history(), parse_model("cas-register"), allowed, engine)
+        found = judge(None, too_many_orders(), parse_model("cas-register"), allowed, engine)
         assert found.limit.endswith("GiB of memory")
 
 
 def test_a_limit_makes_the_verdict_unknown() -> None:
-    result = check(History(tuple(hard_history())), "cas-register", limits=Limits(0.2, 2 << 30))
+    result = check(History(tuple(too_many_orders())), "cas-register", limits=Limits(0.2, 2 << 30))
     assert result.verdict is Verdict.UNKNOWN
     assert result.limit == "0.2 s of time"
 
@@ -230,5 +211,5 @@ def test_a_hard_key_does_not_starve_a_later_one(copied) -> None:
     ]
     allowed = budget()
     allowed.last_step = 15_000
-    hard, easy = judge_all(History([*hard_history(), *other]), model, allowed, "auto")
+    hard, easy = judge_all(History([*too_many_orders(), *other]), model, allowed, "auto")
     assert (hard.limit, easy.culprit) == ("15,000 search steps", other[-1])
