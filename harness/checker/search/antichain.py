@@ -55,8 +55,8 @@ class Found(NamedTuple):
 def search(history: Numbered, owner: int, budget: Budget, refuted: int | None = None) -> Found:
     """Searches for a legal order of the operations on one object.
 
-    ``refuted`` is an operation whose return is known to have none. The search then only looks for an
-    earlier culprit, and gives up where that is hard.
+    ``refuted`` is an operation whose return is known to have none. The search then only looks for
+    an earlier culprit, and gives up where that is hard.
 
     Raises:
         LimitReached: the budget is used up.

@@ -111,7 +111,7 @@ def _without_search(
 def _search(
     effects: Effects, owners: list[int], suspects: Mapping[int, int], budget: Budget, *, stops: bool
 ) -> Solved:
-    """Searches for the legal orders of some objects, or for earlier culprits than their suspects."""
+    """Searches for the legal orders of some objects, or for culprits before their suspects."""
     history, trails = Numbered(effects), dict[int, Trail]()
     solved = Solved(effects.owner[:0], {}, {})
     goals = {it: int(history.ends.searchsorted(effects.ends[at])) for it, at in suspects.items()}

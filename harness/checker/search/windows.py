@@ -176,8 +176,8 @@ class Windows:
 def ceilings(windows: Windows, goal: int) -> Numbers:
     """For each return of a rising counter, the highest state that the reads before a goal allow.
 
-    It counts the spares, and of the other additions only those that have returned. A later read must
-    still see all additions that return before its call.
+    It counts the spares, and of the other additions only those that have returned. A later read
+    must still see all additions that return before its call.
     """
     history, own = windows.history, slice(windows.first, goal)
     kind, at, to = (np.asarray(it[own]) for it in history.columns)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from random import Random
 
 from harness.core.operations import FIRST_FINAL, Call, History, Operation, Outcome
 
@@ -53,7 +54,7 @@ def too_many_orders(count: int = 400) -> list[Operation]:
         outcome = Outcome.INFO if end is None else Outcome.OK
         return Operation(index, index, Call(f, None, value), outcome, start, end, result)
 
-    rng = random.Random(5)
+    rng = Random(5)
     unanswered = [
         op(number, "cas", (rng.randrange(12), rng.randrange(12)), number, None)
         for number in range(count - 1)
