@@ -249,7 +249,7 @@ def _is_refuted(windows: Windows, stuck: int, budget: Budget, patience: int) -> 
         for reuses_all in (True, False):
             moves = Moves(windows, reuses_spares=True, reuses_all=reuses_all)
             moves.furthest = stuck
-            walk = _Walk(moves, start, stuck + 1, depth=patience + _DEPTH)
+            walk = _Walk(moves, start, stuck + 1, depth=NEVER)
             if walk.run(budget, patience) and not walk.has_arrived:
                 return True
     return False

@@ -110,12 +110,14 @@ def _shapes(columns: Columns, model: Model) -> list[_Shape] | None:
 def _shape(sample: Operation, model: Model) -> _Shape:
     action = model.action(sample)
     shape = None if action is None else model.shape(action)
-    if action is None or shape is None or (shape.kind <= QUERY and sample.end is None):
+    if action is None or shape is None:
         return _Shape(IGNORED)
     if shape.kind == UPDATE:
         return _Shape(UPDATE, to=model.traffic(action).delta)
     if shape.kind == READ and sample.call.f == "cas":  # Others of this form may change the value.
         return _Shape(CAS, shape.at, shape.at)
+    if shape.kind <= QUERY and sample.end is None:
+        return _Shape(IGNORED)
     return _Shape(*shape)
 
 
