@@ -1,4 +1,4 @@
-# The whole harness, with its compiled core and the tools for network faults.
+# The whole harness, with the tools for network faults.
 # container/run builds and starts this image. See docs/container.md.
 
 # Debian 13, or an image that is built on it.
@@ -16,15 +16,8 @@ RUN for program in git ip iptables make nft pip setpriv tc; do \
         rm -rf /var/lib/apt/lists/*; \
     fi
 
-# The compiler stays in this stage. It is not needed if the base's PIP_FIND_LINKS has the core.
-# Debian's Rust is too old, so maturin downloads the latest one, unless the base has cargo.
+# The sources stay in this stage.
 FROM tools AS wheels
-COPY native /native
-RUN pip download --no-index --dest /wheels quorum-harness-native >/dev/null 2>&1 || { \
-        apt-get update && \
-        DEBIAN_FRONTEND=noninteractive apt-get install --yes --no-install-recommends gcc libc6-dev && \
-        pip wheel --no-deps --wheel-dir /wheels /native; \
-    }
 COPY . /source
 RUN pip wheel --no-deps --wheel-dir /wheels /source
 

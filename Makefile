@@ -15,7 +15,7 @@ COMPUTING := $(PYTEST) --numprocesses 2
 # The tests start thousands of Python processes, which are faster with compiled files.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: run test lint lint-rust rustfmt tests test-slow test-newcomer test-core test-ci test-remote soak-remote museum isolation evidence evidence-servers clean soak soak-parts constraints native core-wheel wheel repair docs
+.PHONY: run test lint tests test-slow test-newcomer test-core test-ci test-remote soak-remote museum isolation evidence evidence-servers clean soak soak-parts constraints wheel repair docs
 
 run: $(VENV)/.installed
 	$(BIN)/harness run --nemesis partition $(ARGS)
@@ -24,7 +24,6 @@ run: $(VENV)/.installed
 test: $(VENV)/.installed-dev
 	$(MAKE) --no-print-directory --jobs 2 lint tests
 	@echo "Not run: make test-slow (real nodes, a browser, many runs), test-remote, soak."
-	@$(if $(BUILDS_CORE),,echo "$(NO_CORE)")
 
 SLOW    := (docker or netns or systems or browser or slow)
 NIGHTLY := (soak or remote)
@@ -35,22 +34,19 @@ tests: $(VENV)/.installed-dev
 test-slow: $(VENV)/.installed-dev
 	$(WAITING) -m '$(SLOW) and not $(NIGHTLY)' $(ARGS)
 
-# `make test` in a clone of the last commit, by a user without Docker, Rust or FUSE. Needs root.
+# `make test` in a clone of the last commit, by a user without Docker or FUSE. Needs root.
 test-newcomer:
 	PYTHON=$(PYTHON) .ci/newcomer
 
-# The quick tests of what the newcomer lacks: the compiled core, root and FUSE.
-# These tests use none of the three, so the newcomer's run is enough.
-SAME_FOR_ALL := tests/unit/checker/raft \
-    $(patsubst %,tests/property/test_%.py,diagnosis nemesis_faults nemesis_plans nemesis_shapes \
-        ties timers trace_readings watches) \
+# The quick tests of what the newcomer lacks: root and FUSE.
+# These tests use neither, so the newcomer's run is enough.
+SAME_FOR_ALL := \
     $(patsubst %,tests/unit/agent/test_%.py,answers calls controls crash_states delayer dns \
         hold_turns marks netlink nfqueue packet_corruption power_loss rules tcp_proxy tunnels)
 test-core: $(VENV)/.installed-dev
-	$(COMPUTING) -m 'not $(SLOW) and not $(NIGHTLY)' $(SAME_FOR_ALL:%=--ignore=%) \
-	    tests/unit/agent tests/property tests/unit/histories tests/unit/checker $(ARGS)
+	$(COMPUTING) -m 'not $(SLOW) and not $(NIGHTLY)' $(SAME_FOR_ALL:%=--ignore=%) tests/unit/agent $(ARGS)
 
-# Root continues in the newcomer's clone, so that nothing is installed or compiled twice.
+# Root continues in the newcomer's clone, so that nothing is installed twice.
 # Each kind of test keeps two cores busy. Side by side, they would only starve the real nodes.
 test-ci:
 	PYTHON=$(PYTHON) .ci/newcomer test-core test-slow
@@ -139,40 +135,17 @@ docs: $(VENV)/.installed
 	$(BIN)/python -m docs.generate.config_schema > docs/harness.schema.json
 	$(BIN)/python track-record/write_pages.py
 
-lint: $(VENV)/.installed-dev rustfmt
+lint: $(VENV)/.installed-dev
 	$(BIN)/ruff check .
 	$(BIN)/ruff format --check .
 	nice -n 3 $(BIN)/mypy
 	$(BIN)/lint-imports
 
-# Runs a command of cargo, if it is installed. cargo must not see the closed pipes in MAKEFLAGS.
-cargo_or_skip = $(if $(shell cargo $(1) --version 2>/dev/null), \
-    cd native && MAKEFLAGS= PYO3_PYTHON=$(PYTHON) nice cargo $(1) $(2), \
-    @echo "Not run: cargo $(1), which is not installed.")
-
-rustfmt:
-	$(call cargo_or_skip,fmt,--check)
-
-# Clippy compiles the dependencies, so `make test` leaves it out.
-lint-rust: rustfmt
-	$(call cargo_or_skip,clippy,--quiet --locked --release -- --deny warnings)
-
-# The compiled core in Rust. Without it everything works, but slower.
-native: $(VENV)/.installed
-	$(BIN)/pip install --quiet ./native
-
-# pip closes the pipes that MAKEFLAGS names, so cargo must not see them.
-BUILD_CORE = MAKEFLAGS= $(BIN)/pip wheel --quiet --no-deps --wheel-dir $(VENV)/native ./native
-core-wheel: $(BIN)/pip
-	rm -rf $(VENV)/native
-	$(BUILD_CORE)
-
-# Packages to publish. The wheel of the Rust part is for this platform.
+# The packages to publish.
 wheel: $(BIN)/pip
 	$(BIN)/pip install --quiet build
 	rm -rf dist
 	$(BIN)/python -m build --outdir dist .
-	$(BIN)/python -m build --outdir dist native
 
 # The long tests, those that depend on chance, and all properties with many new examples. Each part
 # is a target, such as soak-sim. `rest` has all files that no other part names.
@@ -217,7 +190,7 @@ $(SOAK_RUNS): soak-raft-%: $(VENV)/.installed-dev
 clean:
 	-[ ! -e $(BIN)/harness ] || $(BIN)/harness clean
 	-docker image ls --quiet --filter label=quorum-harness.image | uniq | xargs -r docker image rm --force
-	rm -rf $(VENV) build dist native/target *.egg-info
+	rm -rf $(VENV) build dist *.egg-info
 
 # An environment can be half-made: after Ctrl-C, without the package python3-venv, or in a folder
 # that has moved. So a step is repeated unless its program works.
@@ -233,11 +206,6 @@ $(BIN)/pip: $(call unless_works,pip)
 $(VENV)/.installed: pyproject.toml $(call unless_works,harness) | $(BIN)/pip
 	$(BIN)/pip install --quiet --editable .
 	touch $@
-
-# Without Rust, the build would download a toolchain of 660 MB. Only CI may do that.
-BUILDS_CORE = $(or $(filter true,$(CI)),$(shell cargo --version 2>/dev/null))
-NO_CORE := Rust is missing, so the compiled core is not built. Without it, its tests are skipped. \
-    Install Rust, then run: make native
 
 # Other platforms and versions of Python may lack a pinned package, so they get the newest ones.
 # So does a new environment with `make test CONSTRAINTS=`.
@@ -262,13 +230,7 @@ WITH_UV = ! $(BIN)/pip config list | grep -q index && \
     $(BIN)/pip install --quiet $(CONSTRAINTS:%=--constraint %) uv && \
     $(BIN)/uv pip install --no-cache --python $(BIN)/python $(DEV_PACKAGES)
 
-# The Rust part is compiled during the installation. Python compiles the few modules that are used
-# when it imports them.
+# Python compiles the few modules that are used when it imports them.
 $(VENV)/.installed-dev: pyproject.toml constraints.txt | $(BIN)/pip
-	rm -rf $(VENV)/native
-	$(if $(BUILDS_CORE),$(BUILD_CORE) &) \
-	    { $(WITH_UV); } || $(BIN)/pip install --no-compile $(DEV_PACKAGES); \
-	    status=$$?; wait; exit $$status
-	touch $(VENV)/.installed
-	-$(if $(BUILDS_CORE),$(BIN)/pip install --quiet --no-deps --force-reinstall $(VENV)/native/*.whl,@echo "$(NO_CORE)")
-	touch $@
+	{ $(WITH_UV); } || $(BIN)/pip install --no-compile $(DEV_PACKAGES)
+	touch $(VENV)/.installed $@

@@ -68,40 +68,6 @@ runs:
         LD_LIBRARY_PATH: ${{ steps.install.outputs.libraries }}
       run: PATH="$BIN:$PATH" python -P -m harness.runs.github_action
 
-    # The wheel is built from this action's source, so it always fits the harness.
-    - name: Restore the compiled core
-      id: wheel
-      uses: actions/cache/restore@v6
-      with:
-        path: ${{ runner.temp }}/${{ steps.settings.outputs.wheel-key }}
-        key: ${{ steps.settings.outputs.wheel-key }}
-    - name: Install the compiled core
-      id: core
-      shell: bash
-      env:
-        WHEELS: ${{ runner.temp }}/${{ steps.settings.outputs.wheel-key }}
-        CARGO_TARGET_DIR: ${{ runner.temp }}/harness-cargo
-        BIN: ${{ steps.install.outputs.bin }}
-        LD_LIBRARY_PATH: ${{ steps.install.outputs.libraries }}
-      run: |
-        PATH="$BIN:$PATH"
-        without() {
-          echo "::notice title=No compiled core::$1 The checks run in Python, which is slower."
-          exit 0
-        }
-        if ! compgen -G "$WHEELS/*.whl" >/dev/null; then
-          (cd "$GITHUB_ACTION_PATH" && cargo --version) &>/dev/null || without "This runner has no Rust."
-          python -P -m pip wheel --quiet --no-deps --wheel-dir "$WHEELS" "$GITHUB_ACTION_PATH/native" || without "The build failed."
-        fi
-        python -P -m pip install --quiet --no-index --force-reinstall "$WHEELS"/*.whl || without "The wheel does not fit this runner."
-        echo "installed=true" >>"$GITHUB_OUTPUT"
-    - name: Save the compiled core
-      if: steps.core.outputs.installed == 'true' && steps.wheel.outputs.cache-hit != 'true'
-      uses: actions/cache/save@v6
-      with:
-        path: ${{ runner.temp }}/${{ steps.settings.outputs.wheel-key }}
-        key: ${{ steps.settings.outputs.wheel-key }}
-
     # The results of earlier suites show which failures are new. The pattern includes SQLite's
     # write-ahead log, which remains if the job is cancelled.
     - name: Restore earlier results

@@ -1,5 +1,4 @@
-# Publishes a tag such as v1.2.3 on PyPI: the harness, and its compiled core for the usual platforms
-# and as source code. Nothing is published unless the tests pass.
+# Publishes a tag such as v1.2.3 on PyPI. Nothing is published unless the tests pass.
 name: release
 on:
   push:
@@ -35,41 +34,15 @@ jobs:
           name: dist-harness
           path: dist
 
-  native:
-    strategy:
-      matrix:
-        runner: [ubuntu-latest, ubuntu-24.04-arm, macos-latest, macos-15-intel]
-    runs-on: ${{ matrix.runner }}
-    steps:
-      - uses: actions/checkout@v7
-      - uses: PyO3/maturin-action@v1
-        with:
-          working-directory: native
-          command: build
-          args: --release --out dist ${{ matrix.runner == 'ubuntu-latest' && '--sdist' || '' }}
-          manylinux: auto
-      - uses: actions/upload-artifact@v7
-        with:
-          name: dist-native-${{ matrix.runner }}
-          path: native/dist
-
   publish:
-    needs: [tests, harness, native]
+    needs: [tests, harness]
     runs-on: ubuntu-latest
-    # PyPI accepts only one new project from each environment of a workflow.
-    strategy:
-      fail-fast: false
-      matrix:
-        include:
-          - { environment: pypi, artifacts: dist-harness }
-          - { environment: pypi-native, artifacts: dist-native-* }
-    environment: ${{ matrix.environment }}
+    environment: pypi
     permissions:
       id-token: write
     steps:
       - uses: actions/download-artifact@v8
         with:
-          pattern: ${{ matrix.artifacts }}
+          name: dist-harness
           path: dist
-          merge-multiple: true
       - uses: pypa/gh-action-pypi-publish@release/v1

@@ -56,17 +56,6 @@ jobs:
       - uses: actions/checkout@v7
       - run: container/run harness run --runtime netns --nemesis partition,power
 
-  # The version is fixed, because new rules could fail an unchanged commit.
-  rust:
-    runs-on: ubuntu-latest
-    timeout-minutes: 10
-    env:
-      RUSTUP_TOOLCHAIN: "1.100.1"
-    steps:
-      - uses: actions/checkout@v7
-      - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal --component clippy,rustfmt
-      - run: make lint-rust
-
   verdict:
     runs-on: ubuntu-latest
     timeout-minutes: 10

@@ -14,7 +14,6 @@ import glob
 import hashlib
 import json
 import os
-import platform
 import re
 import secrets
 import shutil
@@ -61,7 +60,6 @@ def settings(env: Mapping[str, str]) -> dict[str, str]:
         "results-key": f"harness-results-{results}-{env['GITHUB_RUN_ID']}-{unique}",
         "artifact": env["ARTIFACT"] or (ARTIFACT if is_alone else other_name),
         "other-artifact": other_name,
-        "wheel-key": _wheel_key(Path(env["GITHUB_ACTION_PATH"], "native")),
     }
 
 
@@ -93,13 +91,6 @@ def _reserve(out: Path, job_folder: Path) -> tuple[Path, bool]:
         free.mkdir(parents=True)
         (free / ".gitignore").write_text("*\n")
     return free, not used
-
-
-def _wheel_key(source: Path) -> str:
-    """A cache key that changes with the source of the compiled core, and with the platform."""
-    files = sorted([*source.glob("*.toml"), *source.glob("*.lock"), *source.glob("src/**/*.rs")])
-    system = "-".join([platform.system(), platform.machine(), *platform.libc_ver()])
-    return f"harness-core-{system}-{_digest(b''.join(it.read_bytes() for it in files))}"
 
 
 def _digest(content: bytes) -> str:

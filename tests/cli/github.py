@@ -234,11 +234,7 @@ PROGRAMS = {
         fi
         exec {sys.executable} "$@"
     """,
-    "cargo": "exit 127",
-    "pip": """
-        echo "pip $*"
-        if [ "$1" = wheel ]; then mkdir -p "$5" && echo core >"$5/core.whl"; fi
-    """,
+    "pip": 'echo "pip $*"',
     # Prints its arguments, and adds a line to the results.
     "harness": """
         [ "${LD_LIBRARY_PATH%%:*}" = "${0%/bin/harness}/lib" ] || exit 127

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import shutil
 import signal
 import subprocess
 import sys
@@ -17,7 +16,6 @@ import yaml
 
 from tests.cli.commands import ROOT
 from tests.cli.github import PROGRAMS, GitHub, Job, install
-from tests.conftest import unavailable
 
 pytestmark = pytest.mark.slow
 
@@ -204,53 +202,14 @@ def test_nothing_is_saved_if_the_installation_fails(github: GitHub) -> None:
 
 
 @pytest.mark.soak
-def test_the_core_is_built_once_for_each_version_of_its_source(github: GitHub) -> None:
-    def builds(run: int) -> bool:
-        job = github.job(EMPTY, run=run)
-        job.use()
-        assert "--no-index" in job.log and "core.whl" in job.log
-        assert "::notice" not in job.log and "Cache save failed" not in job.log
-        return "pip wheel" in job.log
-
-    install(github, "cargo", "true")
-    github.source = github.folder / "action"
-    shutil.copytree(ROOT / "native" / "src", github.source / "native" / "src")
-    assert builds(1)
-    assert not builds(2)
-    (github.source / "native" / "src" / "lib.rs").write_text("")
-    assert builds(3)
-
-
-@pytest.mark.soak
-@pytest.mark.parametrize(
-    ("cargo", "pip", "reason"),
-    [("false", "true", "has no Rust"), ("true", '[ "$1" != wheel ]', "build failed")],
-)
-def test_the_suite_runs_without_the_core(github: GitHub, cargo, pip, reason) -> None:
-    install(github, "cargo", cargo)
-    install(github, "pip", pip)
-    job = github.job(EMPTY)
-    job.use()
-    assert not job.failed and "<suite>" in job.log
-    assert "::notice" in job.log and reason in job.log
-    assert not [key for key, _ in github.caches if "core" in key]
-
-
-@pytest.mark.soak
-def test_the_real_installation_has_the_compiled_core(tmp_path: Path) -> None:
-    if not shutil.which("cargo"):
-        unavailable("no Rust")
+def test_the_real_installation_finds_a_failure(tmp_path: Path) -> None:
     github = GitHub(tmp_path, tmp_path / "venv" / "bin", tmp_path / "action")
     subprocess.run(
         ["git", "checkout-index", "-a", f"--prefix={github.source}/"], cwd=ROOT, check=True
     )
     for run in (1, 2):
         venv.create(tmp_path / "venv", clear=True, with_pip=True)
-        if run == 2:
-            install(github, "cargo", "exit 127")
         job = github.job({"harness.toml": BROKEN}, run=run)
         del job.env["PYTHONPATH"]
         job.use()
         assert [it["new"] for it in failures(job)] == [run == 1], job.log
-        check = "from harness.checker.search.native import MISSING; assert not MISSING, MISSING"
-        subprocess.run([github.programs / "python", "-I", "-c", check], check=True)

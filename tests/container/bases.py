@@ -23,7 +23,6 @@ from packaging.requirements import Requirement
 
 from harness.runtime.docker import hostbase
 from harness.runtime.host_python import libraries
-from tests.conftest import unavailable
 from tests.support.doc_pages import ROOT
 from tests.support.packages import need_file
 
@@ -52,7 +51,7 @@ def docker(*arguments: str | Path) -> str:
 
 
 def from_host(tag: str, folder: Path) -> None:
-    """A base of this host's programs, with wheels of the compiled core and of all dependencies.
+    """A base of this host's programs, with wheels of all dependencies.
 
     The standard library and pip are archives with bytecode, because each step of a build may visit
     all files of the image, and each start of Python would compile the sources again.
@@ -112,12 +111,9 @@ def _libraries(programs: list[Path]) -> list[Path]:
 
 
 def _collect_wheels(folder: Path) -> None:
-    core = next(Path(sys.prefix).glob("native/*.whl"), None)
-    if core is None:
-        unavailable("`make test` has built no wheel of the compiled core: install Rust")
     project = tomllib.loads((ROOT / "pyproject.toml").read_text())
     download = [sys.executable, "-m", "pip", "download", "--quiet", "--dest", folder]
-    subprocess.run([*download, core, *project["build-system"]["requires"]], check=True)
+    subprocess.run([*download, *project["build-system"]["requires"]], check=True)
     for name in {*_with_dependencies([*project["project"]["dependencies"], "pytest"])}:
         _write_wheel(distribution(name), folder)
 
@@ -142,18 +138,13 @@ def _write_wheel(package: Distribution, folder: Path) -> None:
 
 
 def plain_debian(tag: str, folder: Path) -> None:
-    """Debian 13 with only apt, like the default base, and with this host's certificates and Rust.
-
-    So the build need not download a toolchain.
-    """
+    """Debian 13 with only apt, like the default base, and with this host's certificates."""
     need_file("mmdebstrap", "mmdebstrap")
     archive = folder / "base.tar"
     options = ["--variant=apt", "--dpkgopt=force-unsafe-io"]
     options.append(f"--customize-hook=upload {CERTIFICATES} /etc/host.crt")
-    rust = subprocess.check_output(["rustc", "--print=sysroot"], text=True).strip()
-    options += (f"--customize-hook=copy-in {rust}/{part} /usr/local" for part in ("bin", "lib"))
     subprocess.run(["mmdebstrap", *options, "trixie", archive], check=True)
-    variables = f"PATH={hostbase.PATH} PIP_CERT=/etc/host.crt CARGO_HTTP_CAINFO=/etc/host.crt"
+    variables = f"PATH={hostbase.PATH} PIP_CERT=/etc/host.crt"
     _import(archive, tag, variables)
 
 

@@ -27,7 +27,7 @@ on_both = pytest.mark.parametrize("built", [HOST, in_soak(DEBIAN)], indirect=Tru
 
 @pytest.fixture(scope="module")
 def built(request, tmp_path_factory):
-    """The harness's image. Only on Debian does the build install tools and compile the core."""
+    """The harness's image. Only on Debian does the build install tools."""
     need("docker")
     base = f"quorum-harness-test-{request.param}"
     image = f"{base}:harness"
@@ -68,8 +68,8 @@ def inside(script, exit_code):
 
 
 @on_both
-def test_the_owner_has_the_compiled_core_and_fuse(folder):
-    script = "python3 -c 'import quorum_harness_native' 3<>/dev/fuse && id -u"
+def test_the_owner_has_numpy_and_fuse(folder):
+    script = "python3 -c 'import numpy' 3<>/dev/fuse && id -u"
     assert inside(script, exit_code=0) == str(OWNER[0])
 
 
@@ -120,7 +120,7 @@ def test_the_image_has_the_tools_of_all_faults(folder):
     findings = json.loads(inside("tc qdisc >/dev/null && harness doctor --json", 0))["findings"]
     works = {finding["what"].strip() for finding in findings if finding["ok"]}
     assert {f"netns: {name}" for name in ("partition", "slow", "power", "clock")} <= works
-    assert {"search engine", "tool nft", "tool iptables"} <= works
+    assert {"tool nft", "tool iptables"} <= works
 
 
 @on_debian

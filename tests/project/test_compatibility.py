@@ -4,14 +4,12 @@ from __future__ import annotations
 
 import asyncio
 import re
-import tomllib
 from importlib import import_module
 from pathlib import Path
 from unittest.mock import AsyncMock
 
 import pytest
 
-from harness import __version__
 from harness.core.errors import UsageError
 from harness.manual import Cluster
 
@@ -39,18 +37,6 @@ def test_each_release_has_samples_and_the_last_has_its_public_names() -> None:
     archives = {path.name for path in (ROOT / "tests" / "stored").glob("*.tar.xz")}
     assert archives == {f"{commit}.tar.xz" for commit in commits.values()}
     assert f"public-names-{list(commits)[-1]}.txt" in [path.name for path in LISTS]
-
-
-def test_the_compiled_core_has_the_version_of_the_harness() -> None:
-    """PyPI refuses a version twice, and the harness refuses a core with another interface."""
-    crate, lock, own = (
-        tomllib.loads((ROOT / name).read_text())
-        for name in ("native/Cargo.toml", "native/Cargo.lock", "pyproject.toml")
-    )
-    name = crate["package"]["name"]
-    (locked,) = (package for package in lock["package"] if package["name"] == name)
-    assert crate["package"]["version"] == locked["version"] == __version__
-    assert own["project"]["optional-dependencies"]["fast"] == [f"{name}=={__version__}"]
 
 
 def test_docs_and_templates_import_only_public_modules() -> None:

@@ -21,39 +21,14 @@ def fake(program: Path, script: str) -> None:
     program.chmod(0o755)
 
 
-def make(folder: Path, *arguments: str, ci: str = "") -> str:
+def make(folder: Path, *arguments: str) -> str:
     """Runs make. ``folder`` is the environment, and its programs come first."""
     return subprocess.check_output(
         ["make", f"VENV={folder}", *arguments],
         cwd=ROOT,
-        env={"PATH": f"{folder}:{os.environ['PATH']}", "CI": ci},
+        env={"PATH": f"{folder}:{os.environ['PATH']}"},
         text=True,
     )
-
-
-@pytest.mark.parametrize(
-    ("cargo", "ci", "builds"),
-    [("exit 1", "", False), ("exit 1", "true", True), ("echo cargo 1.100", "", True)],
-)
-def test_only_ci_may_download_rust(tmp_path, cargo, ci, builds):
-    fake(tmp_path / "cargo", cargo)
-    commands = make(tmp_path, "--dry-run", f"{tmp_path}/.installed-dev", ci=ci)
-    assert ("./native" in commands) == builds
-    assert ("make native" in commands) != builds
-
-
-@pytest.mark.parametrize("missing", [["fmt"], ["clippy"], ["fmt", "clippy"]])
-def test_a_missing_rust_linter_is_skipped(tmp_path, missing):
-    fake(tmp_path / "cargo", f"case $1 in {'|'.join(missing)}) exit 1;; esac; echo 1.100")
-    output = make(tmp_path, "lint-rust", ci="true")
-    assert re.findall(r"Not run: cargo (\w+)", output) == missing
-
-
-@pytest.mark.parametrize("linter", ["fmt", "clippy"])
-def test_a_complaint_of_a_rust_linter_fails(tmp_path, linter):
-    fake(tmp_path / "cargo", f"echo 1.100; [ $2 = --version ] || [ $1 != {linter} ]")
-    with pytest.raises(subprocess.CalledProcessError):
-        make(tmp_path, "lint-rust")
 
 
 @pytest.mark.parametrize(
@@ -106,7 +81,6 @@ def test_each_test_file_is_in_exactly_one_part_of_the_soak(tmp_path):
     [("", 0, ["uv"]), ("", 1, ["uv", "pip"]), ("global.index-url=x", 0, ["pip"])],
 )
 def test_pip_installs_what_uv_cannot(tmp_path, settings, status, installers):
-    fake(tmp_path / "cargo", "exit 1")
     fake(tmp_path / "bin/pip", f"echo pip $* {settings}")
     fake(tmp_path / "bin/uv", f"echo uv $*; exit {status}")
     output = make(tmp_path, "--silent", f"{tmp_path}/.installed-dev")

@@ -4,7 +4,7 @@
 
 The user can reach the folders even if they are in root's home. A folder that the user may not enter
 is replaced by an open one, in a private mount namespace. The user can use Docker and FUSE. With
-``--bare``, these two and Rust are hidden.
+``--bare``, these two are hidden.
 """
 
 from __future__ import annotations
@@ -43,8 +43,8 @@ def _give_own_fuse() -> None:
 
 
 def _hide_tools() -> None:
-    """Covers Docker, Rust and FUSE with a file that only root may open."""
-    programs = ("cargo", "rustc", "docker", "docker-compose", "fusermount", "fusermount3")
+    """Covers Docker and FUSE with a file that only root may open."""
+    programs = ("docker", "docker-compose", "fusermount", "fusermount3")
     paths = [Path(folder, name) for folder in os.get_exec_path() for name in programs]
     with NamedTemporaryFile() as cover:
         for path in {path.resolve() for path in (*paths, FUSE, DOCKER)}:

@@ -28,7 +28,7 @@ from tests.support.list_transactions import FORMATS, STALE_READ, VARIANTS, WRITE
 
 @pytest.fixture(scope="module")
 def files(tmp_path_factory):
-    """The histories of the benchmark with 1,500 transactions, by variant and format."""
+    """Histories of 1,500 transactions, by variant and format."""
     folder = tmp_path_factory.mktemp("transactions")
     paths = {name: {it: folder / f"{name}.{it}" for it in FORMATS} for name in VARIANTS}
     for name in VARIANTS:
