@@ -183,33 +183,12 @@ def show_state(state: State) -> str:
     return "something else" if state is UNSEEN else show(cast("Value", state))
 
 
-class Builtin(NamedTuple):
-    """Describes a built-in model to the compiled core, which has the same one (``native/``).
-
-    Attributes:
-        kind: ``register``, ``kv``, ``list``, ``set``, ``counter``, ``mutex``, ``owned-mutex``,
-            ``fifo-queue`` or ``unordered-queue``.
-        initial: the initial value. None if the object is empty or free, ``...`` for :data:`UNSEEN`.
-        functions: the names of the operations.
-        mismatches: the errors of a cas that has found another value.
-        nil_is_a_value: whether a read of nil proves anything.
-        nil_number: the number that a read of nil stands for, in a counter.
-    """
-
-    kind: str
-    initial: State
-    functions: tuple[str, ...]
-    mismatches: tuple[str | None, ...] = ()
-    nil_is_a_value: bool = True
-    nil_number: int = 0
-
-
 class _MaybeBuiltIn:
     __slots__ = ("_builtin",)
 
     @property
-    def builtin(self) -> Builtin | None:
-        """Set by :func:`built_in`. A copy has none, because the core would not know its changes."""
+    def builtin(self) -> str | None:
+        """The family of a built-in model (:func:`built_in`). A copy has none, as it may differ."""
         return getattr(self, "_builtin", None)
 
 
@@ -245,9 +224,8 @@ class Model(_MaybeBuiltIn):
             history.
         answer: describes the answers that are legal in a state, for reports. By default, reports
             describe the state itself.
-        monitor: a fast algorithm that decides whether there is a legal order, for histories in
-            which every value is unique. See :mod:`harness.checker.search.monitors`. Models that
-            only have reads, writes and compare-and-set do not need one.
+        monitor: for a built-in model, a fast algorithm for histories in which every value is
+            unique. See :mod:`harness.checker.search.monitors`.
     """
 
     name: str
@@ -268,10 +246,13 @@ class Model(_MaybeBuiltIn):
     initial_states: Callable[[Sequence[Operation]], Iterator[Model]] | None = None
 
 
-def built_in(model: Model, kind: str, initial: State, **options: Any) -> Model:
-    """Declares that the compiled core has a new model. The arguments are of :class:`Builtin`."""
-    builtin = Builtin(kind, ... if initial is UNSEEN else initial, (*model.functions,), **options)
-    object.__setattr__(model, "_builtin", builtin)
+def built_in(model: Model, family: str) -> Model:
+    """Declares that the checker may use what it knows about a family, instead of asking the model.
+
+    The families are ``register``, ``kv``, ``list``, ``set``, ``counter``, ``mutex``,
+    ``owned-mutex``, ``fifo-queue`` and ``unordered-queue``.
+    """
+    object.__setattr__(model, "_builtin", family)
     return model
 
 

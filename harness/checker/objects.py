@@ -9,8 +9,6 @@ from dataclasses import replace
 from functools import partial
 from itertools import compress, pairwise
 
-import numpy as np
-
 from harness.checker.model import Kind, Model, Shape, any_state
 from harness.checker.models.initial_states import own_work
 from harness.checker.search.built_in import Posed, kinds_of, pose
@@ -23,6 +21,7 @@ from harness.checker.search.problem import Problem, partition, to_problem
 from harness.checker.search.timeline import Solution, timeline
 from harness.checker.search.wgl import wgl
 from harness.columns.arrays import Numbers, in_order_of_appearance, numbers
+from harness.columns.lazy import np
 from harness.columns.rows import Rows, as_columns
 from harness.core.history.columns import Columns, between, by_key
 from harness.core.operations import History, Operation
@@ -69,7 +68,7 @@ def judge_all(
     with gc_disabled():
         # Another initial state may still explain a violation.
         stops = not complete and model.initial_states is None
-        columns = _columns(history.operations, model, chosen) if model.builtin else None
+        columns = _columns(history.operations, model, chosen)
         if columns is not None and (posed := pose(columns, model)):
             found = _together(columns, posed, budget, chosen, stops=stops)
         else:
@@ -94,7 +93,7 @@ def judge(
     engine: Engine = Engine.FASTEST,
 ) -> Judged:
     """The verdict for one object."""
-    columns = _columns(operations, model, engine) if model.builtin else None
+    columns = _columns(operations, model, engine)
     if columns is not None and (posed := pose(columns, model)) and len(posed.effects.initial) == 1:
         (found,) = _together(columns, posed, budget, engine, stops=False)
         return replace(found, key=key, operations=operations)
@@ -104,7 +103,7 @@ def judge(
 def _columns(operations: Sequence[Operation], model: Model, engine: Engine) -> Columns | None:
     """The operations as columns, if that is possible and helps."""
     is_short = len(operations) <= FEW and not isinstance(operations, Columns)
-    if engine is Engine.WGL or (is_short and model.monitor is None):
+    if engine is Engine.WGL or not model.builtin or (is_short and model.monitor is None):
         return None
     with suppress(TypeError, OverflowError):
         return as_columns(operations)

@@ -12,9 +12,8 @@ from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from itertools import count, repeat
 
-import numpy as np
-
 from harness.columns.arrays import Flags, Numbers, numbers
+from harness.columns.lazy import np
 from harness.core.values import Value
 
 _INTEGER, _BOOLEAN, _OTHER = range(3)

@@ -6,8 +6,6 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from typing import Literal
 
-import numpy as np
-
 from harness.columns.arrays import (
     Flags,
     Numbers,
@@ -19,6 +17,7 @@ from harness.columns.arrays import (
     ranked,
 )
 from harness.columns.codes import compared
+from harness.columns.lazy import np
 from harness.columns.steps import READ
 from harness.columns.table import Label, Table, table_of
 from harness.core.history.columns import FOREVER, Columns, Field, known_columns

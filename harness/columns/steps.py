@@ -5,10 +5,9 @@ from __future__ import annotations
 from dataclasses import dataclass
 from itertools import accumulate, pairwise
 
-import numpy as np
-
 from harness.columns.arrays import Numbers, spread
 from harness.columns.codes import Codes
+from harness.columns.lazy import np
 from harness.core import transactions
 from harness.core.values import Value
 

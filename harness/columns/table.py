@@ -7,10 +7,9 @@ from dataclasses import dataclass, replace
 from functools import cached_property
 from typing import Any, NamedTuple
 
-import numpy as np
-
 from harness.columns.arrays import Numbers, grouped, numbers
 from harness.columns.codes import ABSENT, Codes
+from harness.columns.lazy import np
 from harness.columns.steps import NO_LIST, Steps
 from harness.core.history.columns import FOREVER
 from harness.core.operations import FIRST_FINAL, Call, Operation, Outcome

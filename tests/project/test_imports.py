@@ -87,6 +87,15 @@ def test_checking_a_file_loads_no_slow_library(tmp_path: Path) -> None:
     assert {"asyncio", "jinja2", "networkx", "rich", "harness.engine"}.isdisjoint(loaded)
 
 
+@pytest.mark.parametrize("command", ["list models", "run --help", "suite --help", "report --help"])
+def test_a_command_that_checks_nothing_loads_no_numpy(command: str) -> None:
+    code = "import sys; from harness.cli import main; print(main(sys.argv[1:]), *sys.modules)"
+    printed = subprocess.check_output([sys.executable, "-c", code, *command.split()], text=True)
+    exit_code, *loaded = printed.splitlines()[-1].split()
+    assert exit_code == "0"
+    assert "numpy" not in loaded
+
+
 def test_the_live_check_starts_without_the_engine() -> None:
     code = "import sys, harness.runs.judge.live_process; print(*sys.modules)"
     loaded = subprocess.check_output([sys.executable, "-c", code], text=True).split()

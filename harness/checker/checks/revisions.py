@@ -10,11 +10,10 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 
-import numpy as np
-
 from harness.checker.anomalies.results import anomaly, counted, in_key, result_of
 from harness.checker.search.timeline import positions
 from harness.columns.arrays import grouped, ranked
+from harness.columns.lazy import np
 from harness.columns.rows import Rows
 from harness.columns.table import NO_POSITION
 from harness.core import findings

@@ -9,11 +9,10 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
-import numpy as np
-
 from harness.checker.anomalies.writes import WRITES
 from harness.columns.arrays import ranked
 from harness.columns.codes import NIL
+from harness.columns.lazy import np
 from harness.columns.rows import as_columns
 from harness.core.history.columns import FOREVER, samples
 from harness.core.operations import PLAIN_READS, Operation, Outcome

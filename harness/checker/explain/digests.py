@@ -48,7 +48,7 @@ class Digest(NamedTuple):
 
 def digests(operations: Sequence[Operation], culprit: Operation, model: Model) -> Iterator[Digest]:
     """Digests that may fail at the culprit, the best one first."""
-    make = _BY_KIND.get(model.builtin.kind) if model.builtin else None
+    make = _BY_KIND.get(model.builtin or "")
     if model.restrict and model.init:  # A digest would drop the initial elements from the reads.
         make = None
     return make(operations, culprit) if make else iter(())

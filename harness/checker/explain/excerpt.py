@@ -53,8 +53,7 @@ def excerpt(operations: Sequence[Operation], culprit: Operation, model: Model) -
 
     The caller has to check whether ``proof`` fails at the culprit.
     """
-    kind = model.builtin and model.builtin.kind
-    if len(operations) <= LONG or kind not in ("register", "kv") or culprit.end is None:
+    if len(operations) <= LONG or model.builtin not in ("register", "kv") or culprit.end is None:
         return None
     if any(it.call.f not in PLAIN_READS | WRITES for it in samples(operations)):
         return None

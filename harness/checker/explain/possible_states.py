@@ -18,8 +18,6 @@ from functools import cache
 from itertools import pairwise
 from math import inf
 
-import numpy as np
-
 from harness.checker.model import Kind, Model, Refused, Shape, State, any_state, replayed
 from harness.checker.objects import order_before, returned
 from harness.checker.search.antichain import search
@@ -28,6 +26,7 @@ from harness.checker.search.limits import Budget, LimitReached
 from harness.checker.search.orders import periods_of
 from harness.checker.search.problem import to_problem
 from harness.checker.search.windows import Numbered
+from harness.columns.lazy import np
 from harness.core.history.columns import between
 from harness.core.operations import Operation
 from harness.core.values import natural_order

@@ -44,7 +44,7 @@ def window(
     operations: Sequence[Operation], culprit: Operation, model: Model, limits: Limits
 ) -> Window | None:
     """The window around a culprit. None if the history has other violations, or needs no window."""
-    is_register = model.builtin is not None and model.builtin.kind in ("register", "kv")
+    is_register = model.builtin in ("register", "kv")
     if len(operations) <= LONG or not is_register or not _changes_nothing(culprit):
         return None
     later = between(operations, "start", low=culprit.start)[:NEAR]
@@ -66,7 +66,7 @@ def window(
 
 def excerpt(operations: Sequence[Operation], culprit: Operation, model: Model) -> Window | None:
     """The excerpt with the operations before a culprit. None if it would not be short."""
-    if len(operations) <= LONG or model.builtin is None or model.builtin.kind != "register":
+    if len(operations) <= LONG or model.builtin != "register":
         return None
     new = [*between(operations, "start", high=culprit.start)[-NEAR:]]
     if candidates := model.initial_states:  # The excerpt may not show them.

@@ -93,7 +93,7 @@ def own_work(operations: Sequence[Operation], model: Model) -> Callable[[State],
     whole = first if len(operations) <= _FIRST else cache(partial(_work, operations, model))
 
     def is_never_written(state: State) -> bool:
-        plain = model.builtin is not None and model.builtin.kind == "register"
+        plain = model.builtin == "register"
         return plain and not having(operations, "written", [cast("Value", state)])
 
     def is_own(state: State) -> bool:

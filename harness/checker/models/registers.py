@@ -71,8 +71,7 @@ def register(
         project=merge_unread,
         traffic=lambda action: register_traffic(action, initial),
     )
-    options = {"mismatches": (*mismatches,), "nil_is_a_value": nil_is_a_value}
-    return built_in(model, "register", initial, **options)
+    return built_in(model, "register")
 
 
 def expected_and_new(action: Action) -> tuple[Value, Value]:
@@ -178,7 +177,7 @@ def key_value(name: str, initial: Value, mismatches: frozenset[str | None]) -> M
         project=_merge_unread_texts,
         traffic=lambda action: register_traffic(action, absent_if_empty(initial)),
     )
-    return built_in(model, "kv", model.init, mismatches=(*mismatches,))
+    return built_in(model, "kv")
 
 
 def _key_value_action(operation: Operation, mismatches: frozenset[str | None]) -> Action | None:
@@ -261,8 +260,7 @@ def mutex(name: str, initial: State = "free", *, owned: bool) -> Model:
         by_process=owned,
         describe=str,
     )
-    kind = "owned-mutex" if owned else "mutex"
-    return built_in(model, kind, None) if initial == "free" else model
+    return built_in(model, "owned-mutex" if owned else "mutex")
 
 
 UNKNOWN_REGISTERS = ((UNSEEN, None),)

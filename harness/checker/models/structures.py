@@ -41,7 +41,7 @@ from harness.checker.search.monitors.queues import bag, fifo
 from harness.checker.search.monitors.sets import growing_set
 from harness.core.history.columns import distinct, having, of_form, unmatched
 from harness.core.operations import MISMATCH, PLAIN_READS, Operation, Outcome
-from harness.core.values import EXACT, Value, freeze, show
+from harness.core.values import Value, freeze, show
 
 
 def appended_list(name: str, initial: State = ()) -> Model:
@@ -64,7 +64,7 @@ def appended_list(name: str, initial: State = ()) -> Model:
         restrict=only_values,
         monitor=growing_list,
     )
-    return built_in(model, "list", initial or None)
+    return built_in(model, "list")
 
 
 def _list_action(operation: Operation) -> Action | None:
@@ -187,7 +187,7 @@ def grow_set(name: str, elements: Iterable[Value] = ()) -> Model:
         restrict=only_values,
         monitor=growing_set,
     )
-    return model if initial else built_in(model, "set", None)
+    return built_in(model, "set")
 
 
 def _members(result: Value) -> frozenset[Value]:
@@ -279,7 +279,7 @@ def counter(name: str, initial: int, unmade: int) -> Model:
         commutes=True,
         traffic=lambda action: _counter_traffic(action, initial),
     )
-    return built_in(model, "counter", initial, nil_number=unmade) if abs(unmade) < EXACT else model
+    return built_in(model, "counter")
 
 
 def number(
@@ -421,7 +421,7 @@ def fifo_queue(name: str) -> Model:
         answer=lambda state: (show(state[0] if isinstance(state, tuple) and state else None),),
         monitor=fifo,
     )
-    return built_in(model, "fifo-queue", None)
+    return built_in(model, "fifo-queue")
 
 
 def _fifo_step(state: State, action: Action) -> State | Refused:
@@ -464,7 +464,7 @@ def unordered_queue(name: str, initial: Sequence[Value] = ()) -> Model:
         answer=_any_element,
         monitor=bag,
     )
-    return model if initial else built_in(model, "unordered-queue", None)
+    return built_in(model, "unordered-queue")
 
 
 def first_elements(operations: Sequence[Operation], _model: Model) -> Iterator[State]:

@@ -132,13 +132,14 @@ class _Walk:
                 steps = moves.of(here, stop, here[0])
                 way[-1] = (here, stop, steps)
                 if moves.spares.all:
-                    choice = (here, stop, moves.of(here, stop, moves.spares))
+                    choice: _Choice = (here, stop, moves.of(here, stop, moves.spares))
                     heappush(others, (_cost(choice) + PRICE, next(self._turn), [choice]))
             there = next(steps, None)
             if there is None:
                 way.pop()
             elif moves.rises and there[4] != here[4] and self._is_overdrawn(there, stop):
-                heappush(others, (NEVER, next(self._turn), [(there, stop, iter([there]))]))
+                choice = (there, stop, iter([there]))
+                heappush(others, (NEVER, next(self._turn), [choice]))
             else:
                 return there
         return None
@@ -148,7 +149,7 @@ class _Walk:
         window, state, _, left, _, _ = there
         early = (window.called[stop] & window.total & ~left) >> stop
         taken = sum([window.tos[stop + it] for it in places_of(early)])
-        return state - taken > self._ceilings[window.first + stop - self.moves.windows.first]
+        return state - taken > int(self._ceilings[window.first + stop - self.moves.windows.first])
 
     @cached_property
     def _ceilings(self) -> Numbers:

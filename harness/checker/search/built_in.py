@@ -10,8 +10,6 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from typing import NamedTuple, cast
 
-import numpy as np
-
 from harness.checker.model import UNSEEN, Kind, Model, State
 from harness.checker.search.effects import (
     CAS,
@@ -33,6 +31,7 @@ from harness.columns.arrays import (
     order_of_groups,
 )
 from harness.columns.codes import ABSENT, as_integers, compared, is_integer
+from harness.columns.lazy import np
 from harness.columns.rows import Rows
 from harness.core.history.columns import FOREVER, Columns
 from harness.core.operations import Operation, Outcome
@@ -63,7 +62,7 @@ def kinds_of(columns: Columns, model: Model) -> Numbers | None:
 
 def pose(columns: Columns, model: Model) -> Posed | None:
     """The effects of the operations. None unless they are those of registers or counters."""
-    family = model.builtin.kind if model.builtin else None
+    family = model.builtin
     shapes = _shapes(columns, model) if family in ("register", "kv", "mutex", "counter") else None
     if shapes is None or (family != "counter" and any(it.kind == UPDATE for it in shapes)):
         return None

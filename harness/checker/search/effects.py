@@ -5,10 +5,9 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 
-import numpy as np
-
 from harness.checker.model import Kind
 from harness.columns.arrays import Flags, Numbers
+from harness.columns.lazy import np
 
 NEVER = 2**62
 """The position of a return that did not happen."""

@@ -16,8 +16,6 @@ from dataclasses import dataclass
 from enum import Enum, auto
 from functools import partial
 
-import numpy as np
-
 from harness.checker.search.antichain import search
 from harness.checker.search.effects import NEVER, NONE, Effects
 from harness.checker.search.limits import Budget, LimitReached, in_turns
@@ -27,6 +25,7 @@ from harness.checker.search.orders import legal_order, periods_of
 from harness.checker.search.shortcuts import in_order_of_return, refuted
 from harness.checker.search.windows import Numbered
 from harness.columns.arrays import Flags, Numbers, order_of_groups
+from harness.columns.lazy import np
 
 TINY = 24
 """Up to this number of operations, the search is faster than the monitor and the shortcuts."""

@@ -5,12 +5,11 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import NamedTuple
 
-import numpy as np
-
 from harness.checker.search.effects import NONE, QUERY, READ, WRITE, Effects
 from harness.checker.search.moves import Trail
 from harness.checker.search.windows import Numbered
 from harness.columns.arrays import Flags, Numbers
+from harness.columns.lazy import np
 
 
 class Periods(NamedTuple):

@@ -12,8 +12,6 @@ from collections.abc import Callable, Hashable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property
 
-import numpy as np
-
 from harness.checker.model import (
     UNSEEN,
     Action,
@@ -28,6 +26,7 @@ from harness.checker.model import (
 from harness.checker.search.effects import NEVER, Effects
 from harness.checker.search.timeline import Timeline, timeline
 from harness.columns.arrays import numbers
+from harness.columns.lazy import np
 from harness.core.errors import UsageError
 from harness.core.history.columns import FOREVER
 from harness.core.operations import History, Operation, Outcome

@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-import numpy as np
-
 from harness.checker.search.effects import CAS, NEVER, NONE, READ, READ_OTHER, WRITE, Effects
 from harness.columns.arrays import Flags, Numbers, highest_before
+from harness.columns.lazy import np
 
 
 def refuted(effects: Effects) -> dict[int, int]:

@@ -6,14 +6,13 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple, TypeAlias
 
-import numpy as np
-
 from harness.checker.model import Model
 from harness.columns.arrays import Numbers, inverse, order_of_groups
+from harness.columns.lazy import np
 from harness.core.history.columns import FOREVER
 from harness.core.operations import Operation
 
-Decide: TypeAlias = Callable[[int], Numbers | None]
+Decide: TypeAlias = "Callable[[int], Numbers | None]"
 """A function that returns a legal order of the events before a position. None if there is none.
 
 Operations that return after this position are included only if another operation needs them, for

@@ -13,8 +13,6 @@ from collections.abc import Iterator, Sequence
 from functools import cached_property
 from itertools import accumulate
 
-import numpy as np
-
 from harness.checker.search.effects import (
     CAS,
     NEVER,
@@ -27,6 +25,7 @@ from harness.checker.search.effects import (
     Effects,
 )
 from harness.columns.arrays import Numbers
+from harness.columns.lazy import np
 
 SIZE = 100
 """The number of returns in a window."""

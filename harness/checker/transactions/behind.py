@@ -4,11 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Collection, Sequence
 
-import numpy as np
-
 from harness.checker.transactions.joins import Index, padded
 from harness.checker.transactions.table import Answers, Transactions
 from harness.columns.arrays import LOWEST, Flags, Numbers
+from harness.columns.lazy import np
 from harness.core.history.columns import FOREVER, Columns
 from harness.core.operations import Operation
 from harness.core.transactions import CLOSED_PREDICATE

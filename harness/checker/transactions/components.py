@@ -9,10 +9,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import NamedTuple
 
-import numpy as np
-
 from harness.checker.transactions.joins import as_lists
 from harness.columns.arrays import Numbers, inverse
+from harness.columns.lazy import np
 
 ACYCLIC = -1
 """The component of a node that is on no cycle."""

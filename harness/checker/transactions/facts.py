@@ -7,8 +7,6 @@ from dataclasses import dataclass
 from functools import cached_property
 from typing import NamedTuple
 
-import numpy as np
-
 from harness.checker.search.limits import Budget
 from harness.checker.transactions.flaws import FlawKind, Flaws
 from harness.checker.transactions.joins import (
@@ -23,12 +21,12 @@ from harness.checker.transactions.levels import PROCESS, REALTIME, RW, WW
 from harness.checker.transactions.table import Transactions
 from harness.columns.arrays import Flags, Numbers, inverse, numbers
 from harness.columns.codes import NIL
+from harness.columns.lazy import np
 from harness.core.errors import UsageError
 from harness.core.values import Value, show
 
 INITIAL = -1
 """Stands for the writer of the initial state."""
-NONE = numbers(())
 
 
 class Edge(NamedTuple):
@@ -57,8 +55,8 @@ class Edges(NamedTuple):
 class Reads(NamedTuple):
     """The reads of versions: the step, and the writer of the version."""
 
-    step: Numbers = NONE
-    writer: Numbers = NONE
+    step: Numbers
+    writer: Numbers
 
 
 class Chain(NamedTuple):
@@ -91,9 +89,6 @@ class Chains:
         return [*map(Chain, self.key.tolist(), self.first.tolist(), self.last.tolist(), readers)]
 
 
-NO_CHAINS = Chains(NONE, NONE, NONE, NONE, NONE)
-
-
 class Facts:
     """The dependencies between the transactions of a history, and the flaws in their reads.
 
@@ -114,6 +109,7 @@ class Facts:
     """
 
     def __init__(self, transactions: Transactions, budget: Budget) -> None:
+        none = numbers(())
         """Indexes the writes."""
         self.transactions, self.budget = transactions, budget
         calls, owner, key = transactions.calls, transactions.owner, transactions.key
@@ -133,8 +129,8 @@ class Facts:
         self.repeated = effective[first != effective]
         self.edges: list[Edges] = []
         self.flaws: list[Flaws] = []
-        self.reads = Reads()
-        self.chains = self.versions = NO_CHAINS
+        self.reads = Reads(none, none)
+        self.chains = self.versions = Chains(none, none, none, none, none)
         self.gaps: list[Sequence[Chain]] = []
         self.saw_unconfirmed = False
 
@@ -167,7 +163,7 @@ class Facts:
 
     def needed_for(self, edge: Edge) -> Iterable[int]:
         """Further transactions without which a dependency cannot be shown."""
-        table, found = self.transactions, NONE
+        table, found = self.transactions, numbers(())
         if table.lists is not None and edge.kind == WW:
             longest = table.lists.source[[table.key_numbers[edge.key]]]
             found = table.owner[longest[~table.is_write[longest]]]

@@ -10,10 +10,8 @@ from bisect import bisect_right
 from collections.abc import Sequence
 from itertools import accumulate
 
-import numpy as np
-
 from harness.checker.transactions.components import ROUNDS, sort_graph
-from harness.checker.transactions.facts import NONE, Edge, Edges, Facts
+from harness.checker.transactions.facts import Edge, Edges, Facts
 from harness.checker.transactions.joins import as_lists
 from harness.checker.transactions.levels import (
     MISSES,
@@ -26,7 +24,8 @@ from harness.checker.transactions.levels import (
     Level,
     Order,
 )
-from harness.columns.arrays import Numbers
+from harness.columns.arrays import Numbers, numbers
+from harness.columns.lazy import np
 from harness.core.isolation import PREFIX
 
 _PLAINEST = {kind: at for at, kind in enumerate((WW, WR, PROCESS, REALTIME, RW, PREDICATE_RW))}
@@ -72,7 +71,7 @@ class Graph:
         self._firsts = [*accumulate((len(it.before) for it in self._parts), initial=0)]
         earlier = [it.before * width + self.sides(it.kind)[0] for it in self._parts]
         later = [it.after * width + self.sides(it.kind)[1] for it in self._parts]
-        starts = np.arange(0, 2 * len(times), 2) if level.snapshots else NONE
+        starts = np.arange(0, 2 * len(times), 2) if level.snapshots else numbers(())
         self.earlier = np.concatenate([*earlier, starts])
         self.later = np.concatenate([*later, starts + 1])
         times = times.repeat(width)

@@ -5,9 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from itertools import pairwise
 
-import numpy as np
-
 from harness.columns.arrays import Flags, Numbers, spread
+from harness.columns.lazy import np
 
 _CHUNK = 1 << 17
 """About this number of pairs are made at once. So they fit into the cache and the memory limit."""

@@ -7,11 +7,10 @@ neither to come first. These are the zones of Gibbons and Korach (1997).
 
 from __future__ import annotations
 
-import numpy as np
-
 from harness.checker.transactions.facts import Chains
 from harness.checker.transactions.table import Calls
 from harness.columns.arrays import ranked
+from harness.columns.lazy import np
 
 
 def widest_overlap(chains: Chains, calls: Calls) -> tuple[int, int] | None:

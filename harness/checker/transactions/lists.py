@@ -5,9 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 from functools import cached_property
 
-import numpy as np
-
-from harness.checker.transactions.facts import NONE, Chains, Facts, Reads
+from harness.checker.transactions.facts import Chains, Facts, Reads
 from harness.checker.transactions.flaws import FlawKind
 from harness.checker.transactions.joins import (
     Index,
@@ -19,6 +17,7 @@ from harness.checker.transactions.joins import (
 from harness.checker.transactions.levels import RW, WR, WW
 from harness.checker.transactions.table import Answers, Transactions, answers_of, common_lengths
 from harness.columns.arrays import Flags, Numbers, first_of_each, grouped
+from harness.columns.lazy import np
 
 
 def observe_lists(facts: Facts, lists: Answers) -> None:
@@ -218,7 +217,7 @@ class _Observer:
         key, writer = table.key[others], table.owner[others]
         facts.depend(WW, last[is_other], writer, key)
         several = np.bincount(key)[key] > 1
-        facts.chains = Chains(key[several], writer[several], writer[several], NONE, NONE)
+        facts.chains = Chains(key[several], writer[several], writer[several], key[:0], key[:0])
         return others
 
     def add_losses(self) -> None:

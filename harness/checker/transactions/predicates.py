@@ -12,13 +12,12 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
 
-import numpy as np
-
 from harness.checker.transactions.facts import INITIAL, Chain, Facts
 from harness.checker.transactions.flaws import FlawKind, Flaws
 from harness.checker.transactions.levels import PREDICATE_RW, WR
 from harness.checker.transactions.steps import WRITES, matches, rows_of, steps_of
 from harness.columns.arrays import numbers
+from harness.columns.lazy import np
 from harness.core.operations import Outcome
 from harness.core.transactions import DELETE, INIT, INSERT, SELECT
 from harness.core.values import Value

@@ -8,8 +8,6 @@ from functools import cached_property
 from itertools import chain, groupby
 from operator import attrgetter
 
-import numpy as np
-
 from harness.checker.transactions.cycles import CycleSearch
 from harness.checker.transactions.facts import INITIAL, Chain, Chains, Edge, Facts
 from harness.checker.transactions.flaws import Flaws
@@ -24,6 +22,7 @@ from harness.checker.transactions.table import of_checked
 from harness.checker.transactions.visibility import order_with_visibility
 from harness.checker.transactions.write_orders import Impossible, WriteOrderSearch
 from harness.columns.arrays import Numbers
+from harness.columns.lazy import np
 from harness.core.isolation import (
     PREFIX,
     READ_UNCOMMITTED,

@@ -11,8 +11,6 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-import numpy as np
-
 from harness.checker.transactions.facts import INITIAL, Chains, Facts, Reads
 from harness.checker.transactions.flaws import FlawKind
 from harness.checker.transactions.joins import first_in_groups
@@ -20,6 +18,7 @@ from harness.checker.transactions.levels import WR, WW
 from harness.checker.transactions.predicates import observe_predicates
 from harness.columns.arrays import Flags, Numbers
 from harness.columns.codes import NIL
+from harness.columns.lazy import np
 from harness.core.transactions import CLOSED_PREDICATE
 
 

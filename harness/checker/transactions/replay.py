@@ -9,14 +9,13 @@ from bisect import bisect_left
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
 
-import numpy as np
-
 from harness.checker.transactions.joins import Index, changes, last_flagged, padded
 from harness.checker.transactions.levels import Level, Order
 from harness.checker.transactions.steps import WRITES, matches, rows_of, steps_of
 from harness.checker.transactions.table import Answers, Calls, Transactions
 from harness.columns.arrays import Numbers
 from harness.columns.codes import NIL
+from harness.columns.lazy import np
 from harness.core.isolation import (
     PREFIX,
     READ_UNCOMMITTED,

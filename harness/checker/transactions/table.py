@@ -8,12 +8,11 @@ from functools import cached_property
 from itertools import accumulate, chain
 from typing import NamedTuple
 
-import numpy as np
-
 from harness.checker.transactions.joins import changes, first_in_groups, spread_in_chunks
 from harness.checker.transactions.steps import checked, list_of, model_of, rows_of, steps_of
 from harness.columns.arrays import Flags, Numbers, numbers, spread
 from harness.columns.codes import NIL, Codes, compared
+from harness.columns.lazy import np
 from harness.columns.rows import Rows
 from harness.columns.steps import APPEND, NO_LIST, READ, WRITE, Steps
 from harness.core import transactions

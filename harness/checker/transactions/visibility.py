@@ -13,12 +13,11 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 
-import numpy as np
-
 from harness.checker.transactions.facts import INITIAL, Edges, Facts
 from harness.checker.transactions.graph import Graph
 from harness.checker.transactions.levels import WW
 from harness.columns.arrays import Numbers
+from harness.columns.lazy import np
 from harness.core.isolation import CAUSAL, READ_COMMITTED
 
 

@@ -12,14 +12,13 @@ from collections.abc import Sequence
 from itertools import pairwise
 from typing import NamedTuple, TypeAlias
 
-import numpy as np
-
 from harness.checker.transactions.cycles import dependencies_of
 from harness.checker.transactions.facts import Chain, Edge
 from harness.checker.transactions.graph import Adjacency, Graph
 from harness.checker.transactions.levels import PREDICATE_RW, RW, WR, WW
 from harness.checker.transactions.neighbours import Neighbours, Pair
 from harness.columns.arrays import Numbers, inverse
+from harness.columns.lazy import np
 
 CHAINS_PER_EFFORT = 5_000
 """The search gets its effort again whenever it has passed this number of chains."""

@@ -190,6 +190,16 @@ def test_a_refused_call_with_a_wrong_argument_is_ignored():
     assert [it.culprit for it in result.anomalies] == [2]
 
 
+def test_an_unanswered_cas_counts_although_the_first_of_its_form_changes_nothing():
+    operations = [
+        Operation(0, 0, Call("write", None, 1), Outcome.OK, 0, 1),
+        Operation(1, 1, Call("cas", None, (1, 1)), Outcome.INFO, 2, None),
+        Operation(2, 2, Call("cas", None, (1, 2)), Outcome.INFO, 3, None),
+        Operation(3, 0, Call("read"), Outcome.OK, 4, 5, 2),
+    ]
+    assert check(History(as_columns(operations)), "cas-register").verdict is Verdict.VALID
+
+
 def test_a_list_from_a_file_may_be_changed_before_it_is_checked():
     write = Operation(0, 0, Call("write", None, 1), Outcome.OK, 0, 1)
     operations = columns.of_file(without_objects([write]).rows, list)

@@ -12,14 +12,13 @@ from __future__ import annotations
 from functools import cache
 from itertools import chain
 
-import numpy as np
-
 from harness.checker.model import State
 from harness.checker.search.monitors.prefixes import Prefix, Prefixes
 from harness.checker.search.monitors.stages import in_stages
 from harness.checker.search.timeline import Decide, Timeline, positions
 from harness.columns.arrays import Flags, Numbers, first_of_each, grouped, numbers, place_in
 from harness.columns.codes import compared
+from harness.columns.lazy import np
 from harness.columns.rows import Rows
 from harness.core.history.columns import FOREVER
 

@@ -12,9 +12,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 
-import numpy as np
-
 from harness.columns.arrays import Flags, Numbers, highest_before
+from harness.columns.lazy import np
 
 
 @dataclass(frozen=True, slots=True)

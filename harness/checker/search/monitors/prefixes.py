@@ -4,10 +4,9 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-import numpy as np
-
 from harness.checker.search.timeline import Timeline
 from harness.columns.arrays import Numbers
+from harness.columns.lazy import np
 from harness.columns.rows import as_columns
 
 

@@ -33,13 +33,12 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-import numpy as np
-
 from harness.checker.search.monitors.orphans import Passages, assignments
 from harness.checker.search.monitors.prefixes import Prefix, Prefixes
 from harness.checker.search.timeline import Decide, Timeline
 from harness.columns.arrays import Numbers, place_in, ranked
 from harness.columns.codes import NIL, compared
+from harness.columns.lazy import np
 from harness.core.operations import Outcome
 
 _NONE = -1

@@ -26,11 +26,10 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-import numpy as np
-
 from harness.checker.search.effects import CAS, NEVER, NONE, READ, WRITE, Effects
 from harness.checker.search.limits import Budget
 from harness.columns.arrays import Flags, Numbers
+from harness.columns.lazy import np
 
 
 class Zones(NamedTuple):

@@ -15,13 +15,12 @@ from functools import cache, cached_property
 from itertools import pairwise
 from typing import TypeAlias
 
-import numpy as np
-
 from harness.checker.search.monitors.prefixes import Prefixes
 from harness.checker.search.monitors.stages import in_stages
 from harness.checker.search.timeline import Decide, Timeline
 from harness.columns.arrays import Numbers, first_of_each, numbers, place_in, ranked
 from harness.columns.codes import Codes, compared
+from harness.columns.lazy import np
 from harness.core.values import Value
 
 Items: TypeAlias = tuple[Value, ...]

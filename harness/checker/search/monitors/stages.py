@@ -6,10 +6,9 @@ earlier stages have been called. There is a legal order if and only if this is b
 
 from __future__ import annotations
 
-import numpy as np
-
 from harness.checker.search.monitors.prefixes import Prefix
 from harness.columns.arrays import Flags, Numbers
+from harness.columns.lazy import np
 
 
 def in_stages(prefix: Prefix, stages: Numbers, is_needed: Flags) -> tuple[Numbers, Numbers]:
