@@ -251,7 +251,7 @@ def lagging_store(
 
     A read may lack the last ``lag`` changes, but never what its client has seen or done. Without
     ``together``, this holds only for each key. So each key is ordered sequential, and with
-    ``together`` the whole history is. Values are unique, unless there are only so many ``values``.
+    ``together`` the whole history is. Values are unique, unless ``values`` limits their number.
     """
     log: list[dict[int, Value]] = [{}]
     known: dict[tuple[int, int], int] = {}

@@ -8,7 +8,6 @@ from pathlib import Path
 ROOT = Path(__file__).parents[2]
 
 EXCEPTIONS = [
-    "harness/checker/levels/search.py has_order",
     "harness/checker/levels/version_graph.py version_graph",
     "harness/checker/models/initial_states.py _work",
     "harness/checker/transactions/explain.py _flaw_words",

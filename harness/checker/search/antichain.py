@@ -138,8 +138,8 @@ class _Walk:
             if there is None:
                 way.pop()
             elif moves.rises and there[4] != here[4] and self._is_overdrawn(there, stop):
-                choice = (there, stop, iter([there]))
-                heappush(others, (NEVER, next(self._turn), [choice]))
+                last: _Choice = (there, stop, iter([there]))
+                heappush(others, (NEVER, next(self._turn), [last]))
             else:
                 return there
         return None
@@ -167,7 +167,7 @@ class _Walk:
         return True
 
     def _follow(self, there: Configuration) -> int:
-        """Goes on to the next return that needs a step, and adds that configuration to the way.
+        """Moves to the next return that needs a step, and adds that configuration to the way.
 
         Beyond the furthest return so far, it also takes the favourite steps, while there are any.
         Most of a history needs nothing else. Returns the number of configurations.

@@ -42,7 +42,8 @@ def _are_replaced(effects: Effects, observers: Numbers) -> Flags:
     is_unwritten = source < own
     last_return = np.where(is_unwritten, first_call[owners] - 1, source - own)
     is_replaced: Flags = highest_before(ends, calls, effects.calls[observers]) > last_return
-    return is_replaced | (is_unwritten & (needed != effects.initial[owners]))
+    is_replaced |= is_unwritten & (needed != effects.initial[owners])
+    return is_replaced
 
 
 def _are_out_of_bounds(effects: Effects, reads: Numbers) -> Flags:
@@ -50,14 +51,14 @@ def _are_out_of_bounds(effects: Effects, reads: Numbers) -> Flags:
     adds = np.flatnonzero(effects.kind != READ)
     owners = effects.owner[reads]
     # The additions of each counter are together, in any order.
-    earlier = np.append(0, np.cumsum(effects.to[adds]))[
+    earlier: Numbers = np.append(0, np.cumsum(effects.to[adds]))[
         np.searchsorted(effects.owner[adds], owners)
     ]
     added = effects.at[reads] - effects.initial[owners]
 
     def total(times: Numbers, limits: Numbers) -> Numbers:
         order = np.argsort(times, kind="stable")
-        sums = np.append(0, np.cumsum(effects.to[adds[order]]))
+        sums: Numbers = np.append(0, np.cumsum(effects.to[adds[order]]))
         return sums[np.searchsorted(times[order], limits)] - earlier
 
     last_event = np.zeros(len(effects.initial), np.int64)

@@ -45,8 +45,8 @@ _BATCH = 1 << 20
 """The number of items for which objects are made at once."""
 _KEPT_BYTES = 1 << 24
 _SKELETON_BYTES, _SHARE_OF_SKELETONS = 500_000, 50
-"""It saves no time if the different skeletons have more than these bytes, plus one in so many of
-the file's bytes."""
+"""It saves no time if the different skeletons have more bytes than the first number, plus the
+file's size divided by the second."""
 
 
 @dataclass(frozen=True, slots=True)

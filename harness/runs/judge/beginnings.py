@@ -1,6 +1,6 @@
 """Finds out whether a history without a named model passes only because of data at its beginning.
 
-A value that nobody wrote may be old data, or a violation. Only the user knows which.
+A value that no call wrote may be old data, or a violation. Only the user knows which.
 """
 
 from __future__ import annotations
