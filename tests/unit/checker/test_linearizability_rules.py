@@ -68,9 +68,11 @@ MUTATIONS = [
         "3: operations with one effect in order of return",
         "return best & -best",
         "return 1 << best.bit_length() >> 1",
+        "mutex",
+        first_seed=1100,
     ),
     Mutation("4: what is due counts", "other_due & ~due or ", "", module=antichain),
-    Mutation("4: what is left counts", "left & ~other_left or ", "", module=antichain),
+    Mutation("4: what is left counts", "left & ~other_left or ", "", "kv", module=antichain),
     Mutation(
         "5: a step that allows an observer is useful",
         "due & (expecting & window.reads ^ window.refusals) or ",
