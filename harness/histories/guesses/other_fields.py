@@ -119,14 +119,17 @@ def keys_in_other_fields(reading: Reading) -> Iterator[Assumption]:
             if len({*values.values()}) > 1:
                 operations, part = keyed, "" if keyless else "a part of "
                 words = f"the field {name} counts as {part}the key"
-                yield Assumption("field-as-key", words, _if_no_key(reading, name))
+                yield Assumption("field-as-key", words, _if_no_key(reading, name, values))
     reading.change(operations=operations, unread=left)
     if left:
         _check_values(reading.text, reading.history)
 
 
-def _if_no_key(reading: Reading, name: str) -> OtherReading:
+def _if_no_key(reading: Reading, name: str, values: Mapping[int, Value]) -> OtherReading:
     advice = field_advice(name, "key")
+    if any(isinstance(it, str) and _SERVER.search(it) for it in values.values()):
+        # The option would take the whole address as the key, with the server's name.
+        advice = f"If it is, record only its path. Otherwise, pass {option(name, IGNORE)}."
     return if_mapped(reading, {name: IGNORE}, f"the field {name} is a key", advice, unlikely=True)
 
 

@@ -62,7 +62,11 @@ RIGHT = {
         put("b", 8, "ModifyIndex"),
         get("b", 9, "ModifyIndex"),
     ],
-    "Consul's index": [("get", {}, {"value": "a", "index": 8}), put("b", 8, "index")],
+    "Consul's index": [
+        put("a", 0, "index"),
+        ("get", {}, {"value": "a", "index": 8}),
+        put("b", 8, "index"),
+    ],
     "any version in ZooKeeper": [put("a", -1, version=1), put("b", -1, version=2), get("b", 2)],
     "etags that are hashes": [
         put("a", None, etag="ea"),

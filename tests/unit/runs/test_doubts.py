@@ -127,4 +127,5 @@ def test_a_phrase_within_an_error_proves_no_violation(rows, outcome, ending):
 def test_an_error_does_not_turn_a_failed_read_into_a_read_of_nil(ending):
     text = """[0 :invoke :write 1] [0 :ok :write 1] [0 :invoke :read nil] [0 :ok :read 1]
         [0 :invoke :read nil] [0 :fail :read nil "raft log entry not found"]"""
-    assert ending(text).outcome is RunOutcome.PASSED
+    assert ending(text).outcome is RunOutcome.UNDECIDED
+    assert "--map 'raft log entry not found=fail'" in ending(text).sentence

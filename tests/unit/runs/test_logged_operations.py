@@ -9,6 +9,7 @@ import json
 import pytest
 
 from harness.core.errors import UsageError
+from harness.histories.meanings import Meanings
 from harness.runs.judge.path import judge
 from harness.runs.judge.run_checks import Choices
 
@@ -17,7 +18,7 @@ from harness.runs.judge.run_checks import Choices
 def record(request, tmp_path):
     """Checks operations that were made one after the other, each by its own client."""
 
-    def of(*steps, model=None):
+    def of(*steps, model=None, map=()):
         rows = [
             {"client": at, "start": 10 * at, "end": 10 * at + 5, **it}
             for at, it in enumerate(steps)
@@ -29,7 +30,7 @@ def record(request, tmp_path):
                 table = csv.DictWriter(file, sorted({name for row in rows for name in row}))
                 table.writeheader()
                 table.writerows({name: cell(it) for name, it in row.items()} for row in rows)
-        return judge(tmp_path / "history", Choices(model)).record
+        return judge(tmp_path / "history", Choices(model, meanings=Meanings.parse(map))).record
 
     return of
 
@@ -106,7 +107,6 @@ def test_other_errors_of_reads_prove_nothing(error, verdict):
         ("error_message", "<nil>", "broken pipe"),
         ("result", 200, 503),
         ("result", True, False),
-        ("result", "OK", "database is locked"),
         ("result", "OK", "READONLY You can't write against a read only replica."),
         ("result", {"Err": None}, {"Err": {}}),
     ],
@@ -115,6 +115,16 @@ def test_a_write_with_an_error_may_take_effect(field, good, bad, verdict):
     first = put("a", **{field: good})
     assert verdict(first, put("b", **{field: good}), get("a")) == "invalid"
     assert verdict(first, put("b", **{field: bad}), get("a"), get("b")) == "valid"
+
+
+def test_a_pass_that_depends_on_an_unknown_answer_needs_its_meaning(verdict):
+    steps = put("a", result="OK"), put("b", result="database is locked"), get("a"), get("b")
+    assert verdict(*steps) == "unknown"
+    assert verdict(*steps, map=["database is locked=info"]) == "valid"
+    assert verdict(*steps, map=["database is locked=ok"]) == "invalid"
+    steps = put(1), op("decr", result=0), op("decr", result="sold out")
+    assert [verdict(*steps, get(it)) for it in (0, 1)] == ["unknown", "invalid"]
+    assert verdict(*steps, get(0), map=["sold out=fail"]) == "valid"
 
 
 @pytest.mark.parametrize("status", [409, 412, "ConditionalCheckFailedException", "NOT_STORED"])
@@ -194,9 +204,15 @@ def test_data_that_looks_like_a_status(old, new, verdict):
         lambda key, node: {"key": "x", "bucket": key},
     ],
 )
-def test_keys_in_other_fields(where, verdict):
+def test_keys_in_other_fields(where, verdict, record):
     steps = put("a", **where("p", "n1")), put("b", **where("q", "n1")), get("b", **where("q", "n2"))
-    assert [verdict(*steps, get(it, **where("p", "n3"))) for it in "ab"] == ["valid", "invalid"]
+    assert [verdict(*steps, get(it, **where("p", "n3"))) for it in "ab"] == ["valid", "unknown"]
+    field = [*where("p", "n3")][-1]
+    wrong = (*steps, get("b", **where("p", "n3")))
+    if field == "url":  # As a whole, it would be another key on each node.
+        assert "record only its path" in record(*wrong).ending.sentence
+    else:
+        assert verdict(*wrong, map=[f"{field}=key"]) == "invalid"
 
 
 def test_the_id_of_a_request_is_no_key(record):
@@ -220,7 +236,7 @@ def test_a_field_may_have_another_meaning(steps, words, record):
 
 
 def test_writes_need_a_value(verdict):
-    with pytest.raises(UsageError, match="If it is in text, name this field `value`"):
+    with pytest.raises(UsageError, match="If it is in text, pass --map text=value"):
         verdict(op("put", text="a"), op("put", text="b"), op("get", text="a"))
 
 
@@ -244,7 +260,6 @@ COUNTED = [op("incr", result=it) for it in (1, 2, 3)]
         ([*CHAINED, op("delete")], put("d"), put("d", if_match="ec")),
         ([put("a"), op("delete", result=0)], get("a"), get()),
         ([put("a", result=0), op("delete", result=0)], get(), get("a")),
-        ([put(1), op("decr", result=0), op("decr", result="sold out")], get(0), get(1)),
         ([put("a", key="1.1"), put("b", key="1.10")], get("a", key="1.1"), get("b", key="1.1")),
         (
             [op("set", value="a", version=1), op("set", value="b", version=2), get("b", version=2)],
@@ -254,7 +269,7 @@ COUNTED = [op("incr", result=it) for it in (1, 2, 3)]
         (COUNTED[1:], op("incr", result=4), op("incr", result=1)),
         ([op("incr", result=1)] * 3, get(3), get(2)),
         ([op("SET", value="10"), op("INCRBY", value="5")], get("15"), get("10")),
-        ([get(10), op("decr", value=-1)], get(9), get(11)),
+        ([put(10), get(10), op("decr", value=-1)], get(9), get(11)),
         ([put(1), get("1"), op("cas", value=["1", 2])], get("2"), get("1")),
         ([op("push", value=1)], op("pop", value=1), op("pop", status="empty")),
         ([op("lock", token=8), op("unlock", token=8)], op("lock", token=9), op("lock", token=7)),
@@ -332,7 +347,10 @@ def test_put_and_get_may_belong_to_a_queue(verdict):
 )
 def test_an_error_does_not_reverse_the_outcome_of_a_read(stated, verdict):
     read = get(error="key not found", **stated)
-    assert verdict(put("a", status="ok", ok=True), read, get("a", status="ok", ok=True)) == "valid"
+    steps = put("a", status="ok", ok=True), read, get("a", status="ok", ok=True)
+    assert verdict(*steps) == ("valid" if "result" in stated else "unknown")
+    if "result" not in stated:  # The error may also mean that the value was gone.
+        assert verdict(*steps, map=["key not found=fail"]) == "valid"
 
 
 def test_an_error_does_not_undo_a_successful_write(verdict):
