@@ -57,12 +57,20 @@ def ranked(items: Numbers) -> tuple[Numbers, int]:
 
 def grouped(first: Numbers, *others: Numbers) -> tuple[Numbers, int]:
     """Like :func:`ranked`, for the rows of several columns. Equal rows get the same number."""
-    groups, count = ranked(first)
+    groups, count = _narrowed(first)
     for column in others:
-        ranks, size = ranked(column)
+        offsets, size = _narrowed(column)
+        if count * size > _DENSE * len(groups):
+            groups, count = ranked(groups)
         if size > 1:
-            groups, count = ranked(groups * size + ranks)
-    return groups, count
+            groups, count = groups * size + offsets, count * size
+    return ranked(groups)
+
+
+def _narrowed(items: Numbers) -> tuple[Numbers, int]:
+    """Dense numbers from 0 on that are in the same order as the items, and a bound for them."""
+    low, high = (int(items.min()), int(items.max())) if len(items) else (0, 0)
+    return ranked(items) if high - low > _DENSE * len(items) else (items - low, high - low + 1)
 
 
 def first_of_each(groups: Numbers, count: int) -> Numbers:

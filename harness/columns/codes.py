@@ -134,11 +134,14 @@ class Codes:
         if len(self._types) < len(self.others):
             new = map(_type_of, self.others[len(self._types) :])
             self._types = np.append(self._types, numbers(map(self._type_numbers.__getitem__, new)))
-        is_other = codes & _TAG == _OTHER
-        of_others = self._types[np.where(is_other, as_integers(codes), 0)] << _TAG_BITS | _OTHER
-        return np.where(is_other, of_others, np.where(is_integer(codes), _INTEGER, codes))
+        tags = codes & _TAG
+        found: Numbers = np.where(tags == _INTEGER, 0, codes)  # These are below _FIRST_TYPE.
+        others = np.flatnonzero(tags == _OTHER)
+        found[others] = _FIRST_TYPE + self._types[as_integers(codes[others])]
+        return found
 
 
+_FIRST_TYPE = 8
 _SHORT_LIST = 3
 
 

@@ -63,11 +63,10 @@ class Table:
     def forms(self) -> tuple[Numbers, int]:
         """The number of each row's form (:mod:`harness.core.history.columns`), and their count."""
         marks = 2 * (self.process >= FIRST_FINAL) + (self.position != NO_POSITION)
-        form = 4 * self.label + marks
-        for column in (self.key, self.expected, self.written, self.result):
-            form, _ = grouped(form, self.codes.types(column))
+        values = (self.key, self.expected, self.written, self.result)
+        form, count = grouped(self.label, marks, *map(self.codes.types, values))
         if self.steps is None:
-            return grouped(form)
+            return form, count
         steps, owners = self.steps.of_rows(np.arange(len(self)))
         types = (self.codes.types(it[steps]) for it in (self.steps.key, self.steps.value))
         length = np.clip(self.steps.length[steps], NO_LIST, 1)

@@ -75,7 +75,7 @@ def pose(columns: Columns, model: Model) -> Posed | None:
     at, to = (it[places] for it in _states(columns, shapes))
     calls, ends = positions(rows.column("start"), rows.column("end"), owner)
     ends[rows.column("end") == FOREVER] = NEVER
-    initial = np.full(len(first), _code(rows, model.init))
+    initial = np.repeat(_codes(rows, [model.init]), len(first))
     effects = Effects(owner, calls, ends, kind, at, to, initial, _add)
     found = _of_counters(effects) if family == "counter" else _of_registers(effects)
     if found is None:
@@ -139,7 +139,7 @@ def _states(columns: Columns, shapes: Sequence[_Shape]) -> Iterator[Numbers]:
         (_observed, [it.at for it in shapes]),
         (_written, [it.to for it in shapes]),
     ):
-        codes = numbers(_code(rows, it) for it in states)
+        codes = _codes(rows, states)
         replaced = _by_form(columns, np.where(codes == given(samples.rows), ABSENT, codes).tolist())
         yield np.where(replaced == ABSENT, given(rows), replaced)
 
@@ -153,10 +153,9 @@ def _written(rows: Rows) -> Numbers:
     return rows.column("written")
 
 
-def _code(rows: Rows, state: State) -> int:
-    if state is UNSEEN:
-        return ABSENT
-    return int(compared(np.array([rows.table.codes.code(cast("Value", state))]))[0])
+def _codes(rows: Rows, states: Sequence[State]) -> Numbers:
+    code = rows.table.codes.code
+    return compared(numbers(ABSENT if it is UNSEEN else code(cast("Value", it)) for it in states))
 
 
 def _add(state: int, amount: int) -> tuple[int]:

@@ -66,7 +66,8 @@ class Effects:
     @property
     def are_registers(self) -> bool:
         """Whether ``at`` and ``to`` are numbers of states, which say all about each operation."""
-        return not self.commutes and not np.isin(self.kind, (QUERY, UPDATE, OTHER)).any()
+        counts = np.bincount(self.kind, minlength=OTHER + 1)
+        return not self.commutes and not counts[[QUERY, UPDATE, OTHER]].any()
 
     def before(self, last: int | Numbers) -> tuple[Effects, Numbers]:
         """The history before a position, and the places of its operations in this one.

@@ -18,11 +18,31 @@ def refuted(effects: Effects) -> dict[int, int]:
     elif effects.are_registers:
         is_observer = (effects.kind == READ) | (effects.kind == CAS)
         observers = np.flatnonzero(is_observer & (effects.ends != NEVER))
-        wrong = observers[_are_replaced(effects, observers)]
+        wrong = np.append(observers[_are_replaced(effects, observers)], _surplus(effects))
     else:
         return {}
     wrong = wrong[np.argsort(-effects.ends[wrong])]
     return dict(zip(effects.owner[wrong].tolist(), wrong.tolist(), strict=True))
+
+
+def _length(effects: Effects) -> int:
+    """A number that is higher than all positions by at least two."""
+    return int(np.where(effects.ends == NEVER, effects.calls, effects.ends).max()) + 2
+
+
+def _surplus(effects: Effects) -> Numbers:
+    """The cas operations that leave a state more often than it can have been entered by then."""
+    length, changes = _length(effects), effects.kind >= WRITE
+    is_leaving = (effects.kind == CAS) & (effects.ends != NEVER) & (effects.at != effects.to)
+    leaving = np.flatnonzero(is_leaving)
+    periods = effects.at[leaving] * length
+    returns = periods + effects.ends[leaving]
+    exits, entries = np.sort(returns), np.sort((effects.to * length + effects.calls)[changes])
+    left = exits.searchsorted(returns, "right") - exits.searchsorted(periods)
+    entered = entries.searchsorted(returns) - entries.searchsorted(periods)
+    is_initial = effects.at[leaving] == effects.initial[effects.owner[leaving]]
+    surplus: Numbers = leaving[left > entered + is_initial]
+    return surplus
 
 
 def _are_replaced(effects: Effects, observers: Numbers) -> Flags:
@@ -30,9 +50,7 @@ def _are_replaced(effects: Effects, observers: Numbers) -> Flags:
     changes = np.flatnonzero(effects.kind >= WRITE)
     calls, ends, needed = effects.calls[changes], effects.ends[changes], effects.at[observers]
     # Each state gets a period of its own, so that one pass serves all of them.
-    length = (
-        int(effects.calls.max()) + int(effects.ends.max(where=effects.ends != NEVER, initial=0)) + 2
-    )
+    length = _length(effects)
     periods, own = effects.to[changes] * length, needed * length
     returns = periods + np.minimum(ends, length - 1)
     source = highest_before(periods + calls, returns, own + effects.ends[observers])
@@ -47,7 +65,7 @@ def _are_replaced(effects: Effects, observers: Numbers) -> Flags:
 
 
 def _are_out_of_bounds(effects: Effects, reads: Numbers) -> Flags:
-    """Which reads of a rising counter lack an addition that had returned, or have too much."""
+    """Which reads of a rising counter have too much, or lack something that was there before."""
     adds = np.flatnonzero(effects.kind != READ)
     owners = effects.owner[reads]
     # The additions of each counter are together, in any order.
@@ -66,8 +84,18 @@ def _are_out_of_bounds(effects: Effects, reads: Numbers) -> Flags:
         last_event, effects.owner, np.where(effects.ends == NEVER, effects.calls, effects.ends)
     )
     returns = np.minimum(effects.ends[adds], last_event[effects.owner[adds]])
-    is_too_low: Flags = added < total(returns, effects.calls[reads])
-    return is_too_low | (added > total(effects.calls[adds], effects.ends[reads]))
+    calls, ends = effects.calls[reads], effects.ends[reads]
+    is_wrong: Flags = (added < total(returns, calls)) | (added > total(effects.calls[adds], ends))
+    # A read has at least what an earlier read had, plus an addition that lies between the two.
+    # Each counter gets a range of its own, so that one pass serves all of them.
+    counts = np.bincount(effects.owner[adds], minlength=len(effects.initial)).cumsum()
+    limits = np.append(0, np.cumsum(effects.to[adds]))[counts]
+    seen = np.minimum(earlier + added, limits[owners])
+    grown = np.maximum(highest_before(ends, seen, effects.calls[adds]), 0) + effects.to[adds]
+    grown = np.minimum(grown, limits[effects.owner[adds]])
+    known = np.append(ends, effects.ends[adds]), np.append(seen, grown)
+    is_wrong |= earlier + added < highest_before(*known, calls)
+    return is_wrong
 
 
 def in_order_of_return(effects: Effects) -> tuple[Flags, Numbers]:

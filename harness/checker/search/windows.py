@@ -47,7 +47,8 @@ class Masks:
 
     Attributes:
         operations, kinds, ats, tos: the number and the columns of the operation of each bit.
-        of_kind, at, to: the operations with each value in a column of :class:`Effects`.
+        of_kind, at, to: the operations with each value in a column of :class:`Effects`, if their
+            kind has such a value.
         reads: those that are allowed, or refused, only in the state ``at``.
         total: those that are allowed in every state, and change it.
         assignments: the changes whose new state is ``to``.
@@ -65,8 +66,10 @@ class Masks:
         bit = 1
         for kind, before, after in zip(self.kinds, self.ats, self.tos, strict=True):
             of_kind[kind] |= bit
-            at[before] |= bit
-            to[after] |= bit
+            if kind <= READ_OTHER or kind == CAS:
+                at[before] |= bit
+            if kind > QUERY:
+                to[after] |= bit
             bit += bit
         self.all = bit - 1
         self.cas, self.refusals, self.queries = of_kind[CAS], of_kind[READ_OTHER], of_kind[QUERY]
