@@ -10,12 +10,10 @@ everything that the search does.
 from __future__ import annotations
 
 import math
-import sys
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from concurrent.futures import ProcessPoolExecutor
-from dataclasses import replace
-from itertools import count, product
+from itertools import product
 from pathlib import Path
 from statistics import median
 from tempfile import TemporaryDirectory
@@ -26,12 +24,11 @@ from harness.core.plan import RunSpec
 from harness.core.util.processors import cores
 from harness.core.verdict import ExitCode
 from harness.runs.plan.prepare import prepare
-from harness.series.choice.guided import GuidedSearch
-from harness.series.choice.swarm import swarm
+from harness.series.choice.seeds import Draws, runs_of
 from harness.series.job import Job
 from harness.series.seeded_bugs import MIXES
 
-METHODS = ("swarm", "guided")
+METHODS = {"swarm": Draws.FAULTS, "guided": Draws.SMALL_RUNS}
 SEEDS_APART = 100_000
 
 
@@ -41,15 +38,11 @@ def search(subject: str, method: str, seed: int, budget_s: float) -> float:
     nemeses = MIXES[mix or "swarm"].nemeses
     spec = RunSpec(runtime="sim", nemeses=nemeses, time_limit_s=8, bugs=(bug,), seed=seed)
     first = prepare(spec)
-    spec = first.plan.spec
-    guided = GuidedSearch(spec, sys.maxsize, first.system)
-    specs: Iterator[RunSpec | None] = iter(guided.next, None)
-    if method == "swarm":
-        specs = (swarm(replace(spec, seed=it), first.system) for it in count(seed))
+    specs = runs_of(first.plan.spec, first.system, METHODS[method])
     began = time.process_time()
     with TemporaryDirectory(prefix="harness-") as scratch:
         job = Job(Path(scratch))
-        for one in filter(None, specs):
+        for one in specs:
             run = job(one)
             if run.interrupted:
                 raise KeyboardInterrupt
@@ -82,7 +75,7 @@ def cell(times: Sequence[float], budget_s: float) -> str:
 @click.option("--trials", default=20, help="The number of searches for each bug and method.")
 @click.option("--budget", "budget_s", default=30.0, help="Processor seconds for each search.")
 @click.option("--seed", default=1, help="The first seed of the first trial.")
-@click.option("--method", "methods", multiple=True, type=click.Choice(METHODS), default=METHODS[:2])
+@click.option("--method", "methods", multiple=True, type=click.Choice(METHODS), default=[*METHODS])
 def main(
     bugs: tuple[str, ...], trials: int, budget_s: float, seed: int, methods: tuple[str, ...]
 ) -> None:

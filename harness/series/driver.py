@@ -1,4 +1,4 @@
-"""The loop behind every series: a strategy chooses the runs, and an executor makes them."""
+"""The loop behind every series: it takes runs from an iterable, and an executor makes them."""
 
 from __future__ import annotations
 
@@ -35,29 +35,6 @@ class Budget:
 UNLIMITED = Budget()
 
 
-class Strategy(Protocol):
-    """Chooses runs, and receives their results."""
-
-    def next(self) -> RunSpec | None:
-        """The next run. None means that there is none, at least until another run has ended."""
-
-    def learn(self, run: RunSummary) -> bool | None:
-        """Receives a result. Returns True to end the series at once."""
-
-
-class Listed:
-    """A strategy that takes its runs from a list or a generator."""
-
-    def __init__(self, specs: Iterable[RunSpec | None]) -> None:
-        self._specs = iter(specs)
-
-    def next(self) -> RunSpec | None:
-        return next(self._specs, None)
-
-    def learn(self, run: RunSummary) -> bool | None:
-        """A subclass can use the result."""
-
-
 class Executor(Protocol):
     """Makes runs. Its length is the number of runs whose results it still owes."""
 
@@ -77,21 +54,26 @@ class Executor(Protocol):
 
 
 def run_series(
-    strategy: Strategy,
+    runs: Iterable[RunSpec | None],
+    learn: Callable[[RunSummary], bool | None],
     executor: Executor,
     budget: Budget = UNLIMITED,
     show: Callable[[Sequence[RunSpec]], None] = lambda _: None,
     is_awaited: Callable[[RunSpec], bool] = lambda _: False,
-) -> None:
-    """Makes runs until the strategy has no more, or the budget ends. Closes the executor.
+) -> bool:
+    """Makes runs until there are no more, or the budget ends. Closes the executor.
 
-    ``show`` gets the submitted runs that have not ended, the oldest first. A run that
-    ``is_awaited`` knows the budget, and may need longer for its recovery.
+    A run is taken only when the executor has room, so a generator can use the results so far. It
+    yields None if it has no run until another one has ended.
+
+    ``learn`` gets each result, and returns True to end the series at once. This function returns
+    whether it did. ``show`` gets the submitted runs that have not ended, the oldest first. A run
+    that ``is_awaited`` knows the budget, and may need longer for its recovery.
 
     Raises:
         KeyboardInterrupt: the user interrupted the series.
     """
-    is_enough, pending, interrupted = False, list[RunSpec](), Event()
+    specs, is_enough, pending, interrupted = iter(runs), False, list[RunSpec](), Event()
 
     def has_room() -> bool:
         return budget.left_s() > 0 and not interrupted.is_set() and executor.has_room()
@@ -99,7 +81,7 @@ def run_series(
     try:
         with noting_ctrl_c(interrupted.set):
             while not (is_enough or interrupted.is_set()):
-                while has_room() and (spec := strategy.next()) is not None:
+                while has_room() and (spec := next(specs, None)) is not None:
                     executor.submit(spec)
                     pending.append(spec)
                 show(pending)
@@ -107,7 +89,7 @@ def run_series(
                     break
                 for run in executor.ended():
                     pending = [spec for spec in pending if spec != run.spec]
-                    is_enough = _deliver(run, strategy)
+                    is_enough = _deliver(run, learn)
                     if run.interrupted:
                         raise KeyboardInterrupt
                     if is_enough:
@@ -115,12 +97,11 @@ def run_series(
         if interrupted.is_set():
             raise KeyboardInterrupt
     finally:
-        for run in executor.close():
-            if not is_enough:
-                _deliver(run, strategy)
+        late = [_deliver(run, learn) for run in executor.close() if not is_enough]
+    return is_enough or any(late)
 
 
-def _deliver(run: RunSummary, strategy: Strategy) -> bool:
+def _deliver(run: RunSummary, learn: Callable[[RunSummary], bool | None]) -> bool:
     """An interrupted run counts only if it has left a folder, which the user must hear of."""
     with uninterrupted():  # Otherwise a finding could get lost while its report is written.
-        return bool((run.folder or not run.interrupted) and strategy.learn(run))
+        return bool((run.folder or not run.interrupted) and learn(run))

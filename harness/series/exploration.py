@@ -1,4 +1,4 @@
-"""The strategy of a suite whose combinations an :class:`Explorer` chooses.
+"""The runs of a suite whose combinations an :class:`Explorer` chooses.
 
 Each row of the checklist that is not needed to pass gets a fixed share of the walks' time, so a
 walk goes where the suite has been least.
@@ -21,7 +21,7 @@ of each later run that has seen a write with too few copies.
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from dataclasses import replace
 from itertools import count
 from math import inf
@@ -67,23 +67,22 @@ class Exploration:
         self._budget = budget
         self._is_real = is_real
         self._before_repeats = budget.part(1 - FOR_REPEATS)
-        self._seeds = count(log.results.next_seed(log.number))
         self._chosen: dict[int, Choice] = {}
         self._repeats: list[Choice] = []
         self._aimed: set[tuple[int, str]] = set()
-        self._skipped = 0
 
-    def next(self) -> RunSpec | None:
-        while self._skipped < MOST_SKIPPED and self._budget.left_s() > 0:
+    def __iter__(self) -> Iterator[RunSpec | None]:
+        seeds, skipped = count(self._log.results.next_seed(self._log.number)), 0
+        while skipped < MOST_SKIPPED and self._budget.left_s() > 0:
             if not (choice := self._choose()):
-                break
-            self._skipped = 0 if self._fits(choice.combination.spec) else self._skipped + 1
-            if not self._skipped:
-                spec = replace(choice.combination.spec, seed=next(self._seeds))
+                yield None
+            elif self._fits(choice.combination.spec):
+                spec, skipped = replace(choice.combination.spec, seed=next(seeds)), 0
                 self._chosen[spec.seed] = choice
                 self._explorer.begin(choice.group, spec)
-                return spec
-        return None
+                yield spec
+            else:
+                skipped += 1
 
     def _choose(self) -> Choice | None:
         """While repeats are due, another run must end before their part of the budget."""

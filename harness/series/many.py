@@ -7,9 +7,10 @@ least half of all runs.
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
+from itertools import takewhile
 from pathlib import Path
 from tempfile import TemporaryDirectory, gettempdir
 
@@ -28,7 +29,7 @@ from harness.runs.judge.descriptions import described
 from harness.runs.judge.verdict import of_seeds, that_count_in_a_search
 from harness.runs.plan.prepare import prepare
 from harness.runs.triage.steps import SERIES, triage
-from harness.series.driver import Strategy, run_series
+from harness.series.driver import run_series
 from harness.series.executors.side_by_side import on_real_nodes
 from harness.series.executors.worker_pool import on_all_cores
 from harness.series.job import Job, KeptJob
@@ -50,9 +51,10 @@ For other failed runs, only the command that repeats them is printed.
 
 @dataclass(slots=True)
 class Many:
-    """Collects the runs of a strategy. A violation ends them, unless ``keep_going`` is set.
+    """Makes runs and collects them. A violation ends them, unless ``keep_going`` is set.
 
     Attributes:
+        guided: whether faults are so frequent that some runs are bound to be inconclusive.
         show: is called for each run that has ended.
         accepted: these findings neither end the series nor fail it.
         kept: the runs that have a folder.
@@ -61,7 +63,7 @@ class Many:
             begin, and those without a verdict do not count.
     """
 
-    strategy: Strategy
+    specs: Iterable[RunSpec]
     guided: bool
     show: Callable[[RunSummary], None]
     accepted: Accepted = NOTHING
@@ -72,17 +74,13 @@ class Many:
     wall_s: float = 0.0
     full_disk: str = ""
 
-    def next(self) -> RunSpec | None:
-        return None if self.full_disk else self.strategy.next()
-
-    def learn(self, run: RunSummary) -> bool:
+    def _learn(self, run: RunSummary) -> bool:
         run = run.without_accepted()
         is_enough = run.exit_code is ExitCode.VIOLATION and not run.spec.keep_going
         if not is_enough:
             self.full_disk = self.full_disk or run.full_disk
         if run.is_lost:
             return False
-        self.strategy.learn(run)
         self.runs.append(replace(run, output=""))  # to save memory
         if run.folder:
             record = load_run(run.folder)
@@ -93,6 +91,7 @@ class Many:
     def run(self, first: PreparedRun, out: Path, jobs: int, say: Callable[[str], None]) -> None:
         """Makes the runs, which are like ``first``. Simulated ones leave no folder."""
         began, spec = time.perf_counter(), first.plan.spec
+        specs = takewhile(lambda _: not self.full_disk, self.specs)
         try:
             if first.simulated:
                 temporary = Path(gettempdir())
@@ -100,11 +99,12 @@ class Many:
                     reporting_full_disk(temporary),
                     TemporaryDirectory(prefix="harness-") as scratch,
                 ):
-                    run_series(self, on_all_cores(Job(Path(scratch), accepted=self.accepted), jobs))
+                    job = Job(Path(scratch), accepted=self.accepted)
+                    run_series(specs, self._learn, on_all_cores(job, jobs))
             else:
                 job = KeptJob(out, yes=spec.yes, accepted=self.accepted)
                 jobs = jobs or (cores() if first.plan.runtime == VM else 0)
-                run_series(self, on_real_nodes([spec], job, jobs, say, ordered=True))
+                run_series(specs, self._learn, on_real_nodes([spec], job, jobs, say, ordered=True))
         finally:
             self.wall_s = time.perf_counter() - began
             if self.runs and self.runs[-1].folder:  # A later run may have begun, and was stopped.

@@ -9,14 +9,16 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
+from itertools import islice
 from pathlib import Path
 
 from harness.core.errors import UsageError
 from harness.core.plan import RunSpec
 from harness.core.transactions import TRANSACTION_MODELS
 from harness.runs.plan.prepare import prepare
-from harness.series.choice.swarm import swarm
-from harness.series.driver import Listed, run_series
+from harness.runs.plan.system import System
+from harness.series.choice.seeds import Draws, runs_of
+from harness.series.driver import run_series
 from harness.series.executors.side_by_side import on_real_nodes
 from harness.series.executors.worker_pool import on_all_cores
 from harness.series.job import Job
@@ -36,16 +38,13 @@ class Mix:
 
     Attributes:
         nemeses, intensity: the faults, and how quickly they follow each other.
-        draws: what each seed chooses. ``nothing``: all seeds have the same settings. ``rest``:
-            cluster size, rate, clients, time-outs, options and workload. ``all``: the same as
-            ``rest``, and also the faults.
         nodes: the cluster size, if the seeds must not choose it.
         workloads: the seeds use these in turn, instead of choosing one.
     """
 
     nemeses: tuple[str, ...]
     intensity: str = "normal"
-    draws: str = "rest"
+    draws: Draws = Draws.SETTINGS
     nodes: int | None = None
     workloads: tuple[str, ...] = ()
 
@@ -72,7 +71,7 @@ MIXES: Mapping[str, Mix] = {
     "stalemates": Mix(("stalemate",), "brutal"),
     "backlogs": Mix(("backlog",), "brutal"),
     "shuffles": Mix(("shuffle",), "brutal"),
-    "swarm": Mix(("all",), draws="all"),
+    "swarm": Mix(("all",), draws=Draws.FAULTS),
     "transactions": Mix(("partition", "kill", "pause", "slow"), workloads=(*TRANSACTION_MODELS,)),
 }
 """The predefined mixes, by name."""
@@ -98,35 +97,28 @@ class Cell:
         return Score(self.bug, self.nemeses, self.workload, runtime, tuple(runs), self.mix)
 
 
-class Zoo(Listed):
-    """Makes the runs of all cells. ``scored`` gets the score of each complete cell."""
+def score_cells(
+    cells: Sequence[Cell], out: Path, jobs: int, progress: Progress, scored: Callable[[Score], None]
+) -> None:
+    """Checks all options, and makes the runs below ``out``. ``scored`` gets each complete cell."""
+    todo, runs = [*cells], list[RunSummary]()
 
-    def __init__(
-        self, todo: Sequence[Cell], progress: Progress, scored: Callable[[Score], None]
-    ) -> None:
-        super().__init__(spec for cell in todo for spec in cell.specs)
-        self._todo, self._progress, self._scored = [*todo], progress, scored
-        self._runs: list[RunSummary] = []
+    def learn(run: RunSummary) -> None:
+        cell = todo[0]
+        if run.spec == cell.specs[len(runs)]:  # After Ctrl-C, earlier runs may be missing.
+            runs.append(run)
+            progress.step(str(cell))
+        if len(runs) == len(cell.specs):
+            scored(todo.pop(0).score(runs))
+            runs.clear()
 
-    def run(self, out: Path, jobs: int) -> None:
-        """Checks all options, and then makes the runs below ``out``."""
-        specs, say = [cell.specs[0] for cell in self._todo], self._progress.line
-        real = [spec for spec in specs if not prepare(spec).simulated]
-        with scratch_in(out) as scratch:
-            job = Job(scratch)
-            if real:
-                run_series(self, on_real_nodes(real, job, jobs, say, ordered=True))
-            else:
-                run_series(self, on_all_cores(job, jobs))
-
-    def learn(self, run: RunSummary) -> None:
-        cell = self._todo[0]
-        if run.spec == cell.specs[len(self._runs)]:  # After Ctrl-C, earlier runs may be missing.
-            self._runs.append(run)
-            self._progress.step(str(cell))
-        if len(self._runs) == len(cell.specs):
-            runs, self._runs = self._runs, []
-            self._scored(self._todo.pop(0).score(runs))
+    real = [cell.specs[0] for cell in cells if not prepare(cell.specs[0]).simulated]
+    with scratch_in(out) as scratch:
+        if real:
+            executor = on_real_nodes(real, Job(scratch), jobs, progress.line, ordered=True)
+        else:
+            executor = on_all_cores(Job(scratch), jobs)
+        run_series((spec for cell in cells for spec in cell.specs), learn, executor)
 
 
 def wanted_bugs(names: Sequence[str]) -> list[str]:
@@ -147,7 +139,7 @@ def wanted_bugs(names: Sequence[str]) -> list[str]:
 
 
 def mixes(
-    names: Sequence[str], own: Sequence[tuple[str, ...]], like: Mix, runtime: str
+    names: Sequence[str], own: Sequence[tuple[str, ...]], like: Mix, base: RunSpec
 ) -> Iterator[tuple[str, Mix]]:
     """Yields the mixes to test, each with its name: first predefined mixes, then the user's own.
 
@@ -156,7 +148,7 @@ def mixes(
     """
     if not names and not own:
         # Real nodes lack some of these faults, and runs there take longer.
-        names = [*MIXES] if runtime == "sim" else ["faults", "transactions"]
+        names = [*MIXES] if System(base).simulated else ["faults", "transactions"]
     for name in names:
         yield name, MIXES[name]
     for nemeses in own:
@@ -176,16 +168,9 @@ def cells(
         for name, mix in ways:
             run = prepare(replace(base, nemeses=mix.nemeses, intensity=mix.intensity))
             spec = replace(run.plan.spec, bugs=() if bug is None else (bug,))
-            drawn = mix.draws != "nothing"
-            for workload in workloads or ((CHOSEN_BY_SEED,) if drawn else WORKLOADS):
-                specs = [replace(spec, seed=base.seed + number) for number in range(seeds)]
+            usual = WORKLOADS if mix.draws is Draws.NOTHING else (CHOSEN_BY_SEED,)
+            for workload in workloads or usual:
                 turns = mix.workloads if workload == CHOSEN_BY_SEED else (workload,)
-                if turns:
-                    specs = [replace(it, workload=turns[it.seed % len(turns)]) for it in specs]
-                if drawn:
-                    specs = [swarm(item, run.system, nemeses=mix.draws == "all") for item in specs]
-                if mix.nodes is not None:
-                    specs = [replace(item, nodes=mix.nodes) for item in specs]
-                if workload != CHOSEN_BY_SEED:
-                    specs = [replace(item, workload=workload) for item in specs]
+                runs = islice(runs_of(spec, run.system, mix.draws, turns), seeds)
+                specs = (replace(one, nodes=mix.nodes or one.nodes) for one in runs)
                 yield Cell(bug, name, spec.nemeses, workload, tuple(specs))

@@ -11,7 +11,7 @@ from __future__ import annotations
 
 import shutil
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from itertools import takewhile
 from operator import attrgetter
 from pathlib import Path
@@ -29,7 +29,7 @@ from harness.runs.plan.hosting import Hosting
 from harness.runs.plan.prepare import prepare
 from harness.runs.plan.system_name import system_name
 from harness.series.choice.explorer import Explorer
-from harness.series.driver import Budget, Executor, Listed, run_series
+from harness.series.driver import Budget, Executor, run_series
 from harness.series.executors.dask_executor import DaskExecutor
 from harness.series.executors.side_by_side import on_real_nodes
 from harness.series.executors.worker_pool import on_all_cores
@@ -38,7 +38,7 @@ from harness.series.job import SuiteJob
 from harness.series.suite_log import SuiteLog
 from harness.store.full_disk import reporting_full_disk
 from harness.store.suite_files import UNDER_WAY
-from harness.suite_results.campaign import Combination, RunSummary
+from harness.suite_results.campaign import Combination
 
 
 def checked(listed: Iterable[tuple[RunSpec, str]], *, elsewhere: bool) -> Iterator[Combination]:
@@ -89,44 +89,18 @@ def confirm_all(specs: Iterable[RunSpec], config: Path | None) -> None:
         confirm(replace(spec, yes=machines(spec) in allowed), remote, faults)
 
 
-class Matrix(Listed):
-    """The runs that a suite still lacks: one seed of each combination, then the next seed.
+def _lacking(
+    log: SuiteLog, specs: Sequence[RunSpec], fits: Callable[[RunSpec], bool]
+) -> Iterator[RunSpec]:
+    """The listed runs that a suite still lacks: one seed of each combination, then the next seed.
 
     The order of the combinations differs for each seed. So if the time is too short, the missing
     runs do not always belong to the same combinations.
     """
-
-    def __init__(
-        self, log: SuiteLog, specs: Sequence[RunSpec], fits: Callable[[RunSpec], bool]
-    ) -> None:
-        self._log = log
-        self._numbers = {made.spec: number for number, made in log.made.items()}
-        super().__init__(
-            replace(spec, seed=seed)
-            for seed in takewhile(lambda _: any(map(fits, specs)), log.results.seeds(log.number))
-            for spec in derive(seed, "order").sample(specs, len(specs))
-            if fits(spec) and not log.results.has(self._numbers[spec], seed)
-        )
-
-    def learn(self, run: RunSummary) -> bool:
-        """Returns whether the run has a new finding."""
-        return self._log.add(run, self._log.made[self._numbers[replace(run.spec, seed=0)]])
-
-
-@dataclass(slots=True)
-class _Stopping:
-    """A strategy that ends at a new finding only with ``fail_fast``."""
-
-    runs: Matrix | Exploration
-    fail_fast: bool
-    has_stopped: bool = False
-
-    def next(self) -> RunSpec | None:
-        return self.runs.next()
-
-    def learn(self, run: RunSummary) -> bool:
-        self.has_stopped |= self.runs.learn(run) and self.fail_fast
-        return self.has_stopped
+    for seed in takewhile(lambda _: any(map(fits, specs)), log.results.seeds(log.number)):
+        for spec in derive(seed, "order").sample(specs, len(specs)):
+            if fits(spec) and not log.results.has(log.numbers[spec], seed):
+                yield replace(spec, seed=seed)
 
 
 def run_suite(
@@ -171,15 +145,14 @@ def run_suite(
             syncs=log.syncs,
             stuck=log.stuck,
         )
-        runs: Matrix | Exploration
-        on_start = None
+        runs: Iterable[RunSpec | None]
         if explorer:
-            runs = Exploration(log, explorer, fits, part, is_real=is_real(specs[0]))
-            on_start = runs.learn_start
+            runs = chosen = Exploration(log, explorer, fits, part, is_real=is_real(specs[0]))
+            learn, on_start = chosen.learn, chosen.learn_start
             if explorer.chooses_faults:
                 job = replace(job, search_budget_s=part.left_s())
         else:
-            runs = Matrix(log, specs, fits)
+            runs, learn, on_start = _lacking(log, specs, fits), log.add_listed, None
         executor: Executor
         # Two workers must not inject faults into the same machines, so these runs stay here.
         if scheduler and not specs[0].is_remote:
@@ -189,11 +162,16 @@ def run_suite(
             executor = on_real_nodes(specs, job, jobs, log.progress.line, ordered=False)
         else:
             executor = on_all_cores(job, jobs)
-        strategy = _Stopping(runs, fail_fast)
         # Simulations are submitted in advance, so only the oldest ones take place.
         most = None if scheduler or is_real(specs[0]) else jobs or cores()
-        run_series(strategy, executor, part, lambda pending: log.show(pending[:most]), is_real)
-        return strategy.has_stopped
+        return run_series(
+            runs,
+            lambda run: learn(run) and fail_fast,
+            executor,
+            part,
+            show=lambda pending: log.show(pending[:most]),
+            is_awaited=is_real,
+        )
 
     has_used_budget = False
     try:

@@ -58,6 +58,7 @@ class SuiteLog:
     Attributes:
         keep: the number of folders that are kept for each symptom of a failure.
         made: the stored combinations by their numbers.
+        numbers: the number of each combination, by its options.
         shrunk: how many failures of each kind were shrunk.
         accepted: the user's accepted findings.
         code: VALID, or the exit code of a run that has ruled out further runs.
@@ -72,6 +73,7 @@ class SuiteLog:
     progress: Progress
     accepted: Accepted = NOTHING
     made: dict[int, Combination] = field(init=False)
+    numbers: dict[RunSpec, int] = field(init=False)
     dead_ends: DeadEnds = field(default_factory=DeadEnds)
     shrunk: Counter[str] = field(default_factory=Counter)
     code: ExitCode = ExitCode.VALID
@@ -83,7 +85,6 @@ class SuiteLog:
     _full_disk: str = ""
     _waiting: list[tuple[RunSummary, int]] = field(default_factory=list)
     """The runs whose folders did not fit on the disk, each with the number of its combination."""
-    _numbers: dict[RunSpec, int] = field(init=False)
     _seen: dict[str, dict[Hashable, Defect]] = field(default_factory=dict)
     """The findings of each system, by their gist."""
     _shown: set[str] = field(default_factory=set)
@@ -94,7 +95,7 @@ class SuiteLog:
 
     def __post_init__(self) -> None:
         self.made = self.results.combinations(self.number)
-        self._numbers = {made.spec: number for number, made in self.made.items()}
+        self.numbers = {made.spec: number for number, made in self.made.items()}
         for number, made in self.made.items():
             self._count(made.spec, self.results.visits(number))
             self._words.update(made.words)
@@ -151,9 +152,9 @@ class SuiteLog:
             words = f"The budget ended in the phase “{run.cut}”, so this run does not count"
             self.say(f"{words}: {label(combination)}, seed {run.spec.seed}", run)
             return False
-        if combination.spec not in self._numbers:
-            self._numbers[combination.spec] = self.results.add_combination(self.number, combination)
-        number = self._numbers[combination.spec]
+        if combination.spec not in self.numbers:
+            self.numbers[combination.spec] = self.results.add_combination(self.number, combination)
+        number = self.numbers[combination.spec]
         whole, run = run, self._without_accepted(run)
         try:
             self.results.add(number, run, self._keep_folder(run, number))
@@ -184,6 +185,10 @@ class SuiteLog:
         self._settle_copies()
         self.progress.step(outcomes(self._words), f"{outcome(run.word):<6}  {label(combination)}")
         return bool(new)
+
+    def add_listed(self, run: RunSummary) -> bool:
+        """Like :meth:`add`, for a run of a combination that the user has listed."""
+        return self.add(run, self.made[self.numbers[replace(run.spec, seed=0)]])
 
     def _is_new(self, system: str, defect: Defect) -> bool:
         """Notes a finding, and says whether it is a further failure."""

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import shutil
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field, replace
 from functools import partial
 from itertools import count
@@ -106,7 +106,8 @@ def _run(
 ) -> None:
     spec = replace(like.spec, runtime=like.runtime)
     executor = on_real_nodes([spec], job, jobs, say, ordered=False)
-    run_series(_Tickets(experiment, job.folder), executor, budget)
+    tickets = _Tickets(experiment, job.folder)
+    run_series(tickets, tickets.learn, executor, budget)
 
 
 @dataclass(slots=True)
@@ -143,15 +144,14 @@ class _Tickets:
     experiment: Experiment
     scratch: Path
     _plans: dict[int, Plan] = field(default_factory=dict)
-    _numbers: count[int] = field(default_factory=count)
 
-    def next(self) -> RunSpec | None:
-        if (plan := self.experiment.next()) is None:
-            return None
-        number = next(self._numbers)
-        self._plans[number] = plan
-        _plan_file(self.scratch, number).write_bytes(to_json(plan))
-        return replace(plan.spec, runtime=plan.runtime, seed=number)
+    def __iter__(self) -> Iterator[RunSpec | None]:
+        for number in count():
+            while (plan := self.experiment.next()) is None:
+                yield None
+            self._plans[number] = plan
+            _plan_file(self.scratch, number).write_bytes(to_json(plan))
+            yield replace(plan.spec, runtime=plan.runtime, seed=number)
 
     def learn(self, run: RunSummary) -> bool:
         if run.full_disk:

@@ -11,7 +11,7 @@ import pytest
 from harness.core.errors import EnvironmentFailure
 from harness.core.plan import RunSpec
 from harness.core.verdict import ExitCode
-from harness.series.driver import Listed, run_series
+from harness.series.driver import run_series
 from harness.series.executors.side_by_side import on_real_nodes
 from harness.series.job import Job, SuiteJob
 from harness.store import load_run
@@ -50,13 +50,10 @@ class Fake(Job):
 
 def fake_series(folder, how):
     done, lines = [], list[str]()
-
-    class Collected(Listed):
-        def learn(self, run):
-            done.append(run)
-
     specs = [replace(SPEC, seed=seed, options=(how,)) for seed in range(3)]
-    run_series(Collected(specs), on_real_nodes([SPEC], Fake(folder), 2, lines.append, ordered=True))
+    run_series(
+        specs, done.append, on_real_nodes([SPEC], Fake(folder), 2, lines.append, ordered=True)
+    )
     return done, lines
 
 

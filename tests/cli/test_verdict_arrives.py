@@ -18,8 +18,7 @@ from harness.reports.words import spec_command
 from harness.runs.plan import plugins
 from harness.runs.plan.options import spec_from
 from harness.runs.plan.prepare import prepare
-from harness.series.choice.guided import GuidedSearch
-from harness.series.choice.swarm import swarm, with_enough_nodes
+from harness.series.choice.seeds import Draws, runs_of
 from harness.store import load_run
 from tests.cli.commands import harness
 from tests.unit.core.endless import for_ever
@@ -213,9 +212,8 @@ def test_swarm_and_guided_choose_runs_that_can_start(options: dict[str, str]) ->
     spec, system = first.plan.spec, first.system
     workloads = set()
     for given in (replace(spec, seed=seed) for seed in range(20)):
-        guided = GuidedSearch(given, 1, system).next()
-        assert guided
-        for chosen in (guided, with_enough_nodes(swarm(given, system), spec.nodes)):
+        for draws in (Draws.SMALL_RUNS, Draws.FAULTS):
+            chosen = next(runs_of(given, system, draws))
             workloads.add(prepare(chosen).workload.name)
     assert (len(workloads) == 1) == ("workload" in options)
 

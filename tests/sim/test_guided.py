@@ -5,6 +5,7 @@ from __future__ import annotations
 import shlex
 from collections import Counter
 from dataclasses import replace
+from itertools import islice
 
 import pytest
 
@@ -13,7 +14,7 @@ from harness.core.results.outcome import RunOutcome
 from harness.runs.judge.verdict import that_count_in_a_search
 from harness.runs.plan.schedule import make_nemeses, make_schedule
 from harness.runs.plan.system import System
-from harness.series.choice.guided import GuidedSearch
+from harness.series.choice.seeds import Draws, runs_of
 from harness.suite_results.campaign import RunSummary
 from tests.cli.commands import harness, last_json
 
@@ -27,8 +28,8 @@ def summary(spec, outcome=RunOutcome.PASSED):
     return RunSummary(spec, outcome.word, outcome.exit_code, "")
 
 
-def search(runs: int) -> list[RunSpec]:
-    return list(iter(GuidedSearch(SPEC, runs, System(SPEC)).next, None))
+def search(runs: int, spec: RunSpec = SPEC) -> list[RunSpec]:
+    return [*islice(runs_of(spec, System(SPEC), Draws.SMALL_RUNS), runs)]
 
 
 def test_each_of_many_nemeses_has_runs_alone_by_its_weight_and_with_new_settings():
@@ -43,8 +44,8 @@ def test_each_of_many_nemeses_has_runs_alone_by_its_weight_and_with_new_settings
 def test_most_runs_have_tiny_limits_unless_the_user_chose_the_limits():
     tiny = ["limits=tiny" in it.options for it in search(60)]
     assert 30 < sum(tiny) < 60
-    usual = GuidedSearch(replace(SPEC, options=("limits=usual",)), 8, System(SPEC))
-    assert all(it and "limits=tiny" not in it.options for it in (usual.next(), usual.next()))
+    usual = search(2, replace(SPEC, options=("limits=usual",)))
+    assert all("limits=tiny" not in it.options for it in usual)
 
 
 def test_all_runs_differ_and_have_only_faults_that_the_user_allowed():

@@ -21,8 +21,7 @@ from harness.runs.plan import plugins
 from harness.runs.plan.branches import Branch
 from harness.runs.plan.system import ClientKind, System
 from harness.series.choice.search_space import unless_given
-from harness.series.choice.swarm import fitting_sizes, swarm, with_enough_nodes
-from harness.series.driver import Listed
+from harness.series.choice.swarm import fitting_sizes, swarm
 
 FIRST_FAULT_MS = 300
 """A run branches at this time, so that its faults begin without the usual warm-up."""
@@ -41,15 +40,15 @@ TRANSACTIONS_SHARE = 0.12
 """The share of the runs with a workload of transactions, if the target has them."""
 
 
-class GuidedSearch(Listed):
-    """Chooses a number of runs. They depend only on the options and the seed."""
+class GuidedSearch:
+    """Chooses runs. They depend only on the options and the seed."""
 
-    def __init__(self, spec: RunSpec, runs: int, system: System) -> None:
-        super().__init__(map(self._choose, range(runs)))
+    def __init__(self, spec: RunSpec, system: System) -> None:
         self._spec = spec
         self._system = system
         self._rng = derive(spec.seed, "guided")
         self._seeds = count(spec.seed)
+        self._numbers = count()
         self._weights = {name: _weight(name) for name in spec.nemeses}
         self._transactions = _transaction_workloads(spec, system)
         self._small = _small_options(spec, system)
@@ -58,11 +57,12 @@ class GuidedSearch(Listed):
         self._alone: dict[str, list[RunSpec]] = {name: [] for name in spec.nemeses}
         """For each nemesis, the runs that had no other."""
 
-    def _choose(self, number: int) -> RunSpec:
-        is_alone = len(self._spec.nemeses) >= MANY_NEMESES and number % 2 == 1
+    def next(self) -> RunSpec:
+        """The next run. It may have too few nodes for its nemeses."""
+        is_alone = len(self._spec.nemeses) >= MANY_NEMESES and next(self._numbers) % 2 == 1
         spec = self._with_one_nemesis() if is_alone else self._new()
         self._tried.update(spec.nemeses)
-        return with_enough_nodes(spec, self._spec.nodes)
+        return spec
 
     def _drawn(self) -> RunSpec:
         spec = replace(self._spec, seed=next(self._seeds))

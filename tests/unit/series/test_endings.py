@@ -14,7 +14,7 @@ from harness.core.util.signals import noting_ctrl_c
 from harness.runs.deadline import Deadline
 from harness.runs.plan.options import spec_from
 from harness.series.choice.explorer import Explorer
-from harness.series.driver import Budget, Listed, run_series
+from harness.series.driver import Budget, run_series
 from harness.series.executors.worker_pool import InProcess
 from tests.cli.fake_runs import fail_on_seven
 from tests.programs import flawed_store
@@ -42,7 +42,7 @@ def test_a_lost_ctrl_c_ends_a_series(lose_ctrl_c):
         return fail_on_seven(spec)
 
     with pytest.raises(KeyboardInterrupt):
-        run_series(Listed(RunSpec(seed=seed) for seed in range(3)), InProcess(job))
+        run_series((RunSpec(seed=seed) for seed in range(3)), lambda _: False, InProcess(job))
     assert seeds == [0]
 
 
@@ -68,7 +68,9 @@ def test_the_budget_cuts_no_recovery(phase, is_cut, tmp_path):
 def test_a_series_waits_for_a_recovery_after_its_budget(is_awaited, monkeypatch):
     executor, submitted = InProcess(fail_on_seven), list[RunSpec]()
     monkeypatch.setattr(Budget, "left_s", lambda _: -1 if submitted else 1)
-    run_series(Listed([RunSpec()] * 3), executor, Budget(), submitted.extend, lambda _: is_awaited)
+    run_series(
+        [RunSpec()] * 3, lambda _: False, executor, Budget(), submitted.extend, lambda _: is_awaited
+    )
     assert (len(submitted), len(executor)) == (1, not is_awaited)
 
 

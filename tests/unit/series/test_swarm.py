@@ -8,8 +8,7 @@ import pytest
 
 from harness.runs.plan.options import spec_from
 from harness.runs.plan.system import System
-from harness.series.choice.guided import GuidedSearch
-from harness.series.choice.swarm import swarm, with_enough_nodes
+from harness.series.choice.seeds import Draws, runs_of
 
 
 class Client:
@@ -22,14 +21,12 @@ class Client:
     def release(self, key, owner): ...
 
 
-@pytest.fixture(params=["swarm", "guided"])
+@pytest.fixture(params=[Draws.FAULTS, Draws.SMALL_RUNS])
 def draw(request):
     def specs_for(**options):
         system = System(spec_from({"nemesis": "kill", **options}))
         specs = [replace(system.spec, seed=seed) for seed in range(40)]
-        if request.param == "swarm":
-            return [with_enough_nodes(swarm(spec, system), spec.nodes) for spec in specs]
-        return [GuidedSearch(spec, 1, system).next() for spec in specs]
+        return [next(runs_of(spec, system, request.param)) for spec in specs]
 
     return specs_for
 
