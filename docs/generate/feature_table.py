@@ -7,6 +7,7 @@ from collections.abc import Iterator, Mapping
 from unittest.mock import Mock, patch
 
 from harness.core.nemeses.names import fault_name
+from harness.optional.maelstrom.runtime import MaelstromRuntime
 from harness.runs.plan.options import spec_from
 from harness.runs.plan.requirements import Picked
 from harness.runs.plan.schedule import can_plan
@@ -16,7 +17,6 @@ from harness.runtime import controls
 from harness.runtime.docker.runtime import DockerRuntime
 from harness.runtime.kubernetes.manifest import ManifestRuntime
 from harness.runtime.kubernetes.statefulset import StatefulSetRuntime
-from harness.runtime.maelstrom import MaelstromRuntime
 from harness.runtime.netns import NetnsRuntime
 from harness.runtime.sim import SimRuntime
 from harness.runtime.ssh import SshRuntime

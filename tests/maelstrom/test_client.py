@@ -11,9 +11,9 @@ import pytest
 from harness.core.operations import MISMATCH, Call, Completion, Outcome
 from harness.core.protocols import TargetOptions
 from harness.core.values import Value
-from harness.target.adapters import maelstrom
-from harness.target.adapters.maelstrom import PROTOCOLS, completion, grid, request
-from harness.workloads.maelstrom import WORKLOADS
+from harness.optional.maelstrom import target as maelstrom
+from harness.optional.maelstrom.target import PROTOCOLS, completion, grid, request
+from harness.optional.maelstrom.workloads import WORKLOADS
 
 OK, FAIL, INFO = Outcome.OK, Outcome.FAIL, Outcome.INFO
 READ, CAS, WRITE = Call("read", "k7"), Call("cas", "k7", (1, 2)), Call("write", "k7", 1)

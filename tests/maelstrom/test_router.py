@@ -11,7 +11,7 @@ import pytest
 
 from harness.core.cluster import CLIENTS, LinkBehaviour, LinkCounts
 from harness.core.errors import EnvironmentFailure
-from harness.runtime.maelstrom.router import Router
+from harness.optional.maelstrom.router import Router
 
 LINK = ("n0", "n1")
 SECOND = 1_000_000_000

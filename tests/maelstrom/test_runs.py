@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from harness.target.adapters import maelstrom
+from harness.optional.maelstrom import target as maelstrom
 from tests.cli.commands import harness, last_json, start, until
 from tests.conftest import unavailable
 from tests.support.audit import TOKEN, processes

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from harness.runtime.maelstrom.services import Service, services
+from harness.optional.maelstrom.services import Service, services
 
 
 def write(value: int) -> dict[str, Any]:

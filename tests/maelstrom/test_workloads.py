@@ -12,7 +12,7 @@ from harness.core.protocols import Evidence, Limits, WorkloadOptions
 from harness.core.util.rng import derive
 from harness.core.values import Value
 from harness.core.verdict import Verdict
-from harness.workloads.maelstrom import WORKLOADS
+from harness.optional.maelstrom.workloads import WORKLOADS
 
 NODES = ("n0", "n1")
 

@@ -39,6 +39,7 @@ from harness.core.run import RunRecord
 from harness.core.transactions import TRANSACTION_MODELS
 from harness.core.verdict import LINEARIZABLE, CheckResult, Verdict
 from harness.histories.formats import read_history
+from harness.optional.maelstrom import workloads as maelstrom
 from harness.reports.terminal.console import Console
 from harness.runs.judge.path import judge
 from harness.runs.judge.run_checks import Choices, run_checks
@@ -49,7 +50,6 @@ from harness.runs.triage.steps import triage
 from harness.store.codec import parse
 from harness.store.layout import VERDICT, Judgement
 from harness.store.run import save_judgement
-from harness.workloads import maelstrom
 from tests.oracles import faulty_histories
 from tests.oracles.faulty_histories import WITHOUT_MODEL
 from tests.support.edn_writer import to_edn

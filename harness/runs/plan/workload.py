@@ -12,8 +12,8 @@ from harness.core.protocols import HasFunctions, Target, Workload, WorkloadOptio
 from harness.core.traits import TargetTraits, WorkloadTraits
 from harness.core.transactions import TRANSACTION_MODELS
 from harness.core.util.rng import derive
+from harness.optional.maelstrom import workloads as maelstrom
 from harness.runs.plan import plugins
-from harness.workloads import maelstrom
 from harness.workloads.definitions import define_functions
 
 

@@ -27,7 +27,7 @@ from harness.core.protocols import Client, TargetOptions
 from harness.core.simulation import Exchanges
 from harness.core.transactions import LIST_APPEND, RW_REGISTER, TXN
 from harness.core.values import Value, freeze, thaw
-from harness.target.adapters import maelstrom_kafka
+from harness.optional.maelstrom import kafka as maelstrom_kafka
 from harness.target.adapters.custom.command_line import expand
 from harness.target.adapters.custom.steps import answered_steps
 from harness.target.adapters.readiness import STATUS_S, await_ready

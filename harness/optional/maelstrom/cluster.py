@@ -18,10 +18,10 @@ from harness.core.errors import EnvironmentFailure
 from harness.core.server_assertions import ASSERTIONS_FILE
 from harness.core.util.children import family
 from harness.core.util.tasks import cancel_all
+from harness.optional.maelstrom.programs import Program
+from harness.optional.maelstrom.router import Router
+from harness.optional.maelstrom.services import Body, Service
 from harness.runtime.controls import BaseCluster
-from harness.runtime.maelstrom.programs import Program
-from harness.runtime.maelstrom.router import Router
-from harness.runtime.maelstrom.services import Body, Service
 from harness.runtime.memory_guard import guard_processes
 
 HARNESS_CLIENT = "c0"

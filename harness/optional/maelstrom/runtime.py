@@ -5,7 +5,7 @@ output.
    which also applies faults of links.
 2. A node is a process group (:mod:`programs`). Kill and pause are signals. A node that starts again
    has lost its state and gets a new ``init``.
-3. Clients send messages, too. The target's client (``target/adapters/maelstrom.py``) sends them
+3. Clients send messages, too. The target's client (:mod:`target`) sends them
    through the cluster (:class:`~harness.core.simulation.Exchanges`) and interprets errors.
 4. Engine, faults, checks and reports are the same as for other runtimes. No privileges are needed.
 5. A node that violates the protocol is killed. The reason is in its log.
@@ -23,10 +23,10 @@ from harness.core.cluster.network import CLIENT_DELAY
 from harness.core.errors import EnvironmentFailure
 from harness.core.protocols import StdioTarget
 from harness.core.util.tasks import shielded
+from harness.optional.maelstrom.cluster import Dispatcher, MaelstromCluster, Member, Processes
+from harness.optional.maelstrom.router import Router
+from harness.optional.maelstrom.services import services
 from harness.runtime.controls import SelfContained
-from harness.runtime.maelstrom.cluster import Dispatcher, MaelstromCluster, Member, Processes
-from harness.runtime.maelstrom.router import Router
-from harness.runtime.maelstrom.services import services
 
 CAPABILITIES = frozenset(
     {"partition", "slow", "loss", "duplicate", "reorder", "kill", "pause", CLIENT_DELAY}

@@ -1,0 +1,1 @@
+"""The optional features, each in a folder of its own."""

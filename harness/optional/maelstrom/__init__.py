@@ -1,0 +1,1 @@
+"""Programs that speak Maelstrom's protocol: their runtime, client and workloads."""
