@@ -15,11 +15,11 @@ from harness.runs.plan.system import System
 from harness.runs.plan.workload import make_workload
 from harness.runtime import controls
 from harness.runtime.docker.runtime import DockerRuntime
-from harness.runtime.kubernetes.manifest import ManifestRuntime
-from harness.runtime.kubernetes.statefulset import StatefulSetRuntime
 from harness.runtime.netns import NetnsRuntime
+from harness.runtime.remote.kubernetes.manifest import ManifestRuntime
+from harness.runtime.remote.kubernetes.statefulset import StatefulSetRuntime
+from harness.runtime.remote.ssh import SshRuntime
 from harness.runtime.sim import SimRuntime
-from harness.runtime.ssh import SshRuntime
 from harness.runtime.unmanaged import Unmanaged
 from harness.runtime.vm.runtime import VmRuntime
 

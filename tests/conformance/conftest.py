@@ -86,8 +86,10 @@ def _variants(name: str, module: str, runtime: str, spec: RunSpec | None = None)
 REAL = [
     *_variants("netns", "harness.runtime.netns", "NetnsRuntime"),
     *_variants("docker", "harness.runtime.docker", "DockerRuntime"),
-    *_variants("ssh", "harness.runtime.ssh", "SshRuntime", RunSpec(hosts=NODES, server="python3")),
-    *_variants("kubernetes", "harness.runtime.kubernetes", "KubernetesRuntime", PODS),
+    *_variants(
+        "ssh", "harness.runtime.remote.ssh", "SshRuntime", RunSpec(hosts=NODES, server="python3")
+    ),
+    *_variants("kubernetes", "harness.runtime.remote.kubernetes", "KubernetesRuntime", PODS),
 ]
 WITH_TC = pytest.param(
     Variant("netns", "harness.runtime.netns", "NetnsRuntime", "nft", shaper="tc"),

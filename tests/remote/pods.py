@@ -9,7 +9,7 @@ from typing import Any
 
 from harness.core.cluster import Provision
 from harness.core.plan import RunSpec
-from harness.runtime.kubernetes import KubernetesRuntime
+from harness.runtime.remote.kubernetes import KubernetesRuntime
 from tests.remote.statefulsets import AGENT, Namespace
 
 IDLE = "mkfifo /data/never; printf etcd >/proc/self/comm; read -r line </data/never"

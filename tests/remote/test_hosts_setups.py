@@ -13,7 +13,7 @@ import pytest
 from harness.core.cluster import Limit, Provision, ServerSpec
 from harness.core.errors import EnvironmentFailure
 from harness.core.plan import RunSpec
-from harness.runtime.ssh import SshRuntime
+from harness.runtime.remote.ssh import SshRuntime
 from tests.remote import hosts
 from tests.remote.conftest import Lab
 

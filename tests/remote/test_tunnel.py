@@ -17,7 +17,7 @@ import pytest
 from harness.core.cluster import Provision
 from harness.core.errors import UsageError
 from harness.core.plan import RunSpec
-from harness.runtime.ssh import SshRuntime
+from harness.runtime.remote.ssh import SshRuntime
 from harness.target.adapters.custom.client_node import Node
 from harness.target.adapters.custom.connections import watch_libraries
 from tests.cli.commands import ROOT, command, environment, start

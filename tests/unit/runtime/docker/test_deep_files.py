@@ -10,7 +10,7 @@ import pytest
 from harness.core.errors import UsageError
 from harness.core.util.depth import TOO_DEEP
 from harness.runtime.docker import compose_config
-from harness.runtime.kubernetes.manifest_file import Manifest
+from harness.runtime.remote.kubernetes.manifest_file import Manifest
 
 
 @pytest.mark.parametrize("depth", [150, 5000])

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from harness.runtime.kubernetes.members import Member
+from harness.runtime.remote.kubernetes.members import Member
 
 
 def member(state: dict[str, Any], **spec: Any) -> Member:

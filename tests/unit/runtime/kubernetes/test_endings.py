@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from harness.runtime.kubernetes.endings import reason_in
+from harness.runtime.remote.kubernetes.endings import reason_in
 from tests.unit.runtime.kubernetes.members import member
 
 ENDED = {"terminated": {"reason": "OOMKilled", "exitCode": 137, "startedAt": "2025-01-02"}}

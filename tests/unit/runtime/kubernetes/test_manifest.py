@@ -13,11 +13,11 @@ from typing import Any
 import pytest
 
 from harness.core.errors import EnvironmentFailure, UsageError
-from harness.runtime.kubernetes import manifest_sealing
-from harness.runtime.kubernetes.manifest_file import Manifest
-from harness.runtime.kubernetes.manifest_rewrite import Changes, rewrite, trial_pod
-from harness.runtime.kubernetes.manifest_runs import seems_alive
-from harness.runtime.kubernetes.manifest_start import has_started
+from harness.runtime.remote.kubernetes import manifest_sealing
+from harness.runtime.remote.kubernetes.manifest_file import Manifest
+from harness.runtime.remote.kubernetes.manifest_rewrite import Changes, rewrite, trial_pod
+from harness.runtime.remote.kubernetes.manifest_runs import seems_alive
+from harness.runtime.remote.kubernetes.manifest_start import has_started
 
 CHANGES = Changes("db", {"run": "r1"}, 60)
 WITH_IMAGE = replace(CHANGES, image="tools:1")

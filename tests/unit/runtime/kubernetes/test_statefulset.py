@@ -13,12 +13,12 @@ import pytest
 from harness.core.cluster import Provision
 from harness.core.errors import UsageError
 from harness.core.plan import RunSpec
-from harness.runtime.kubernetes import KubernetesRuntime
-from harness.runtime.kubernetes.kubectl import Kubectl, KubectlFailure
-from harness.runtime.kubernetes.members import StatefulSet
-from harness.runtime.kubernetes.servers import back_off_s
-from harness.runtime.kubernetes.statefulset import statefulset_in
-from harness.runtime.kubernetes.without_agents import PlainCluster
+from harness.runtime.remote.kubernetes import KubernetesRuntime
+from harness.runtime.remote.kubernetes.kubectl import Kubectl, KubectlFailure
+from harness.runtime.remote.kubernetes.members import StatefulSet
+from harness.runtime.remote.kubernetes.servers import back_off_s
+from harness.runtime.remote.kubernetes.statefulset import statefulset_in
+from harness.runtime.remote.kubernetes.without_agents import PlainCluster
 from tests.unit.runtime.kubernetes.members import member
 
 

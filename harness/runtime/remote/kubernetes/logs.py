@@ -8,8 +8,8 @@ import time
 from collections import defaultdict
 from pathlib import Path
 
-from harness.runtime.kubernetes.kubectl import Kubectl, KubectlFailure
-from harness.runtime.kubernetes.members import Member
+from harness.runtime.remote.kubernetes.kubectl import Kubectl, KubectlFailure
+from harness.runtime.remote.kubernetes.members import Member
 
 
 class PodLogs:

@@ -7,11 +7,11 @@ import time
 from collections.abc import Sequence
 
 from harness.core.errors import EnvironmentFailure
-from harness.runtime.kubernetes.kubectl import Object
-from harness.runtime.kubernetes.manifest_file import Manifest
-from harness.runtime.kubernetes.manifest_rewrite import COPIER, LINKS, Changes, service_of
-from harness.runtime.kubernetes.manifest_runs import Run
-from harness.runtime.kubernetes.members import Member, last_words
+from harness.runtime.remote.kubernetes.kubectl import Object
+from harness.runtime.remote.kubernetes.manifest_file import Manifest
+from harness.runtime.remote.kubernetes.manifest_rewrite import COPIER, LINKS, Changes, service_of
+from harness.runtime.remote.kubernetes.manifest_runs import Run
+from harness.runtime.remote.kubernetes.members import Member, last_words
 
 _POLL_S = 0.3
 _HOPELESS = (

@@ -11,10 +11,10 @@ from dataclasses import dataclass
 from harness.core.cluster import NetworkControl, Provision
 from harness.core.errors import EnvironmentFailure
 from harness.runtime.controls import BaseCluster, Network
-from harness.runtime.kubernetes.logs import PodLogs
-from harness.runtime.kubernetes.members import Member, StatefulSet
-from harness.runtime.kubernetes.servers import Servers
 from harness.runtime.remote.agents import Agents
+from harness.runtime.remote.kubernetes.logs import PodLogs
+from harness.runtime.remote.kubernetes.members import Member, StatefulSet
+from harness.runtime.remote.kubernetes.servers import Servers
 
 _END_S, _POLL_S = 45.0, 0.2
 

@@ -9,7 +9,11 @@ from pathlib import Path
 from harness.core.cluster import Cluster, Provision
 from harness.core.errors import UsageError
 from harness.core.plan import RunSpec
-from harness.runtime.kubernetes.statefulset import StatefulSetRuntime, selector_in, statefulset_in
+from harness.runtime.remote.kubernetes.statefulset import (
+    StatefulSetRuntime,
+    selector_in,
+    statefulset_in,
+)
 from harness.runtime.remote.runtime import RemoteRuntime
 
 
@@ -28,7 +32,7 @@ class KubernetesRuntime:
                 raise UsageError("--share needs a manifest, and no running Pods. Remove it.")
             self._chosen = StatefulSetRuntime()
         elif Path(given).exists() or given.lower().endswith((".yaml", ".yml", ".json")):
-            from harness.runtime.kubernetes.manifest import ManifestRuntime
+            from harness.runtime.remote.kubernetes.manifest import ManifestRuntime
 
             self._chosen = ManifestRuntime()
         else:

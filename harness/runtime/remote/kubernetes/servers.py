@@ -12,11 +12,11 @@ from contextlib import asynccontextmanager, suppress
 
 from harness.core.cluster import ProcessState, Provision, ServerSpec
 from harness.core.errors import EnvironmentFailure
-from harness.runtime.kubernetes import endings
-from harness.runtime.kubernetes.kubectl import KubectlFailure
-from harness.runtime.kubernetes.logs import PodLogs
-from harness.runtime.kubernetes.members import Member, StatefulSet
 from harness.runtime.remote.agents import on_all
+from harness.runtime.remote.kubernetes import endings
+from harness.runtime.remote.kubernetes.kubectl import KubectlFailure
+from harness.runtime.remote.kubernetes.logs import PodLogs
+from harness.runtime.remote.kubernetes.members import Member, StatefulSet
 
 WATCH_S = 1.0
 LONG_BACK_OFF_S = 40

@@ -13,8 +13,8 @@ from copy import deepcopy
 from dataclasses import dataclass
 from pathlib import Path
 
-from harness.runtime.kubernetes.kubectl import Object
-from harness.runtime.kubernetes.manifest_sealing import part, seal
+from harness.runtime.remote.kubernetes.kubectl import Object
+from harness.runtime.remote.kubernetes.manifest_sealing import part, seal
 from harness.runtime.remote.site import FIRST_LINE
 
 FOLDER = "/.quorum"

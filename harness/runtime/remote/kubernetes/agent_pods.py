@@ -13,9 +13,9 @@ from datetime import UTC, datetime
 from harness.core.errors import EnvironmentFailure, UsageError
 from harness.core.util.tasks import shielded
 from harness.runtime.docker.owner import OWNER, ROLE, RUN, Owner, is_dead
-from harness.runtime.kubernetes.kubectl import Kubectl, KubectlFailure, Object
-from harness.runtime.kubernetes.members import Member, StatefulSet, last_words
 from harness.runtime.remote.agents import on_all
+from harness.runtime.remote.kubernetes.kubectl import Kubectl, KubectlFailure, Object
+from harness.runtime.remote.kubernetes.members import Member, StatefulSet, last_words
 from harness.runtime.remote.site import FIRST_LINE, Site
 
 NO_IMAGE = (

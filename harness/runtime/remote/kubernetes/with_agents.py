@@ -6,12 +6,12 @@ from collections.abc import Mapping
 from contextlib import AsyncExitStack
 from typing import cast
 
-from harness.runtime.kubernetes.agent_pods import AgentPods
-from harness.runtime.kubernetes.logs import PodLogs
-from harness.runtime.kubernetes.members import Member
-from harness.runtime.kubernetes.servers import Servers
 from harness.runtime.remote.cluster import RemoteCluster
 from harness.runtime.remote.connection import Connection, connected
+from harness.runtime.remote.kubernetes.agent_pods import AgentPods
+from harness.runtime.remote.kubernetes.logs import PodLogs
+from harness.runtime.remote.kubernetes.members import Member
+from harness.runtime.remote.kubernetes.servers import Servers
 from harness.runtime.remote.runtime import client_addresses
 from harness.runtime.transport import ANSWER_S
 

@@ -17,9 +17,9 @@ from datetime import UTC, datetime
 
 from harness.core.errors import EnvironmentFailure, UsageError
 from harness.runtime.docker.owner import Owner
-from harness.runtime.kubernetes.kubectl import Kubectl, KubectlFailure, Object
-from harness.runtime.kubernetes.manifest_file import Manifest
-from harness.runtime.kubernetes.manifest_rewrite import Changes
+from harness.runtime.remote.kubernetes.kubectl import Kubectl, KubectlFailure, Object
+from harness.runtime.remote.kubernetes.manifest_file import Manifest
+from harness.runtime.remote.kubernetes.manifest_rewrite import Changes
 
 LABEL = "quorum-harness.manifest"
 """The label of all objects of a run. Its value is the name of the run's record."""

@@ -11,7 +11,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from copy import deepcopy
 
 from harness.core.errors import UsageError, unknown
-from harness.runtime.kubernetes.kubectl import Object
+from harness.runtime.remote.kubernetes.kubectl import Object
 
 _GATEWAY_GROUPS = ("gateway.networking.k8s.io", "route.openshift.io")
 _OUTER_FIELDS = (

@@ -11,9 +11,9 @@ from pathlib import Path
 
 from harness.core.errors import UsageError, unknown
 from harness.core.util.depth import TOO_DEEP, not_too_deep
-from harness.runtime.kubernetes.kubectl import Kubectl, KubectlFailure, Object
-from harness.runtime.kubernetes.manifest_rewrite import is_statefulset
-from harness.runtime.kubernetes.manifest_sealing import is_entrance, is_well_formed
+from harness.runtime.remote.kubernetes.kubectl import Kubectl, KubectlFailure, Object
+from harness.runtime.remote.kubernetes.manifest_rewrite import is_statefulset
+from harness.runtime.remote.kubernetes.manifest_sealing import is_entrance, is_well_formed
 
 _BAD_FILE = re.compile(
     r"error (parsing|validating data)|unable to decode|no matches for kind|no objects passed"

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from harness.core.errors import EnvironmentFailure, UsageError, unknown
-from harness.runtime.kubernetes.kubectl import Kubectl, Object
+from harness.runtime.remote.kubernetes.kubectl import Kubectl, Object
 
 _DEFAULT_CONTAINER = "kubectl.kubernetes.io/default-container"
 _LOST_WITH_THE_POD = ("emptyDir", "ephemeral")

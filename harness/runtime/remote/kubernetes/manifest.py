@@ -14,18 +14,24 @@ from harness.core.errors import EnvironmentFailure, UsageError
 from harness.core.plan import RunSpec
 from harness.core.util.tasks import shielded
 from harness.runtime.controls import why_unavailable
-from harness.runtime.kubernetes import manifest_sealing
-from harness.runtime.kubernetes.kubectl import Kubectl, KubectlFailure, Object
-from harness.runtime.kubernetes.manifest_file import Manifest
-from harness.runtime.kubernetes.manifest_rewrite import FOLDER, LINKS, Changes, rewrite, trial_pod
-from harness.runtime.kubernetes.manifest_runs import (
+from harness.runtime.remote.kubernetes import manifest_sealing
+from harness.runtime.remote.kubernetes.kubectl import Kubectl, KubectlFailure, Object
+from harness.runtime.remote.kubernetes.manifest_file import Manifest
+from harness.runtime.remote.kubernetes.manifest_rewrite import (
+    FOLDER,
+    LINKS,
+    Changes,
+    rewrite,
+    trial_pod,
+)
+from harness.runtime.remote.kubernetes.manifest_runs import (
     LABEL,
     Run,
     lost_runs,
     refusal,
     refuse_existing,
 )
-from harness.runtime.kubernetes.manifest_start import await_pods
+from harness.runtime.remote.kubernetes.manifest_start import await_pods
 from harness.runtime.remote.runtime import LINK_FAULTS, RemoteRuntime, Say
 from harness.runtime.remote.site import Site
 

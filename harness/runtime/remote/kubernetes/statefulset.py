@@ -22,14 +22,14 @@ from harness.core.errors import EnvironmentFailure, UsageError, unknown
 from harness.core.plan import RunSpec
 from harness.core.util.dry_run import skips
 from harness.runtime.controls import why_unavailable
-from harness.runtime.kubernetes.agent_pods import AgentPods
-from harness.runtime.kubernetes.kubectl import Kubectl
-from harness.runtime.kubernetes.logs import PodLogs
-from harness.runtime.kubernetes.members import LabelledPods, Member, StatefulSet
-from harness.runtime.kubernetes.with_agents import AgentServers
-from harness.runtime.kubernetes.without_agents import DeletedServers, PlainCluster
 from harness.runtime.remote.agents import on_all
 from harness.runtime.remote.cluster import RemoteCluster
+from harness.runtime.remote.kubernetes.agent_pods import AgentPods
+from harness.runtime.remote.kubernetes.kubectl import Kubectl
+from harness.runtime.remote.kubernetes.logs import PodLogs
+from harness.runtime.remote.kubernetes.members import LabelledPods, Member, StatefulSet
+from harness.runtime.remote.kubernetes.with_agents import AgentServers
+from harness.runtime.remote.kubernetes.without_agents import DeletedServers, PlainCluster
 from harness.runtime.remote.runtime import LINK_FAULTS, RemoteRuntime, Say
 from harness.runtime.remote.site import Site
 

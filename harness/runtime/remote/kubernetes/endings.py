@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from contextlib import suppress
 
-from harness.runtime.kubernetes.kubectl import Kubectl, KubectlFailure, Object
-from harness.runtime.kubernetes.members import Member
+from harness.runtime.remote.kubernetes.kubectl import Kubectl, KubectlFailure, Object
+from harness.runtime.remote.kubernetes.members import Member
 
 _EVENTS_S = 5.0
 
