@@ -8,6 +8,7 @@ from unittest.mock import Mock, patch
 
 from harness.core.nemeses.names import fault_name
 from harness.optional.maelstrom.runtime import MaelstromRuntime
+from harness.optional.vm.runtime import VmRuntime
 from harness.runs.plan.options import spec_from
 from harness.runs.plan.requirements import Picked
 from harness.runs.plan.schedule import can_plan
@@ -21,7 +22,6 @@ from harness.runtime.remote.kubernetes.statefulset import StatefulSetRuntime
 from harness.runtime.remote.ssh import SshRuntime
 from harness.runtime.sim import SimRuntime
 from harness.runtime.unmanaged import Unmanaged
-from harness.runtime.vm.runtime import VmRuntime
 
 TOOLS = dict.fromkeys(controls.TOOLS)
 """The answer of an agent whose tools all work."""
@@ -109,7 +109,7 @@ def table(title: str, rows: Mapping[str, tuple[bool, ...]]) -> Iterator[str]:
 def page() -> str:
     with (
         patch("harness.runtime.netns._abilities", return_value=(None, TOOLS)),
-        patch("harness.runtime.vm.runtime.shutil"),
+        patch("harness.optional.vm.runtime.shutil"),
     ):
         found = [*systems()]
         names = sorted({name for it in found for name in it.faults()}, key=fault_name)

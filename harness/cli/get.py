@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import click
 
+from harness.optional.vm.kernel import KERNEL, get_kernel
 from harness.runtime import programs
-from harness.runtime.vm.kernel import KERNEL, get_kernel
 
 
 @click.command("get")

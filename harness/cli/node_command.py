@@ -19,11 +19,11 @@ from harness.core.errors import EnvironmentFailure, UsageError, unknown
 from harness.core.events import Noted, RunEvent
 from harness.core.run import RunRecord
 from harness.core.verdict import ExitCode
+from harness.optional.vm.messages import Order
+from harness.optional.vm.node_command import LOGGED, OUTPUT, STATUS
+from harness.optional.vm.replay import is_same_until, repetition
 from harness.reports.words import instant
 from harness.runs.execute import completed, run_quietly
-from harness.runs.vm.messages import Order
-from harness.runs.vm.node_command import LOGGED, OUTPUT, STATUS
-from harness.runs.vm.replay import is_same_until, repetition
 from harness.store.layout import NODES
 
 

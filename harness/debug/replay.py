@@ -16,13 +16,13 @@ from harness.debug.course import Course
 from harness.debug.wanted import violations, wanted_of, worst_violation
 from harness.engine import PreparedRun
 from harness.engine.clients.scripts import Divergence, divergence, script_of
+from harness.optional.vm import replay as vm
+from harness.optional.vm.recipe import Recipe, outputs_of
 from harness.reports.words import instant, kind_words, outcome
 from harness.runs.execute import going_on, run_once
 from harness.runs.plan.prepare import plan_of, prepare_again
 from harness.runs.triage.steps import STORED, triage
 from harness.runs.versions import changed
-from harness.runs.vm import replay as vm
-from harness.runs.vm.recipe import Recipe, outputs_of
 from harness.store import digest
 from harness.store.accepted import accepted_for
 from harness.store.digest import comparable_digest

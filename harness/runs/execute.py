@@ -160,7 +160,9 @@ def run_quietly(
         folder.save_plan(plan, WorkloadTraits.of(run.workload).defines)
         observer(RunStarted(plan, folder.path))
         if plan.runtime == VM:
-            from harness.runs.vm.host import conduct_in_vm  # Other runs start sooner without it.
+            from harness.optional.vm.host import (
+                conduct_in_vm,  # Other runs start sooner without it.
+            )
 
             conducted = conduct_in_vm(run, folder, observer, stop)
         else:

@@ -15,9 +15,9 @@ import pytest
 from harness.core.cluster import ClockSkew, DiskTrouble, Provision, ServerSpec
 from harness.core.errors import NodeFailure
 from harness.core.protocols import Containers
-from harness.runtime.exported.export import export
-from harness.runtime.exported.project import Project
-from harness.runtime.exported.runtime import ExportedRuntime
+from harness.optional.vm.exported.export import export
+from harness.optional.vm.exported.project import Project
+from harness.optional.vm.exported.runtime import ExportedRuntime
 from harness.store import codec
 from tests.cli.commands import ROOT, harness_process
 from tests.compose.compose_files import (

@@ -29,6 +29,7 @@ import time
 from collections.abc import Callable, Mapping
 from contextlib import chdir, closing, redirect_stdout
 from enum import Enum
+from importlib import import_module
 from importlib.util import find_spec
 from pathlib import Path
 from typing import Any
@@ -40,6 +41,7 @@ from harness.core.errors import HarnessError
 from harness.store import list_runs, load_evidence, load_run, read_history
 from harness.store.results import Results
 
+FEATURES = "harness.optional" if find_spec("harness.optional") else "harness.runs"
 SMALL = ("--runtime", "sim", "--nodes", "3", "--concurrency", "3", "--seed", "5", "--rate")
 SUITE = """
 [target]
@@ -275,8 +277,7 @@ def describe() -> dict[str, Any]:
 
 def describe_later() -> dict[str, Any]:
     """Like :func:`describe`, for the samples of :func:`make_later`."""
-    from harness.runs.vm.recipe import Recipe
-
+    recipes = import_module(f"{FEATURES}.vm.recipe").Recipe
     records = {str(path): load_run(path) for path in sorted(Path("later").glob("*/2*"))}
     with closing(Results(Path("explored"))) as results:
         suite, explores = results.suite(1), results.explores(1)
@@ -288,7 +289,7 @@ def describe_later() -> dict[str, Any]:
             for run, record in records.items()
             if record.transcripts
         },
-        "recipes": [Recipe.load(path.parent) for path in Path("later").glob("*/2*/vm.json")],
+        "recipes": [recipes.load(path.parent) for path in Path("later").glob("*/2*/vm.json")],
         "suite": suite,
         "explores": explores,
     }
@@ -435,7 +436,7 @@ def make(archive: Path, with_nodes: bool) -> None:
     # In the background of a shell, the commands would inherit an ignored SIGINT.
     signal.signal(signal.SIGINT, signal.default_int_handler)
     names = ["harness.toml", "history.jsonl", "runs", "suite", "expected.json"]
-    if find_spec("harness.runs.vm"):
+    if find_spec(f"{FEATURES}.vm"):
         make_later(with_nodes)
         Path("later.json").write_text(json.dumps(plain(describe_later())))
         names += ["later", "explored/results.sqlite", "tickets.py", "later.json"]

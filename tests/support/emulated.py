@@ -8,10 +8,10 @@ from collections.abc import Sequence
 from contextlib import ExitStack
 
 from harness.core.errors import EnvironmentFailure
-from harness.runs.vm.recipe import boot_of_today
-from harness.runtime.vm import init, kernel
-from harness.runtime.vm.file_server import FileServer
-from harness.runtime.vm.machine import Machine
+from harness.optional.vm import init, kernel
+from harness.optional.vm.file_server import FileServer
+from harness.optional.vm.machine import Machine
+from harness.optional.vm.recipe import boot_of_today
 from tests.cli.commands import ROOT
 from tests.support.packages import need_emulator, need_file
 

@@ -13,8 +13,8 @@ from pathlib import Path
 from tempfile import gettempdir
 
 from harness.core.errors import EnvironmentFailure
+from harness.optional.vm import kernel, machine
 from harness.runtime import programs
-from harness.runtime.vm import kernel, machine
 from tests.conftest import CI, unavailable
 
 SYSTEMD = Path("/run/systemd/system")

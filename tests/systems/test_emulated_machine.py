@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from harness.runs.vm.messages import TICK_NS
-from harness.runtime.vm import cache
+from harness.optional.vm import cache
+from harness.optional.vm.messages import TICK_NS
 from tests.cli.commands import ROOT, harness, start
 from tests.support.packages import need_emulator
 

@@ -25,14 +25,14 @@ from harness.debug.explain.vm_continuations import VmContinuations
 from harness.debug.shrink.shrink import SearchEnded
 from harness.debug.wanted import Wanted, first_violation, wanted_of
 from harness.engine.prepared import Load, PreparedRun
+from harness.optional.vm.messages import TICK_NS
+from harness.optional.vm.recipe import Repetition
+from harness.optional.vm.replay import repetition
 from harness.reports.words import folder_command
 from harness.runs.execute import completed, run_quietly
 from harness.runs.permission import confirm_run
 from harness.runs.plan.prepare import plan_of, prepare_again
 from harness.runs.triage.steps import triage
-from harness.runs.vm.messages import TICK_NS
-from harness.runs.vm.recipe import Repetition
-from harness.runs.vm.replay import repetition
 from harness.runtime.sim import SimCluster
 from harness.runtime.sim.tap import Tap
 from harness.store.codec import to_json

@@ -9,10 +9,10 @@ from pathlib import Path
 from harness.core.run import RunRecord
 from harness.core.util.rng import derive
 from harness.debug.explain.continuations import Continuations, margin_ns, result_of
+from harness.optional.vm.messages import Order
+from harness.optional.vm.recipe import Repetition
+from harness.optional.vm.replay import is_same_until
 from harness.runs.execute import run_quietly
-from harness.runs.vm.messages import Order
-from harness.runs.vm.recipe import Repetition
-from harness.runs.vm.replay import is_same_until
 
 
 @dataclass(frozen=True, slots=True)

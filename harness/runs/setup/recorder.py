@@ -116,6 +116,6 @@ class SetupRecorder:
         )
 
     def _guest_kernel(self) -> str:
-        from harness.runs.vm.recipe import Recipe  # Other runs start sooner without it.
+        from harness.optional.vm.recipe import Recipe  # Other runs start sooner without it.
 
         return Path(Recipe.load(self._folder).start[0]).name

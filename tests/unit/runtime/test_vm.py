@@ -14,12 +14,11 @@ from hypothesis import strategies as st
 
 from harness.agent.disk.operations import Op
 from harness.core.errors import EnvironmentFailure, FormatError, UsageError
-from harness.runs.vm import mirror, packs
-from harness.runs.vm.recipe import Recipe, outputs_of
-from harness.runs.vm.replay import first_difference, needed_files
-from harness.runtime.vm import cache, inputs, kernel
-from harness.runtime.vm.file_server import FileServer
-from harness.runtime.vm.machine import Boot
+from harness.optional.vm import cache, inputs, kernel, mirror, packs
+from harness.optional.vm.file_server import FileServer
+from harness.optional.vm.machine import Boot
+from harness.optional.vm.recipe import Recipe, outputs_of
+from harness.optional.vm.replay import first_difference, needed_files
 from tests.cli.commands import harness
 
 

@@ -11,8 +11,8 @@ import pytest
 
 from harness.agent.servers.containers import inside
 from harness.core.errors import UsageError
+from harness.optional.vm.exported import export, features, images
 from harness.runtime.docker import compose_config, compose_data
-from harness.runtime.exported import export, features, images
 
 
 def unpack(root, *entries):

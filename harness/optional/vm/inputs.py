@@ -20,7 +20,7 @@ from pathlib import Path
 from types import CodeType
 from typing import Any
 
-from harness.runtime.vm import cache
+from harness.optional.vm import cache
 
 ENTRY = "entry"
 """Is answered with the mode in octal, the size, and the target of a link."""

@@ -17,6 +17,8 @@ from harness.agent.servers.containers import DISKS, Owner, Service
 from harness.core.cluster.compose_paths import first_path
 from harness.core.errors import EnvironmentFailure, UsageError
 from harness.core.protocols import Containers
+from harness.optional.vm.exported import features, images
+from harness.optional.vm.exported.project import Project
 from harness.runtime.docker import (
     bind_mounts,
     compose,
@@ -33,8 +35,6 @@ from harness.runtime.docker.data_folders import A_FILE, IN_MEMORY, SHARED, Mount
 from harness.runtime.docker.engine import Engine
 from harness.runtime.docker.hostbase import PATH
 from harness.runtime.docker.images import ARCHITECTURES
-from harness.runtime.exported import features, images
-from harness.runtime.exported.project import Project
 
 _CAPABILITIES = (
     "CHOWN* DAC_OVERRIDE* DAC_READ_SEARCH FOWNER* FSETID* KILL* SETGID* SETUID* SETPCAP* "

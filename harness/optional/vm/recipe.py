@@ -19,13 +19,13 @@ from harness.core.protocols import ExternalContainers, HasLimits
 from harness.core.results.stored_formats import STORED
 from harness.core.util.files import replace_file
 from harness.engine import PreparedRun
+from harness.optional.vm import cache, kernel
+from harness.optional.vm.machine import QEMU, Boot
+from harness.optional.vm.messages import Order, SetUp
+from harness.optional.vm.ram_disk import ram_disk
+from harness.optional.vm.runtime import VmRuntime
 from harness.runs.homes import KEEP
-from harness.runs.vm.messages import Order, SetUp
 from harness.runtime.programs import run as run_program
-from harness.runtime.vm import cache, kernel
-from harness.runtime.vm.machine import QEMU, Boot
-from harness.runtime.vm.ram_disk import ram_disk
-from harness.runtime.vm.runtime import VmRuntime
 from harness.store.codec import decode, encode, to_json
 from harness.store.layout import NODES
 
@@ -47,7 +47,7 @@ class Recipe:
         start: the folder of the kernel's modules, and then the command of the harness.
         set_up, plan: JSON, as text, because later versions must send the same bytes.
         secrets: a digest of each environment variable that the user has passed.
-        inputs: see :mod:`harness.runtime.vm.inputs`.
+        inputs: see :mod:`harness.optional.vm.inputs`.
         outputs: the digest of each recorded file. Empty if the guest did not finish.
     """
 
@@ -76,7 +76,7 @@ class Recipe:
             # The run must be the same if the user names these nodes.
             set_up = replace(set_up, project=replace(project, why_nodes=""))
         own = _environment(_FOR_PYTHON) | {"PATH": kernel.SYSTEM_PATH, "LANG": "C.UTF-8"}
-        python = sys.executable, "-uPm", "harness.runs.vm.guest"
+        python = sys.executable, "-uPm", "harness.optional.vm.guest"
         secrets = {*spec.vm_env, *re.findall(r"\$\{(\w+)\}", spec.sql + spec.sql_replica)}
         return cls(
             qemu_version(),

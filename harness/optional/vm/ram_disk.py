@@ -9,10 +9,10 @@ from pathlib import Path, PurePosixPath
 
 from harness.core.errors import EnvironmentFailure
 from harness.core.util.children import last_lines
+from harness.optional.vm import init
+from harness.optional.vm.inputs import compiled
 from harness.runtime.host_python import interpreter, libraries
 from harness.runtime.programs import run
-from harness.runtime.vm import init
-from harness.runtime.vm.inputs import compiled
 
 START = (
     "LD_LIBRARY_PATH=/python PYTHONHOME=/python PYTHONPATH=/python PYTHONHASHSEED=0 PYTHONUTF8=1 "

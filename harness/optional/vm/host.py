@@ -23,14 +23,13 @@ from harness.core.errors import EnvironmentFailure, HarnessError
 from harness.core.events import Noted, PhaseBegan, RunEvent, Subscriber
 from harness.core.util.signals import delayed
 from harness.engine import PreparedRun, Recording
+from harness.optional.vm import init, inputs, mirror, snapshots
+from harness.optional.vm.file_server import FileServer
+from harness.optional.vm.machine import Machine
+from harness.optional.vm.messages import LEAD_TICKS, PLAN, SECRETS, SET_UP, TICK_NS, Order, Report
+from harness.optional.vm.recipe import Recipe, Repetition, outputs_of
+from harness.optional.vm.snapshots import HostState, key_of
 from harness.runs.judge.live_check import InlineLiveChecker, isolation_level, judged_live
-from harness.runs.vm import mirror, snapshots
-from harness.runs.vm.messages import LEAD_TICKS, PLAN, SECRETS, SET_UP, TICK_NS, Order, Report
-from harness.runs.vm.recipe import Recipe, Repetition, outputs_of
-from harness.runs.vm.snapshots import HostState, key_of
-from harness.runtime.vm import init, inputs
-from harness.runtime.vm.file_server import FileServer
-from harness.runtime.vm.machine import Machine
 from harness.store import layout
 from harness.store.codec import parse, to_json
 from harness.store.rehearsal import save_rehearsal

@@ -11,9 +11,8 @@ from typing import cast
 from harness.core.errors import EnvironmentFailure
 from harness.core.protocols import Target
 from harness.core.run import RunRecord
-from harness.runs.plan import plugins
-from harness.runs.plan.workload import make_workload
-from harness.runs.vm.recipe import (
+from harness.optional.vm import cache, inputs, kernel
+from harness.optional.vm.recipe import (
     Recipe,
     Repetition,
     boot_of_today,
@@ -21,8 +20,9 @@ from harness.runs.vm.recipe import (
     qemu_version,
     secret_digest,
 )
-from harness.runtime.vm import cache, inputs, kernel
-from harness.runtime.vm.runtime import VmRuntime, lacks_emulator
+from harness.optional.vm.runtime import VmRuntime, lacks_emulator
+from harness.runs.plan import plugins
+from harness.runs.plan.workload import make_workload
 from harness.store.layout import HISTORY
 
 NAMED = 3

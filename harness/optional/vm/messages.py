@@ -15,7 +15,7 @@ from harness.core.events import RunEvent
 from harness.core.plan import Plan
 from harness.core.units import MILLISECOND
 from harness.engine import Recording
-from harness.runtime.exported.project import Project
+from harness.optional.vm.exported.project import Project
 
 TICK_NS = 20 * MILLISECOND
 """How often the guest asks for orders during a run."""

@@ -9,8 +9,8 @@ import struct
 from collections.abc import Mapping
 
 from harness.agent.disk.operations import Op
-from harness.runtime.vm import cache
-from harness.runtime.vm.inputs import CONTENT, ENTRY, LISTING, MODIFIED, look
+from harness.optional.vm import cache
+from harness.optional.vm.inputs import CONTENT, ENTRY, LISTING, MODIFIED, look
 
 _REQUEST = struct.Struct("<4xIQQ16x")
 _FOREVER = 10**9

@@ -13,8 +13,8 @@ from tempfile import TemporaryDirectory
 
 from harness.core.errors import EnvironmentFailure
 from harness.core.programs import kept
+from harness.optional.vm.cache import digest_of
 from harness.runtime.programs import run
-from harness.runtime.vm.cache import digest_of
 
 KERNEL = "debian:linux@6.1"
 MIRROR = "https://deb.debian.org/debian"

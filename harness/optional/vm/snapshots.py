@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import IO
 
 from harness.core.events import RunEvent
-from harness.runtime.vm import cache, file_server, machine
+from harness.optional.vm import cache, file_server, machine
 
 MOST_BYTES = 4 << 30
 """Beyond this total size, the snapshots that were not used for the longest time are removed."""

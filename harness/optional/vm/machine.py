@@ -20,8 +20,8 @@ from harness.agent.linux import memfd_create
 from harness.core.errors import EnvironmentFailure
 from harness.core.util.children import Child
 from harness.core.util.processors import cores
-from harness.runtime.vm import cache, init
-from harness.runtime.vm.ram_disk import START
+from harness.optional.vm import cache, init
+from harness.optional.vm.ram_disk import START
 
 QEMU = "qemu-system-x86_64"
 SILENCE_S = 60.0
@@ -103,7 +103,7 @@ class Machine:
         self.resume()
 
     def _narrow(self, port: socket.socket) -> None:
-        """See :class:`~harness.runtime.vm.init.Mailbox`."""
+        """See :class:`~harness.optional.vm.init.Mailbox`."""
         port.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, 1)
         with suppress(BlockingIOError):
             for _ in range(init.FILLERS):

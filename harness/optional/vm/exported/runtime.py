@@ -15,9 +15,9 @@ from harness.core.cluster import Cluster, Provision, ServerSpec
 from harness.core.errors import EnvironmentFailure, NodeFailure
 from harness.core.protocols import Containers
 from harness.core.util.tasks import task_group
+from harness.optional.vm.exported.project import Project
 from harness.runtime.client_network import ClientNetwork
 from harness.runtime.controls import Processes
-from harness.runtime.exported.project import Project
 from harness.runtime.netns import NetnsCluster, NetnsRuntime
 from harness.runtime.port_forwarder import bind, forward, stop_server
 from harness.runtime.transport import ANSWER_S, Agent

@@ -33,14 +33,9 @@ from harness.engine import PreparedRun, Recording, run_phases
 from harness.engine.prepared import Load
 from harness.engine.style import REAL
 from harness.engine.variation import generators, vary
-from harness.runs.homes import KEEP, tidy_homes
-from harness.runs.judge.live_check import LiveResults
-from harness.runs.plan import plugins
-from harness.runs.plan.prepare import prepare_on
-from harness.runs.plan.requirements import as_asked
-from harness.runs.plan.system import System
-from harness.runs.vm import node_command
-from harness.runs.vm.messages import (
+from harness.optional.vm import init, node_command
+from harness.optional.vm.exported.runtime import ExportedRuntime
+from harness.optional.vm.messages import (
     LEAD_TICKS,
     PLAN,
     SECRETS,
@@ -50,11 +45,15 @@ from harness.runs.vm.messages import (
     Report,
     SetUp,
 )
-from harness.runs.vm.mirror import Mirror
-from harness.runtime.exported.runtime import ExportedRuntime
+from harness.optional.vm.mirror import Mirror
+from harness.runs.homes import KEEP, tidy_homes
+from harness.runs.judge.live_check import LiveResults
+from harness.runs.plan import plugins
+from harness.runs.plan.prepare import prepare_on
+from harness.runs.plan.requirements import as_asked
+from harness.runs.plan.system import System
 from harness.runtime.netns import NetnsRuntime
 from harness.runtime.port_forwarder import PortForwarder
-from harness.runtime.vm import init
 from harness.store import layout
 from harness.store.codec import parse
 from harness.store.run import RunFolder

@@ -10,9 +10,9 @@ from zipfile import ZIP_DEFLATED, BadZipFile, ZipFile
 from harness.core.errors import FormatError, UsageError
 from harness.core.outputs import NEW, require_replaceable
 from harness.core.util.files import PRIVATE
-from harness.runs.vm.recipe import FILE, Recipe
-from harness.runs.vm.replay import needed_files
-from harness.runtime.vm import cache
+from harness.optional.vm import cache
+from harness.optional.vm.recipe import FILE, Recipe
+from harness.optional.vm.replay import needed_files
 
 RUN, INPUTS = "run/", "inputs/"
 

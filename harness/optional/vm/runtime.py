@@ -15,11 +15,11 @@ from harness.core.cluster import Provision
 from harness.core.errors import UsageError
 from harness.core.plan import VM
 from harness.core.protocols import Containers
+from harness.optional.vm import cache, init, kernel
+from harness.optional.vm.exported.project import Project
+from harness.optional.vm.inputs import OF_THE_GUEST
+from harness.optional.vm.machine import QEMU
 from harness.runtime.controls import ChoosesShaper, why_unavailable
-from harness.runtime.exported.project import Project
-from harness.runtime.vm import cache, init, kernel
-from harness.runtime.vm.inputs import OF_THE_GUEST
-from harness.runtime.vm.machine import QEMU
 
 
 def lacks_emulator() -> str | None:
@@ -66,7 +66,9 @@ class VmRuntime(ChoosesShaper):
 
     def project(self, containers: Containers, wanted: tuple[str, ...]) -> Project:
         """Exports a Compose file, once."""
-        from harness.runtime.exported.export import export  # Other runs need no code for Docker.
+        from harness.optional.vm.exported.export import (
+            export,  # Other runs need no code for Docker.
+        )
 
         if (containers, wanted) not in self._projects:
             made = export(containers, wanted, cache.folder("images"))
