@@ -21,7 +21,7 @@ from harness.core.outputs import REPORT, require_replaceable
 from harness.core.results.explanation import Explanation
 from harness.core.units import SECOND
 from harness.core.verdict import ExitCode
-from harness.debug.explain.inquiry import MOMENTS, REAL_COUNT, SIMULATED_COUNT, Inquiry, store
+from harness.optional.explain.inquiry import MOMENTS, REAL_COUNT, SIMULATED_COUNT, Inquiry, store
 from harness.reports.model import REPORT_FILE
 from harness.reports.words import columns, counted, instant, kind_words, path_words
 from harness.store import load_run

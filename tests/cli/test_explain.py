@@ -18,13 +18,13 @@ from harness.core.plan import Plan, RunSpec
 from harness.core.run import RunRecord
 from harness.core.units import MILLISECOND, SECOND
 from harness.core.verdict import ExitCode
-from harness.debug.explain import continuations, inquiry
-from harness.debug.explain.continuations import Continuations
-from harness.debug.explain.inquiry import Inquiry
 from harness.debug.shrink.shrink import SearchEnded
 from harness.debug.wanted import Wanted
 from harness.engine.clients.scripts import script_of
 from harness.engine.prepared import PreparedRun
+from harness.optional.explain import continuations, inquiry
+from harness.optional.explain.continuations import Continuations
+from harness.optional.explain.inquiry import Inquiry
 from harness.runs.execute import run_quietly
 from harness.runs.plan.prepare import plan_of, prepare, prepare_again
 from harness.store import load_run

@@ -10,7 +10,7 @@ import pytest
 
 from harness.core.results.explanation import Estimate
 from harness.core.units import MILLISECOND, SECOND
-from harness.debug.explain.moments import Sampler, Search, confidence, jumps
+from harness.optional.explain.moments import Sampler, Search, confidence, jumps
 from harness.suite_results.campaign import Share
 
 END_NS = 8 * SECOND

@@ -36,11 +36,11 @@ from harness.core.units import MILLISECOND, SECOND
 from harness.core.util.processors import cores
 from harness.core.util.rng import derive
 from harness.core.verdict import ExitCode
-from harness.debug.explain.forks import SavedFolder, fork, in_workers
 from harness.debug.shrink.shrink import SearchEnded
 from harness.debug.wanted import Wanted
 from harness.engine.prepared import Load
 from harness.engine.variation import generators, vary
+from harness.optional.explain.forks import SavedFolder, fork, in_workers
 from harness.runs.execute import run_quietly
 from harness.runs.plan.prepare import prepare_again
 from harness.runtime.sim import SimCluster
@@ -65,7 +65,7 @@ def margin_ns(plan: Plan) -> int:
 
 @dataclass(frozen=True, slots=True)
 class Continuations:
-    """Implements :data:`~harness.debug.explain.moments.Sampler` for simulated runs.
+    """Implements :data:`~harness.optional.explain.moments.Sampler` for simulated runs.
 
     Attributes:
         found_ns: when the original run showed the violation.

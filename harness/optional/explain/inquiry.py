@@ -16,15 +16,15 @@ from harness.core.run import RunRecord
 from harness.core.units import SECOND
 from harness.core.util.files import replace_file
 from harness.core.verdict import Anomaly
-from harness.debug.explain import sentences
-from harness.debug.explain.continuations import Continuations
-from harness.debug.explain.events import Timeline
-from harness.debug.explain.moments import BESIDE_NS, Search, jumps
-from harness.debug.explain.prefixes import Prefixes
-from harness.debug.explain.vm_continuations import VmContinuations
 from harness.debug.shrink.shrink import SearchEnded
 from harness.debug.wanted import Wanted, first_violation, wanted_of
 from harness.engine.prepared import Load, PreparedRun
+from harness.optional.explain import sentences
+from harness.optional.explain.continuations import Continuations
+from harness.optional.explain.events import Timeline
+from harness.optional.explain.moments import BESIDE_NS, Search, jumps
+from harness.optional.explain.prefixes import Prefixes
+from harness.optional.explain.vm_continuations import VmContinuations
 from harness.optional.vm.messages import TICK_NS
 from harness.optional.vm.recipe import Repetition
 from harness.optional.vm.replay import repetition

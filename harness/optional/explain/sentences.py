@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from harness.core.results.explanation import NARROW_NS, Estimate, Jump
-from harness.debug.explain.moments import confidence, largest_rise
+from harness.optional.explain.moments import confidence, largest_rise
 from harness.reports.words import instant, joined
 
 SIMULATED = (

@@ -8,7 +8,7 @@ from pathlib import Path
 
 from harness.core.run import RunRecord
 from harness.core.util.rng import derive
-from harness.debug.explain.continuations import Continuations, margin_ns, result_of
+from harness.optional.explain.continuations import Continuations, margin_ns, result_of
 from harness.optional.vm.messages import Order
 from harness.optional.vm.recipe import Repetition
 from harness.optional.vm.replay import is_same_until

@@ -14,9 +14,9 @@ from time import monotonic
 from harness.core.errors import EnvironmentFailure
 from harness.core.plan import Plan
 from harness.core.units import SECOND
-from harness.debug.explain.continuations import result_of
 from harness.debug.shrink.shrink import SearchEnded
 from harness.debug.wanted import Wanted
+from harness.optional.explain.continuations import result_of
 from harness.runs.execute import completed, run_quietly
 from harness.runs.plan.prepare import prepare_again
 from harness.store.scratch import scratch_in
@@ -27,9 +27,9 @@ MARGIN_NS = 3 * SECOND
 
 @dataclass(slots=True)
 class Prefixes:
-    """Implements :data:`~harness.debug.explain.moments.Sampler` for runs on real nodes.
+    """Implements :data:`~harness.optional.explain.moments.Sampler` for runs on real nodes.
 
-    The attributes are those of :class:`~harness.debug.explain.continuations.Continuations`. The
+    The attributes are those of :class:`~harness.optional.explain.continuations.Continuations`. The
     runs take place below ``folder``.
     """
 
