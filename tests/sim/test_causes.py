@@ -9,11 +9,11 @@ from typing import Any
 import pytest
 
 from harness.checker.causes.likely import likely_cause
-from harness.checker.raft.rules.diagnose import first_breach
 from harness.core.plan import RunSpec
 from harness.core.results import causes as ids
 from harness.core.run import RunRecord
 from harness.core.verdict import Anomaly, gravest
+from harness.optional.raft_rules.diagnose import first_breach
 from harness.runs.execute import run_quietly
 from harness.runs.plan.prepare import prepare
 from harness.target.node import Node

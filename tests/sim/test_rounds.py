@@ -11,7 +11,6 @@ from pathlib import Path
 import pytest
 
 from benchmarks import interleavings
-from harness.checker.raft.rules.diagnose import first_breach
 from harness.core.cluster import LinkBehaviour
 from harness.core.plan import RunSpec
 from harness.core.protocols import LogStatus
@@ -20,6 +19,7 @@ from harness.core.values import Record
 from harness.core.verdict import Anomaly, ExitCode
 from harness.engine.clients.scripts import script_of
 from harness.nemesis.rounds.minimal_quorum import survivors
+from harness.optional.raft_rules.diagnose import first_breach
 from harness.runs.execute import run_quietly
 from harness.runs.plan.prepare import prepare, prepare_again
 from harness.series.job import found_by

@@ -14,12 +14,12 @@ import pytest
 import harness
 from harness.checker.causes.likely import likely_cause
 from harness.checker.raft.invariants.checks import INVARIANTS
-from harness.checker.raft.rules.cluster import Cluster
 from harness.core import findings
 from harness.core.protocols import Limits
 from harness.core.results import causes, extras
 from harness.core.verdict import Anomaly, Verdict
 from harness.nemesis.walk.steps import Heal, Stop
+from harness.optional.raft_rules.cluster import Cluster
 from harness.runs.triage.steps import triage
 from harness.store import load_evidence, load_run
 from tests.support.marks import in_soak

@@ -104,7 +104,7 @@ def _first_breach(record: RunRecord, anomaly: Anomaly) -> Cause | None:
     """Rule: the traces show the step at which a node first broke a rule of Raft or of storage."""
     if not record.traces:
         return None
-    from harness.checker.raft.rules.survey import first_mistake  # `harness check` starts sooner
+    from harness.optional.raft_rules.survey import first_mistake  # `harness check` starts sooner
 
     if (breach := first_mistake(record, anomaly)) is None:
         return None

@@ -35,7 +35,7 @@ from harness.runs.triage.context import Context
 from harness.runs.triage.sightings import as_compared, sighting_of, symptom_of
 
 if TYPE_CHECKING:
-    from harness.checker.raft.rules.survey import Mistake
+    from harness.optional.raft_rules.survey import Mistake
 
 EXAMINED = 5
 """The causes of this many violations of each symptom are compared, and that of the earliest."""
@@ -97,7 +97,7 @@ def _examined(record: RunRecord) -> Iterator[Anomaly]:
 
 def _of_rules(record: RunRecord, worst: Part) -> tuple[list[Part], Cause | None]:
     """A part for each mistake in the traces, and the cause that explains wrong logs, if any."""
-    from harness.checker.raft.rules.survey import mistakes  # `harness check` starts sooner.
+    from harness.optional.raft_rules.survey import mistakes  # `harness check` starts sooner.
 
     found, name = mistakes(record), worst.cause.id
     fitting = [one for one in found if one.breach.rule.cause == name]

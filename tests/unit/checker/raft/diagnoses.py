@@ -9,13 +9,13 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-from harness.checker.raft.rules.diagnose import first_breach
-from harness.checker.raft.rules.rule import Breach
 from harness.core import findings
 from harness.core.cluster.machine_clocks import ClockReading, MachineClock
 from harness.core.operations import History
 from harness.core.run import RunRecord
 from harness.core.verdict import Anomaly
+from harness.optional.raft_rules.diagnose import first_breach
+from harness.optional.raft_rules.rule import Breach
 from tests.datadriven.chaos import Chaos, drawn
 from tests.datadriven.world import Breach as WorldBreach
 from tests.datadriven.world import World

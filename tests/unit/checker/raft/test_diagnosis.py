@@ -8,7 +8,6 @@ from pathlib import Path
 import pytest
 
 from harness.checker.causes.likely import likely_cause
-from harness.checker.raft.rules.diagnose import first_breach
 from harness.core import findings
 from harness.core.operations import Call, History, Operation, Outcome
 from harness.core.results import causes
@@ -16,6 +15,7 @@ from harness.core.run import RunRecord
 from harness.core.units import SECOND
 from harness.core.values import freeze
 from harness.core.verdict import CRASHES, Anomaly, CheckResult, Verdict
+from harness.optional.raft_rules.diagnose import first_breach
 from tests.unit.checker.raft.diagnoses import LOSS, assert_breach, diagnosed, label, run_of
 from tests.unit.checker.raft.forked import FIFTH, FORKED, append, confirm, elected, message
 from tests.unit.checker.raft.lines import (

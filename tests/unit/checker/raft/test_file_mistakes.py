@@ -7,11 +7,11 @@ from pathlib import Path
 
 import pytest
 
-from harness.checker.raft.rules.diagnose import first_breach
 from harness.core import findings
 from harness.core.run import RunRecord
 from harness.core.units import SECOND
 from harness.core.verdict import Anomaly
+from harness.optional.raft_rules.diagnose import first_breach
 from tests.unit.checker.raft.diagnoses import LOSS, assert_breach, label, run_of
 from tests.unit.checker.raft.file_mistakes import (
     REMOVED,

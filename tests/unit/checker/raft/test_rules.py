@@ -8,14 +8,14 @@ from typing import Any
 
 import pytest
 
-from harness.checker.raft.rules.diagnose import first_breach
-from harness.checker.raft.rules.properties import Rule
-from harness.checker.raft.rules.rule import Breach, Hint, Strength, typical
 from harness.core import findings
 from harness.core.operations import Call, History, Operation, Outcome
 from harness.core.units import SECOND
 from harness.core.values import Value
 from harness.core.verdict import Anomaly
+from harness.optional.raft_rules.diagnose import first_breach
+from harness.optional.raft_rules.properties import Rule
+from harness.optional.raft_rules.rule import Breach, Hint, Strength, typical
 from tests.unit.checker.raft.diagnoses import LOSS, assert_breach, label, run_of
 from tests.unit.checker.raft.file_mistakes import STARTS
 from tests.unit.checker.raft.forked import FIFTH, FORKED, append, confirm, message

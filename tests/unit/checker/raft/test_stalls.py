@@ -7,10 +7,10 @@ from pathlib import Path
 
 import pytest
 
-from harness.checker.raft.rules.diagnose import first_breach
 from harness.core import findings
 from harness.core.units import SECOND
 from harness.core.verdict import Anomaly
+from harness.optional.raft_rules.diagnose import first_breach
 from tests.unit.checker.raft.diagnoses import assert_breach, label, run_of
 from tests.unit.checker.raft.forked import FORKED, message
 from tests.unit.checker.raft.lines import Line, apply, role, vote

@@ -9,12 +9,12 @@ from typing import NamedTuple
 
 from harness.checker.anomalies.healthy_majority import Window, windows
 from harness.checker.raft.invariants.majority import is_majority
-from harness.checker.raft.rules.cluster import Cluster, Node, Step
-from harness.checker.raft.rules.leaders import failed_transfer
-from harness.checker.raft.rules.properties import Rule
-from harness.checker.raft.rules.rule import Breach, Hint, Rules
 from harness.core.faults import Effect
 from harness.core.run import RunRecord
+from harness.optional.raft_rules.cluster import Cluster, Node, Step
+from harness.optional.raft_rules.leaders import failed_transfer
+from harness.optional.raft_rules.properties import Rule
+from harness.optional.raft_rules.rule import Breach, Hint, Rules
 from harness.traces.shapes import Fields
 
 SEVERAL = 3

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterator
 from math import inf
 
-from harness.checker.raft.rules.cluster import Node
-from harness.checker.raft.rules.period import APPENDS, READS, SEVERAL, WRITES, Period
-from harness.checker.raft.rules.properties import Rule
-from harness.checker.raft.rules.requests import Requests
-from harness.checker.raft.rules.rule import Breach, names
+from harness.optional.raft_rules.cluster import Node
+from harness.optional.raft_rules.period import APPENDS, READS, SEVERAL, WRITES, Period
+from harness.optional.raft_rules.properties import Rule
+from harness.optional.raft_rules.requests import Requests
+from harness.optional.raft_rules.rule import Breach, names
 
 CHANGES = ("learner", "promote", "remove")
 

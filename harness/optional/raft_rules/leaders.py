@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from harness.checker.raft.rules.cluster import Leader, Node
-from harness.checker.raft.rules.properties import Rule
-from harness.checker.raft.rules.rule import Hint, Rules, hint, span
+from harness.optional.raft_rules.cluster import Leader, Node
+from harness.optional.raft_rules.properties import Rule
+from harness.optional.raft_rules.rule import Hint, Rules, hint, span
 from harness.traces.shapes import Fields
 
 

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from harness.checker.raft.rules.cluster import Node
-from harness.checker.raft.rules.period import ANSWERS, APPENDS, READS, SEVERAL, VOTES, Period
-from harness.checker.raft.rules.properties import Rule
-from harness.checker.raft.rules.rule import Breach, Hint, hint
+from harness.optional.raft_rules.cluster import Node
+from harness.optional.raft_rules.period import ANSWERS, APPENDS, READS, SEVERAL, VOTES, Period
+from harness.optional.raft_rules.properties import Rule
+from harness.optional.raft_rules.rule import Breach, Hint, hint
 from harness.traces.shapes import Fields
 
 AFTER_SAVE = (*ANSWERS, *VOTES)

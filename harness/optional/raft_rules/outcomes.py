@@ -6,14 +6,14 @@ from collections.abc import Iterator, Sequence
 from itertools import pairwise
 
 from harness.analysis.operation_context import culprit_of, end_of, named_by, role_at
-from harness.checker.raft.rules.log_order import LogOrder
-from harness.checker.raft.rules.properties import Rule
-from harness.checker.raft.rules.requests import Requests
-from harness.checker.raft.rules.rule import STEP_NS, Breach, Hint, hint
-from harness.checker.raft.rules.states import States
 from harness.core import findings
 from harness.core.operations import MISMATCH, Operation, Outcome, written
 from harness.core.verdict import Anomaly
+from harness.optional.raft_rules.log_order import LogOrder
+from harness.optional.raft_rules.properties import Rule
+from harness.optional.raft_rules.requests import Requests
+from harness.optional.raft_rules.rule import STEP_NS, Breach, Hint, hint
+from harness.optional.raft_rules.states import States
 
 TWICE = (
     *(findings.SURPLUS, findings.TOO_MANY_INCREMENTS, findings.DUPLICATE_ELEMENT),

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 
-from harness.checker.raft.rules.ballots import Ballots
-from harness.checker.raft.rules.cluster import Leader, Node
-from harness.checker.raft.rules.period import ANSWERS, APPENDS, SEVERAL, VOTES, Period
-from harness.checker.raft.rules.properties import Rule
-from harness.checker.raft.rules.rule import AGREEMENT, Breach, Hint, Strength, hint, names, typical
+from harness.optional.raft_rules.ballots import Ballots
+from harness.optional.raft_rules.cluster import Leader, Node
+from harness.optional.raft_rules.period import ANSWERS, APPENDS, SEVERAL, VOTES, Period
+from harness.optional.raft_rules.properties import Rule
+from harness.optional.raft_rules.rule import AGREEMENT, Breach, Hint, Strength, hint, names, typical
 from harness.traces.shapes import Fields
 
 

@@ -8,9 +8,9 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field
 from typing import TypeAlias
 
-from harness.checker.raft.rules.files import Files
 from harness.checker.raft.saved import Saved
 from harness.core.operations import Operation
+from harness.optional.raft_rules.files import Files
 from harness.traces.node import DurableLog, NodeView
 from harness.traces.reader import TraceLine
 from harness.traces.replay import Replay

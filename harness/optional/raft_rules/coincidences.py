@@ -11,8 +11,9 @@ from collections.abc import Sequence
 from dataclasses import replace
 from math import inf
 
-from harness.checker.raft.rules.cluster import Node
-from harness.checker.raft.rules.rule import (
+from harness.core.units import SECOND
+from harness.optional.raft_rules.cluster import Node
+from harness.optional.raft_rules.rule import (
     AGREEMENT,
     STEP_NS,
     Breach,
@@ -21,7 +22,6 @@ from harness.checker.raft.rules.rule import (
     Strength,
     typical,
 )
-from harness.core.units import SECOND
 from harness.traces.shapes import Fields
 
 CHANCE = 0.02

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections import defaultdict
 from dataclasses import dataclass
 
-from harness.checker.raft.rules.cluster import Node
-from harness.checker.raft.rules.properties import Rule
-from harness.checker.raft.rules.rule import Hint, Rules, hint, names
+from harness.optional.raft_rules.cluster import Node
+from harness.optional.raft_rules.properties import Rule
+from harness.optional.raft_rules.rule import Hint, Rules, hint, names
 from harness.traces.shapes import Fields
 
 UNANSWERED = "not answered"

@@ -12,14 +12,14 @@ from harness.checker.explain.disk_faults import (
     fault_words,
 )
 from harness.checker.raft.invariants.terms import newer_term, went_back
-from harness.checker.raft.rules.cluster import Node
-from harness.checker.raft.rules.elections import ballot
-from harness.checker.raft.rules.file_mistakes import losses, whereabouts
-from harness.checker.raft.rules.leaders import failed_transfer
-from harness.checker.raft.rules.properties import Rule
-from harness.checker.raft.rules.rule import Hint, Rules, hint, span
 from harness.core import findings
 from harness.core.faults import Effect
+from harness.optional.raft_rules.cluster import Node
+from harness.optional.raft_rules.elections import ballot
+from harness.optional.raft_rules.file_mistakes import losses, whereabouts
+from harness.optional.raft_rules.leaders import failed_transfer
+from harness.optional.raft_rules.properties import Rule
+from harness.optional.raft_rules.rule import Hint, Rules, hint, span
 from harness.traces.node import DurableLog, log_at_boot
 from harness.traces.shapes import Fields
 

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from bisect import bisect_right
 
-from harness.checker.raft.rules.cluster import Config, Node
-from harness.checker.raft.rules.properties import Rule
-from harness.checker.raft.rules.rule import Rules, hint, names
+from harness.optional.raft_rules.cluster import Config, Node
+from harness.optional.raft_rules.properties import Rule
+from harness.optional.raft_rules.rule import Rules, hint, names
 from harness.traces.node import DurableLog, log_at_boot
 from harness.traces.shapes import Fields
 

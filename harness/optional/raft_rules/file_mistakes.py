@@ -9,10 +9,10 @@ import re
 
 from harness.checker.anomalies.results import listed
 from harness.checker.explain.disk_faults import ignored_sync, may_have_lost_power
-from harness.checker.raft.rules.cluster import Node
-from harness.checker.raft.rules.files import File, Files
-from harness.checker.raft.rules.rule import Hint, hint
 from harness.core.run import RunRecord
+from harness.optional.raft_rules.cluster import Node
+from harness.optional.raft_rules.files import File, Files
+from harness.optional.raft_rules.rule import Hint, hint
 
 MOST_FILES = 6
 

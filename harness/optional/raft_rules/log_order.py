@@ -13,14 +13,14 @@ from dataclasses import replace
 from harness.analysis.operation_context import end_of
 from harness.checker.models.registry import MODELS, parse_model
 from harness.checker.objects import Judged, judge
-from harness.checker.raft.rules.cluster import Cluster
-from harness.checker.raft.rules.properties import Rule
-from harness.checker.raft.rules.rule import Breach, hint
 from harness.checker.search.limits import Budget
 from harness.core.errors import UsageError
 from harness.core.operations import Operation, Outcome
 from harness.core.protocols import Limits
 from harness.core.run import RunRecord
+from harness.optional.raft_rules.cluster import Cluster
+from harness.optional.raft_rules.properties import Rule
+from harness.optional.raft_rules.rule import Breach, hint
 
 SEARCH_S = 2.0
 QUOTED = 60

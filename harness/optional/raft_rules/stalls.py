@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from harness.checker.raft.rules import stalled_elections as elections
-from harness.checker.raft.rules import stalled_followers as followers
-from harness.checker.raft.rules import stalled_requests as clients
-from harness.checker.raft.rules.ballots import Ballots
-from harness.checker.raft.rules.period import Period
-from harness.checker.raft.rules.requests import Requests
-from harness.checker.raft.rules.rule import Breach
+from harness.optional.raft_rules import stalled_elections as elections
+from harness.optional.raft_rules import stalled_followers as followers
+from harness.optional.raft_rules import stalled_requests as clients
+from harness.optional.raft_rules.ballots import Ballots
+from harness.optional.raft_rules.period import Period
+from harness.optional.raft_rules.requests import Requests
+from harness.optional.raft_rules.rule import Breach
 
 
 def stalls(

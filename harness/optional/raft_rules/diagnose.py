@@ -19,31 +19,31 @@ from harness.analysis.operation_context import (
     write_of,
 )
 from harness.checker.explain.doubts import first_crash
-from harness.checker.raft.rules.ballots import Ballots
-from harness.checker.raft.rules.cluster import Cluster, Node
-from harness.checker.raft.rules.coincidences import Coincidences
-from harness.checker.raft.rules.commit_checks import unchecked_commits
-from harness.checker.raft.rules.commits import Commits
-from harness.checker.raft.rules.disks import Disks
-from harness.checker.raft.rules.elections import Elections, PreVotedElections
-from harness.checker.raft.rules.exits import Exits
-from harness.checker.raft.rules.followers import Followers
-from harness.checker.raft.rules.leaders import Leaders
-from harness.checker.raft.rules.members import Members
-from harness.checker.raft.rules.outcomes import Outcomes
-from harness.checker.raft.rules.period import Period
-from harness.checker.raft.rules.properties import Rule
-from harness.checker.raft.rules.reads import Reads
-from harness.checker.raft.rules.requests import Requests
-from harness.checker.raft.rules.rule import STEP_NS, Breach, Hint, Rules, Strength, typical
-from harness.checker.raft.rules.stalls import stalls
-from harness.checker.raft.rules.states import States
-from harness.checker.raft.rules.wire import Wire
 from harness.core import findings
 from harness.core.run import RunRecord
 from harness.core.units import SECOND
 from harness.core.util.gc_control import gc_disabled
 from harness.core.verdict import Anomaly
+from harness.optional.raft_rules.ballots import Ballots
+from harness.optional.raft_rules.cluster import Cluster, Node
+from harness.optional.raft_rules.coincidences import Coincidences
+from harness.optional.raft_rules.commit_checks import unchecked_commits
+from harness.optional.raft_rules.commits import Commits
+from harness.optional.raft_rules.disks import Disks
+from harness.optional.raft_rules.elections import Elections, PreVotedElections
+from harness.optional.raft_rules.exits import Exits
+from harness.optional.raft_rules.followers import Followers
+from harness.optional.raft_rules.leaders import Leaders
+from harness.optional.raft_rules.members import Members
+from harness.optional.raft_rules.outcomes import Outcomes
+from harness.optional.raft_rules.period import Period
+from harness.optional.raft_rules.properties import Rule
+from harness.optional.raft_rules.reads import Reads
+from harness.optional.raft_rules.requests import Requests
+from harness.optional.raft_rules.rule import STEP_NS, Breach, Hint, Rules, Strength, typical
+from harness.optional.raft_rules.stalls import stalls
+from harness.optional.raft_rules.states import States
+from harness.optional.raft_rules.wire import Wire
 from harness.traces.reader import TraceDamage, merged
 
 MOST_LINES = 1_000_000

@@ -6,10 +6,10 @@ from collections import defaultdict
 
 from harness.checker.raft.invariants.majority import is_majority
 from harness.checker.raft.invariants.terms import decrease
-from harness.checker.raft.rules.cluster import Node
-from harness.checker.raft.rules.properties import Rule
-from harness.checker.raft.rules.quorums import miscounted, share
-from harness.checker.raft.rules.rule import Rules
+from harness.optional.raft_rules.cluster import Node
+from harness.optional.raft_rules.properties import Rule
+from harness.optional.raft_rules.quorums import miscounted, share
+from harness.optional.raft_rules.rule import Rules
 from harness.traces.node import quorums
 from harness.traces.shapes import Fields
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 
 from harness.checker.raft.invariants.majority import majority
-from harness.checker.raft.rules.rule import Hint, Strength, hint, names
+from harness.optional.raft_rules.rule import Hint, Strength, hint, names
 
 MISCOUNTED = {
     "no-voter": "had no vote in its configuration",

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections import defaultdict
 from itertools import islice
 
-from harness.checker.raft.rules.cluster import Node
-from harness.checker.raft.rules.properties import Rule
-from harness.checker.raft.rules.rule import ENVELOPE, Rules
 from harness.core.values import freeze
+from harness.optional.raft_rules.cluster import Node
+from harness.optional.raft_rules.properties import Rule
+from harness.optional.raft_rules.rule import ENVELOPE, Rules
 from harness.traces.shapes import Fields
 
 CHECKSUMS = ("content", "sum")

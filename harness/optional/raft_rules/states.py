@@ -6,12 +6,12 @@ from collections import defaultdict
 
 from harness.checker.anomalies.results import listed
 from harness.checker.explain.disk_faults import accepted_damage
-from harness.checker.raft.rules.cluster import Cluster, Node
-from harness.checker.raft.rules.coincidences import Coincidences
-from harness.checker.raft.rules.properties import Rule
-from harness.checker.raft.rules.rule import Breach, Hint, Rules, hint
 from harness.checker.raft.saved import State
 from harness.core.run import RunRecord
+from harness.optional.raft_rules.cluster import Cluster, Node
+from harness.optional.raft_rules.coincidences import Coincidences
+from harness.optional.raft_rules.properties import Rule
+from harness.optional.raft_rules.rule import Breach, Hint, Rules, hint
 from harness.traces.shapes import Fields
 
 FRESH = 200

@@ -6,13 +6,13 @@ from collections import defaultdict
 from collections.abc import Iterator
 
 from harness.analysis.operation_context import end_of
-from harness.checker.raft.rules.properties import Rule
-from harness.checker.raft.rules.rule import MOST, Breach, hint
 from harness.checker.transactions.steps import WRITES, steps_of
 from harness.core.operations import Operation, Outcome
 from harness.core.run import RunRecord
 from harness.core.transactions import TXN
 from harness.core.values import Value, show
+from harness.optional.raft_rules.properties import Rule
+from harness.optional.raft_rules.rule import MOST, Breach, hint
 
 Change = tuple[Value, int]
 """A value that a transaction has written or appended, and the index of its entry."""

@@ -8,12 +8,12 @@ from pathlib import PurePath
 from harness.checker.anomalies.results import listed
 from harness.checker.explain.disk_faults import before_start, destroyed_before, fault_words
 from harness.checker.explain.doubts import exits
-from harness.checker.raft.rules.cluster import Cluster, Node, Step
-from harness.checker.raft.rules.coincidences import Coincidences
-from harness.checker.raft.rules.file_mistakes import losses, rejected
-from harness.checker.raft.rules.properties import Rule
-from harness.checker.raft.rules.rule import STEP_NS, Breach, Hint, Rules, hint
 from harness.core.run import RunRecord
+from harness.optional.raft_rules.cluster import Cluster, Node, Step
+from harness.optional.raft_rules.coincidences import Coincidences
+from harness.optional.raft_rules.file_mistakes import losses, rejected
+from harness.optional.raft_rules.properties import Rule
+from harness.optional.raft_rules.rule import STEP_NS, Breach, Hint, Rules, hint
 from harness.traces.reader import TraceDamage, merged
 from harness.traces.shapes import Fields
 

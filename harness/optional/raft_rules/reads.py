@@ -12,12 +12,12 @@ from typing import Any
 
 from harness.analysis.operation_context import end_of
 from harness.checker.raft.invariants.majority import is_majority
-from harness.checker.raft.rules.cluster import Leader, Node
-from harness.checker.raft.rules.properties import Rule
-from harness.checker.raft.rules.rule import MOST, Breach, Hint, Rules, Strength, hint, names
 from harness.core.operations import Operation, Outcome
 from harness.core.run import RunRecord
 from harness.core.units import show_ms
+from harness.optional.raft_rules.cluster import Leader, Node
+from harness.optional.raft_rules.properties import Rule
+from harness.optional.raft_rules.rule import MOST, Breach, Hint, Rules, Strength, hint, names
 from harness.traces.shapes import Fields
 
 Event = tuple[Any, ...]

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections import Counter, defaultdict
 
-from harness.checker.raft.rules.cluster import Node
-from harness.checker.raft.rules.rule import Hint, Rules, Strength, names
+from harness.optional.raft_rules.cluster import Node
+from harness.optional.raft_rules.rule import Hint, Rules, Strength, names
 from harness.traces.shapes import Fields
 
 MOST_TRAITS = 2

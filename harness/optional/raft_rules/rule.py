@@ -8,11 +8,11 @@ from dataclasses import dataclass, replace
 from enum import Enum, auto
 
 from harness.checker.anomalies.results import listed
-from harness.checker.raft.rules.cluster import Cluster, Step
-from harness.checker.raft.rules.properties import Rule
 from harness.core.results.causes import Cause
 from harness.core.run import RunRecord
 from harness.core.units import SECOND
+from harness.optional.raft_rules.cluster import Cluster, Step
+from harness.optional.raft_rules.properties import Rule
 from harness.traces.shapes import Fields
 
 MOST = 30

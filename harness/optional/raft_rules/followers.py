@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections import defaultdict
 from dataclasses import dataclass, field
 
-from harness.checker.raft.rules.cluster import Node
-from harness.checker.raft.rules.properties import Rule
-from harness.checker.raft.rules.rule import Rules, span
+from harness.optional.raft_rules.cluster import Node
+from harness.optional.raft_rules.properties import Rule
+from harness.optional.raft_rules.rule import Rules, span
 from harness.traces.shapes import Fields
 
 

@@ -11,28 +11,28 @@ from dataclasses import dataclass, field, replace
 from math import inf
 
 from harness.analysis.operation_context import STALLS, end_of, in_traces
-from harness.checker.raft.rules.cluster import Cluster, Node
-from harness.checker.raft.rules.coincidences import Coincidences
-from harness.checker.raft.rules.commit_checks import unchecked_commits
-from harness.checker.raft.rules.commits import Commits
-from harness.checker.raft.rules.diagnose import EXITS, first_breach, replay
-from harness.checker.raft.rules.disks import Disks
-from harness.checker.raft.rules.elections import Elections
-from harness.checker.raft.rules.followers import Followers
-from harness.checker.raft.rules.leaders import Leaders
-from harness.checker.raft.rules.members import Members
-from harness.checker.raft.rules.outcomes import Outcomes
-from harness.checker.raft.rules.properties import Rule
-from harness.checker.raft.rules.reads import Reads
-from harness.checker.raft.rules.requests import Requests
-from harness.checker.raft.rules.rule import STEP_NS, Breach, Rules, typical
-from harness.checker.raft.rules.states import States
-from harness.checker.raft.rules.wire import Wire
 from harness.core import findings
 from harness.core.findings import Family, family_of
 from harness.core.operations import History, Outcome
 from harness.core.run import RunRecord
 from harness.core.verdict import Anomaly
+from harness.optional.raft_rules.cluster import Cluster, Node
+from harness.optional.raft_rules.coincidences import Coincidences
+from harness.optional.raft_rules.commit_checks import unchecked_commits
+from harness.optional.raft_rules.commits import Commits
+from harness.optional.raft_rules.diagnose import EXITS, first_breach, replay
+from harness.optional.raft_rules.disks import Disks
+from harness.optional.raft_rules.elections import Elections
+from harness.optional.raft_rules.followers import Followers
+from harness.optional.raft_rules.leaders import Leaders
+from harness.optional.raft_rules.members import Members
+from harness.optional.raft_rules.outcomes import Outcomes
+from harness.optional.raft_rules.properties import Rule
+from harness.optional.raft_rules.reads import Reads
+from harness.optional.raft_rules.requests import Requests
+from harness.optional.raft_rules.rule import STEP_NS, Breach, Rules, typical
+from harness.optional.raft_rules.states import States
+from harness.optional.raft_rules.wire import Wire
 
 _OF_ANSWERS = {
     *(Rule.READ_QUORUM, Rule.READ_OWN_TERM, Rule.FRESH_READ_INDEX, Rule.AWAIT_READ_INDEX),
