@@ -27,7 +27,7 @@ from tempfile import mkdtemp
 
 import measurement
 from harness.core.results import causes
-from harness.runs.crashes.copy_search import UNREPLICATED_ANSWER, UNSYNCED_ANSWER
+from harness.optional.crashes.copy_search import UNREPLICATED_ANSWER, UNSYNCED_ANSWER
 from harness.target.bugs import BUGS
 from measurement import FOUND, MISSED, Case, without_a_find
 from seeded.right_causes import RIGHT_CAUSES

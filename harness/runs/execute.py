@@ -270,8 +270,8 @@ def _search(
     loop: Interruptible,
 ) -> Recording:
     """Searches crash states, and stores the findings, even after an interruption."""
-    from harness.runs.crashes.results import store  # Other runs start sooner without them.
-    from harness.runs.crashes.runner import Runner
+    from harness.optional.crashes.results import store  # Other runs start sooner without them.
+    from harness.optional.crashes.runner import Runner
 
     def judge(further: RunFolder, recorded: Recording) -> RunRecord:
         application = WorkloadTraits.of(run.workload).application

@@ -21,8 +21,8 @@ from harness.debug.shrink.walk_shrinking import PlanSearch
 from harness.debug.shrink.walk_trials import WalkTrial, rate_of
 from harness.debug.shrink.walk_variations import Variations
 from harness.debug.wanted import Shown, Wanted, worst_violation
+from harness.optional.crashes.suspects import suspected_syncs
 from harness.reports.words import counted
-from harness.runs.crashes.suspects import suspected_syncs
 from harness.series.crowding import Crowding
 from harness.suite_results.campaign import RunSummary
 

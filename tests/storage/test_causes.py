@@ -7,10 +7,10 @@ import pytest
 
 from harness.core.results.defects import Harm, id_of
 from harness.core.verdict import ExitCode, gravest
-from harness.runs.crashes import cases, runner
-from harness.runs.crashes.search import Search
-from harness.runs.crashes.suspects import suspected_syncs
-from harness.runs.crashes.timeline import READ, START, WRITE, Life
+from harness.optional.crashes import cases, runner
+from harness.optional.crashes.search import Search
+from harness.optional.crashes.suspects import suspected_syncs
+from harness.optional.crashes.timeline import READ, START, WRITE, Life
 from harness.runs.deadline import Deadline
 from harness.runs.execute import run_quietly, with_known_syncs
 from harness.runs.plan.options import spec_from
@@ -39,8 +39,8 @@ def search(tmp_path, monkeypatch):
     """Tries all states of a short recording, so that no result depends on the time."""
     lives = [(WRITE, "compact()", WRITE), (START, READ)]
     monkeypatch.setattr(runner, "recorded_lives", lambda *_: lives)
-    monkeypatch.setattr("harness.runs.crashes.steps.SHORTEST_WAIT_S", 30)
-    monkeypatch.setattr("harness.runs.crashes.search.repetition", lambda *_: ())
+    monkeypatch.setattr("harness.optional.crashes.steps.SHORTEST_WAIT_S", 30)
+    monkeypatch.setattr("harness.optional.crashes.search.repetition", lambda *_: ())
 
     def run(*defects, errors=None, seed=1, stop=None, syncs=()):
         monkeypatch.setattr(cases, "ERRORS", errors or {})
@@ -93,7 +93,7 @@ def test_a_sync_that_only_the_recovery_lacks(search, monkeypatch):
     def only_reads(_rng, state):  # A write would sync the log.
         return Life(state, (START, READ)), cases.LAST_LIFE
 
-    monkeypatch.setattr("harness.runs.crashes.search.after_crash", only_reads)
+    monkeypatch.setattr("harness.optional.crashes.search.after_crash", only_reads)
     assert_found(search("trusts what it finds"), "trusts what it finds")
 
 

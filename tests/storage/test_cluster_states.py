@@ -10,7 +10,7 @@ from harness import reports
 from harness.core.points import CATCH_UPS
 from harness.core.results.crash_findings import CRASH_STATES
 from harness.core.verdict import ExitCode
-from harness.runs.crashes import cluster_search, filling
+from harness.optional.crashes import cluster_search, filling
 from harness.runs.execute import run_quietly
 from harness.runs.plan.options import spec_from
 from harness.runs.plan.prepare import prepare, prepare_again

@@ -13,8 +13,8 @@ from harness.core import findings
 from harness.core.results.outcome import RunOutcome
 from harness.core.run import RunRecord
 from harness.core.verdict import ExitCode
+from harness.optional.crashes.copy_search import UNREPLICATED_ANSWER, UNSYNCED_ANSWER
 from harness.runs.copies.trial import CHANGED, REFUSED, UNTRIED
-from harness.runs.crashes.copy_search import UNREPLICATED_ANSWER, UNSYNCED_ANSWER
 from harness.store.load import load_run
 from harness.traces.copies import copies_in_traces
 from tests.cli.commands import need

@@ -15,9 +15,9 @@ from harness.core.results.causes import NEVER_SYNCS
 from harness.core.results.crash_findings import CRASH_STATES, START_FILE
 from harness.core.values import thaw
 from harness.core.verdict import ExitCode
-from harness.runs.crashes import cases, description, runner
-from harness.runs.crashes.servers import SLOW_SYNC_NS
-from harness.runs.crashes.timeline import BESIDE, FILL, READ, START, STOP, WRITE
+from harness.optional.crashes import cases, description, runner
+from harness.optional.crashes.servers import SLOW_SYNC_NS
+from harness.optional.crashes.timeline import BESIDE, FILL, READ, START, STOP, WRITE
 from harness.runs.execute import run_quietly
 from harness.runs.plan.options import spec_from
 from harness.runs.plan.prepare import prepare, prepare_again
@@ -250,7 +250,9 @@ Store.close = lambda self: (self.folder / "busy").unlink(missing_ok=True)
 ON_CORES = """
 from dataclasses import replace
 from pathlib import Path
-from harness.runs.crashes import cases, runner, steps
+from harness.optional.crashes import cases
+from harness.optional.crashes import runner
+from harness.optional.crashes import steps
 from harness.runs.execute import run_quietly
 from harness.runs.plan.options import spec_from
 from harness.runs.plan.prepare import prepare
@@ -275,7 +277,7 @@ def search(tmp_path, monkeypatch):
     """Tries all states of a recording of two writes, so that no result depends on the time."""
     lives = [(WRITE, READ, STOP), (START, WRITE, READ)]
     monkeypatch.setattr(runner, "recorded_lives", lambda *_: lives)
-    monkeypatch.setattr("harness.runs.crashes.steps.SHORTEST_WAIT_S", 30)
+    monkeypatch.setattr("harness.optional.crashes.steps.SHORTEST_WAIT_S", 30)
 
     def run(defect, errors=None, **more):
         monkeypatch.setattr(cases, "ERRORS", errors or {})
@@ -341,7 +343,7 @@ def test_an_interrupted_action_is_repeated_and_interrupted_again(
     monkeypatch.setattr(f"{__name__}.LIBRARY", LIBRARY + COMPACTING)
     monkeypatch.setattr(runner, "recorded_lives", lambda *_: [(WRITE, "compact()"), (START, READ)])
     # With concurrent writes, the points and so the findings would depend on the order of threads.
-    monkeypatch.setattr("harness.runs.crashes.steps.BESIDE_WRITES", 0)
+    monkeypatch.setattr("harness.optional.crashes.steps.BESIDE_WRITES", 0)
     record = search(defect, settled=True)
     assert record.ending.exit_code is (ExitCode.VIOLATION if found else ExitCode.VALID)
     assert all("during compact()" in one.cause for one in triage(record).ending.defects)
@@ -352,8 +354,8 @@ def test_an_interrupted_action_is_repeated_and_interrupted_again(
 )
 def test_writes_beside_an_action_show_its_race(search, monkeypatch, defect, found):
     monkeypatch.setattr(f"{__name__}.LIBRARY", LIBRARY + OVERTAKEN)
-    monkeypatch.setattr("harness.runs.crashes.steps.BESIDE_THREADS", 1)
-    monkeypatch.setattr("harness.runs.crashes.steps.BESIDE_WRITES", 1)
+    monkeypatch.setattr("harness.optional.crashes.steps.BESIDE_THREADS", 1)
+    monkeypatch.setattr("harness.optional.crashes.steps.BESIDE_WRITES", 1)
     lives = [(WRITE, f"{BESIDE}compact()", READ, STOP), (START, READ)]
     monkeypatch.setattr(runner, "recorded_lives", lambda *_: lives)
     record = search(defect, settled=True)
@@ -374,8 +376,8 @@ def staging(monkeypatch):
         return listed(self, timeline, [CrashState(end, NAMES, "locks")], before)
 
     monkeypatch.setattr(runner.Search, "_crashes", crashes)
-    monkeypatch.setattr("harness.runs.crashes.search.repetition", lambda *_: ())
-    monkeypatch.setattr("harness.runs.crashes.reduction.MOST_MILDER", 0)
+    monkeypatch.setattr("harness.optional.crashes.search.repetition", lambda *_: ())
+    monkeypatch.setattr("harness.optional.crashes.reduction.MOST_MILDER", 0)
 
 
 @pytest.mark.usefixtures("staging")
@@ -409,7 +411,7 @@ def test_the_recording_writes_until_a_late_rotation(search, monkeypatch):
 def test_a_read_error_may_end_a_store_but_must_not_empty_it(search, monkeypatch, forgets):
     monkeypatch.setattr(f"{__name__}.LIBRARY", LIBRARY + FORGETTING * forgets)
     monkeypatch.setattr(runner, "recorded_lives", lambda *_: [(WRITE, STOP), (START, READ)])
-    monkeypatch.setattr("harness.runs.crashes.search.Search._crashes", lambda *_: ())
+    monkeypatch.setattr("harness.optional.crashes.search.Search._crashes", lambda *_: ())
     record = search("none", {"read": ("io-error",)}, settled=True)
     assert causes(record) == ["a read error of sets is mishandled"] * forgets
     assert figures(record)["errors"] > 0
@@ -455,7 +457,7 @@ def test_an_ordinary_user_searches_on_two_cores(tmp_path):
 
 @pytest.mark.soak
 def test_only_a_suite_gives_up_the_search_of_a_slow_server(search, tmp_path, monkeypatch):
-    monkeypatch.setattr("harness.runs.crashes.search.FEWEST_STARTS", 10**9)
+    monkeypatch.setattr("harness.optional.crashes.search.FEWEST_STARTS", 10**9)
     assert figures(search("in place", settled=True))["tried"]
     spec = spec_from(options(tmp_path, "in place"))
     chosen = replace(spec, given=tuple(name for name in spec.given if name != "nemeses"))
@@ -474,7 +476,7 @@ def test_data_outside_the_folder_gives_no_verdict(search):
 def test_a_loss_in_an_action_needs_no_restart(search, monkeypatch, reads, settled):
     """Without a read in the recording, only crash states show the loss."""
     monkeypatch.setattr(f"{__name__}.LIBRARY", LIBRARY + DROPPING)
-    monkeypatch.setattr("harness.runs.crashes.steps.BESIDE_WRITES", 0)
+    monkeypatch.setattr("harness.optional.crashes.steps.BESIDE_WRITES", 0)
     lives = [(WRITE, STOP), (START, "compact()", *reads)]
     monkeypatch.setattr(runner, "recorded_lives", lambda *_: lives)
     record = search("none", settled=settled)
@@ -521,7 +523,7 @@ def test_a_failed_sync_states_that_its_pages_are_dropped(search, monkeypatch):
 def test_an_overdue_search_blames_no_needless_error(search, monkeypatch):
     monkeypatch.setattr(f"{__name__}.LIBRARY", LIBRARY + NEEDING_A_SHUTDOWN)
     monkeypatch.setattr(runner, "recorded_lives", lambda *_: [(WRITE, STOP), (START, READ)])
-    monkeypatch.setattr("harness.runs.crashes.search.Search._is_overdue", lambda _: True)
+    monkeypatch.setattr("harness.optional.crashes.search.Search._is_overdue", lambda _: True)
     found = causes(search("none", {"write": ("full", "io-error")}, settled=True))
     assert found and not any("a failed" in cause or "error" in cause for cause in found)
 

@@ -440,7 +440,7 @@ def make(archive: Path, with_nodes: bool) -> None:
         make_later(with_nodes)
         Path("later.json").write_text(json.dumps(plain(describe_later())))
         names += ["later", "explored/results.sqlite", "tickets.py", "later.json"]
-    if with_nodes and find_spec("harness.runs.crashes"):
+    if with_nodes and find_spec(f"{FEATURES}.crashes"):
         make_real()
         Path("real.json").write_text(json.dumps(plain(describe_real())))
         names += ["real", "search", "real.json", *USER_FILES]

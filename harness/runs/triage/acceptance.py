@@ -64,7 +64,7 @@ def missing_syncs(
         return diagnosis.added_syncs if diagnosis.repair else ()
     if anomaly.kind != DOES_NOT_START_AGAIN:
         return ()
-    from harness.runs.crashes.suspects import undone_before_exit  # It loads slowly.
+    from harness.optional.crashes.suspects import undone_before_exit  # It loads slowly.
 
     return undone_before_exit(record, anomaly)
 

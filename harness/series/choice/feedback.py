@@ -24,7 +24,7 @@ from harness.core.results.causes import NEVER_SYNCS, NOT_ON_DISK
 from harness.core.results.defects import Harm
 from harness.core.verdict import ExitCode
 from harness.core.walks import WORKED, Tally
-from harness.runs.crashes.results import FEWEST_STATES
+from harness.optional.crashes.results import FEWEST_STATES
 from harness.runs.plan.all_faults import loses_unsynced, needs_files, spares_servers
 from harness.runs.plan.system import ClientKind
 from harness.series.choice.retirement import Retirement, faults_of

@@ -28,7 +28,7 @@ from harness.debug.walk_plans import steps_in, with_steps
 from harness.debug.wanted import Shown, wanted_of
 from harness.nemesis.walk.steps import Compact, CrashInWrites, Heal, Miss, Stop
 from harness.nemesis.walk.steps.hop import Late
-from harness.runs.crashes.diagnoses import unsynced
+from harness.optional.crashes.diagnoses import unsynced
 from harness.runs.plan.prepare import prepare
 from harness.series import reducer
 from tests.support.walks import hop, numbered

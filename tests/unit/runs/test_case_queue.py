@@ -3,8 +3,8 @@
 from random import Random
 
 from harness.core.capabilities.crash_states import KILL, UNSYNCED
-from harness.runs.crashes.cases import Case, Group
-from harness.runs.crashes.queue import Queue
+from harness.optional.crashes.cases import Case, Group
+from harness.optional.crashes.queue import Queue
 
 
 def test_read_errors_do_not_wait_for_all_other_errors():

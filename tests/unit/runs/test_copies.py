@@ -22,9 +22,9 @@ from harness.core.results import causes
 from harness.core.results.outcome import RunOutcome
 from harness.core.run import Ending, RoleSpan, RunRecord
 from harness.core.verdict import Anomaly
+from harness.optional.crashes.copy_search import UNREPLICATED_ANSWER, UNSYNCED_ANSWER, shown_causes
+from harness.optional.crashes.slow_majority import SLOW_SYNC_NS, Round
 from harness.runs.copies.values import MarkTable
-from harness.runs.crashes.copy_search import UNREPLICATED_ANSWER, UNSYNCED_ANSWER, shown_causes
-from harness.runs.crashes.slow_majority import SLOW_SYNC_NS, Round
 from harness.runs.execute import run_quietly
 from harness.runs.judge.copies import copies_remark
 from harness.runs.plan.options import spec_from

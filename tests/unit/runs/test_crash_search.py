@@ -28,15 +28,15 @@ from harness.core.plan import RunSpec
 from harness.core.points import LONG_CATCH_UP
 from harness.core.results.crash_findings import Diagnosis, Incident, Line
 from harness.core.verdict import Anomaly, CheckResult, Verdict
-from harness.runs.crashes import cluster_cases, spans
-from harness.runs.crashes.causes import cause_of, guess
-from harness.runs.crashes.description import Outline, _assumptions, _in_context
-from harness.runs.crashes.filling import MOST_WRITES, QUIET_WRITES, Filling
-from harness.runs.crashes.random_names import renamed, templates_of
-from harness.runs.crashes.results import _summary
-from harness.runs.crashes.risks import Risks
-from harness.runs.crashes.tally import Tally
-from harness.runs.crashes.timeline import STOP, WRITE, DiskLog, Failure, Life, Timeline
+from harness.optional.crashes import cluster_cases, spans
+from harness.optional.crashes.causes import cause_of, guess
+from harness.optional.crashes.description import Outline, _assumptions, _in_context
+from harness.optional.crashes.filling import MOST_WRITES, QUIET_WRITES, Filling
+from harness.optional.crashes.random_names import renamed, templates_of
+from harness.optional.crashes.results import _summary
+from harness.optional.crashes.risks import Risks
+from harness.optional.crashes.tally import Tally
+from harness.optional.crashes.timeline import STOP, WRITE, DiskLog, Failure, Life, Timeline
 from harness.runs.plan import plugins
 from harness.runs.plan.workload import make_workload
 from harness.workloads.definitions import define_functions

@@ -22,14 +22,14 @@ from harness.core.run import RunRecord
 from harness.core.values import freeze
 from harness.core.verdict import Anomaly, CheckResult, ExitCode, Verdict
 from harness.engine.set_up import _add_syncs
+from harness.optional.crashes.cases import Case
+from harness.optional.crashes.causes import guess as search_guess
+from harness.optional.crashes.description import Outline
+from harness.optional.crashes.diagnoses import WITHOUT_SYNCS, Site, missing_sync, unsynced
+from harness.optional.crashes.search import Search
+from harness.optional.crashes.suspects import suspected_syncs
+from harness.optional.crashes.timeline import START, DiskLog, Failure, Life, Timeline
 from harness.reports.findings import absent_words
-from harness.runs.crashes.cases import Case
-from harness.runs.crashes.causes import guess as search_guess
-from harness.runs.crashes.description import Outline
-from harness.runs.crashes.diagnoses import WITHOUT_SYNCS, Site, missing_sync, unsynced
-from harness.runs.crashes.search import Search
-from harness.runs.crashes.suspects import suspected_syncs
-from harness.runs.crashes.timeline import START, DiskLog, Failure, Life, Timeline
 from harness.runs.execute import going_on
 from harness.runs.judge.remarks import remarks
 from harness.runs.judge.verdict import ending

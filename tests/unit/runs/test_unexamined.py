@@ -8,8 +8,8 @@ import pytest
 
 from harness.core.results.crash_findings import Diagnosis, listed_findings
 from harness.engine import Recording
-from harness.runs.crashes import results
-from harness.runs.crashes.tally import Tally
+from harness.optional.crashes import results
+from harness.optional.crashes.tally import Tally
 
 
 def test_they_are_listed_beside_other_findings(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -31,18 +31,18 @@ from harness.core.run import RunRecord
 from harness.core.units import SECOND
 from harness.core.verdict import Verdict, gravest
 from harness.engine.liveness.recovery import exited_nodes
+from harness.optional.crashes.cases import Case
+from harness.optional.crashes.causes import guess, has_severity, has_wrong_data
+from harness.optional.crashes.cluster_search import NO_RETURN
+from harness.optional.crashes.description import change_words
+from harness.optional.crashes.diagnoses import KILLS, POWER
+from harness.optional.crashes.lives import save_logs
+from harness.optional.crashes.search import NO_CHANGES, Search
+from harness.optional.crashes.servers import Servers
+from harness.optional.crashes.slow_majority import SLOW_SYNC_NS, Round, SlowMajority
+from harness.optional.crashes.timeline import END, JOIN, READ, START, WRITE, Life, Moment, Timeline
 from harness.runs.copies.counting import MarksRefused
 from harness.runs.copies.values import MarkTable
-from harness.runs.crashes.cases import Case
-from harness.runs.crashes.causes import guess, has_severity, has_wrong_data
-from harness.runs.crashes.cluster_search import NO_RETURN
-from harness.runs.crashes.description import change_words
-from harness.runs.crashes.diagnoses import KILLS, POWER
-from harness.runs.crashes.lives import save_logs
-from harness.runs.crashes.search import NO_CHANGES, Search
-from harness.runs.crashes.servers import Servers
-from harness.runs.crashes.slow_majority import SLOW_SYNC_NS, Round, SlowMajority
-from harness.runs.crashes.timeline import END, JOIN, READ, START, WRITE, Life, Moment, Timeline
 from harness.runs.plan.prepare import SystemRun
 from harness.store.copies import load_marks, save_marks
 

@@ -5,12 +5,12 @@ from __future__ import annotations
 from harness.core.capabilities.crash_states import KILL, CrashState, SavedLog
 from harness.core.errors import EnvironmentFailure
 from harness.core.verdict import Verdict
-from harness.runs.crashes.cluster_steps import ClusterSteps
-from harness.runs.crashes.random_names import renamed
-from harness.runs.crashes.servers import Servers
-from harness.runs.crashes.steps import Steps
-from harness.runs.crashes.timeline import DiskLog, Failure, Life, Timeline
-from harness.runs.crashes.tour import Tour
+from harness.optional.crashes.cluster_steps import ClusterSteps
+from harness.optional.crashes.random_names import renamed
+from harness.optional.crashes.servers import Servers
+from harness.optional.crashes.steps import Steps
+from harness.optional.crashes.timeline import DiskLog, Failure, Life, Timeline
+from harness.optional.crashes.tour import Tour
 
 
 async def live(

@@ -16,11 +16,11 @@ from harness.core.operations import is_answer
 from harness.core.service_events import Setting
 from harness.core.verdict import CheckResult, gravest
 from harness.engine.clients.worker import FAILURE_PAUSE_S
-from harness.runs.crashes import fault_records
-from harness.runs.crashes.causes import has_severity, has_wrong_data
-from harness.runs.crashes.servers import Servers
-from harness.runs.crashes.steps import Ended, Steps
-from harness.runs.crashes.timeline import (
+from harness.optional.crashes import fault_records
+from harness.optional.crashes.causes import has_severity, has_wrong_data
+from harness.optional.crashes.servers import Servers
+from harness.optional.crashes.steps import Ended, Steps
+from harness.optional.crashes.timeline import (
     ALONE,
     ASK_ALL,
     JOIN,

@@ -7,8 +7,8 @@ from collections.abc import Collection, Container, Iterable, Iterator
 from itertools import chain, groupby
 
 from harness.agent.disk.states import sample
-from harness.runs.crashes.risks import Risks
-from harness.runs.crashes.timeline import Timeline
+from harness.optional.crashes.risks import Risks
+from harness.optional.crashes.timeline import Timeline
 
 NEAR = 6
 """How many points after a rare one count too, because the harm may need the next operations."""

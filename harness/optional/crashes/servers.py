@@ -21,7 +21,7 @@ from harness.engine import PreparedRun
 from harness.engine.assertions.check import Assertions
 from harness.engine.clients.fresh_clients import FreshClients
 from harness.engine.liveness.overload import MachineWatch
-from harness.runs.crashes.timeline import READ, START, WRITE, Failure, Timeline
+from harness.optional.crashes.timeline import READ, START, WRITE, Failure, Timeline
 from harness.runs.plan import plugins
 from harness.store.layout import LOG
 

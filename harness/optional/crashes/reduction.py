@@ -9,10 +9,10 @@ from dataclasses import replace
 from harness.analysis.reduction import Search
 from harness.core.capabilities.crash_states import ASSUMPTIONS, KILL, NAMES, UNSYNCED, CrashState
 from harness.core.verdict import LIVENESS
-from harness.runs.crashes.cases import LAST_LIFE, Case
-from harness.runs.crashes.causes import is_violation, symptom
-from harness.runs.crashes.servers import Servers
-from harness.runs.crashes.timeline import END, READ, STOP, Life, Timeline
+from harness.optional.crashes.cases import LAST_LIFE, Case
+from harness.optional.crashes.causes import is_violation, symptom
+from harness.optional.crashes.servers import Servers
+from harness.optional.crashes.timeline import END, READ, STOP, Life, Timeline
 
 MOST_MILDER = 12
 """How many milder states are tried in the place of one that has failed."""

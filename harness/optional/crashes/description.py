@@ -21,12 +21,12 @@ from harness.core.faults import FaultRecord
 from harness.core.operations import Complete, Event, Invoke
 from harness.core.results.crash_findings import CrashFinding, Diagnosis, Incident, Line
 from harness.core.verdict import CheckResult
+from harness.optional.crashes.causes import folder_words
+from harness.optional.crashes.lives import rewind
+from harness.optional.crashes.risks import OF_FOLDERS
+from harness.optional.crashes.servers import Servers
+from harness.optional.crashes.timeline import END, Output, Timeline
 from harness.reports.words import counted, joined, shorten
-from harness.runs.crashes.causes import folder_words
-from harness.runs.crashes.lives import rewind
-from harness.runs.crashes.risks import OF_FOLDERS
-from harness.runs.crashes.servers import Servers
-from harness.runs.crashes.timeline import END, Output, Timeline
 
 SHOWN, EARLIER = 10, 3
 """How many of the last operations are drawn, and how many earlier ones that were lost."""

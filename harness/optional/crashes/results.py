@@ -30,11 +30,11 @@ from harness.core.verdict import (
     gravest,
 )
 from harness.engine import Recording
+from harness.optional.crashes.description import Outline
+from harness.optional.crashes.runner import Runner
+from harness.optional.crashes.tally import Tally
+from harness.optional.crashes.timeline import Output
 from harness.reports.words import counted
-from harness.runs.crashes.description import Outline
-from harness.runs.crashes.runner import Runner
-from harness.runs.crashes.tally import Tally
-from harness.runs.crashes.timeline import Output
 from harness.store.codec import to_json
 from harness.store.layout import LOG
 from harness.store.rehearsal import save_rehearsal

@@ -40,9 +40,9 @@ from harness.engine.clients.fresh_clients import QUESTION_S
 from harness.engine.clients.worker import FAILURE_PAUSE_S, perform
 from harness.engine.final_reads.outdated_reads import outdated_reads
 from harness.engine.final_reads.reader import FinalReads
-from harness.runs.crashes import filling
-from harness.runs.crashes.servers import Servers
-from harness.runs.crashes.timeline import (
+from harness.optional.crashes import filling
+from harness.optional.crashes.servers import Servers
+from harness.optional.crashes.timeline import (
     BESIDE,
     FILL,
     LISTEN,

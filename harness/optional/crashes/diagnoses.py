@@ -19,10 +19,10 @@ from harness.core.capabilities.crash_states import FileOperation
 from harness.core.effects import Undone
 from harness.core.results.causes import NEVER_SYNCS, RACE
 from harness.core.results.crash_findings import Diagnosis
+from harness.optional.crashes.causes import UNFINISHED, file_words, folder_words, phase_of
+from harness.optional.crashes.risks import OF_FOLDERS
+from harness.optional.crashes.timeline import Timeline
 from harness.reports.words import joined
-from harness.runs.crashes.causes import UNFINISHED, file_words, folder_words, phase_of
-from harness.runs.crashes.risks import OF_FOLDERS
-from harness.runs.crashes.timeline import Timeline
 
 POWER = ("crash", "disk", "power")
 """The faults that can lose unsynced data."""

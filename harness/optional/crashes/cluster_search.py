@@ -20,15 +20,24 @@ from harness.core import findings
 from harness.core.capabilities.crash_states import CrashState
 from harness.core.points import LONG_CATCH_UP
 from harness.core.verdict import CheckResult, Verdict
-from harness.runs.crashes import cluster_cases, spans
-from harness.runs.crashes.cases import LAST_LIFE, Case, Group
-from harness.runs.crashes.causes import guess, is_violation, phase_of, symptom
-from harness.runs.crashes.filling import SMALLER_THRESHOLD
-from harness.runs.crashes.lives import carry_out
-from harness.runs.crashes.risks import Risks
-from harness.runs.crashes.search import NO_CHANGES, Search
-from harness.runs.crashes.servers import Servers
-from harness.runs.crashes.timeline import ALONE, ASK_ALL, JOIN, READ, WRITE, Failure, Life, Timeline
+from harness.optional.crashes import cluster_cases, spans
+from harness.optional.crashes.cases import LAST_LIFE, Case, Group
+from harness.optional.crashes.causes import guess, is_violation, phase_of, symptom
+from harness.optional.crashes.filling import SMALLER_THRESHOLD
+from harness.optional.crashes.lives import carry_out
+from harness.optional.crashes.risks import Risks
+from harness.optional.crashes.search import NO_CHANGES, Search
+from harness.optional.crashes.servers import Servers
+from harness.optional.crashes.timeline import (
+    ALONE,
+    ASK_ALL,
+    JOIN,
+    READ,
+    WRITE,
+    Failure,
+    Life,
+    Timeline,
+)
 
 MOST_FALSE_EXITS = 2
 """After this many exits in a row that its peers have cured, a server is not started alone again."""

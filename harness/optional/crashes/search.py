@@ -14,8 +14,8 @@ from harness.core.results.outcome import MORE_TIME
 from harness.core.units import SECOND
 from harness.core.util.rng import derive
 from harness.core.verdict import UNJUDGED, CheckResult, Verdict
-from harness.runs.crashes import spans
-from harness.runs.crashes.cases import (
+from harness.optional.crashes import spans
+from harness.optional.crashes.cases import (
     LONG_LIFE,
     Case,
     Group,
@@ -23,7 +23,7 @@ from harness.runs.crashes.cases import (
     repetition,
     with_errors,
 )
-from harness.runs.crashes.causes import (
+from harness.optional.crashes.causes import (
     cause_of,
     guess,
     is_of_new_node,
@@ -31,16 +31,16 @@ from harness.runs.crashes.causes import (
     signature,
     symptom,
 )
-from harness.runs.crashes.description import Outline, described
-from harness.runs.crashes.examination import Examination
-from harness.runs.crashes.faultless import without_faults
-from harness.runs.crashes.lives import carry_out, live
-from harness.runs.crashes.queue import Queue
-from harness.runs.crashes.random_names import renamed, templates_of
-from harness.runs.crashes.risks import Risks
-from harness.runs.crashes.servers import Servers
-from harness.runs.crashes.tally import Tally, is_unfinished
-from harness.runs.crashes.timeline import (
+from harness.optional.crashes.description import Outline, described
+from harness.optional.crashes.examination import Examination
+from harness.optional.crashes.faultless import without_faults
+from harness.optional.crashes.lives import carry_out, live
+from harness.optional.crashes.queue import Queue
+from harness.optional.crashes.random_names import renamed, templates_of
+from harness.optional.crashes.risks import Risks
+from harness.optional.crashes.servers import Servers
+from harness.optional.crashes.tally import Tally, is_unfinished
+from harness.optional.crashes.timeline import (
     END,
     FILL,
     FIRST_START,

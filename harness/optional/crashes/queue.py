@@ -8,8 +8,8 @@ from random import Random
 from zlib import crc32
 
 from harness.core.points import Points
-from harness.runs.crashes.cases import READ_ERRORS, Case, Group
-from harness.runs.crashes.timeline import FIRST_START
+from harness.optional.crashes.cases import READ_ERRORS, Case, Group
+from harness.optional.crashes.timeline import FIRST_START
 
 MINOR = 4
 """The other families get this many times the time of a minor one."""

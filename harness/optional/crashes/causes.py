@@ -12,7 +12,7 @@ from harness.core.points import CATCH_UPS
 from harness.core.results.causes import NEVER_SYNCS, PERHAPS
 from harness.core.results.crash_findings import Diagnosis
 from harness.core.verdict import LIVENESS, CheckResult, Verdict, gravity
-from harness.runs.crashes.timeline import BESIDE, END, Timeline
+from harness.optional.crashes.timeline import BESIDE, END, Timeline
 
 UNFINISHED = "a fault before the first write"
 

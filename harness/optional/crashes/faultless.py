@@ -7,12 +7,12 @@ from collections.abc import Sequence
 from harness.core.capabilities.crash_states import CrashState
 from harness.core.results.crash_findings import Diagnosis
 from harness.core.verdict import LIVENESS
-from harness.runs.crashes import diagnoses
-from harness.runs.crashes.causes import is_violation
-from harness.runs.crashes.lives import carry_out
-from harness.runs.crashes.servers import Servers
-from harness.runs.crashes.steps import AT_ONCE
-from harness.runs.crashes.timeline import (
+from harness.optional.crashes import diagnoses
+from harness.optional.crashes.causes import is_violation
+from harness.optional.crashes.lives import carry_out
+from harness.optional.crashes.servers import Servers
+from harness.optional.crashes.steps import AT_ONCE
+from harness.optional.crashes.timeline import (
     BESIDE,
     LISTEN,
     START,

@@ -14,9 +14,9 @@ from harness.core.operations import Call, Completion, Operation
 from harness.core.traits import WorkloadTraits
 from harness.core.units import MILLISECOND
 from harness.core.util.tasks import task_group
-from harness.runs.crashes.cluster_steps import ClusterSteps
-from harness.runs.crashes.servers import Servers
-from harness.runs.crashes.timeline import READ, WRITE, Timeline
+from harness.optional.crashes.cluster_steps import ClusterSteps
+from harness.optional.crashes.servers import Servers
+from harness.optional.crashes.timeline import READ, WRITE, Timeline
 
 SLOW_SYNC_NS = 120 * MILLISECOND
 PAUSE_S = 0.15

@@ -28,12 +28,12 @@ from harness.core.capabilities.crash_states import (
     FileOperation,
 )
 from harness.core.results.crash_findings import Diagnosis
-from harness.runs.crashes import diagnoses
-from harness.runs.crashes.cases import LAST_LIFE, Case
-from harness.runs.crashes.causes import is_violation
-from harness.runs.crashes.diagnoses import Site
-from harness.runs.crashes.reduction import Overdue, Reduction
-from harness.runs.crashes.timeline import END, START, WRITE, Life, Timeline
+from harness.optional.crashes import diagnoses
+from harness.optional.crashes.cases import LAST_LIFE, Case
+from harness.optional.crashes.causes import is_violation
+from harness.optional.crashes.diagnoses import Site
+from harness.optional.crashes.reduction import Overdue, Reduction
+from harness.optional.crashes.timeline import END, START, WRITE, Life, Timeline
 
 NEAR = 4
 """How many moments beside a kill are tried one by one. Beyond them, the steps double."""

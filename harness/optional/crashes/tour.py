@@ -17,10 +17,19 @@ from harness.core.points import FORMER_LEADER, LONG_CATCH_UP, NEEDED, SHORT_CATC
 from harness.core.protocols import HasLeader
 from harness.core.util.rng import derive
 from harness.core.util.tasks import task_group
-from harness.runs.crashes.cluster_steps import ClusterSteps, Stalled
-from harness.runs.crashes.servers import Servers
-from harness.runs.crashes.steps import DRAWS, TURN
-from harness.runs.crashes.timeline import BESIDE, JOIN, READ, START, STOP, TOGETHER, WRITE, Timeline
+from harness.optional.crashes.cluster_steps import ClusterSteps, Stalled
+from harness.optional.crashes.servers import Servers
+from harness.optional.crashes.steps import DRAWS, TURN
+from harness.optional.crashes.timeline import (
+    BESIDE,
+    JOIN,
+    READ,
+    START,
+    STOP,
+    TOGETHER,
+    WRITE,
+    Timeline,
+)
 
 FEW = 3
 """The number of writes between two events."""

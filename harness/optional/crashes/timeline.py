@@ -32,8 +32,8 @@ from harness.core.protocols import Workload
 from harness.core.results.crash_findings import DiskError
 from harness.core.verdict import CheckResult
 from harness.engine.journal import Journal
+from harness.optional.crashes import fault_records
 from harness.reports.words import counted
-from harness.runs.crashes import fault_records
 
 START, LISTEN, READ, WRITE, TOGETHER, STOP = "start", "listen", "read", "write", "together", "stop"
 """The steps of a life. An operator's action is a step too, such as ``compact()``."""

@@ -8,9 +8,9 @@ from dataclasses import dataclass, field, replace
 from harness.core.results.causes import NEVER_SYNCS
 from harness.core.results.crash_findings import Diagnosis
 from harness.core.verdict import UNJUDGED, CheckResult
-from harness.runs.crashes.causes import severity
-from harness.runs.crashes.description import Outline
-from harness.runs.crashes.diagnoses import unfinished
+from harness.optional.crashes.causes import severity
+from harness.optional.crashes.description import Outline
+from harness.optional.crashes.diagnoses import unfinished
 
 
 @dataclass(slots=True)

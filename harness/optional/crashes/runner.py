@@ -37,18 +37,18 @@ from harness.engine.faults.injection import Injector
 from harness.engine.journal import Journal
 from harness.engine.prepared import Load, PreparedRun
 from harness.engine.set_up import fresh_clients, provisioned, set_up, watching_clients
-from harness.runs.crashes.cases import recorded_lives
-from harness.runs.crashes.causes import guess
-from harness.runs.crashes.cluster_search import ClusterSearch
-from harness.runs.crashes.cluster_steps import is_only_stale
-from harness.runs.crashes.copy_search import CopySearch
-from harness.runs.crashes.description import Outline, outline
-from harness.runs.crashes.lives import carry_out
-from harness.runs.crashes.search import Search
-from harness.runs.crashes.servers import Servers
-from harness.runs.crashes.start_script import start_script
-from harness.runs.crashes.tally import Tally
-from harness.runs.crashes.timeline import START, TOUR, Life, Output, Timeline
+from harness.optional.crashes.cases import recorded_lives
+from harness.optional.crashes.causes import guess
+from harness.optional.crashes.cluster_search import ClusterSearch
+from harness.optional.crashes.cluster_steps import is_only_stale
+from harness.optional.crashes.copy_search import CopySearch
+from harness.optional.crashes.description import Outline, outline
+from harness.optional.crashes.lives import carry_out
+from harness.optional.crashes.search import Search
+from harness.optional.crashes.servers import Servers
+from harness.optional.crashes.start_script import start_script
+from harness.optional.crashes.tally import Tally
+from harness.optional.crashes.timeline import START, TOUR, Life, Output, Timeline
 from harness.runs.deadline import Deadline
 from harness.runs.local_homes import local_homes
 from harness.runs.plan.prepare import prepare_again

@@ -18,7 +18,7 @@ from harness.core.capabilities.crash_states import (
     CrashState,
 )
 from harness.core.results.crash_findings import DiskError
-from harness.runs.crashes.timeline import (
+from harness.optional.crashes.timeline import (
     BESIDE,
     END,
     FILL,

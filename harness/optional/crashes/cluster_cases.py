@@ -7,9 +7,18 @@ from collections.abc import Iterator, Sequence
 
 from harness.core.capabilities.crash_states import KILL, CrashState
 from harness.core.points import CATCH_UPS, DURING, LONG_CATCH_UP, RECOVERY, SHORT_CATCH_UP
-from harness.runs.crashes.cases import Case, Group
-from harness.runs.crashes.spans import with_following
-from harness.runs.crashes.timeline import ALONE, JOIN, READ, RESTART, START, WRITE, Life, Timeline
+from harness.optional.crashes.cases import Case, Group
+from harness.optional.crashes.spans import with_following
+from harness.optional.crashes.timeline import (
+    ALONE,
+    JOIN,
+    READ,
+    RESTART,
+    START,
+    WRITE,
+    Life,
+    Timeline,
+)
 
 WRITES_BEFORE_REPETITION = 20
 """The remains of an interrupted action do harm only if the data has changed since."""

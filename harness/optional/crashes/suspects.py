@@ -9,7 +9,7 @@ from harness.core.effects import Effect, EffectSpan
 from harness.core.results.crash_findings import Diagnosis
 from harness.core.run import RunRecord
 from harness.core.verdict import Anomaly
-from harness.runs.crashes.diagnoses import WITHOUT_SYNCS, added_sync, unsynced
+from harness.optional.crashes.diagnoses import WITHOUT_SYNCS, added_sync, unsynced
 
 
 def suspected_syncs(

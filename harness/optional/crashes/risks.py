@@ -12,7 +12,7 @@ from pathlib import PurePosixPath
 
 from harness.agent.disk.points import pattern_of
 from harness.core.capabilities.crash_states import CUT_WRITE, KILL, NAMES, CrashState, FileOperation
-from harness.runs.crashes.timeline import Timeline
+from harness.optional.crashes.timeline import Timeline
 
 OF_FOLDERS = ("create", "rename", "link", "remove")
 
