@@ -19,10 +19,10 @@ from harness.core.results.setup import REPLAYS
 from harness.core.run import RunRecord
 from harness.core.verdict import Verdict
 from harness.core.walks import story_of
+from harness.optional.sql.published_bugs import published_bug
 from harness.privacy.public import has_secret
 from harness.reports import findings
 from harness.reports.words import clean, folder_command, path_words, run_command
-from harness.sql.published_bugs import published_bug
 
 
 @dataclass(frozen=True, slots=True)

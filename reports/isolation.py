@@ -27,7 +27,7 @@ from harness.reports.words import fault_words, kind_words, shorten
 if TYPE_CHECKING:
     import networkx as nx
 
-    from harness.reports.sql.script import Database
+    from harness.optional.sql.reports.script import Database
 
 SCRIPT_FILE = "anomaly.sql"
 """The name of the script in the folder of a run."""
@@ -69,8 +69,8 @@ class Proof:
     @classmethod
     def of(cls, anomaly: Anomaly, promise: str, record: RunRecord | None) -> Proof:
         """The proof of an anomaly. Without the ``record``, processes and times are not known."""
-        from harness.reports.sql.script import Database  # Most histories need no SQL.
-        from harness.reports.sql.statements import Ran, what_ran
+        from harness.optional.sql.reports.script import Database  # Most histories need no SQL.
+        from harness.optional.sql.reports.statements import Ran, what_ran
 
         wanted = [it.index for it in anomaly.transactions]
         found = having(record.history.operations, "index", wanted) if record else ()
@@ -157,7 +157,7 @@ class Proof:
         return self.extras.attempt(f"SQL script of {self.anomaly.kind}", self._script, "")
 
     def _script(self) -> str:
-        from harness.reports.sql.script import script
+        from harness.optional.sql.reports.script import script
 
         why = [
             self.heading,

@@ -35,6 +35,7 @@ from harness.core.run import RunRecord
 from harness.core.units import show_ms
 from harness.core.verdict import Anomaly, CheckResult, Verdict
 from harness.core.walks import story_of, walks_of
+from harness.optional.sql.published_bugs import PublishedBug, published_bug
 from harness.privacy.public import public_record
 from harness.reports import findings
 from harness.reports.commands import Command, commands_for
@@ -59,7 +60,6 @@ from harness.reports.words import (
     path_words,
     shorten,
 )
-from harness.sql.published_bugs import PublishedBug, published_bug
 
 REPORT_FILE, ISSUE_FILE, JUNIT_FILE = "report.html", "issue.md", "junit.xml"
 """The names of the page and of the bug report in the folder of a run."""

@@ -14,11 +14,11 @@ from operator import attrgetter
 
 from harness.agent.servers.forks import serve_forks
 from harness.core.clients.user_code import add_user_class, import_file
+from harness.optional.sql.adapter.url import Url
+from harness.optional.sql.embedded import UrlDatabase
 from harness.target.adapters.custom.shared_program import SharedProgram
 from harness.target.adapters.embedded.host import EmbeddedNode, crash, exit_like, serve
-from harness.target.adapters.embedded.sql import UrlDatabase
 from harness.target.adapters.embedded.wire import VARIABLE, Library
-from harness.target.adapters.sql.url import Url
 
 
 class _Program(SharedProgram):

@@ -11,6 +11,8 @@ from pathlib import Path
 from harness.core.results.causes import Cause
 from harness.core.results.outcome import RunOutcome
 from harness.core.verdict import ExitCode
+from harness.optional.sql.published_bugs import published_bug
+from harness.optional.sql.variety import WITHOUT
 from harness.reports import findings, reduction
 from harness.reports.exports import checklist, suites
 from harness.reports.screen import HEIGHT, height, title_line, wrapped
@@ -27,8 +29,6 @@ from harness.reports.words import (
     path_words,
     shorten,
 )
-from harness.sql.published_bugs import published_bug
-from harness.sql.variety import WITHOUT
 from harness.suite_results.campaign import Combination, Failure, Suite
 
 MOST_ROWS = 32

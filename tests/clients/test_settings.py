@@ -18,11 +18,11 @@ from harness.core.plan import RunSpec
 from harness.core.protocols import Containers, TargetOptions
 from harness.core.results.settings import Settings
 from harness.engine.settings import ask_settings
+from harness.optional.sql.adapter.target import SqlTarget
 from harness.runs.execute import run_quietly
 from harness.runs.plan.prepare import prepare
 from harness.runtime.unmanaged import Unmanaged
 from harness.store import load_run
-from harness.target.adapters.sql.target import SqlTarget
 from harness.target.adapters.systems.pysyncobj import PySyncObj
 from tests.sql.fake_database import Server, database
 

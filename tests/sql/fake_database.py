@@ -11,8 +11,8 @@ from typing import Any
 
 from harness.core.cluster import Provision
 from harness.core.protocols import TargetOptions
+from harness.optional.sql.adapter.target import SqlTarget
 from harness.runtime.unmanaged import Unmanaged
-from harness.target.adapters.sql.target import SqlTarget
 
 POSTGRESQL, COCKROACHDB = "PostgreSQL 18.0", "CockroachDB CCL v25.2"
 

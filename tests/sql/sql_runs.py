@@ -10,10 +10,10 @@ from typing import Any
 from harness.core.cluster import Provision
 from harness.core.operations import Call
 from harness.core.protocols import TargetOptions
+from harness.optional.sql.adapter.target import SqlTarget
 from harness.runs.plan.options import spec_from
 from harness.runs.plan.prepare import prepare
 from harness.runtime.unmanaged import Unmanaged
-from harness.target.adapters.sql.target import SqlTarget
 
 
 def plan_of(**options):

@@ -16,9 +16,9 @@ from harness.core.cluster import Provision
 from harness.core.errors import EnvironmentFailure, NodeFailure, UsageError
 from harness.core.operations import CRITICAL, FIRST_FINAL, Call, Outcome
 from harness.core.protocols import TargetOptions
+from harness.optional.sql.adapter.drivers import CONNECT
+from harness.optional.sql.adapter.target import SqlTarget
 from harness.runtime.unmanaged import Unmanaged
-from harness.target.adapters.sql.drivers import CONNECT
-from harness.target.adapters.sql.target import SqlTarget
 from tests.sql.fake_database import (
     COCKROACHDB,
     POSTGRESQL,
@@ -119,7 +119,7 @@ def test_a_connection_that_hangs_is_cut_and_never_commits_later(start, outcome, 
         loop.call_soon_threadsafe(limit.reschedule, 0)
         ours.recv(1)
 
-    monkeypatch.setattr("harness.target.adapters.sql.client.TimeLimit", lambda: timeout)
+    monkeypatch.setattr("harness.optional.sql.adapter.client.TimeLimit", lambda: timeout)
     server = Server(answers={start: hang})
     with ours, theirs:
         done = invoke(APPEND, server, connection=WithSocket)
@@ -241,7 +241,7 @@ def test_a_node_with_the_tables_of_an_earlier_run_is_not_ready(monkeypatch):
     async def once(problem, _timeout_s, _pause_s):
         raise NodeFailure(await problem())
 
-    monkeypatch.setattr("harness.target.adapters.sql.target.await_ready", once)
+    monkeypatch.setattr("harness.optional.sql.adapter.target.await_ready", once)
     with pytest.raises(NodeFailure, match="n2 lacks the table that this run created"):
         get_ready(Server(), Server(read_only=True, tables={"mark": [[-1]]}))
 

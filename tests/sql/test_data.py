@@ -16,10 +16,10 @@ from harness.checker.checks.isolation import check_isolation
 from harness.core.operations import CRITICAL, Call, History, Operation, Outcome
 from harness.core.protocols import WorkloadOptions
 from harness.core.verdict import Verdict
-from harness.sql.dialects import LISTS, SQLITE
-from harness.sql.forms import GUARDED_MERGE, GUARDS, Form, conditional
-from harness.sql.variety import Variety
-from harness.target.adapters.sql.session import Session
+from harness.optional.sql.adapter.session import Session
+from harness.optional.sql.dialects import LISTS, SQLITE
+from harness.optional.sql.forms import GUARDED_MERGE, GUARDS, Form, conditional
+from harness.optional.sql.variety import Variety
 from harness.workloads.predicates import ClosedPredicate
 from harness.workloads.transactions import ListAppend, RwRegister
 from tests.sql.sql_runs import running

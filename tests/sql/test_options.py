@@ -10,10 +10,10 @@ from unittest.mock import patch
 import pytest
 
 from harness.core.errors import EnvironmentFailure, UsageError
+from harness.optional.sql.adapter.drivers import CONNECT
+from harness.optional.sql.adapter.url import PASSWORD, Host, Url, without_password
 from harness.runs.plan.config import combinations, with_file
 from harness.runs.plan.prepare import prepare
-from harness.target.adapters.sql.drivers import CONNECT
-from harness.target.adapters.sql.url import PASSWORD, Host, Url, without_password
 from tests.sql.sql_runs import plan_of
 
 POSTGRESQL, SQLITE = "postgresql://app@db.invalid/shop", "sqlite:///test.db"

@@ -12,7 +12,7 @@ import pytest
 
 from harness.cli import main
 from harness.core.errors import UsageError
-from harness.target.adapters.sql.url import Url, without_password
+from harness.optional.sql.adapter.url import Url, without_password
 
 MARK = "Qzx"
 GLUE = (*"@@@//??::&&==#,;'\"\\{}[]$%+ \né", "://", "%40", "?user=", "@db/", ":12/", "?a=", "&b=")

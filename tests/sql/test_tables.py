@@ -11,7 +11,7 @@ from unittest.mock import patch
 
 import pytest
 
-from harness.target.adapters.sql.target import SqlTarget
+from harness.optional.sql.adapter.target import SqlTarget
 from tests.sql.sql_runs import append, running
 
 

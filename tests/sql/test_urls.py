@@ -13,7 +13,7 @@ from psycopg.conninfo import conninfo_to_dict, make_conninfo
 
 from harness.cli import main
 from harness.core.errors import UsageError
-from harness.target.adapters.sql.url import Url, without_password
+from harness.optional.sql.adapter.url import Url, without_password
 
 
 def connected(text):

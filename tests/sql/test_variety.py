@@ -17,14 +17,14 @@ from harness.core.operations import Call, History, Operation, Outcome
 from harness.core.protocols import WorkloadOptions
 from harness.core.transcripts import SentStep, Transcript
 from harness.core.verdict import Played
+from harness.optional.sql.adapter.session import SqlError
+from harness.optional.sql.dialects import DIALECTS, LISTS
+from harness.optional.sql.forms import GUARDS, SAVEPOINT, UNDO, Form, conditional
+from harness.optional.sql.reports.statements import bystanders, what_ran
+from harness.optional.sql.script import answering
+from harness.optional.sql.variety import safe_forms
 from harness.reports.isolation import Proof
-from harness.reports.sql.statements import bystanders, what_ran
-from harness.sql.dialects import DIALECTS, LISTS
-from harness.sql.forms import GUARDS, SAVEPOINT, UNDO, Form, conditional
-from harness.sql.script import answering
-from harness.sql.variety import safe_forms
 from harness.store.transcripts import STATEMENTS, load_transcripts, transcript_line
-from harness.target.adapters.sql.session import SqlError
 from harness.workloads.transactions import MOST_WRITES, ListAppend, RwRegister
 from tests.cli.commands import harness
 from tests.sql.fake_database import Server, get_ready

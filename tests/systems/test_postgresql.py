@@ -17,9 +17,9 @@ import pytest
 from psycopg.pq import PGconn, Ping
 
 from harness.core.errors import EnvironmentFailure
+from harness.optional.sql.forms import GUARDS
+from harness.optional.sql.reports.script import playable
 from harness.reports.isolation import Proof
-from harness.reports.sql.script import playable
-from harness.sql.forms import GUARDS
 from harness.store import load_run
 from tests.cli.commands import harness, until
 from tests.sql.sql_runs import agrees_with_a_dict, append, running

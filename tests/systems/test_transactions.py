@@ -12,9 +12,9 @@ from typing import Any
 
 import pytest
 
+from harness.optional.sql import variety
 from harness.reports.words import spec_command
 from harness.runs.plan.config import combinations
-from harness.sql import variety
 from isolation_table import SUITE, described
 from tests.cli.commands import ROOT, SLOW_START, UNTIL_FOUND, command, environment, need
 from tests.support.packages import need_file, need_programs

@@ -16,8 +16,8 @@ from harness.core.results.causes import Cause
 from harness.core.run import RunRecord
 from harness.core.transactions import APPEND, READ
 from harness.core.verdict import Anomaly, Verdict
-from harness.sql.dialects import dialect_of_url
-from harness.sql.published_bugs import UPSERT_READ
+from harness.optional.sql.dialects import dialect_of_url
+from harness.optional.sql.published_bugs import UPSERT_READ
 
 
 def weaker_than_promised(record: RunRecord, anomaly: Anomaly) -> Cause | None:

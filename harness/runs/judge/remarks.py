@@ -71,7 +71,7 @@ def _documented_weakness(record: RunRecord, results: Sequence[CheckResult]) -> I
     spec = record.plan.spec if record.plan else None
     if not (spec and spec.sql and spec.isolation == REPEATABLE_READ):
         return
-    from harness.sql.dialects import dialect_of_url  # Most runs start sooner without it.
+    from harness.optional.sql.dialects import dialect_of_url  # Most runs start sooner without it.
 
     dialect = dialect_of_url(spec.sql)
     if REPEATABLE_READ not in dialect.locks_leave_snapshot:

@@ -8,11 +8,11 @@ from harness.core.capabilities.remote import OnOtherMachines
 from harness.core.cluster import Runtime
 from harness.core.errors import UsageError
 from harness.core.plan import FLAGS, RunSpec
+from harness.optional.sql.adapter.url import Url
 from harness.runs.plan import plugins
 from harness.runs.plan.conflicts import STARTS, Conflict, check_options
 from harness.runs.plan.shell_syntax import check_commands
 from harness.runtime.unmanaged import NEEDS_NODES, Unmanaged
-from harness.target.adapters.sql.url import Url
 
 
 class Place(Enum):

@@ -24,12 +24,12 @@ from harness.core.plan import COMMANDS, Option, RunSpec
 from harness.core.transactions import LIST_APPEND
 from harness.core.units import parse_time
 from harness.core.util.shell_words import in_one_line
+from harness.optional.sql.adapter.url import without_password
 from harness.runs.plan import plugins
 from harness.runs.plan.hosting import is_unmanaged
 from harness.runs.plan.services import with_server, with_services
 from harness.runs.plan.user_files import learn_secrets
 from harness.target.adapters.custom.user_client import has_only_transactions
-from harness.target.adapters.sql.url import without_password
 
 FIELDS: Mapping[str, Field[Any]] = {
     it.metadata["option"].flag: it for it in fields(RunSpec) if "option" in it.metadata

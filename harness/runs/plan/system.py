@@ -54,6 +54,8 @@ from harness.core.traits import NemesisTraits, RuntimeTraits, TargetTraits, Work
 from harness.core.verdict import LINEARIZABLE
 from harness.engine.clients.moving_nodes import FollowingClient
 from harness.engine.clients.worker import MakeClient
+from harness.optional.sql.adapter.application import ApplicationTarget
+from harness.optional.sql.adapter.target import SqlTarget
 from harness.runs.plan import plugins
 from harness.runs.plan.conflicts import Conflict
 from harness.runs.plan.hosting import Hosting, Servers
@@ -70,8 +72,6 @@ from harness.target.adapters.custom.program_rules import with_rules
 from harness.target.adapters.custom.target import CustomTarget
 from harness.target.adapters.custom.user_client import is_sql_client
 from harness.target.adapters.embedded.proxy import embedded
-from harness.target.adapters.sql.application import ApplicationTarget
-from harness.target.adapters.sql.target import SqlTarget
 from harness.workloads.definitions import probe_of
 
 

@@ -11,7 +11,7 @@ from harness.core.cluster.compose_paths import first_path
 from harness.core.cluster.service_commands import service_commands
 from harness.core.errors import UsageError
 from harness.core.plan import REFERENCE, RunSpec
-from harness.sql.dialects import dialect_of_url
+from harness.optional.sql.dialects import dialect_of_url
 from harness.target.adapters.custom.command_line import words_of
 
 _LAUNCHER = re.compile(r"(python|pypy|(ba|da|z)?sh|node|java|ruby|perl|dotnet|env|uv|go)[\d.]*")

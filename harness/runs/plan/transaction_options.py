@@ -41,9 +41,9 @@ from harness.core.protocols import Target
 from harness.core.traits import TargetTraits
 from harness.core.transactions import TRANSACTION_MODELS
 from harness.core.verdict import LINEARIZABLE
+from harness.optional.sql.adapter.target import SqlTarget
+from harness.optional.sql.dialects import dialect_of_url
 from harness.runs.plan.plugins import names_an_application
-from harness.sql.dialects import dialect_of_url
-from harness.target.adapters.sql.target import SqlTarget
 
 
 def levels(spec: RunSpec, model: str | None, *, is_sql: bool) -> dict[str, str]:

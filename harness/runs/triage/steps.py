@@ -32,7 +32,7 @@ def _play_scripts(record: RunRecord, context: Context) -> RunRecord:
     anomalies = (anomaly for result in record.results for anomaly in result.anomalies)
     if not context.run or record.crash or not any(anomaly.transactions for anomaly in anomalies):
         return record
-    from harness.runs.triage.play_scripts import with_played_scripts  # It loads slowly.
+    from harness.optional.sql.play_scripts import with_played_scripts  # It loads slowly.
 
     return with_played_scripts(context.run, record, context.stop)
 

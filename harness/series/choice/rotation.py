@@ -10,9 +10,9 @@ from harness.core.history.payloads import LARGE, SMALL
 from harness.core.modes import mode_asked_by
 from harness.core.plan import RunSpec
 from harness.core.transactions import LIST_APPEND, TRANSACTION_MODELS
+from harness.optional.sql.variety import GROUPS
 from harness.series.choice.scenarios import LOSSES, PLAIN_LOSSES, READS, Scenario
 from harness.series.choice.search_space import WEIGHTS, SearchSpace, unless_given
-from harness.sql.variety import GROUPS
 
 DEFAULT_LEVEL_WEIGHT = 2
 """How many runs the default isolation level gets for each run of another level."""

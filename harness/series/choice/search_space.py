@@ -17,12 +17,12 @@ from harness.core.protocols import HasFunctions, HasLeader
 from harness.core.traits import NemesisTraits, WorkloadTraits
 from harness.core.transactions import CLOSED_PREDICATE, LIST_APPEND, SELECT, TRANSACTION_MODELS
 from harness.nemesis.rounds.base import Steering
+from harness.optional.sql.dialects import dialect_of_url
 from harness.runs.plan import plugins
 from harness.runs.plan.all_faults import has_cluster, suits_services, why_left_out
 from harness.runs.plan.schedule import can_plan
 from harness.runs.plan.system import ClientKind, System
 from harness.runs.plan.workload import make_workload
-from harness.sql.dialects import dialect_of_url
 from harness.target.adapters.custom.command_line import can_find_peers
 from harness.target.adapters.custom.steps import mentions_step
 from harness.target.adapters.custom.user_client import method_names

@@ -20,8 +20,8 @@ from typing import Any, NamedTuple, NoReturn
 from harness.core.application import Application, is_application
 from harness.core.clients.eventual import at_once, evaluate
 from harness.core.clients.user_code import is_typo
+from harness.optional.sql.embedded import HostedConnection
 from harness.target.adapters.custom.user_client import MISTAKES, is_async, result_of
-from harness.target.adapters.embedded.sql import HostedConnection
 from harness.target.adapters.embedded.wire import PORT, Library, Raised, Wire, portable
 
 _OPEN_ALREADY = re.compile(r"already|\block\b", re.IGNORECASE)

@@ -20,13 +20,13 @@ from typing import Any
 from harness.core.cluster import Place, ServerSpec
 from harness.core.errors import UsageError
 from harness.core.protocols import TargetOptions
+from harness.optional.sql.embedded import RemoteConnection, UrlDatabase
 from harness.target.adapters.custom.application import client_class
 from harness.target.adapters.custom.client_node import Node
 from harness.target.adapters.custom.command_line import ANY_PLACE, expand
 from harness.target.adapters.custom.program_process import variables_of
 from harness.target.adapters.custom.shared_program import SharedProgram
 from harness.target.adapters.custom.user_client import value_type_of
-from harness.target.adapters.embedded.sql import RemoteConnection, UrlDatabase
 from harness.target.adapters.embedded.wire import PORT, VARIABLE, Library, Raised, Wire
 
 _HOST = (

@@ -11,12 +11,12 @@ from harness.core.results.settings import Settings
 from harness.core.run import RunRecord
 from harness.core.transcripts import SentStep, Transcript
 from harness.core.verdict import Verdict
+from harness.optional.sql.published_bugs import UPSERT_READ
+from harness.optional.sql.variety import WRITING_READS, wanted
 from harness.reports import build, final
 from harness.reports.exports import issue
 from harness.reports.model import Report
 from harness.runs.triage.steps import triage
-from harness.sql.published_bugs import UPSERT_READ
-from harness.sql.variety import WRITING_READS, wanted
 from tests.unit.reports import transactions as made
 
 UPSERT = "INSERT INTO t (k, v) VALUES (3, '-999') ON CONFLICT (k) DO UPDATE SET v = t.v RETURNING v"

@@ -19,11 +19,11 @@ from harness.core.results import causes
 from harness.core.results.defects import Sighting, guessed
 from harness.core.results.outcome import RunOutcome
 from harness.core.verdict import Doubt, ExitCode, Sign
+from harness.optional.sql.variety import GROUPS, OF_FORMS
 from harness.runs.plan.options import spec_from
 from harness.series.choice.explorer import Explorer
 from harness.series.choice.search_space import SearchSpace
 from harness.series.job import SuiteJob
-from harness.sql.variety import GROUPS, OF_FORMS
 from harness.suite_results.accepted import with_id
 from harness.suite_results.campaign import RunSummary
 from tests.support.choices import specs_of, teach, usual_rows

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 from harness.core.results import causes
 from harness.core.results.causes import Cause
-from harness.sql.variety import GROUPS, WITHOUT, WRITING_READS
+from harness.optional.sql.variety import GROUPS, WITHOUT, WRITING_READS
 
 
 @dataclass(frozen=True, slots=True)

@@ -11,10 +11,10 @@ from copy import copy
 from typing import Any, Self
 
 from harness.core.errors import UsageError
-from harness.sql.dialects import dialect_of_library
-from harness.target.adapters.sql.drivers import CONNECT
-from harness.target.adapters.sql.session import connection_of, modules_of
-from harness.target.adapters.sql.url import Url
+from harness.optional.sql.adapter.drivers import CONNECT
+from harness.optional.sql.adapter.session import connection_of, modules_of
+from harness.optional.sql.adapter.url import Url
+from harness.optional.sql.dialects import dialect_of_library
 
 
 class UrlDatabase:

@@ -14,7 +14,7 @@ from typing import NamedTuple
 from harness.core.errors import UsageError
 from harness.core.transactions import APPEND, DELETE, INSERT, READ, SELECT, WRITE, Step
 from harness.core.values import Value
-from harness.sql.dialects import Dialect, Statement, Table
+from harness.optional.sql.dialects import Dialect, Statement, Table
 
 MERGE, UPDATE_INSERT, INSERT_UPDATE = "merge", "update-insert", "insert-update"
 DELETE_INSERT = "delete-insert"

@@ -20,10 +20,19 @@ from harness.core.history.steps import READING
 from harness.core.isolation import READ_UNCOMMITTED
 from harness.core.transactions import DELETE, INSERT, WRITE, Step
 from harness.core.values import Value, show
-from harness.sql.dialects import Statement
-from harness.sql.forms import EQUAL, PLAIN, SAVEPOINT, UNDO, UNUSED, Form, attempts, with_payload
-from harness.target.adapters.sql.calls import Critical, Transaction
-from harness.target.adapters.sql.session import Row, text
+from harness.optional.sql.adapter.calls import Critical, Transaction
+from harness.optional.sql.adapter.session import Row, text
+from harness.optional.sql.dialects import Statement
+from harness.optional.sql.forms import (
+    EQUAL,
+    PLAIN,
+    SAVEPOINT,
+    UNDO,
+    UNUSED,
+    Form,
+    attempts,
+    with_payload,
+)
 
 HEAVY_SHARE, HEAVY_BYTES = 1 / 8, 8192
 """This share of the transactions writes old keys with at least this typical size."""

@@ -16,8 +16,8 @@ from hashlib import sha256
 from itertools import count
 from pathlib import Path
 
-from harness.sql.dialects import COMMIT, ROLLBACK, Table
-from harness.target.adapters.sql.session import Session, SqlError, text
+from harness.optional.sql.adapter.session import Session, SqlError, text
+from harness.optional.sql.dialects import COMMIT, ROLLBACK, Table
 
 OWNER, PROCESS = "quorum_harness_owner", "quorum_harness_process"
 COLUMNS = f"{PROCESS} VARCHAR(60)", f"{OWNER} BIGINT"

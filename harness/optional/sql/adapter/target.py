@@ -17,20 +17,20 @@ from harness.core.operations import FIRST_FINAL
 from harness.core.protocols import Client, TargetOptions
 from harness.core.results.settings import Settings
 from harness.core.verdict import Played
-from harness.sql.dialects import ROLLBACK, dialect_of_url, level_name
-from harness.sql.script import REPLICA, Script
-from harness.sql.variety import NAMES, SHORT_KEYS, Variety
+from harness.optional.sql.adapter.calls import FUNCTIONS
+from harness.optional.sql.adapter.client import Database, SqlClient
+from harness.optional.sql.adapter.lock import locked
+from harness.optional.sql.adapter.player import play
+from harness.optional.sql.adapter.schema import Schema
+from harness.optional.sql.adapter.session import Session, SqlError, text
+from harness.optional.sql.adapter.url import Url, UrlClient
+from harness.optional.sql.dialects import ROLLBACK, dialect_of_url, level_name
+from harness.optional.sql.script import REPLICA, Script
+from harness.optional.sql.variety import NAMES, SHORT_KEYS, Variety
 from harness.target.adapters.custom.client_node import Node
 from harness.target.adapters.custom.entry import Trials
 from harness.target.adapters.custom.target import LEADER_S, CustomTarget, Progress
 from harness.target.adapters.readiness import FIRST_POLL_S, await_ready, log_tail, running_nodes
-from harness.target.adapters.sql.calls import FUNCTIONS
-from harness.target.adapters.sql.client import Database, SqlClient
-from harness.target.adapters.sql.lock import locked
-from harness.target.adapters.sql.player import play
-from harness.target.adapters.sql.schema import Schema
-from harness.target.adapters.sql.session import Session, SqlError, text
-from harness.target.adapters.sql.url import Url, UrlClient
 
 _REJECTED = re.compile(
     r"authentication failed|no password supplied|pg_hba\.conf|(database|role) \S+ does not exist"

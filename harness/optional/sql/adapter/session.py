@@ -18,7 +18,7 @@ from typing import Any
 
 from harness.core.clients.user_code import mistake
 from harness.core.errors import Failed, UsageError
-from harness.sql.dialects import (
+from harness.optional.sql.dialects import (
     ASK_VERSION,
     BEGIN,
     ROLLBACK,

@@ -10,12 +10,12 @@ from harness.core.cluster.services import called_nodes
 from harness.core.errors import Failed, UsageError
 from harness.core.util.tasks import shielded
 from harness.core.verdict import Played
-from harness.sql.dialects import BEGIN
-from harness.sql.script import REPLICA, Line, Script, answer_words, answering, renamed
+from harness.optional.sql.adapter.client import Database, SqlClient
+from harness.optional.sql.adapter.session import Session, SqlError, text
+from harness.optional.sql.adapter.table import OwnTable
+from harness.optional.sql.dialects import BEGIN
+from harness.optional.sql.script import REPLICA, Line, Script, answer_words, answering, renamed
 from harness.target.adapters.readiness import POLL_S
-from harness.target.adapters.sql.client import Database, SqlClient
-from harness.target.adapters.sql.session import Session, SqlError, text
-from harness.target.adapters.sql.table import OwnTable
 
 
 async def play(script: Script, database: Database, cluster: Cluster, deadline: float) -> Played:

@@ -16,8 +16,8 @@ from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from pathlib import Path
 
 from harness.core.errors import EnvironmentFailure
-from harness.target.adapters.sql.client import SqlClient
-from harness.target.adapters.sql.session import Session, SqlError, text
+from harness.optional.sql.adapter.client import SqlClient
+from harness.optional.sql.adapter.session import Session, SqlError, text
 
 
 @asynccontextmanager

@@ -16,7 +16,7 @@ from harness.core.errors import UsageError, unknown
 from harness.target.adapters.custom.client_node import Address
 
 if TYPE_CHECKING:
-    from harness.target.adapters.sql.url import Url
+    from harness.optional.sql.adapter.url import Url
 
 _PRAGMAS = {
     "journal_mode": ("wal", "delete", "truncate", "persist", "memory", "off", "mvcc"),

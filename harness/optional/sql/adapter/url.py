@@ -16,10 +16,10 @@ from typing import Any, NamedTuple
 from urllib.parse import unquote
 
 from harness.core.errors import UsageError
-from harness.sql.dialects import Dialect, dialect_of_url
+from harness.optional.sql.adapter.drivers import CONNECT, pragmas_in
+from harness.optional.sql.adapter.other_urls import as_url, for_driver, is_parameter
+from harness.optional.sql.dialects import Dialect, dialect_of_url
 from harness.target.adapters.custom.client_node import Address, Node, direct_address
-from harness.target.adapters.sql.drivers import CONNECT, pragmas_in
-from harness.target.adapters.sql.other_urls import as_url, for_driver, is_parameter
 
 PASSWORD = "HARNESS_SQL_PASSWORD"
 """The environment variable that takes the place of a password."""

@@ -17,13 +17,13 @@ from harness.core.history.payloads import LARGE, Payloads
 from harness.core.protocols import TargetOptions
 from harness.core.transactions import APPEND, CLOSED_PREDICATE, READ, WRITE
 from harness.core.util.rng import derive
-from harness.sql import variety
-from harness.sql.dialects import LISTS, Dialect, Table
-from harness.sql.forms import Form
-from harness.sql.variety import Variety
-from harness.target.adapters.sql.calls import Critical, Transaction, table_for
-from harness.target.adapters.sql.session import Session, SqlError
-from harness.target.adapters.sql.table import COLUMNS, COMPANIONS, OwnTable, try_create, with_index
+from harness.optional.sql import variety
+from harness.optional.sql.adapter.calls import Critical, Transaction, table_for
+from harness.optional.sql.adapter.session import Session, SqlError
+from harness.optional.sql.adapter.table import COLUMNS, COMPANIONS, OwnTable, try_create, with_index
+from harness.optional.sql.dialects import LISTS, Dialect, Table
+from harness.optional.sql.forms import Form
+from harness.optional.sql.variety import Variety
 
 WIDTH, WIDTHS = 3, (1, 3, 5, 15)
 """How many tables are in use at a time, and the seed's choices with ``--dataset large``."""

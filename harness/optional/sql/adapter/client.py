@@ -22,15 +22,15 @@ from harness.core.util.rng import derive
 from harness.core.util.timers import TimeLimit
 from harness.core.values import Value
 from harness.core.verdict import LINEARIZABLE
-from harness.sql.dialects import COMMIT
-from harness.sql.script import REPLICA
-from harness.sql.variety import Variety
+from harness.optional.sql.adapter.calls import Critical, Transaction
+from harness.optional.sql.adapter.large import LargeTransaction
+from harness.optional.sql.adapter.session import Session, SqlError
+from harness.optional.sql.dialects import COMMIT
+from harness.optional.sql.script import REPLICA
+from harness.optional.sql.variety import Variety
 from harness.target.adapters.closing import Closing
 from harness.target.adapters.custom.client_node import Node
 from harness.target.adapters.custom.steps import Pauses
-from harness.target.adapters.sql.calls import Critical, Transaction
-from harness.target.adapters.sql.large import LargeTransaction
-from harness.target.adapters.sql.session import Session, SqlError
 
 
 @dataclass(slots=True)

@@ -47,9 +47,9 @@ from harness.core.isolation import READ_COMMITTED, READ_UNCOMMITTED
 from harness.core.transactions import CLOSED_PREDICATE, LIST_APPEND, TRANSACTION_MODELS, Step
 from harness.core.util.rng import derive
 from harness.core.values import Value
-from harness.sql import forms
-from harness.sql.dialects import Dialect, Table
-from harness.sql.forms import PLAIN, Form
+from harness.optional.sql import forms
+from harness.optional.sql.dialects import Dialect, Table
+from harness.optional.sql.forms import PLAIN, Form
 
 LOCKING_READS, SAVEPOINTS, SCANS, INDEXES = "locking-reads", "savepoints", "scans", "indexes"
 TABLES, FRESH_TABLES, WIDE_ROWS, SHORT_KEYS = "tables", "fresh-tables", "wide-rows", "short-keys"

@@ -13,7 +13,7 @@ from functools import cache
 from urllib.parse import quote
 
 from harness.core.errors import UsageError
-from harness.target.adapters.sql.drivers import parameters_of
+from harness.optional.sql.adapter.drivers import parameters_of
 
 _PAIR = re.compile(r"(\w+)\s*=\s*+(?:'((?:[^'\\]|\\.)*)'|(?!')((?:[^\s\\]|\\.)*+))\s*", re.DOTALL)
 _IN_BRACKETS = re.compile(

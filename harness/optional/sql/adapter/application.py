@@ -21,12 +21,12 @@ from harness.core.errors import Failed, UsageError
 from harness.core.operations import Call
 from harness.core.protocols import TargetOptions
 from harness.core.values import Value, thaw
+from harness.optional.sql.adapter.client import SqlClient
+from harness.optional.sql.adapter.session import Session, SqlError
+from harness.optional.sql.adapter.target import SqlTarget
 from harness.target.adapters.custom.client_variables import changes, variables_in
 from harness.target.adapters.custom.steps import Pauses
 from harness.target.adapters.custom.user_client import MISTAKES
-from harness.target.adapters.sql.client import SqlClient
-from harness.target.adapters.sql.session import Session, SqlError
-from harness.target.adapters.sql.target import SqlTarget
 
 _QUOTED = r"""'[^']*'|"[^"]*"|`[^`]*`|\$(\w*)\$.*?\$\1\$|--[^\n]*|/\*.*?\*/"""
 """Matches the texts, quoted names and comments of a statement."""

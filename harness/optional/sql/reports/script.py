@@ -24,7 +24,9 @@ from harness.core.plan import Plan, RunSpec
 from harness.core.transactions import APPEND, DELETE, READ, SELECT, WRITE, Step
 from harness.core.values import Value, show
 from harness.core.verdict import Anomaly
-from harness.reports.sql.interleaving import (
+from harness.optional.sql import dialects as sql
+from harness.optional.sql.forms import attempts
+from harness.optional.sql.reports.interleaving import (
     BEGIN,
     END,
     Event,
@@ -33,12 +35,10 @@ from harness.reports.sql.interleaving import (
     is_read,
     rows_of,
 )
-from harness.reports.sql.serial_orders import may_be_serial
-from harness.reports.sql.statements import Ran
+from harness.optional.sql.reports.serial_orders import may_be_serial
+from harness.optional.sql.reports.statements import Ran
+from harness.optional.sql.script import REPLICA, Line, Script, answer_words, answering, renamed
 from harness.reports.words import clean, counted, joined, shorten
-from harness.sql import dialects as sql
-from harness.sql.forms import attempts
-from harness.sql.script import REPLICA, Line, Script, answer_words, answering, renamed
 
 WIDTH = 76
 LONGEST_HOST = 253

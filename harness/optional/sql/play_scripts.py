@@ -29,14 +29,14 @@ from harness.core.verdict import Anomaly, Played
 from harness.engine import PreparedRun
 from harness.engine.runner import stop_servers
 from harness.engine.set_up import in_control, releasing, start
+from harness.optional.sql.adapter.target import SqlTarget
+from harness.optional.sql.reports.script import playable
+from harness.optional.sql.reports.statements import bystanders, what_ran
+from harness.optional.sql.script import Script
 from harness.reports.isolation import Proof, isolation_of
-from harness.reports.sql.script import playable
-from harness.reports.sql.statements import bystanders, what_ran
 from harness.runs.local_homes import local_homes
 from harness.runs.plan.prepare import SystemRun
 from harness.runs.plan.system import System
-from harness.sql.script import Script
-from harness.target.adapters.sql.target import SqlTarget
 
 LIMIT_S = 10.0
 """The time for all scripts of a run, once the database is ready."""

@@ -7,8 +7,8 @@ from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
 from harness.core.transactions import Step
-from harness.sql.dialects import Table
-from harness.sql.forms import UNDO
+from harness.optional.sql.dialects import Table
+from harness.optional.sql.forms import UNDO
 
 REPLICA = "the replica"
 """Stands for the server of ``--sql-replica`` where a node's name is expected."""

@@ -16,11 +16,11 @@ from harness.core.operations import MISMATCH, Call
 from harness.core.transactions import APPEND, READ, SELECT, TRANSACTION_MODELS, TXN, WRITE, Step
 from harness.core.transcripts import SentStep, Transcript
 from harness.core.values import Value, show
-from harness.sql.dialects import LISTS, REGISTERS, Statement, Table, table_of
-from harness.sql.forms import PLAIN, SAVEPOINT, UNDO, Form, attempts, conditional
-from harness.sql.variety import Variety
+from harness.optional.sql.adapter.session import Row, Session, text
+from harness.optional.sql.dialects import LISTS, REGISTERS, Statement, Table, table_of
+from harness.optional.sql.forms import PLAIN, SAVEPOINT, UNDO, Form, attempts, conditional
+from harness.optional.sql.variety import Variety
 from harness.target.adapters.custom.steps import Pauses, whole
-from harness.target.adapters.sql.session import Row, Session, text
 
 FUNCTIONS = frozenset(
     {TXN, "read", "write", "cas", "add", "append", "increment", "open", "transfer", "snapshot"}
