@@ -27,9 +27,9 @@ from harness.nemesis.faults import (
 )
 from harness.nemesis.kill import Kill
 from harness.nemesis.planner import Draft, Story
-from harness.nemesis.points.holds import ThreadsFault
 from harness.nemesis.restart import SIGNAL_LIMIT_S, RollingFault, paused_or_gone
 from harness.nemesis.selectors import PAUSED, WHO, ServerFault
+from harness.optional.threads.holds import ThreadsFault
 
 UNDO_LIMIT_S = 10.0
 

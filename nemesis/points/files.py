@@ -23,8 +23,8 @@ from harness.core.values import Value
 from harness.nemesis.disk import disks_of
 from harness.nemesis.planner import Draft, Family
 from harness.nemesis.points.crashes import Crashes, CrashVisitor, Step
-from harness.nemesis.points.functions import FunctionCrashFault
 from harness.nemesis.rounds.random_crash import RandomCrashFault, stalls_of
+from harness.optional.threads.crashes import FunctionCrashFault
 
 
 class FilePoints:

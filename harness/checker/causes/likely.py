@@ -16,7 +16,6 @@ from harness.analysis.operation_context import culprit_of, in_traces
 from harness.checker.causes import (
     calls,
     copies,
-    holds,
     losses,
     old_data,
     races,
@@ -40,6 +39,7 @@ from harness.core.results.likeness import Likeness, is_repetition
 from harness.core.run import RunRecord
 from harness.core.units import show_ms
 from harness.core.verdict import Anomaly, gravest
+from harness.optional.threads import causes as holds
 
 
 def likely_cause(record: RunRecord, anomaly: Anomaly | None = None, *further: Row) -> Cause:

@@ -10,7 +10,6 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from harness.checker.causes.calls import suspects
-from harness.checker.causes.holds import suspected_points
 from harness.core.errors import DiskFull, EnvironmentFailure, UsageError
 from harness.core.operations import Operation
 from harness.core.plan import Plan
@@ -26,6 +25,7 @@ from harness.debug.shrink.walk_shrinking import PlanSearch
 from harness.debug.shrink.walk_trials import seeded
 from harness.debug.wanted import Shown, Wanted
 from harness.engine.clients.scripts import script_of
+from harness.optional.threads.causes import suspected_points
 from harness.reports.words import counted
 from harness.runs.execute import completed, run_quietly
 from harness.runs.plan.prepare import plan_of, prepare_again

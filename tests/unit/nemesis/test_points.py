@@ -9,8 +9,8 @@ from harness.core.points import Points
 from harness.core.protocols import FaultContext
 from harness.core.values import freeze
 from harness.nemesis.points.crashes import KILL, LOAD, POWER, Step
-from harness.nemesis.points.functions import read_step
 from harness.nemesis.points.visitor import Visitor, Visits
+from harness.optional.threads.crashes import read_step
 from tests.support.fakes import FakeCluster, FakeTarget, run
 
 

@@ -26,7 +26,7 @@ from harness.core.values import Value
 from harness.nemesis.faults import REFUSED, having, reasons
 from harness.nemesis.planner import log_uniform
 from harness.nemesis.points.crashes import Crashes, CrashVisitor, Step
-from harness.nemesis.points.holds import TracingFault, control_of
+from harness.optional.threads.holds import TracingFault, control_of
 
 CRASH_AT = "crash at "
 """Tells the points of crashes from those of holds."""
