@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from functools import partial
 
+from harness.core import optional
 from harness.core.capabilities.threads import THREADS
 from harness.core.errors import EnvironmentFailure
 from harness.core.faults import SILENT, Effect, FaultSpec, Proof
@@ -29,7 +30,6 @@ from harness.nemesis.kill import Kill
 from harness.nemesis.planner import Draft, Story
 from harness.nemesis.restart import SIGNAL_LIMIT_S, RollingFault, paused_or_gone
 from harness.nemesis.selectors import PAUSED, WHO, ServerFault
-from harness.optional.threads.holds import ThreadsFault
 
 UNDO_LIMIT_S = 10.0
 
@@ -128,5 +128,5 @@ class Pause(Kill):
 
     def fault(self, spec: FaultSpec) -> Fault:
         if spec.params.get("how") == THREADS:
-            return read(spec, ThreadsFault)
+            return read(spec, optional.ThreadsFault)
         return read(spec, RollingFault if "pause_ms" in spec.params else PauseFault)

@@ -19,7 +19,6 @@ from harness.core.results.setup import REPLAYS
 from harness.core.run import RunRecord
 from harness.core.verdict import Verdict
 from harness.core.walks import story_of
-from harness.optional.sql.published_bugs import published_bug
 from harness.privacy.public import has_secret
 from harness.reports import findings
 from harness.reports.words import clean, folder_command, path_words, run_command
@@ -162,7 +161,7 @@ def _for_further_finding(record: RunRecord, found: dict[str, Command]) -> dict[s
 def _with_other_setting(record: RunRecord, plan: Plan) -> Command | None:
     """A run without the setting that probably decided the outcome."""
     spec = plan.spec
-    if bug := published_bug(record.ending.cause):
+    if bug := findings.published_bug(record.ending.cause):
         others = replace(spec, sql_variety=bug.left_out_of(spec.sql_variety))
         command = run_command(replace(plan, spec=others))
         return Command("Test the other SQL", command, "Leaves out what the published bug needs.")

@@ -6,6 +6,8 @@ import shlex
 from collections.abc import Iterable
 from pathlib import Path
 
+from harness.core import optional
+from harness.core.results.causes import UNPROTECTED_UPSERT, Cause
 from harness.core.results.defects import Absent, Defect, doubt_as_finding
 from harness.core.results.finding_files import file_of
 from harness.core.results.outcome import RunOutcome
@@ -119,3 +121,8 @@ def to_data(defect: Defect) -> dict[str, object]:
         "accepted": defect.accepted or None,
         "outside_scope": defect.outside or None,
     }
+
+
+def published_bug(cause: Cause | None) -> optional.PublishedBug | None:
+    """The published bug that a cause stands for. None for all other causes."""
+    return optional.UPSERT_READ if cause and cause.id == UNPROTECTED_UPSERT else None

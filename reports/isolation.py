@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from harness.core import optional
 from harness.core.faults import FaultRecord
 from harness.core.findings import finding
 from harness.core.history.columns import having
@@ -19,7 +20,7 @@ from harness.core.results.defects import leading_violation
 from harness.core.results.extras import Extras
 from harness.core.results.finding_files import file_of
 from harness.core.run import RunRecord
-from harness.core.transactions import ShownTransaction
+from harness.core.transactions import READ, SELECT, Dependency, ShownTransaction, Step
 from harness.core.verdict import Anomaly, CheckResult, Verdict, gravity
 from harness.reports.counterexample import MOST_FAULTS, overlaps
 from harness.reports.words import fault_words, kind_words, shorten
@@ -27,8 +28,8 @@ from harness.reports.words import fault_words, kind_words, shorten
 if TYPE_CHECKING:
     import networkx as nx
 
-    from harness.optional.sql.reports.script import Database
-
+BEGIN, END = -1, 1 << 30
+"""The places of the first and the last statement of a transaction."""
 SCRIPT_FILE = "anomaly.sql"
 """The name of the script in the folder of a run."""
 LONGEST_STATEMENT = 5000
@@ -63,23 +64,20 @@ class Proof:
     anomaly: Anomaly
     operations: Mapping[int, Operation]
     faults: tuple[FaultRecord, ...]
-    database: Database
+    database: optional.Database
     extras: Extras = field(default_factory=Extras, compare=False)
 
     @classmethod
     def of(cls, anomaly: Anomaly, promise: str, record: RunRecord | None) -> Proof:
         """The proof of an anomaly. Without the ``record``, processes and times are not known."""
-        from harness.optional.sql.reports.script import Database  # Most histories need no SQL.
-        from harness.optional.sql.reports.statements import Ran, what_ran
-
         wanted = [it.index for it in anomaly.transactions]
         found = having(record.history.operations, "index", wanted) if record else ()
-        ran = Ran()
+        ran = optional.Ran()
         if record and record.transcripts:
             bystander = anomaly.played.bystander if anomaly.played else None
-            read = partial(what_ran, anomaly, record, bystander)
+            read = partial(optional.what_ran, anomaly, record, bystander)
             ran = record.extras.attempt("SQL of the transactions", read, ran)
-        database = Database.of(record.plan if record else None, promise, ran)
+        database = optional.Database.of(record.plan if record else None, promise, ran)
         faults = tuple(
             fault
             for fault in (record.ordinary_faults if record else ())
@@ -157,15 +155,13 @@ class Proof:
         return self.extras.attempt(f"SQL script of {self.anomaly.kind}", self._script, "")
 
     def _script(self) -> str:
-        from harness.optional.sql.reports.script import script
-
         why = [
             self.heading,
             *self.reasons,
             self.conclusion,
             *(f"This was {it}." for it in self.during),
         ]
-        return script(self.anomaly, self.operations, self.database, why)
+        return optional.script(self.anomaly, self.operations, self.database, why)
 
     def script_file(self, folder: Path, finding: str = "") -> Path | None:
         """The file in a run's folder that has this script. Another promise has another script."""
@@ -281,3 +277,30 @@ def cycle_graph(anomaly: Anomaly | None) -> nx.DiGraph[int]:
                 edge.before, edge.after, kind=edge.kind, key=edge.key, reason=edge.reason
             )
     return graph
+
+
+def places(dependency: Dependency, transactions: Sequence[ShownTransaction]) -> tuple[int, int]:
+    """The places of the two steps that show a dependency.
+
+    They are END and BEGIN if the dependency is about the transactions as a whole.
+    """
+    steps = {it.index: it.steps for it in transactions}
+    kind, key = dependency.kind.rpartition("-")[2], dependency.key
+    if kind not in ("ww", "wr", "rw"):
+        return END, BEGIN
+
+    def having(index: int, access: str) -> list[int]:
+        own = [*enumerate(steps.get(index, ()))]
+        on_key = [n for n, it in own if it[1] == key and is_read(it) == (access == "r")]
+        selects = [n for n, it in own if it[0] == SELECT and access == "r"]
+        return (selects or on_key) if "predicate" in dependency.kind else (on_key or selects)
+
+    before, after = having(dependency.before, kind[0]), having(dependency.after, kind[1])
+    # Others see the last write of a transaction, and its last read sees the most.
+    first = before[0 if kind == "rw" else -1] if before else END
+    return first, after[-1 if kind == "wr" else 0] if after else BEGIN
+
+
+def is_read(step: Step) -> bool:
+    """Whether a step reads a key or a predicate."""
+    return step[0] in (READ, SELECT)

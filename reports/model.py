@@ -16,6 +16,7 @@ from harness.analysis.operation_context import (
     write_of,
 )
 from harness.analysis.power_losses import undone_words
+from harness.core import optional
 from harness.core.aims import takes_turns
 from harness.core.effects import Effect
 from harness.core.faults import FaultRecord, called_during
@@ -35,7 +36,6 @@ from harness.core.run import RunRecord
 from harness.core.units import show_ms
 from harness.core.verdict import Anomaly, CheckResult, Verdict
 from harness.core.walks import story_of, walks_of
-from harness.optional.sql.published_bugs import PublishedBug, published_bug
 from harness.privacy.public import public_record
 from harness.reports import findings
 from harness.reports.commands import Command, commands_for
@@ -43,6 +43,7 @@ from harness.reports.copies import FollowedWrite
 from harness.reports.counterexample import MOST_DRAWN, Counterexample, counterexample_of
 from harness.reports.evidence import Evidence, evidence_of
 from harness.reports.figures import is_mismatch
+from harness.reports.findings import published_bug
 from harness.reports.isolation import Isolation, Proof, isolation_of
 from harness.reports.node_states import with_deaths
 from harness.reports.probability import Curve
@@ -288,7 +289,7 @@ class Report:
         return clean(cause.trace) if cause and self.anomaly else ""
 
     @property
-    def published(self) -> PublishedBug | None:
+    def published(self) -> optional.PublishedBug | None:
         """The published bug that explains the violation, if there is one."""
         return published_bug(self.record.ending.cause) if self.anomaly else None
 

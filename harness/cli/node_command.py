@@ -27,14 +27,16 @@ from harness.runs.execute import completed, run_quietly
 from harness.store.layout import NODES
 
 
-def run_at(then: RunRecord, order: Order, *, as_json: bool) -> ExitCode:
-    """Repeats a run up to the order, and prints the output of its command on each node."""
+def run_at(
+    then: RunRecord, at_ns: int, command: str, nodes: tuple[str, ...], *, as_json: bool
+) -> ExitCode:
+    """Repeats a run up to a moment, and prints the output of a command on each node."""
     run = repetition(then)
-    for node in sorted({*order.nodes} - {*run.plan.nodes}):
+    for node in sorted({*nodes} - {*run.plan.nodes}):
         raise unknown("node", node, run.plan.nodes)
-    if order.at_ns >= then.duration_ns:
+    if at_ns >= then.duration_ns:
         raise UsageError(f"The run ended at {instant(then.duration_ns)}. Pass an earlier --until.")
-    order = replace(order, nodes=order.nodes or run.plan.nodes)
+    order = Order(at_ns, command=command, nodes=nodes or run.plan.nodes)
     found = {}
     with TemporaryDirectory(prefix="harness-") as scratch:
         now = completed(run_quietly(replace(run, orders=(order,)), Path(scratch), _show, ()))
@@ -43,22 +45,22 @@ def run_at(then: RunRecord, order: Order, *, as_json: bool) -> ExitCode:
             if not all(it.exists() for it in paths):
                 raise EnvironmentFailure(f"The run ended before the command. {now.ending.sentence}")
             found[node] = [it.read_text(errors="replace") for it in paths]
-    if not is_same_until(then, now, order.at_ns):
+    if not is_same_until(then, now, at_ns):
         raise EnvironmentFailure("The run does not repeat exactly. Remove --exec to see why.")
     for node, (status, output, logged) in found.items():
         say(
             "",
-            f"{node} at {instant(order.at_ns)}, exit code {status}:",
+            f"{node} at {instant(at_ns)}, exit code {status}:",
             *output.expandtabs().splitlines(),
         )
         if logged:
             say(f"{node} logged meanwhile:", *logged.expandtabs().splitlines())
     if as_json:
-        nodes = {
+        printed = {
             node: {"exit_code": int(status), "output": output, "logged": logged}
             for node, (status, output, logged) in found.items()
         }
-        say_json(exit_code=ExitCode.VALID, nodes=nodes)
+        say_json(exit_code=ExitCode.VALID, nodes=printed)
     return ExitCode.VALID
 
 

@@ -6,6 +6,7 @@ from abc import ABC, abstractmethod
 from dataclasses import dataclass, replace
 from pathlib import Path
 
+from harness.core import optional
 from harness.core.modes import mode_of_run
 from harness.core.operations import Operation, Outcome
 from harness.core.plan import VM, Plan
@@ -16,8 +17,6 @@ from harness.debug.course import Course
 from harness.debug.wanted import violations, wanted_of, worst_violation
 from harness.engine import PreparedRun
 from harness.engine.clients.scripts import Divergence, divergence, script_of
-from harness.optional.vm import replay as vm
-from harness.optional.vm.recipe import Recipe, outputs_of
 from harness.reports.words import instant, kind_words, outcome
 from harness.runs.execute import going_on, run_once
 from harness.runs.plan.prepare import plan_of, prepare_again
@@ -109,7 +108,7 @@ def replay_of(then: RunRecord, *, yes: bool) -> Replay:
     """The replay that suits a run. ``yes`` allows faults on other machines."""
     mode = mode_of_run(then)
     if then.plan and then.plan.runtime == VM:
-        return _InVm(then)
+        return optional.VmReplay(then)
     if then.plan and mode.restores_disks:
         seed = then.crash.seed if then.crash else then.plan.spec.seed
         return _OfCrash(then, replace(then.plan, spec=replace(then.plan.spec, seed=seed)))
@@ -162,48 +161,8 @@ class _Simulated(Replay):
         return _same_bytes(self.then, now, self.plan)
 
 
-class _InVm(Replay):
-    """Gives an emulated machine the recorded inputs."""
-
-    is_exact = True
-
-    def __init__(self, then: RunRecord) -> None:
-        self._repetition = vm.repetition(then)
-        super().__init__(then, self._repetition.plan)
-
-    def prepare(self) -> PreparedRun:
-        return self._repetition
-
-    def compare(self, now: RunRecord) -> Replayed:
-        if now.ending.command_exit_code is ExitCode.INTERRUPTED:
-            return self._same_answers(now)
-        return _same_files(self.then, now)
-
-
 def _verdicts(then: RunRecord, now: RunRecord) -> str:
     return f"before: {outcome(then.ending.word)}, now: {outcome(now.ending.word)}"
-
-
-def _same_files(then: RunRecord, now: RunRecord) -> Replayed:
-    code, why = now.ending.command_exit_code, [*vm.changed_inputs(then.folder)]
-    before, after = Recipe.load(then.folder), Recipe.load(now.folder)
-    where = vm.first_difference(then.folder, now.folder)
-    if where is None:
-        words = "The run repeated exactly: the history, the faults and the logs have the same bytes"
-        end = "." if before.outputs else ", as far as the original run got."
-        return Replayed(now, True, (*why, words + end), code)
-    why.append(f"The run differs first in {where}")
-    if not after.outputs:
-        why.append("The repetition ended early.")
-    elif before.outputs and before.outputs != outputs_of(then.folder):
-        why.append("The files of the original run were changed after it had ended.")
-    elif others := changed(then.plan.versions if then.plan else {}):
-        why.append(f"The two runs used different versions: {'; '.join(others)}.")
-    elif before.qemu == after.qemu:
-        why.append("The inputs are the same. This is a bug in the harness: please report it.")
-        code = worst_exit((code, ExitCode.INTERNAL))
-    # Another run that passes says nothing about the original one.
-    return Replayed(now, False, tuple(why), worst_exit((code, ExitCode.INADEQUATE)))
 
 
 def _same_bytes(then: RunRecord, now: RunRecord, plan: Plan) -> Replayed:

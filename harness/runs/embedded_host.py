@@ -13,9 +13,8 @@ from importlib import import_module
 from operator import attrgetter
 
 from harness.agent.servers.forks import serve_forks
+from harness.core import optional
 from harness.core.clients.user_code import add_user_class, import_file
-from harness.optional.sql.adapter.url import Url
-from harness.optional.sql.embedded import UrlDatabase
 from harness.target.adapters.custom.shared_program import SharedProgram
 from harness.target.adapters.embedded.host import EmbeddedNode, crash, exit_like, serve
 from harness.target.adapters.embedded.wire import VARIABLE, Library
@@ -47,10 +46,10 @@ def _load(library: Library, data: str) -> object:
     if library.argv:
         return type("Program", (_Program,), {"argv": library.argv})
     if library.url:
-        url = Url.parse(library.url)
+        url = optional.Url.parse(library.url)
         url = replace(url, database=url.database.replace("{data}", data))
         import_module(url.dialect.driver)
-        return lambda _node: UrlDatabase(url)
+        return lambda _node: optional.UrlDatabase(url)
     module, file, name = library.source
     kind = attrgetter(name)(import_module(module) if "." in module else import_file(file, "class"))
     add_user_class(kind)

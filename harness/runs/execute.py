@@ -20,6 +20,7 @@ from harness import reports
 from harness.analysis.overload import unless_unfinished
 from harness.checker.raft.invariants.checks import unplanned
 from harness.checker.service.checks import service_results
+from harness.core import optional
 from harness.core.application import Application
 from harness.core.clients.user_code import blamed, save_details
 from harness.core.errors import UsageError
@@ -160,11 +161,7 @@ def run_quietly(
         folder.save_plan(plan, WorkloadTraits.of(run.workload).defines)
         observer(RunStarted(plan, folder.path))
         if plan.runtime == VM:
-            from harness.optional.vm.host import (
-                conduct_in_vm,  # Other runs start sooner without it.
-            )
-
-            conducted = conduct_in_vm(run, folder, observer, stop)
+            conducted = optional.conduct_in_vm(run, folder, observer, stop)
         else:
             folder.reserve_space()
             with Alarm() as alarm, local_homes(folder.nodes, plan.runtime, folder.copy_homes):
@@ -270,8 +267,6 @@ def _search(
     loop: Interruptible,
 ) -> Recording:
     """Searches crash states, and stores the findings, even after an interruption."""
-    from harness.optional.crashes.results import store  # Other runs start sooner without them.
-    from harness.optional.crashes.runner import Runner
 
     def judge(further: RunFolder, recorded: Recording) -> RunRecord:
         application = WorkloadTraits.of(run.workload).application
@@ -285,10 +280,10 @@ def _search(
             folder(event)
 
     done = Recording()
-    runner = Runner(run, folder.nodes, Journal(keep_notes, setup, observer), (0, run.jobs))
+    runner = optional.Runner(run, folder.nodes, Journal(keep_notes, setup, observer), (0, run.jobs))
     _in_loop(runner.conduct, run, folder, done, loop)
     if runner.search:
-        store(runner, folder, done, judge)
+        optional.store_search(runner, folder, done, judge)
     return done
 
 

@@ -3,7 +3,7 @@
 - ``docker``: containers.
 - ``netns``: network namespaces.
 - ``sim``: a deterministic simulation.
-- ``maelstrom``: programs that speak Maelstrom's protocol on standard input and output.
+- ``remote``: machines that SSH reaches, and Kubernetes. Only their entry points lead there.
 
 ``docker`` and ``netns`` control their nodes through the same agent (:mod:`harness.agent`) with the
 same code (:mod:`harness.runtime.controls`).

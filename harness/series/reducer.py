@@ -9,6 +9,7 @@ from datetime import datetime
 from math import ceil
 from statistics import median
 
+from harness.core import optional
 from harness.core.plan import Plan
 from harness.core.results.defects import Defect
 from harness.core.run import RunRecord
@@ -21,7 +22,6 @@ from harness.debug.shrink.walk_shrinking import PlanSearch
 from harness.debug.shrink.walk_trials import WalkTrial, rate_of
 from harness.debug.shrink.walk_variations import Variations
 from harness.debug.wanted import Shown, Wanted, worst_violation
-from harness.optional.crashes.suspects import suspected_syncs
 from harness.reports.words import counted
 from harness.series.crowding import Crowding
 from harness.suite_results.campaign import RunSummary
@@ -137,7 +137,9 @@ class Reducer:
             return None
         record = self.record_of(best.failure)
         is_at_work = best.loses_power_at_work or not best.steps
-        syncs = suspected_syncs(record, self.wanted.anomalies(record)[0], only_folders=is_at_work)
+        syncs = optional.suspected_syncs(
+            record, self.wanted.anomalies(record)[0], only_folders=is_at_work
+        )
         return Needs(best, self.search.trials, syncs)
 
     def obstacle(self) -> str:

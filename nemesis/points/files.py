@@ -13,18 +13,19 @@ from dataclasses import dataclass
 from random import Random
 from typing import cast
 
+from harness.core import optional
 from harness.core.cluster.disks import Aim, AimsAtPoints
 from harness.core.errors import UsageError
-from harness.core.faults import TOO_LATE, Proof
+from harness.core.faults import TOO_LATE, FaultSpec, Proof
 from harness.core.points import DURING, LOAD, RECOVERY
 from harness.core.protocols import Fault, FaultContext, Variant
 from harness.core.util.reference_counts import NO_NEW_CALLS, NO_WRITES
 from harness.core.values import Value
 from harness.nemesis.disk import disks_of
+from harness.nemesis.faults import read
 from harness.nemesis.planner import Draft, Family
 from harness.nemesis.points.crashes import Crashes, CrashVisitor, Step
 from harness.nemesis.rounds.random_crash import RandomCrashFault, stalls_of
-from harness.optional.threads.crashes import FunctionCrashFault
 
 
 class FilePoints:
@@ -106,7 +107,6 @@ class Crash(Family):
     letter = "G"
     loses_unsynced = True
     injection = CrashFault
-    others: Mapping[str, type[Fault]] = {"function": FunctionCrashFault}
     weight = 6
     variants: Mapping[str, Variant] = {
         "mixed": Variant("servers are killed or lose their power", every_second=True),
@@ -132,6 +132,10 @@ class Crash(Family):
             "round_ms": draft.rng.randint(250, 700),
             "seed": draft.rng.getrandbits(30),
         }
+
+    def fault(self, spec: FaultSpec) -> Fault:
+        is_at_function = spec.params.get("how") == "function"
+        return read(spec, optional.FunctionCrashFault if is_at_function else CrashFault)
 
     def with_values(
         self, drawn: Mapping[str, Value], given: Mapping[str, Value]

@@ -10,8 +10,7 @@ from markupsafe import Markup
 
 from harness.core.transactions import Dependency, ShownTransaction
 from harness.core.values import show
-from harness.optional.sql.reports.interleaving import BEGIN, END, places
-from harness.reports.isolation import Proof
+from harness.reports.isolation import BEGIN, END, Proof, places
 from harness.reports.pages.svg import Picture, number, text_width
 from harness.reports.words import counted, numeral, shorten, without_middle
 

@@ -11,10 +11,9 @@ from pathlib import Path
 from harness.core.results.causes import Cause
 from harness.core.results.outcome import RunOutcome
 from harness.core.verdict import ExitCode
-from harness.optional.sql.published_bugs import published_bug
-from harness.optional.sql.variety import WITHOUT
 from harness.reports import findings, reduction
 from harness.reports.exports import checklist, suites
+from harness.reports.findings import published_bug
 from harness.reports.screen import HEIGHT, height, title_line, wrapped
 from harness.reports.textline import WIDTH
 from harness.reports.words import (
@@ -254,7 +253,7 @@ class Summary:
         worst = failures[0]
         which = "the first" if len(failures) > 1 else "it"
         if bug := published_bug(Cause(worst.cause)):
-            option = f"--sql-variety {WITHOUT}{bug.variety}"
+            option = f"--sql-variety {','.join(bug.left_out_of(()))}"
             yield "Next: Test the other SQL", f"add {option} to the command"
         elif command := suites.bisect_command(worst, self.out):
             yield f"Next: Bisect {which}", command

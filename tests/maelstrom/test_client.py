@@ -13,7 +13,7 @@ from harness.core.protocols import TargetOptions
 from harness.core.values import Value
 from harness.optional.maelstrom import target as maelstrom
 from harness.optional.maelstrom.target import PROTOCOLS, completion, grid, request
-from harness.optional.maelstrom.workloads import WORKLOADS
+from harness.optional.maelstrom.workloads import MAELSTROM_WORKLOADS
 
 OK, FAIL, INFO = Outcome.OK, Outcome.FAIL, Outcome.INFO
 READ, CAS, WRITE = Call("read", "k7"), Call("cas", "k7", (1, 2)), Call("write", "k7", 1)
@@ -81,7 +81,7 @@ def test_neighbours_stand_in_a_grid() -> None:
 
 
 def test_the_target_supports_every_workload() -> None:
-    assert PROTOCOLS.keys() == WORKLOADS.keys()
+    assert PROTOCOLS.keys() == MAELSTROM_WORKLOADS.keys()
 
 
 def test_nodes_that_all_time_out_do_not_count_as_agreeing(monkeypatch):

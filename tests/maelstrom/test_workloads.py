@@ -12,7 +12,7 @@ from harness.core.protocols import Evidence, Limits, WorkloadOptions
 from harness.core.util.rng import derive
 from harness.core.values import Value
 from harness.core.verdict import Verdict
-from harness.optional.maelstrom.workloads import WORKLOADS
+from harness.optional.maelstrom.workloads import MAELSTROM_WORKLOADS
 
 NODES = ("n0", "n1")
 
@@ -62,9 +62,9 @@ def test_an_echo_is_what_was_sent() -> None:
     assert verdict("echo", (sent, "a", "n0"), (sent, "b", "n1")) is Verdict.INVALID
 
 
-@pytest.mark.parametrize("name", sorted(WORKLOADS.keys() - {"kafka"}))  # see tests/logs
+@pytest.mark.parametrize("name", sorted(MAELSTROM_WORKLOADS.keys() - {"kafka"}))  # see tests/logs
 def test_workloads_call_their_functions_and_read_from_every_node_at_the_end(name: str) -> None:
-    made = WORKLOADS[name](derive(1, "workload"), WorkloadOptions(NODES, 4))
+    made = MAELSTROM_WORKLOADS[name](derive(1, "workload"), WorkloadOptions(NODES, 4))
     calls = [made.next(number % 4) for number in range(400)]
     assert {it.f for it in calls if it is not None} == made.functions
     added = [it.value for it in calls if it is not None and it.f == "add"]

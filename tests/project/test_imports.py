@@ -6,9 +6,12 @@ import ast
 import subprocess
 import sys
 from collections.abc import Iterator
+from importlib import import_module
 from pathlib import Path
 
 import pytest
+
+from harness.core import optional
 
 ROOT = Path(__file__).parents[2]
 
@@ -100,3 +103,14 @@ def test_the_live_check_starts_without_the_engine() -> None:
     code = "import sys, harness.runs.judge.live_process; print(*sys.modules)"
     loaded = subprocess.check_output([sys.executable, "-c", code], text=True).split()
     assert {"asyncio", "harness.engine", "harness.store"}.isdisjoint(loaded)
+
+
+def test_type_checkers_see_the_optional_names_that_runs_get() -> None:
+    tree = ast.parse(Path(optional.__file__).read_text())
+    declared = {
+        alias.name: getattr(import_module(node.module), alias.name)
+        for node in ast.walk(tree)
+        if isinstance(node, ast.ImportFrom) and node.module.startswith("harness.")
+        for alias in node.names
+    }
+    assert declared == {name: getattr(optional, name) for name in optional.MODULES}

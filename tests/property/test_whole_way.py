@@ -144,7 +144,7 @@ def _as_run(path: Path, model: str, promise: str, rng: Random) -> RunRecord:
 @cache
 def _workloads() -> list[Any]:
     return [plugins.load("workloads", name) for name in plugins.found("workloads")] + [
-        *maelstrom.WORKLOADS.values()
+        *maelstrom.MAELSTROM_WORKLOADS.values()
     ]
 
 

@@ -26,9 +26,10 @@ from harness.checker.causes import (
 from harness.checker.causes.assertions import failed_assertion
 from harness.checker.causes.broken_files import broken_file
 from harness.checker.causes.choice import Basis, Row, choose
-from harness.checker.causes.transactions import published, weaker_than_promised
+from harness.checker.causes.transactions import weaker_than_promised
 from harness.checker.explain.doubts import doubts
-from harness.core import findings
+from harness.core import findings, optional
+from harness.core.capabilities.threads import has_holds
 from harness.core.findings import Family
 from harness.core.history.payloads import EMPTY, LARGE, Payloads
 from harness.core.results import causes
@@ -39,7 +40,6 @@ from harness.core.results.likeness import Likeness, is_repetition
 from harness.core.run import RunRecord
 from harness.core.units import show_ms
 from harness.core.verdict import Anomaly, gravest
-from harness.optional.threads import causes as holds
 
 
 def likely_cause(record: RunRecord, anomaly: Anomaly | None = None, *further: Row) -> Cause:
@@ -104,9 +104,7 @@ def _first_breach(record: RunRecord, anomaly: Anomaly) -> Cause | None:
     """Rule: the traces show the step at which a node first broke a rule of Raft or of storage."""
     if not record.traces:
         return None
-    from harness.optional.raft_rules.survey import first_mistake  # `harness check` starts sooner
-
-    if (breach := first_mistake(record, anomaly)) is None:
+    if (breach := optional.first_mistake(record, anomaly)) is None:
         return None
     cause = breach.cause()
     is_from_log = cause.id in (causes.EXITS, findings.SERVER_CRASHED)
@@ -135,6 +133,18 @@ def _first_violation(record: RunRecord, anomaly: Anomaly) -> Cause | None:
     return None
 
 
+def _only_held_point(record: RunRecord, anomaly: Anomaly) -> Cause | None:
+    return optional.only_held_point(record, anomaly) if has_holds(record.faults) else None
+
+
+def _several_held_points(record: RunRecord, anomaly: Anomaly) -> Cause | None:
+    return optional.several_held_points(record, anomaly) if has_holds(record.faults) else None
+
+
+def _published(record: RunRecord, anomaly: Anomaly) -> Cause | None:
+    return optional.published(record, anomaly) if anomaly.cycle else None
+
+
 _LOST_OR_DOUBLED = (Family.LOST, Family.DIFFERENT, Family.DOUBLED, Family.DELIVERY)
 EARLY_ANSWERS = (
     Row(Basis.TIMES, losses.discarded_writes, refuted_by="majority-commit", reads_keys=True),
@@ -148,7 +158,7 @@ RULES = (
     Row(Basis.TESTED, _crash_state),
     Row(Basis.STATED, lambda _record, anomaly: failed_assertion(anomaly)),
     Row(Basis.STATED, weaker_than_promised, is_final=True),
-    Row(Basis.STATED, published),
+    Row(Basis.STATED, _published),
     Row(Basis.TRACES, _first_breach),
     Row(Basis.TRACES, servers.lost_disk),
     Row(Basis.TRACES, servers.elections_while_cut_off),
@@ -178,11 +188,11 @@ RULES = (
     Row(Basis.TIMES, races.race_on_one_node, reads_keys=True),
     # A write with few copies explains an old read only if the reading node does not.
     Row(Basis.TIMES, copies.wrong_step, (Family.READS,)),
-    Row(Basis.TIMES, holds.only_held_point),
+    Row(Basis.TIMES, _only_held_point),
     Row(Basis.TIMES, requests.perhaps_retried),
     Row(Basis.TIMES, servers.file_behind_harm),
     Row(Basis.HINT, _empty_value),
-    Row(Basis.HINT, holds.several_held_points),
+    Row(Basis.HINT, _several_held_points),
     Row(Basis.HINT, copies.story),
 )
 """The traces come before the history, because a node errs before a client can see it."""

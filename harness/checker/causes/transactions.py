@@ -7,17 +7,14 @@ from dataclasses import replace
 from itertools import count
 
 from harness.checker.transactions.steps import WRITES, steps_of
-from harness.core import findings
+from harness.core import findings, optional
 from harness.core.findings import Severity, finding
-from harness.core.history.columns import having
-from harness.core.isolation import SNAPSHOT_ISOLATION, level_words
+from harness.core.isolation import level_words
 from harness.core.operations import Call, History, Operation, Outcome
 from harness.core.results.causes import Cause
 from harness.core.run import RunRecord
-from harness.core.transactions import APPEND, READ
+from harness.core.transactions import APPEND
 from harness.core.verdict import Anomaly, Verdict
-from harness.optional.sql.dialects import dialect_of_url
-from harness.optional.sql.published_bugs import UPSERT_READ
 
 
 def weaker_than_promised(record: RunRecord, anomaly: Anomaly) -> Cause | None:
@@ -26,7 +23,7 @@ def weaker_than_promised(record: RunRecord, anomaly: Anomaly) -> Cause | None:
         return None
     asked = record.plan.spec.isolation if record.plan else ""
     url = record.plan.spec.sql if record.plan else ""
-    documented = dialect_of_url(url).promises.get(asked, asked) if url else asked
+    documented = optional.dialect_of_url(url).promises.get(asked, asked) if url else asked
     for result in (it for it in record.results if anomaly in it.anomalies):
         if result.strength and result.strength.levels.get(documented) is Verdict.VALID:
             words = (
@@ -35,38 +32,6 @@ def weaker_than_promised(record: RunRecord, anomaly: Anomaly) -> Cause | None:
             )
             return Cause(evidence=(words,))
     return None
-
-
-def published(record: RunRecord, anomaly: Anomaly) -> Cause | None:
-    """Rule: the release has a published bug, and all anomalies of the run need its form of SQL.
-
-    The bug only lets write skew through, which snapshot isolation allows. Any other anomaly, or one
-    without the form, would be another bug, which this cause must not hide.
-    """
-    release = record.settings.values.get("server", "") if record.settings else ""
-    if not (record.plan and anomaly.cycle and UPSERT_READ.affects(release)):
-        return None
-    for result in (one for one in record.results if one.verdict is Verdict.INVALID):
-        levels = result.strength.levels if result.strength else {}
-        if levels.get(SNAPSHOT_ISOLATION, Verdict.INVALID) is Verdict.INVALID:
-            return None
-        if not all(_misses_after_upsert(record, one) for one in result.anomalies):
-            return None
-    return Cause(UPSERT_READ.cause, evidence=(UPSERT_READ.words(record.plan.spec.sql_variety),))
-
-
-def _misses_after_upsert(record: RunRecord, anomaly: Anomaly) -> bool:
-    """Whether a transaction of the cycle missed a write to a key that it read by an upsert."""
-    misses = {(edge.before, edge.key) for edge in anomaly.cycle if edge.kind == "rw"}
-    readers = sorted({index for index, _ in misses})
-    transcripts = record.transcripts(readers) if record.transcripts else {}
-    for reader in having(record.history.operations, "index", [*transcripts]):
-        steps = zip(steps_of(reader), transcripts[reader.index].steps, strict=False)
-        for (name, key, _), sent in steps:
-            is_upsert = any(statement.startswith("INSERT") for statement in sent.statements)
-            if name == READ and is_upsert and (reader.index, key) in misses:
-                return True
-    return False
 
 
 def in_single_steps(record: RunRecord, anomaly: Anomaly) -> tuple[RunRecord, Anomaly]:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple, Protocol, cast
 
 from harness.core.faults import FaultRecord
@@ -94,6 +94,11 @@ def holds_of(fault: FaultRecord) -> Iterator[Hold]:
     if isinstance(stored := fault.took_effect.figures.get(HOLDS), Record):
         for point, holds in stored.items:
             yield from (Hold(point, *hold) for hold in cast(Any, holds))
+
+
+def has_holds(faults: Iterable[FaultRecord]) -> bool:
+    """Whether any of these faults has recorded holds."""
+    return any(HOLDS in fault.took_effect.figures for fault in faults)
 
 
 def place_words(point: str, place: str | None = None) -> str:

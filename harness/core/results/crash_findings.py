@@ -13,6 +13,8 @@ from harness.core.verdict import CheckResult
 
 CRASH_STATES = "crash-states"
 """The name of the check whose result sums up a search."""
+FEWEST_STATES = 10
+"""A search that has tried fewer states, and not all, is too short to count."""
 CRASH_FILE, DATA_FILE, START_FILE = "crash.json", "data.tar.gz", "start-server.sh"
 
 

@@ -10,6 +10,8 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from harness.checker.causes.calls import suspects
+from harness.core import optional
+from harness.core.capabilities.threads import has_holds
 from harness.core.errors import DiskFull, EnvironmentFailure, UsageError
 from harness.core.operations import Operation
 from harness.core.plan import Plan
@@ -25,7 +27,6 @@ from harness.debug.shrink.walk_shrinking import PlanSearch
 from harness.debug.shrink.walk_trials import seeded
 from harness.debug.wanted import Shown, Wanted
 from harness.engine.clients.scripts import script_of
-from harness.optional.threads.causes import suspected_points
 from harness.reports.words import counted
 from harness.runs.execute import completed, run_quietly
 from harness.runs.plan.prepare import plan_of, prepare_again
@@ -153,7 +154,8 @@ def first_failure(record: RunRecord, wanted: Wanted) -> Failure:
     plan = plan if plan.simulated else replace(plan, patience=1)  # The run has used up that time.
     worst = leading_violation(record.ending.own, record.results)
     steps = tuple(freeze(hit.step) for hit, _ in suspects(record, worst[1])) if worst else ()
-    held = tuple(suspected_points(record, worst[1])) if worst else ()
+    is_held = has_holds(record.faults)
+    held = tuple(optional.suspected_points(record, worst[1])) if worst and is_held else ()
     return replace(failure_of(wanted, plan, record), suspects=steps, held=held)
 
 

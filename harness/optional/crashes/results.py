@@ -12,7 +12,7 @@ from pathlib import Path
 from harness.core.cluster.node_logs import save_times
 from harness.core.events import FaultChanged, LoadBegan, PhaseBegan
 from harness.core.points import LONE_STARTS
-from harness.core.results.crash_findings import CRASH_FILE, CRASH_STATES, START_FILE
+from harness.core.results.crash_findings import CRASH_FILE, CRASH_STATES, FEWEST_STATES, START_FILE
 from harness.core.results.outcome import MORE_TIME
 from harness.core.run import RunRecord
 from harness.core.server_assertions import ASSERTIONS
@@ -40,7 +40,6 @@ from harness.store.layout import LOG
 from harness.store.rehearsal import save_rehearsal
 from harness.store.run import RunFolder
 
-FEWEST_STATES = 10
 ENOUGH_STATES = 100
 """A search that the user has asked for must try this many states, or all. Even a small store has
 about as many kinds of states, and a defect may show in only one of them."""
@@ -48,7 +47,7 @@ ENOUGH_WITH_PEERS = 5
 """On a cluster, each of these states takes seconds. So the points of catch-ups decide instead."""
 
 
-def store(
+def store_search(
     runner: Runner,
     folder: RunFolder,
     done: Recording,

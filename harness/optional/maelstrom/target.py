@@ -27,7 +27,7 @@ from harness.core.protocols import Client, TargetOptions
 from harness.core.simulation import Exchanges
 from harness.core.transactions import LIST_APPEND, RW_REGISTER, TXN
 from harness.core.values import Value, freeze, thaw
-from harness.optional.maelstrom import kafka as maelstrom_kafka
+from harness.optional.maelstrom import kafka
 from harness.target.adapters.custom.command_line import expand
 from harness.target.adapters.custom.steps import answered_steps
 from harness.target.adapters.readiness import STATUS_S, await_ready
@@ -233,8 +233,8 @@ def request(call: Call, *, broadcasts: bool) -> dict[str, object]:
 
     With ``broadcasts``, the call ``add`` becomes the request ``broadcast``.
     """
-    if call.f in maelstrom_kafka.FUNCTIONS:
-        return maelstrom_kafka.request(call)
+    if call.f in kafka.FUNCTIONS:
+        return kafka.request(call)
     value = thaw(call.value)
     # Maelstrom's keys are numbers. The harness's keys are k1, k2, …
     key = {} if call.key is None else {"key": int(str(call.key).removeprefix("k"))}
@@ -281,8 +281,8 @@ def completion(
 
 def _result(call: Call, reply: Mapping[str, Any], broadcasts: bool, model: str | None) -> Value:
     """The result in a successful reply. Raises ValueError with what the reply lacks."""
-    if call.f in maelstrom_kafka.FUNCTIONS:
-        return maelstrom_kafka.result(call, reply)
+    if call.f in kafka.FUNCTIONS:
+        return kafka.result(call, reply)
     if call.f == TXN:
         try:
             return answered_steps(call, reply.get("txn"), model, "")

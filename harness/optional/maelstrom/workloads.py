@@ -130,7 +130,7 @@ class Kafka(Log):
     functions = Log.functions - {CONSUME, TRANSACT}
 
 
-WORKLOADS: Mapping[str, type] = {
+MAELSTROM_WORKLOADS: Mapping[str, type] = {
     "broadcast": Broadcast,
     "echo": Echo,
     "g-counter": GCounter,

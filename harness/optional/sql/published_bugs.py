@@ -5,8 +5,14 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass
 
+from harness.checker.transactions.steps import steps_of
+from harness.core.history.columns import having
+from harness.core.isolation import SNAPSHOT_ISOLATION
 from harness.core.results import causes
 from harness.core.results.causes import Cause
+from harness.core.run import RunRecord
+from harness.core.transactions import READ
+from harness.core.verdict import Anomaly, Verdict
 from harness.optional.sql.variety import GROUPS, WITHOUT, WRITING_READS
 
 
@@ -65,6 +71,33 @@ UPSERT_READ = PublishedBug(
 )
 
 
-def published_bug(cause: Cause | None) -> PublishedBug | None:
-    """The published bug that a cause stands for. None for all other causes."""
-    return UPSERT_READ if cause and cause.id == UPSERT_READ.cause else None
+def published(record: RunRecord, anomaly: Anomaly) -> Cause | None:
+    """Rule: the release has a published bug, and all anomalies of the run need its form of SQL.
+
+    The bug only lets write skew through, which snapshot isolation allows. Any other anomaly, or one
+    without the form, would be another bug, which this cause must not hide.
+    """
+    release = record.settings.values.get("server", "") if record.settings else ""
+    if not (record.plan and anomaly.cycle and UPSERT_READ.affects(release)):
+        return None
+    for result in (one for one in record.results if one.verdict is Verdict.INVALID):
+        levels = result.strength.levels if result.strength else {}
+        if levels.get(SNAPSHOT_ISOLATION, Verdict.INVALID) is Verdict.INVALID:
+            return None
+        if not all(_misses_after_upsert(record, one) for one in result.anomalies):
+            return None
+    return Cause(UPSERT_READ.cause, evidence=(UPSERT_READ.words(record.plan.spec.sql_variety),))
+
+
+def _misses_after_upsert(record: RunRecord, anomaly: Anomaly) -> bool:
+    """Whether a transaction of the cycle missed a write to a key that it read by an upsert."""
+    misses = {(edge.before, edge.key) for edge in anomaly.cycle if edge.kind == "rw"}
+    readers = sorted({index for index, _ in misses})
+    transcripts = record.transcripts(readers) if record.transcripts else {}
+    for reader in having(record.history.operations, "index", [*transcripts]):
+        steps = zip(steps_of(reader), transcripts[reader.index].steps, strict=False)
+        for (name, key, _), sent in steps:
+            is_upsert = any(statement.startswith("INSERT") for statement in sent.statements)
+            if name == READ and is_upsert and (reader.index, key) in misses:
+                return True
+    return False

@@ -11,6 +11,9 @@ from typing import cast
 from harness.core.errors import EnvironmentFailure
 from harness.core.protocols import Target
 from harness.core.run import RunRecord
+from harness.core.verdict import ExitCode, worst_exit
+from harness.debug.replay import Replay, Replayed
+from harness.engine import PreparedRun
 from harness.optional.vm import cache, inputs, kernel
 from harness.optional.vm.recipe import (
     Recipe,
@@ -23,6 +26,7 @@ from harness.optional.vm.recipe import (
 from harness.optional.vm.runtime import VmRuntime, lacks_emulator
 from harness.runs.plan import plugins
 from harness.runs.plan.workload import make_workload
+from harness.runs.versions import changed
 from harness.store.layout import HISTORY
 
 NAMED = 3
@@ -108,3 +112,43 @@ def is_same_until(then: RunRecord, now: RunRecord, at_ns: int) -> bool:
 def _some(paths: list[str]) -> str:
     more = len(paths) - NAMED
     return ", ".join(paths[:NAMED]) + (f" and {more:,} more" if more > 0 else "")
+
+
+class VmReplay(Replay):
+    """Gives an emulated machine the recorded inputs."""
+
+    is_exact = True
+
+    def __init__(self, then: RunRecord) -> None:
+        self._repetition = repetition(then)
+        super().__init__(then, self._repetition.plan)
+
+    def prepare(self) -> PreparedRun:
+        return self._repetition
+
+    def compare(self, now: RunRecord) -> Replayed:
+        if now.ending.command_exit_code is ExitCode.INTERRUPTED:
+            return self._same_answers(now)
+        return _same_files(self.then, now)
+
+
+def _same_files(then: RunRecord, now: RunRecord) -> Replayed:
+    code, why = now.ending.command_exit_code, [*changed_inputs(then.folder)]
+    before, after = Recipe.load(then.folder), Recipe.load(now.folder)
+    where = first_difference(then.folder, now.folder)
+    if where is None:
+        words = "The run repeated exactly: the history, the faults and the logs have the same bytes"
+        end = "." if before.outputs else ", as far as the original run got."
+        return Replayed(now, True, (*why, words + end), code)
+    why.append(f"The run differs first in {where}")
+    if not after.outputs:
+        why.append("The repetition ended early.")
+    elif before.outputs and before.outputs != outputs_of(then.folder):
+        why.append("The files of the original run were changed after it had ended.")
+    elif others := changed(then.plan.versions if then.plan else {}):
+        why.append(f"The two runs used different versions: {'; '.join(others)}.")
+    elif before.qemu == after.qemu:
+        why.append("The inputs are the same. This is a bug in the harness: please report it.")
+        code = worst_exit((code, ExitCode.INTERNAL))
+    # Another run that passes says nothing about the original one.
+    return Replayed(now, False, tuple(why), worst_exit((code, ExitCode.INADEQUATE)))

@@ -17,13 +17,13 @@ from itertools import chain, product, starmap
 from pathlib import Path
 from typing import Any
 
+from harness.core import optional
 from harness.core.cluster.compose_paths import join_paths, split_paths
 from harness.core.cluster.service_commands import SERVICE_KEYS, as_server
 from harness.core.errors import UsageError, unknown
 from harness.core.plan import REFERENCE, RunSpec
 from harness.core.util.depth import MAX_DEPTH, TOO_DEEP, not_too_deep
 from harness.core.util.terminal import terminal
-from harness.optional.sql.adapter.url import without_password
 from harness.runs.plan import plugins
 from harness.runs.plan.config_paths import beside
 from harness.runs.plan.conflicts import DETAILS, STARTS, Conflict, has_own_client
@@ -277,7 +277,7 @@ def _in_words(key: str, value: Any) -> str:
         key, value = "target.server", as_server(value)
     text = ",".join(map(str, value)) or "none" if isinstance(value, list) else str(value)
     if KEYS[key] in ("sql", "sql-replica"):
-        text = without_password(text)
+        text = optional.without_password(text)
     return f"{key.partition('.')[2]}={text}"
 
 

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from enum import Enum, auto
 
+from harness.core import optional
 from harness.core.capabilities.remote import OnOtherMachines
 from harness.core.cluster import Runtime
 from harness.core.errors import UsageError
 from harness.core.plan import FLAGS, RunSpec
-from harness.optional.sql.adapter.url import Url
 from harness.runs.plan import plugins
 from harness.runs.plan.conflicts import STARTS, Conflict, check_options
 from harness.runs.plan.shell_syntax import check_commands
@@ -86,7 +86,7 @@ class Hosting:
             (Place(it) for it in _OPTIONS if getattr(spec, _OPTIONS[it])), Place.LOCAL
         )
         self.remote = self._remote()
-        self.urls = [Url.parse(it) for it in (spec.sql, spec.sql_replica) if it]
+        self.urls = [optional.Url.parse(it) for it in (spec.sql, spec.sql_replica) if it]
         if len({it.dialect.driver for it in self.urls}) > 1:
             raise UsageError("--sql and --sql-replica must name the same kind of database.")
         self.servers = self._servers()

@@ -14,6 +14,7 @@ from math import isfinite
 from pathlib import Path
 from typing import Any, get_type_hints
 
+from harness.core import optional
 from harness.core.application import is_application
 from harness.core.cluster.compose_paths import join_paths
 from harness.core.cluster.service_commands import service_commands
@@ -24,7 +25,6 @@ from harness.core.plan import COMMANDS, Option, RunSpec
 from harness.core.transactions import LIST_APPEND
 from harness.core.units import parse_time
 from harness.core.util.shell_words import in_one_line
-from harness.optional.sql.adapter.url import without_password
 from harness.runs.plan import plugins
 from harness.runs.plan.hosting import is_unmanaged
 from harness.runs.plan.services import with_server, with_services
@@ -127,9 +127,8 @@ def _with_defaults(spec: RunSpec) -> RunSpec:
         spec = replace(spec, runtime="netns")
     if "nemeses" not in spec.given and is_unmanaged(spec):
         spec = replace(spec, nemeses=())
-    return replace(
-        spec, sql=without_password(spec.sql), sql_replica=without_password(spec.sql_replica)
-    )
+    sql, replica = (url and optional.without_password(url) for url in (spec.sql, spec.sql_replica))
+    return replace(spec, sql=sql, sql_replica=replica)
 
 
 def _fitting_workload(client: type | str) -> str:

@@ -18,6 +18,7 @@ from harness.checker.checks.critical_errors import CriticalErrors
 from harness.checker.checks.registry import TRACED, checks_for_promise
 from harness.checker.checks.revisions import RevisionCheck
 from harness.checker.checks.without_quorum import QuorumCheck
+from harness.core import optional
 from harness.core.aims import NEEDS_DISKS
 from harness.core.application import is_application
 from harness.core.capabilities.process_clocks import PROCESS_CLOCKS
@@ -54,8 +55,6 @@ from harness.core.traits import NemesisTraits, RuntimeTraits, TargetTraits, Work
 from harness.core.verdict import LINEARIZABLE
 from harness.engine.clients.moving_nodes import FollowingClient
 from harness.engine.clients.worker import MakeClient
-from harness.optional.sql.adapter.application import ApplicationTarget
-from harness.optional.sql.adapter.target import SqlTarget
 from harness.runs.plan import plugins
 from harness.runs.plan.conflicts import Conflict
 from harness.runs.plan.hosting import Hosting, Servers
@@ -183,8 +182,11 @@ class System(Hosting):
 
     def _target(self, spec: RunSpec, model: str | None, probe: Call | None) -> Target:
         name = "custom" if self.caller else spec.target
-        sql = ApplicationTarget if self.application else SqlTarget
-        kind: Any = sql if self.client is ClientKind.SQL else plugins.load("targets", name)
+        kind: Any
+        if is_sql := self.client is ClientKind.SQL:
+            kind = optional.ApplicationTarget if self.application else optional.SqlTarget
+        else:
+            kind = plugins.load("targets", name)
         # A plug-in may have seeded bugs of its own.
         if "bugs" in spec.given and spec.bugs and name != REFERENCE and _is_ours(kind):
             raise Conflict.of(
@@ -224,13 +226,13 @@ class System(Hosting):
             longest_recovery_s=spec.patience * spec.recovery_timeout_s,
         )
         if spec.is_embedded:
-            options = embedded(options, self._own_caller, is_sql=self.client is ClientKind.SQL)
+            options = embedded(options, self._own_caller, is_sql=is_sql)
         self.callable = options.client
         target: Target = kind(options)
         self._route_calls(target)
         if spec.services:
             cast(CustomTarget, target).node_services = spec.services
-        check_isolation(spec, target, model)
+        check_isolation(spec, target, model, is_sql=is_sql)
         takes_flags = TargetTraits.of(target).takes_flags and self.servers is Servers.BUILT_IN
         if expand_flags(spec.server_flags, ANY_PLACE) and not takes_flags:
             raise UsageError(

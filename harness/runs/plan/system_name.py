@@ -7,11 +7,11 @@ import re
 from collections.abc import Iterator
 from pathlib import Path
 
+from harness.core import optional
 from harness.core.cluster.compose_paths import first_path
 from harness.core.cluster.service_commands import service_commands
 from harness.core.errors import UsageError
 from harness.core.plan import REFERENCE, RunSpec
-from harness.optional.sql.dialects import dialect_of_url
 from harness.target.adapters.custom.command_line import words_of
 
 _LAUNCHER = re.compile(r"(python|pypy|(ba|da|z)?sh|node|java|ruby|perl|dotnet|env|uv|go)[\d.]*")
@@ -40,7 +40,7 @@ def stable_name(spec: RunSpec) -> str:
 
 def _name(spec: RunSpec, *, is_for_ids: bool) -> str:
     if spec.sql and spec.target == REFERENCE:
-        return dialect_of_url(spec.sql).title
+        return optional.dialect_of_url(spec.sql).title
     if not spec.client or spec.target != REFERENCE:
         return spec.target
     names, checkout = [], Path(os.sep)

@@ -34,6 +34,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from harness.core import optional
 from harness.core.errors import UsageError
 from harness.core.isolation import REPEATABLE_READ, SERIALIZABLE, STRICT_SERIALIZABLE
 from harness.core.plan import RunSpec
@@ -41,8 +42,6 @@ from harness.core.protocols import Target
 from harness.core.traits import TargetTraits
 from harness.core.transactions import TRANSACTION_MODELS
 from harness.core.verdict import LINEARIZABLE
-from harness.optional.sql.adapter.target import SqlTarget
-from harness.optional.sql.dialects import dialect_of_url
 from harness.runs.plan.plugins import names_an_application
 
 
@@ -54,7 +53,7 @@ def levels(spec: RunSpec, model: str | None, *, is_sql: bool) -> dict[str, str]:
     """
     level, promise = spec.isolation, spec.promise
     if spec.sql:
-        dialect = dialect_of_url(spec.sql)
+        dialect = optional.dialect_of_url(spec.sql)
         level = level or dialect.default_level
         dialect.begin(level)
     if model in TRANSACTION_MODELS:
@@ -75,22 +74,22 @@ def levels(spec: RunSpec, model: str | None, *, is_sql: bool) -> dict[str, str]:
 
 def _documented(url: str, level: str) -> str:
     """What the level that is asked for promises, according to the vendor."""
-    return dialect_of_url(url).promise(level) if url else level
+    return optional.dialect_of_url(url).promise(level) if url else level
 
 
-def check_isolation(spec: RunSpec, target: Target, model: str | None) -> None:
+def check_isolation(spec: RunSpec, target: Target, model: str | None, *, is_sql: bool) -> None:
     """Makes sure that ``--isolation`` and ``--sql-variety`` have an effect.
 
     Raises:
         UsageError: the target or the workload cannot use them.
     """
-    can_vary = isinstance(target, SqlTarget) and model in TRANSACTION_MODELS
+    can_vary = is_sql and model in TRANSACTION_MODELS
     if "sql_variety" in spec.given and {*spec.sql_variety} - {"all"} and not can_vary:
         raise UsageError(
             "--sql-variety needs --sql or a client with connect(), and --workload "
             f"{' or '.join(TRANSACTION_MODELS)}."
         )
-    if not spec.isolation or isinstance(target, SqlTarget):
+    if not spec.isolation or is_sql:
         return
     if not TargetTraits.of(target).takes_isolation:
         raise UsageError(
@@ -108,7 +107,7 @@ def isolation_notes(spec: RunSpec) -> Iterator[str]:
     """Notes for the plan about the levels that were chosen automatically."""
     if not spec.isolation:
         return
-    dialect = dialect_of_url(spec.sql) if spec.sql else None
+    dialect = optional.dialect_of_url(spec.sql) if spec.sql else None
     if spec.promise == _documented(spec.sql, spec.isolation):
         why = "which the database is asked for"
         if dialect and spec.promise != spec.isolation:

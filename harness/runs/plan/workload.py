@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from harness.checker.models.registry import parse_model
+from harness.core import optional
 from harness.core.errors import UsageError
 from harness.core.history.payloads import FILLING_SHARE, LARGE
 from harness.core.plan import RunSpec
@@ -12,7 +13,6 @@ from harness.core.protocols import HasFunctions, Target, Workload, WorkloadOptio
 from harness.core.traits import TargetTraits, WorkloadTraits
 from harness.core.transactions import TRANSACTION_MODELS
 from harness.core.util.rng import derive
-from harness.optional.maelstrom import workloads as maelstrom
 from harness.runs.plan import plugins
 from harness.workloads.definitions import define_functions
 
@@ -20,7 +20,7 @@ from harness.workloads.definitions import define_functions
 def workload_kind(spec: RunSpec) -> Any:
     """The class of the workload. Raises UsageError if it is unknown."""
     if spec.maelstrom:
-        define_functions(kind := maelstrom.WORKLOADS[spec.workload])
+        define_functions(kind := optional.MAELSTROM_WORKLOADS[spec.workload])
         return kind
     if plugins.names_an_application(spec.workload):
         return plugins.workload(spec.workload)

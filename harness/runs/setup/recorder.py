@@ -15,6 +15,7 @@ from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
+from harness.core import optional
 from harness.core.events import LoadBegan, RunEvent
 from harness.core.plan import VM, Plan
 from harness.core.results.setup import CLIENT, Setup
@@ -116,6 +117,4 @@ class SetupRecorder:
         )
 
     def _guest_kernel(self) -> str:
-        from harness.optional.vm.recipe import Recipe  # Other runs start sooner without it.
-
-        return Path(Recipe.load(self._folder).start[0]).name
+        return Path(optional.Recipe.load(self._folder).start[0]).name

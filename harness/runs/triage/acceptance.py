@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import replace
 
+from harness.core import optional
 from harness.core.findings import DOES_NOT_START_AGAIN
 from harness.core.results.crash_findings import Diagnosis
 from harness.core.results.defects import Defect, doubt_as_finding, ordered
@@ -64,9 +65,7 @@ def missing_syncs(
         return diagnosis.added_syncs if diagnosis.repair else ()
     if anomaly.kind != DOES_NOT_START_AGAIN:
         return ()
-    from harness.optional.crashes.suspects import undone_before_exit  # It loads slowly.
-
-    return undone_before_exit(record, anomaly)
+    return optional.undone_before_exit(record, anomaly)
 
 
 def _each_once(defects: Iterable[Defect]) -> tuple[Defect, ...]:

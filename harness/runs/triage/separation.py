@@ -16,7 +16,7 @@ from math import inf
 from typing import TYPE_CHECKING
 
 from harness.analysis.operation_context import in_traces
-from harness.core import findings
+from harness.core import findings, optional
 from harness.core.findings import Severity
 from harness.core.results.causes import Cause
 from harness.core.results.crash_findings import CRASH_STATES
@@ -97,9 +97,7 @@ def _examined(record: RunRecord) -> Iterator[Anomaly]:
 
 def _of_rules(record: RunRecord, worst: Part) -> tuple[list[Part], Cause | None]:
     """A part for each mistake in the traces, and the cause that explains wrong logs, if any."""
-    from harness.optional.raft_rules.survey import mistakes  # `harness check` starts sooner.
-
-    found, name = mistakes(record), worst.cause.id
+    found, name = optional.mistakes(record), worst.cause.id
     fitting = [one for one in found if one.breach.rule.cause == name]
     own = next(iter(fitting or [one for one in found if name in one.leads_to]), None)
     parts = [replace(worst, rule=own.breach.rule.id if own else "")]

@@ -11,6 +11,7 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
+from harness.core import optional
 from harness.core.results.defects import ordered
 from harness.core.run import RunRecord
 from harness.runs.triage.acceptance import accept, accept_doubts, note_absent
@@ -32,9 +33,7 @@ def _play_scripts(record: RunRecord, context: Context) -> RunRecord:
     anomalies = (anomaly for result in record.results for anomaly in result.anomalies)
     if not context.run or record.crash or not any(anomaly.transactions for anomaly in anomalies):
         return record
-    from harness.optional.sql.play_scripts import with_played_scripts  # It loads slowly.
-
-    return with_played_scripts(context.run, record, context.stop)
+    return optional.with_played_scripts(context.run, record, context.stop)
 
 
 def _find_needed(record: RunRecord, context: Context) -> RunRecord:

@@ -21,10 +21,10 @@ from harness.core.modes import mode_asked_by, mode_of
 from harness.core.nemeses.names import fault_name, parse_fault
 from harness.core.plan import FLAGS, RunSpec
 from harness.core.results.causes import NEVER_SYNCS, NOT_ON_DISK
+from harness.core.results.crash_findings import FEWEST_STATES
 from harness.core.results.defects import Harm
 from harness.core.verdict import ExitCode
 from harness.core.walks import WORKED, Tally
-from harness.optional.crashes.results import FEWEST_STATES
 from harness.runs.plan.all_faults import loses_unsynced, needs_files, spares_servers
 from harness.runs.plan.system import ClientKind
 from harness.series.choice.retirement import Retirement, faults_of

@@ -6,11 +6,11 @@ from collections import Counter
 from collections.abc import Sequence
 from dataclasses import replace
 
+from harness.core import optional
 from harness.core.history.payloads import LARGE, SMALL
 from harness.core.modes import mode_asked_by
 from harness.core.plan import RunSpec
 from harness.core.transactions import LIST_APPEND, TRANSACTION_MODELS
-from harness.optional.sql.variety import GROUPS
 from harness.series.choice.scenarios import LOSSES, PLAIN_LOSSES, READS, Scenario
 from harness.series.choice.search_space import WEIGHTS, SearchSpace, unless_given
 
@@ -68,7 +68,7 @@ class Rotation:
 
     def sql_group(self, spec: RunSpec) -> str:
         """The group of SQL forms for a run."""
-        return min(GROUPS, key=lambda name: self._uses[_sql_context(spec), (name,)])
+        return min(optional.GROUPS, key=lambda name: self._uses[_sql_context(spec), (name,)])
 
     def _workload(self, scenario: Scenario, workloads: Sequence[str]) -> str:
         """A scenario gets one of the workloads that it wants in two of three turns.

@@ -8,6 +8,7 @@ from contextlib import suppress
 from dataclasses import replace
 from typing import Any, cast
 
+from harness.core import optional
 from harness.core.errors import HarnessError
 from harness.core.isolation import READ_COMMITTED, SNAPSHOT_ISOLATION
 from harness.core.modes import mode_asked_by, mode_of
@@ -17,7 +18,6 @@ from harness.core.protocols import HasFunctions, HasLeader
 from harness.core.traits import NemesisTraits, WorkloadTraits
 from harness.core.transactions import CLOSED_PREDICATE, LIST_APPEND, SELECT, TRANSACTION_MODELS
 from harness.nemesis.rounds.base import Steering
-from harness.optional.sql.dialects import dialect_of_url
 from harness.runs.plan import plugins
 from harness.runs.plan.all_faults import has_cluster, suits_services, why_left_out
 from harness.runs.plan.schedule import can_plan
@@ -154,7 +154,7 @@ class SearchSpace:
         is_open = not {"isolation", "promise"} & {*spec.given}
         if not (spec.sql and is_open and self.workloads[0] in TRANSACTION_MODELS):
             return [spec.isolation]
-        dialect = dialect_of_url(spec.sql)
+        dialect = optional.dialect_of_url(spec.sql)
         found = [dialect.default_level]
         for promise in (SNAPSHOT_ISOLATION, READ_COMMITTED):
             if promise != dialect.promise(dialect.default_level):

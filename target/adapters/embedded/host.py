@@ -17,10 +17,10 @@ from functools import partial
 from hmac import compare_digest
 from typing import Any, NamedTuple, NoReturn
 
+from harness.core import optional
 from harness.core.application import Application, is_application
 from harness.core.clients.eventual import at_once, evaluate
 from harness.core.clients.user_code import is_typo
-from harness.optional.sql.embedded import HostedConnection
 from harness.target.adapters.custom.user_client import MISTAKES, is_async, result_of
 from harness.target.adapters.embedded.wire import PORT, Library, Raised, Wire, portable
 
@@ -82,7 +82,7 @@ class Host:
                 opened.callback(self._call, client.close)
         if self._first is None:
             self._first = client
-        return HostedConnection(client, opened) if self._library.is_sql else client
+        return optional.HostedConnection(client, opened) if self._library.is_sql else client
 
     def _call(self, act: Callable[[], Any]) -> Any:
         if not self._is_async and not inspect.isawaitable(result := act()):

@@ -17,10 +17,10 @@ from itertools import cycle
 from pathlib import Path
 from typing import Any
 
+from harness.core import optional
 from harness.core.cluster import Place, ServerSpec
 from harness.core.errors import UsageError
 from harness.core.protocols import TargetOptions
-from harness.optional.sql.embedded import RemoteConnection, UrlDatabase
 from harness.target.adapters.custom.application import client_class
 from harness.target.adapters.custom.client_node import Node
 from harness.target.adapters.custom.command_line import ANY_PLACE, expand
@@ -111,7 +111,7 @@ def embedded(options: TargetOptions, caller: type | str, *, is_sql: bool) -> Tar
         if "{data}" not in command:
             raise UsageError("--embedded needs FILE.py, or a command with {data} for its files.")
         return replace(options, host=host, shared_program=_proxy_class(SharedProgram, library))
-    proxy = _proxy_class(caller if isinstance(caller, type) else UrlDatabase, library)
+    proxy = _proxy_class(caller if isinstance(caller, type) else optional.UrlDatabase, library)
     return replace(
         options, host=host, client=client_class(app, proxy, is_proxy=True) if app else proxy
     )
@@ -135,7 +135,7 @@ def _proxy_class(kind: type, library: Library) -> type:
     if (value_type := value_type_of(kind)) is not int:
         members["value_type"] = value_type
     if library.is_sql:
-        members["connect"] = lambda self: RemoteConnection(self._call)
+        members["connect"] = lambda self: optional.RemoteConnection(self._call)
     members |= {"_secret": library.secret, "_ports": cycle(range(PORT, PORT + library.processes))}
     return type(kind.__name__, (Proxy,), {**members, "__module__": kind.__module__})
 

@@ -262,7 +262,7 @@ def reducer_after(
         cycle(plain),
     )
     monkeypatch.setattr(reducer, "failure_of", lambda _wanted, plan, _record: failure_of(plan))
-    monkeypatch.setattr(reducer, "suspected_syncs", lambda *_, **__: ())
+    monkeypatch.setattr("harness.optional.crashes.suspects.suspected_syncs", lambda *_, **__: ())
     monkeypatch.setattr(Course, "of", lambda *_: Course())
     original = ended(findings.LOST_WRITE, "disk")
     order = reducer.Order(original, wanted_of(original))

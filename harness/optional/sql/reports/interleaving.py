@@ -26,15 +26,11 @@ from harness.core.transactions import (
     INSERT,
     READ,
     SELECT,
-    Dependency,
     ShownTransaction,
-    Step,
 )
 from harness.core.values import Value
 from harness.core.verdict import Anomaly
-
-BEGIN, END = -1, 1 << 30
-"""The places of the first and the last statement of a transaction."""
+from harness.reports.isolation import BEGIN, END, is_read, places
 
 WITHOUT_SNAPSHOT = (READ_UNCOMMITTED, READ_COMMITTED)
 """The levels at which each read of a transaction may see newer data."""
@@ -119,33 +115,6 @@ def interleave(
         and at(write.end) < min(at(it) for it in facts.reads if it.of == read.of)
     }
     return Interleaving(events, frozenset(early), exact)
-
-
-def places(dependency: Dependency, transactions: Sequence[ShownTransaction]) -> tuple[int, int]:
-    """The places of the two steps that show a dependency.
-
-    They are END and BEGIN if the dependency is about the transactions as a whole.
-    """
-    steps = {it.index: it.steps for it in transactions}
-    kind, key = dependency.kind.rpartition("-")[2], dependency.key
-    if kind not in ("ww", "wr", "rw"):
-        return END, BEGIN
-
-    def having(index: int, access: str) -> list[int]:
-        own = [*enumerate(steps.get(index, ()))]
-        on_key = [n for n, it in own if it[1] == key and is_read(it) == (access == "r")]
-        selects = [n for n, it in own if it[0] == SELECT and access == "r"]
-        return (selects or on_key) if "predicate" in dependency.kind else (on_key or selects)
-
-    before, after = having(dependency.before, kind[0]), having(dependency.after, kind[1])
-    # Others see the last write of a transaction, and its last read sees the most.
-    first = before[0 if kind == "rw" else -1] if before else END
-    return first, after[-1 if kind == "wr" else 0] if after else BEGIN
-
-
-def is_read(step: Step) -> bool:
-    """Whether a step reads a key or a predicate."""
-    return step[0] in (READ, SELECT)
 
 
 def asked_of(predicate: Value) -> Value:
