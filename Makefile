@@ -113,7 +113,7 @@ evidence-servers:
 	dpkg --status $(SERVERS) >/dev/null 2>&1 || \
 	    { apt-get update && apt-get install --yes --no-install-recommends $(SERVERS); }
 
-# Prints the figures of docs/performance.md.
+# Prints the figures of docs/performance.md and benchmarks/README.md.
 ONE_ETCD := --target etcd --nodes 1 --runtime netns
 BENCHMARKS := 'checker --family unique --size 1000000 --limit 60' \
     'checker --family list-append --size 100000 --limit 60' \

@@ -59,7 +59,6 @@ nav:
       - Faults:
           - nemeses.md
           - disks.md
-          - tc.md
           - walk.md
           - copies.md
           - crashes.md

@@ -1,4 +1,4 @@
-"""Writes the figures in ``results/`` into the README, ``docs/track-record.md`` and ``cases.md``.
+"""Writes the figures in ``results/`` into the README and the pages of the track record.
 
     python track-record/write_pages.py
 
@@ -27,7 +27,15 @@ from measurement import (
 )
 from published.catalogue import BLIND, Bug, bugs, counted_bugs
 
-PAGES = (ROOT / "README.md", ROOT / "docs" / "track-record.md", ROOT / "track-record" / "cases.md")
+PAGES = tuple(
+    ROOT / name
+    for name in (
+        "README.md",
+        "docs/track-record.md",
+        "track-record/cases.md",
+        "track-record/tuned.md",
+    )
+)
 BLOCK = re.compile(r"^<!-- ([\w-]+) -->\n.*?^<!-- end -->$", re.MULTILINE | re.DOTALL)
 RELEASE = re.compile(r"^\| (\d+\.\d+\.\d+) \| (\w+) \|$", re.MULTILINE)
 NOT_MEASURED = "not measured"
@@ -239,25 +247,13 @@ def speed_score() -> Iterator[str]:
     yield source(load("speeds"))
 
 
-def first_figure() -> Iterator[str]:
-    cases = cases_of("history-first")
-    found, failed = total(cases, FOUND), total(cases, NOT_RUN)
-    not_run = f" ({failed} of these suites {NOT_RUN})" if failed else ""
-    yield (
-        f"In a blind test, suites of five minutes found **{found} of {total(cases)} past bugs of "
-        f"the Raft library openraft**{not_run}. "
-        "Of the published bugs of other clusters that we can reproduce, they found "
-        f"only {score(counted('blind-3-first'))}. "
-        "See [what it finds and misses](#what-it-has-found)."
-    )
-
-
 def headline() -> Iterator[str]:
     tests = {
-        "history": "past bugs of the Raft library openraft, put back by a language model",
-        "regressions": "regressions that a language model wrote into a real server, OVSDB",
-        "viewstamped": "textbook defects in a replicated store that a language model wrote",
-        "blind-3": "proven published bugs of clusters, chosen by their reports (model-labelled)",
+        "canonical": "past bugs of Canonical's raft, the library of dqlite",
+        "history": "past bugs of the Raft library openraft",
+        "blind-3": "published bugs of clusters that we can reproduce (model-labelled)",
+        "regressions": "regressions that a language model wrote into OVSDB",
+        "viewstamped": "textbook defects in a store that a language model wrote",
     }
     rows = (
         (words, f"**{score(counted(f'{part}-first'))}**", score(counted(part)))
@@ -279,9 +275,9 @@ def speed_headline() -> Iterator[str]:
 
 
 PARTS: dict[str, Callable[[], Iterator[str]]] = {
-    "first-figure": first_figure,
     "headline": headline,
     "speed-headline": speed_headline,
+    "canonical": partial(both_scores, "canonical"),
     "history": partial(both_scores, "history"),
     "history-cases": partial(regressions, "history"),
     "regressions": partial(both_scores, "regressions"),

@@ -62,12 +62,14 @@ With `--json`, the last line of `harness run` is an object with these fields:
 different kinds of steps |
 | `noticed` | a violation that was found while the clients were still running, or null |
 | `remarks` | sentences about outages, late recoveries, and replicas that differ |
-| `settings`, `settings_error` | the client's [settings](client-reference.md#settings), or its \
+| `settings`, `settings_error` | the client's [settings](client-reference.md#methods), or its \
 error |
-| `explanation` | [the result](../harness/core/results/explanation.py) of `explain`, or null |
+| `explanation` | the `sentence`, `estimates` and `jumps` of `explain`, or null |
 | `not_shown` | the parts of the report that are missing |
 
-For `harness bisect --json`, the fields are `exit_code`, `suspects`, `confidence` and `commits`."""
+For `harness bisect --json`, the fields are `exit_code`, `suspects`, `confidence` and `commits`. \
+A suite also has `checklist`. With `--dry-run`, each entry of `runs` has `command`, `nodes`, \
+`faults` and `checks`."""
 
 
 def item(option: click.Option, context: click.Context) -> str:

@@ -1,4 +1,4 @@
-"""The terms of docs/verdicts.md, decided by their definitions alone, for the history of one key.
+"""The terms of docs/report.md, decided by their definitions alone, for the history of one key.
 
 It shares no code with the checkers. A write replaces the value, and an addition extends it.
 """

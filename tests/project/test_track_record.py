@@ -20,11 +20,11 @@ from measurement import FOUND, MISSED, NOT_RUN, RESULTS, ROOT, Case, begin, load
 from published.catalogue import BLIND, bugs, counted_bugs
 from write_pages import BLOCK, PAGES, PARTS, cases_of, counted, filled, score
 
-README, TRACK_RECORD, CASES = PAGES
+README, TRACK_RECORD, CASES, TUNED = PAGES
 
 
 def scores_and_cases():
-    return TRACK_RECORD.read_text() + CASES.read_text()
+    return TRACK_RECORD.read_text() + CASES.read_text() + TUNED.read_text()
 
 
 @pytest.fixture
@@ -43,11 +43,14 @@ def test_the_pages_show_each_part_once_and_are_up_to_date():
 def test_the_blind_scores_never_change():
     assert score(cases_of("viewstamped-first")) == "11 of 15"
     assert score(cases_of("blind-3-first")) == "1 of 10"
-
-
-def test_the_first_figure_of_the_readme_is_the_blind_count_on_real_history():
-    assert re.findall(r"\d+ of \d+", README.read_text())[0] == "6 of 10"
     assert score(cases_of("history-first")) == "6 of 10 (1 could not run)"
+    assert score(cases_of("canonical-first")) == "0 of 10"
+
+
+def test_the_readme_has_each_blind_score_once():
+    parts = [path.stem for path in RESULTS.glob("*-first.json")]
+    shown = re.findall(r"\*\*(\d+ of \d+.*?)\*\*", README.read_text())
+    assert sorted(shown) == sorted(score(counted(part)) for part in parts)
 
 
 def test_each_stored_case_of_a_published_bug_has_a_row():

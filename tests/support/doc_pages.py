@@ -9,7 +9,11 @@ from pathlib import Path
 
 ROOT = Path(__file__).parents[2]
 PAGES = {path.name: path for path in (*ROOT.glob("*.md"), *(ROOT / "docs").glob("*.md"))}
-PAGES |= {f"track-record/{path.name}": path for path in (ROOT / "track-record").glob("*.md")}
+PAGES |= {
+    f"{folder}/{path.name}": path
+    for folder in ("benchmarks", "contributing", "track-record")
+    for path in (ROOT / folder).glob("*.md")
+}
 TUTORIALS = {f"tutorials/{path.name}": path for path in sorted(ROOT.glob("docs/tutorials/*.md"))}
 PAGES |= TUTORIALS | {"examples/README.md": ROOT / "examples/README.md"}
 BLOCK = re.compile(r"^```(\w*)\n(.*?)^```$", re.MULTILINE | re.DOTALL)

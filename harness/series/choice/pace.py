@@ -97,9 +97,9 @@ class Pace:
         if not has_rows:
             return words
         if needed_s <= self._budget_s:
-            return f"{words} That should reach the needed rows of the checklist."
+            return f"{words} That should reach the needed checklist items."
         return (
-            f"{words} That may not reach the needed rows of the checklist. For them, pass "
+            f"{words} That may not reach the needed checklist items. For them, pass "
             f"--budget {budget_words(needed_s)}."
         )
 

@@ -1,4 +1,4 @@
-"""Tests that "lost", "missing" and "dirty read" mean what docs/verdicts.md says."""
+"""Tests that "lost", "missing" and "dirty read" mean what docs/report.md says."""
 
 from __future__ import annotations
 
