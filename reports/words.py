@@ -22,6 +22,8 @@ from harness.core.results.outcome import ACCEPTED, RunOutcome
 from harness.core.run import Noticed
 from harness.core.units import SECOND, show_ms
 from harness.core.verdict import IDLE, CheckResult, Verdict
+from harness.core.wording import counted as counted  # noqa: PLC0414
+from harness.core.wording import joined as joined  # noqa: PLC0414
 from harness.privacy.public import public_spec
 
 _OUTCOMES = {it.word: (it.mark, it.title, it.tone) for it in RunOutcome}
@@ -89,11 +91,6 @@ def without_middle(text: str, limit: int) -> str:
 def count(number: int) -> str:
     """A number with separators: ``3,163``."""
     return f"{number:,}"
-
-
-def counted(number: int, noun: str) -> str:
-    """A number with its noun: ``1 fault``, ``5 faults``."""
-    return f"{count(number)} {noun}" if number == 1 else f"{count(number)} {noun}s"
 
 
 def main_sentence(result: CheckResult) -> str:
@@ -192,18 +189,6 @@ _NUMERALS = "①②③④⑤⑥⑦⑧⑨⑩⑪⑫⑬⑭⑮⑯⑰⑱⑲⑳㉑㉒�
 def numeral(number: int) -> str:
     """A number in a circle, ``①`` to ``㊿``. Higher ones are in brackets: ``(51)``."""
     return _NUMERALS[number - 1] if 1 <= number <= 50 else f"({number})"
-
-
-def joined(items: tuple[str, ...], last: str = "or", most: int = 4) -> str:
-    """Joins items to a text: ``3``, ``3 or 4``, ``1, 2 or 3``.
-
-    A long list is cut: ``a, b, c, d or 3 more``.
-    """
-    if len(items) > most + 1:
-        return f"{', '.join(items[:most])} {last} {len(items) - most} more"
-    if len(items) < 2:
-        return "".join(items)
-    return f"{', '.join(items[:-1])} {last} {items[-1]}"
 
 
 def columns(rows: Sequence[Sequence[str]], right: int = 0) -> list[str]:

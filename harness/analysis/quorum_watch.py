@@ -8,6 +8,7 @@ from dataclasses import dataclass, fields
 from typing import Any
 
 from harness.core.faults import FaultRecord
+from harness.core.wording import counted
 
 HELD_SYNCS = "held_syncs"
 """A figure in the proof of a fault that holds syncs: how many the servers have asked for."""
@@ -36,7 +37,7 @@ class QuorumWatch:
     def __str__(self) -> str:
         verb = "was" if self.acknowledged < 2 else "were"
         number = f"{self.acknowledged:,}" if self.acknowledged else "none"
-        writes = f"{self.writes:,} new write{'s' * (self.writes != 1)}"
+        writes = counted(self.writes, "new write")
         return f"{number} of {writes} {verb} acknowledged while {self.condition}"
 
 

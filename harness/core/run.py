@@ -25,6 +25,7 @@ from harness.core.transcripts import Transcripts
 from harness.core.values import Value
 from harness.core.verdict import CheckResult, Doubt, ExitCode
 from harness.core.walks import ordinary_faults
+from harness.core.wording import counted
 
 LogReader = Callable[[int], Mapping[str, NodeLog]]
 CopiesReader = Callable[[], Copies | None]
@@ -80,8 +81,9 @@ class Adequacy:
         Only keys with acknowledged changes count.
         """
         keys, unread = (self.figures.get(name, 0) for name in ("final_keys", "unread_keys"))
-        of = f"{keys:,} key{'' if keys == 1 else 's'}"
-        return f"{unread:,} of {of} could not be read at the end" if unread else ""
+        return (
+            f"{unread:,} of {counted(keys, 'key')} could not be read at the end" if unread else ""
+        )
 
 
 @dataclass(frozen=True, slots=True)

@@ -7,7 +7,8 @@ from pathlib import Path
 from typing import NamedTuple
 
 from harness.core.plan import FLAGS, Plan
-from harness.reports.words import joined, path_words
+from harness.core.wording import listed
+from harness.reports.words import path_words
 from harness.runs.plan.config import default_file, of_a_run, read_run
 from harness.runs.plan.options import spec_from
 
@@ -69,4 +70,4 @@ def todays_plan(plan: Plan) -> Updated:
 
 
 def _options(names: list[str]) -> str:
-    return joined(tuple(FLAGS[name] for name in names), "and", len(names))
+    return listed([FLAGS[name] for name in names])

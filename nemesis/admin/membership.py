@@ -38,6 +38,7 @@ from harness.core.protocols import (
 from harness.core.traits import Operator
 from harness.core.util.reference_counts import MAY_EXIT
 from harness.core.values import Value, freeze
+from harness.core.wording import counted
 from harness.nemesis.admin.rejoin import (
     OLD_DISK,
     add_again,
@@ -352,9 +353,7 @@ class RaceFault(ServerFault):
     async def prove(self, context: FaultContext) -> Proof:  # noqa: ARG002
         """Checks that a leader confirmed at least one change."""
         count = len(self.made)
-        return Proof(
-            count > 0, f"{count} membership change{'s' * (count != 1)}", {"made": tuple(self.made)}
-        )
+        return Proof(count > 0, counted(count, "membership change"), {"made": tuple(self.made)})
 
     async def end(self, context: FaultContext) -> Proof:
         """Stops both operators, and makes all nodes voting members again."""

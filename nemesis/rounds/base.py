@@ -41,6 +41,7 @@ from harness.core.units import MILLISECOND, SECOND
 from harness.core.util.reference_counts import MAY_EXIT, MAY_EXIT_LATER, NO_WRITES
 from harness.core.util.rng import derive
 from harness.core.values import Value, freeze
+from harness.core.wording import counted
 from harness.nemesis.faults import (
     REFUSED,
     Ms,
@@ -434,8 +435,9 @@ class SteeringFault(RoundsFault):
             figures[BARE_MAJORITY] = freeze(self._periods)
         if not held:
             return Proof(False, "no packet was held", figures)
-        rounds = f"{self.counts['rounds']} round{'s' * (self.counts['rounds'] != 1)}"
-        words = f"{held} packets held in {rounds}; {self.outcome()}"
+        words = (
+            f"{held} packets held in {counted(self.counts['rounds'], 'round')}; {self.outcome()}"
+        )
         return Proof(await has_reached_goal(), words, figures)
 
     async def stop_rounds(self, context: FaultContext) -> None:

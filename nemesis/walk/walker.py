@@ -11,7 +11,7 @@ from statistics import median_high
 from typing import NamedTuple, cast
 
 from harness.core import checklist as rows
-from harness.core import points, walks
+from harness.core import points, walks, wording
 from harness.core.cluster import SeesConnections
 from harness.core.faults import FaultRecord
 from harness.core.nemeses.names import parse_fault
@@ -57,9 +57,8 @@ class Part(NamedTuple):
 
 
 def listed(nodes: Iterable[str]) -> str:
-    """Names for a sentence: ``n1, n2 and n3``."""
-    *others, last = sorted(nodes)
-    return f"{', '.join(others)} and {last}" if others else last
+    """Names for a sentence, in order: ``n1, n2 and n3``."""
+    return wording.listed(sorted(nodes))
 
 
 class Walker:

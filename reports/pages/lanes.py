@@ -18,6 +18,7 @@ from harness.core.run import RoleSpan, RunRecord
 from harness.core.units import MILLISECOND, SECOND
 from harness.core.verdict import Anomaly
 from harness.core.walks import walks_of
+from harness.core.wording import counted
 from harness.reports.counterexample import Counterexample, overlaps
 from harness.reports.node_states import CUT_OFF, PAUSED, absences
 from harness.reports.pages.palette import fault_colour
@@ -297,7 +298,7 @@ def _disks(picture: Picture, frame: Frame, anomaly: Anomaly, nodes: Sequence[str
         y = frame.top + PITCH * nodes.index(disk.node)
         picture.rect("disk holds" if disk.holds else "disk", x, y - 9, 18, 18, 4)
         picture.text("has" if disk.holds else "lacks", x + 26, y + 5, f"{disk.node}: {disk.words}")
-    words = f"{copies} {'copy' if copies == 1 else 'copies'}, {needed} needed"
+    words = f"{counted(copies, 'copy', 'copies')}, {needed} needed"
     picture.text(
         "violation" if copies < needed else "who", x, frame.top + PITCH * len(nodes), words
     )

@@ -13,6 +13,8 @@ from harness.core.operations import Operation, Outcome
 from harness.core.units import show_ms
 from harness.core.values import Value, show
 from harness.core.verdict import IDLE, Anomaly, CheckResult, Verdict, gravity
+from harness.core.wording import counted as counted  # noqa: PLC0414
+from harness.core.wording import listed as listed  # noqa: PLC0414
 
 SHOWN = 10
 """A result lists at most this many anomalies of each kind. Its figures count all of them."""
@@ -153,19 +155,9 @@ def stale_words(figures: Mapping[str, Value]) -> str:
             return ""
 
 
-def counted(number: int, noun: str) -> str:
-    """A number with its noun: ``1 fault``, ``5 faults``."""
-    return f"{number:,} {noun}" if number == 1 else f"{number:,} {noun}s"
-
-
 def repeated(times: int) -> str:
     """``never``, ``once``, ``twice``, ``3 times``."""
     return {0: "never", 1: "once", 2: "twice"}.get(times, f"{times} times")
-
-
-def listed(names: Sequence[str]) -> str:
-    """Joins names: ``n1``, ``n1 and n2``, ``n1, n2 and n3``."""
-    return " and ".join(filter(None, (", ".join(names[:-1]), *names[-1:])))
 
 
 def capitalized(words: str) -> str:

@@ -19,6 +19,7 @@ from harness.core import findings
 from harness.core.history.columns import between, by_key, distinct, having, of_form, samples
 from harness.core.operations import PLAIN_READS, Operation, Outcome, written
 from harness.core.values import Value, show
+from harness.core.wording import plural
 
 WRITES = frozenset({"write", "put", "cas", "delete"})
 FUNCTIONS = PLAIN_READS | WRITES
@@ -89,7 +90,7 @@ def losses(keys: Mapping[Value, Sequence[Operation]]) -> tuple[Loss, ...]:
         found.append(Loss(1, shown, at, (last,)))
 
     def words(kind: str, total: int, where: str) -> str:
-        writes = f"The last acknowledged write{'' if total == 1 else 's'}"
+        writes = plural(total, "The last acknowledged write")
         of = f"of {total:,} of {changed:,} keys {'is' if total == 1 else 'are'}"
         if changed == 1:
             of = "is"

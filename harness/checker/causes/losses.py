@@ -35,6 +35,7 @@ from harness.core.run import RoleSpan, RunRecord
 from harness.core.units import SECOND, show_ms
 from harness.core.verdict import Anomaly
 from harness.core.walks import long_name, short_name
+from harness.core.wording import plural
 
 ACCIDENT = 0.02
 """A cause is shown only if the chance of a coincidence is at most this."""
@@ -128,7 +129,7 @@ def acknowledged_while_cut_off(record: RunRecord, anomaly: Anomaly) -> Cause | N
             number = f"{'at least ' if at_ns < period.until else ''}{len(writes):,}"
             words = (
                 f"{period.node} was cut off from the majority {show_ms(period.since)} into the "
-                f"run, but acknowledged {number} more write{'s' if writes[1:] else ''} as "
+                f"run, but acknowledged {number} more {plural(len(writes), 'write')} as "
                 "leader. The system does not wait until a majority has stored a write."
             )
             read = culprit_of(record, anomaly)
@@ -206,11 +207,11 @@ def crash_before_replication(record: RunRecord, anomaly: Anomaly) -> Cause | Non
     how = (
         f"{how_ended(shown[0][0])} ({', '.join(dict.fromkeys(short_name(it) for it, _ in shown))})"
     )
-    verb, pronoun, plural = ("was", "it", "") if len(nodes) == 1 else ("were", "they", "s")
+    verb, pronoun = ("was", "it") if len(nodes) == 1 else ("were", "they")
     before = f"in the last {show_ms(longest)} before"
     when = f"by {listed(nodes)} {before} {pronoun}"
     if any(item.node not in nodes for item in fitting):
-        when = f"{before} the leader{plural} {listed(nodes)}"
+        when = f"{before} the {plural(len(nodes), 'leader')} {listed(nodes)}"
     words = f"{_share(fitting, lost)} {when} {verb} {how}."
     is_alone = record.plan is not None and len(record.plan.nodes) == 1
     cause = causes.NOT_ON_DISK if is_alone else causes.UNREPLICATED

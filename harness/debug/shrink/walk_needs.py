@@ -18,6 +18,7 @@ from typing import NamedTuple
 from harness.core.plan import Plan
 from harness.core.results.crash_findings import Diagnosis
 from harness.core.util.chances import chance_of_none
+from harness.core.wording import listed
 from harness.debug.confirmation import LONGEST_MEASUREMENT, runs_needed
 from harness.debug.rate import Rate
 from harness.debug.shrink.walk_shrinking import REPETITION
@@ -25,7 +26,7 @@ from harness.debug.shrink.walk_trials import WalkTrial, WalkTrials, rate_of
 from harness.debug.shrink.walk_variations import Variations
 from harness.nemesis.walk.steps import Step
 from harness.nemesis.walk.ways import CUT, HOLD, RESET
-from harness.reports.words import counted, joined
+from harness.reports.words import counted
 
 REPETITIONS = 5
 """The least number of runs that measure how often the small walk fails."""
@@ -251,4 +252,4 @@ class Needs:
 
 
 def _either(numbers: Sequence[int]) -> str:
-    return joined(tuple(map(str, sorted(numbers))), "or", len(numbers))
+    return listed([*map(str, sorted(numbers))], "or")

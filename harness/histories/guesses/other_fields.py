@@ -15,6 +15,7 @@ from itertools import pairwise
 from harness.core.operations import READS, History, Operation, Outcome, written
 from harness.core.transactions import TXN
 from harness.core.values import Record, Value, show
+from harness.core.wording import counted
 from harness.histories.field_names import is_unimportant, plain_name
 from harness.histories.guesses.function_names import usual_name
 from harness.histories.guesses.questions import field_advice, field_doubt, if_mapped, may_be
@@ -140,8 +141,7 @@ def _plain(name: str) -> str:
 def left_out(reading: Reading) -> Iterator[Assumption]:
     """Warns of the lines and the fields that are not judged."""
     if reading.left_out:
-        count = len(reading.left_out)
-        lines = f"{count:,} lines" if count > 1 else "1 line"
+        lines = counted(len(reading.left_out), "line")
         first = reading.text.line(min(reading.left_out))
         words = f"{lines} without an operation left out, the first is line {first}"
         yield Assumption("other-lines", words)

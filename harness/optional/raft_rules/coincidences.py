@@ -12,6 +12,7 @@ from dataclasses import replace
 from math import inf
 
 from harness.core.units import SECOND
+from harness.core.wording import counted
 from harness.optional.raft_rules.cluster import Node
 from harness.optional.raft_rules.rule import (
     AGREEMENT,
@@ -151,7 +152,7 @@ class Coincidences(Rules):
         best: dict[str, str] = {}
         for chance, when, did, count in sorted(found):
             if chance < CHANCE:
-                cases = f", as in {count - 1} more case{'s' * (count > 2)}" * (count > 1)
+                cases = f", as in {counted(count - 1, 'more case')}" if count > 1 else ""
                 best.setdefault(did, f"{when}, {moments[0][0]} had {EVENTS[did]}{cases}.")
         return [Hint(did, Strength.USUAL, text) for did, text in best.items()][:MOST_EVENTS]
 

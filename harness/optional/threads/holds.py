@@ -42,6 +42,7 @@ from harness.core.units import MILLISECOND, SECOND, show_ms
 from harness.core.util.reference_counts import NO_WRITES
 from harness.core.util.rng import derive
 from harness.core.values import Value, freeze
+from harness.core.wording import counted
 from harness.nemesis.faults import (
     POLL_S,
     REFUSED,
@@ -152,7 +153,7 @@ class TracingFault(RoundsFault):
             restored.append(await control_of(context).release(node))
 
         self.troubles = await on_all(release, self.order) | self.troubles
-        words = f"no breakpoint is left in {sum(restored)} process{'es' * (sum(restored) != 1)}"
+        words = f"no breakpoint is left in {counted(sum(restored), 'process', 'processes')}"
         if self.troubles or self.killed:
             proof = await restart(context, {**self.killed, **self.troubles}, words)
             lost = f"{reasons(self.troubles)}. Without its tracer, a server is killed"

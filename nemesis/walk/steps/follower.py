@@ -11,6 +11,7 @@ from harness.core import checklist as rows
 from harness.core.cluster.network import GateOrder
 from harness.core.points import RECOVERY
 from harness.core.units import MILLISECOND, SECOND
+from harness.core.wording import counted
 from harness.nemesis.faults import until
 from harness.nemesis.network.shapes import across, between
 from harness.nemesis.walk.conditions import MOMENT_S, READ_S
@@ -123,7 +124,7 @@ class CutCatchUp(NodeStep, frozen=True, kw_only=True, tag="cut catch-up"):
             walker.evidence.note(rows.CUT_CATCH_UP, node)
         await gates.order(dict.fromkeys(incoming, LOSING))
         await walker.leave_out(node, self.way)
-        messages = "1 message" if passed == 1 else f"{passed} messages"
+        messages = counted(passed, "message")
         walker.say(f"{node} got {messages}, lost the next ones, and was cut off again.")
 
     def subject(self, order: Sequence[str]) -> str:

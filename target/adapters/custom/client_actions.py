@@ -13,6 +13,7 @@ from harness.core.operations import Outcome
 from harness.core.operators import MEMBERS, NAME_LEADER, TRANSFER, Ask
 from harness.core.protocols import TargetOptions
 from harness.core.values import thaw
+from harness.core.wording import plural
 from harness.target.adapters.custom.actions import ABOUT_A_NODE, STANDARD, Actions
 from harness.target.adapters.custom.client_errors import ClientErrors
 from harness.target.adapters.custom.client_node import Node, node_of
@@ -40,7 +41,7 @@ class ClassActions(Actions):
         ]
         if not methods:
             return None
-        needed = f"the method{'s' * (len(methods) > 1)} {' and '.join(methods)}"
+        needed = f"the {plural(len(methods), 'method')} {' and '.join(methods)}"
         if self._kind.__module__.startswith("harness.target."):
             return f"it needs --client with a class that has {needed}"
         return f"add {needed} to the class {self._kind.__name__}"

@@ -9,6 +9,7 @@ from harness.checker.anomalies.results import listed
 from harness.checker.raft.invariants.invariant import Invariant
 from harness.checker.raft.invariants.majority import majority
 from harness.core import findings
+from harness.core.wording import counted
 from harness.traces.node import NodeView
 from harness.traces.shapes import Fields
 
@@ -106,4 +107,4 @@ class PreVote(Invariant):
 
     def words(self) -> str:
         """Says what was checked: ``12 candidacies``."""
-        return "1 candidacy" if self.candidacies == 1 else f"{self.candidacies:,} candidacies"
+        return counted(self.candidacies, "candidacy", "candidacies")

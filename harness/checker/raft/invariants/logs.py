@@ -52,7 +52,7 @@ class LogMatching(Invariant):
 
     def words(self) -> str:
         """Says what was checked: ``120 entries on disks``."""
-        return f"{self.checked:,} {'entry' if self.checked == 1 else 'entries'} on disks"
+        return f"{counted(self.checked, 'entry', 'entries')} on disks"
 
 
 @dataclass(frozen=True, slots=True)
