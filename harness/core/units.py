@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Mapping
 
 from harness.core.errors import UsageError
 
 SECOND = 1_000_000_000
 MILLISECOND = 1_000_000
 
-_TIME = {"": 1.0, "s": 1.0, "ms": 1e-3, "us": 1e-6, "m": 60.0, "h": 3600.0}
+TIMES = {"us": 1e-6, "ms": 1e-3, "s": 1.0, "m": 60.0, "h": 3600.0, "d": 86_400.0}
+"""The units of time, in seconds."""
 _SIZE = {"": 1, "K": 1 << 10, "M": 1 << 20, "G": 1 << 30}
 
 
@@ -18,16 +20,28 @@ def whole_ms(nanoseconds: int) -> int:
     return nanoseconds // MILLISECOND * MILLISECOND
 
 
+def parse_amount(text: str, factors: Mapping[str, float], *, has_parts: bool) -> float | None:
+    """Multiplies a number by the factor of its suffix. None if the text is wrong.
+
+    With ``has_parts``, the text can be a sum, as in ``1m30s``.
+    """
+    suffixes = "|".join(map(re.escape, sorted(factors, key=len, reverse=True)))
+    part = rf"([0-9]{{1,15}}(?:\.[0-9]+)?)({suffixes})"
+    if not re.fullmatch(f"({part})+" if has_parts else part, text):
+        return None
+    return sum(float(size) * factors[suffix] for size, suffix in re.findall(part, text))
+
+
 def parse_time(text: str) -> float:
     """Converts a time such as ``60``, ``60s``, ``1m30s`` or ``500ms`` to seconds.
 
     Raises:
         UsageError: this is not a time.
     """
-    number, unit = r"(\d+(?:\.\d+)?)", "(ms|us|s|m|h)"
-    if not re.fullmatch(f"{number}|({number}{unit})+", text.strip()):
+    with_unit = re.sub(r"^[0-9.]+$", r"\g<0>s", text.strip())
+    if (seconds := parse_amount(with_unit, TIMES, has_parts=True)) is None:
         raise UsageError(f"not a time: {text!r} (write 60, 60s, 2m or 500ms)")
-    return sum(float(size) * _TIME[suffix] for size, suffix in re.findall(f"{number}{unit}?", text))
+    return seconds
 
 
 def parse_size(text: str) -> int:

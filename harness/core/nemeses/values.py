@@ -12,6 +12,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Protocol
 
+from harness.core.units import TIMES, parse_amount
 from harness.core.values import Value
 
 
@@ -47,11 +48,9 @@ class Amount:
     has_parts: bool = False
 
     def parse(self, text: str) -> Value:
-        suffixes = "|".join(map(re.escape, sorted(self.factors, key=len, reverse=True)))
-        part = rf"([0-9]{{1,15}}(?:\.[0-9]{{1,15}})?)({suffixes})"
-        if not re.fullmatch(f"[+-]?({part})+" if self.has_parts else f"[+-]?{part}", text):
+        exact = parse_amount(re.sub("^[+-]", "", text), self.factors, has_parts=self.has_parts)
+        if exact is None:
             return None
-        exact = sum(float(size) * self.factors[suffix] for size, suffix in re.findall(part, text))
         exact *= -1 if text.startswith("-") else 1
         number = round(exact, self.decimals or None)
         size = abs(number) if self.is_signed else number
@@ -87,7 +86,7 @@ class Text:
 
 
 DAY_MS = 86_400_000
-_TIMES = {"ms": 1, "s": 1000, "m": 60_000, "h": 3_600_000, "d": DAY_MS}
+_TIMES = {unit: round(1000 * seconds) for unit, seconds in TIMES.items() if unit != "us"}
 
 
 def milliseconds(least: int, most: int, *, is_signed: bool = False) -> Amount:

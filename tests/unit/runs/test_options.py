@@ -36,6 +36,13 @@ def test_a_value_can_be_a_text_or_a_python_value(
 
 
 @pytest.mark.parametrize(
+    ("text", "seconds"), [("1.5", 1.5), ("500ms", 0.5), ("1m30s", 90), ("1d", 86_400)]
+)
+def test_times(text: str, seconds: float) -> None:
+    assert spec_from({"time_limit": text}).time_limit_s == seconds
+
+
+@pytest.mark.parametrize(
     ("name", "value", "words"),
     [
         ("rate", -5, "--rate: -5 is less than 0"),
@@ -43,6 +50,8 @@ def test_a_value_can_be_a_text_or_a_python_value(
         ("concurrency", 1.5, "--concurrency: 1.5 is not a whole number"),
         ("nodes", 10, "--nodes: 10 is more than 9"),
         ("time_limit", "soon", "--time-limit: not a time"),
+        ("time_limit", "1m30", "--time-limit: not a time"),
+        ("time_limit", "1.2.3", "--time-limit: not a time"),
         ("time_limit", 0, "--time-limit must be more than 0"),
         ("intensity", "wild", "--intensity: unknown value 'wild'"),
         ("keep_going", "perhaps", "--keep-going: 'perhaps' is neither true nor false"),
