@@ -19,8 +19,24 @@ from harness.histories.statuses import Status, status_of
 
 IGNORE = "ignore"
 FIELDS = (
-    *("process", "type", "f", "key", "value", "result", "status", "error", "start", "end", "time"),
-    *("index", "node", "expected", "new", "version", "expected_version", IGNORE),
+    "process",
+    "type",
+    "f",
+    "key",
+    "value",
+    "result",
+    "status",
+    "error",
+    "start",
+    "end",
+    "time",
+    "index",
+    "node",
+    "expected",
+    "new",
+    "version",
+    "expected_version",
+    IGNORE,
 )
 OUTCOMES = {
     "ok": Status.SUCCESS,
