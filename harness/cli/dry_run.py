@@ -13,7 +13,6 @@ from pathlib import Path
 import click
 
 from harness.cli.meter import say
-from harness.core.plan import RunSpec
 from harness.core.results.outline import Outline
 from harness.core.util.dry_run import skipped_steps
 from harness.core.verdict import ExitCode
@@ -22,7 +21,7 @@ from harness.reports.terminal.outline import lines
 from harness.reports.words import counted
 from harness.runs.plan.outline import outline_of, unknown_of, untested_of
 from harness.runs.plan.prepare import SystemRun, prepare
-from harness.series.choice.explorer import Explorer
+from harness.series.life_cycle import SuiteOptions, planned
 
 MOST_CHOICES = 4
 """How many runs of a suite are foreseen. Later ones depend too much on the results."""
@@ -52,23 +51,19 @@ def show_runs(
     return ExitCode.VALID
 
 
-def show_combinations(
-    specs: Sequence[RunSpec], seeds: int, seed: int, out: Path, *, as_json: bool
-) -> int:
-    """Prints the run with the first seed for each combination of a suite."""
-    runs = [prepare(replace(spec, seed=seed)) for spec in specs]
-    about = f"The suite makes {counted(seeds, 'run')} of each combination, from seed {seed}."
-    return show_runs(runs, out, about, as_json=as_json)
-
-
-def show_choices(
-    explorer: Explorer, budget_s: float, seed: int, out: Path, *, as_json: bool
-) -> int:
-    """Prints the first runs that a suite would choose."""
-    runs = [*map(prepare, islice(explorer.foresee(budget_s, seed), MOST_CHOICES))]
+def show_suite(suite: SuiteOptions, *, as_json: bool) -> int:
+    """Prints the first runs that a suite would choose, or else the first of each combination."""
+    made, explorer = planned(suite)
+    seed = suite.seed
+    if not explorer:
+        runs = [prepare(replace(one.spec, seed=seed)) for one in made]
+        each = counted(suite.seeds, "run")
+        about = f"The suite makes {each} of each combination, from seed {seed}."
+        return show_runs(runs, suite.out, about, as_json=as_json)
+    runs = [*map(prepare, islice(explorer.foresee(suite.explorer_budget_s, seed), MOST_CHOICES))]
     about = (
         f"The suite begins with these runs (seed {seed}). It adapts the later ones to the results "
         "and the speed of the earlier ones."
     )
     untested = public(explorer.hints, redactor_for(explorer.spec))
-    return show_runs(runs, out, about, untested, as_json=as_json)
+    return show_runs(runs, suite.out, about, untested, as_json=as_json)

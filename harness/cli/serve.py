@@ -11,11 +11,11 @@ import click
 
 from harness.cli.meter import say
 from harness.cli.options import read_only_out_option
-from harness.cli.report import index_of
 from harness.core.errors import EnvironmentFailure, HarnessError
 from harness.reports.model import build
 from harness.reports.pages import html, index
 from harness.runs.triage.steps import triage
+from harness.series.suite_outputs import index_of
 from harness.store import is_run_folder, load_run
 from harness.store.sharing import is_shared
 

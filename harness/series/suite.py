@@ -68,23 +68,27 @@ def checked(listed: Iterable[tuple[RunSpec, str]], *, elsewhere: bool) -> Iterat
             yield replace(asked, spec=spec)
 
 
-def confirm_all(specs: Iterable[RunSpec], config: Path | None) -> None:
-    """Asks once for each set of servers on other machines, unless the file allows their runs.
+def specs_of(made: Iterable[Combination], explorer: Explorer | None) -> list[RunSpec]:
+    """The options of a suite's runs. If the suite chooses them, the usual ones stand for all."""
+    return [explorer.usual.spec] if explorer else [one.spec for one in made]
+
+
+def confirm_all(specs: Iterable[RunSpec], config: Path, *, yes: bool) -> None:
+    """Asks once for each set of servers on other machines, unless ``yes`` or the file allows it.
 
     Raises:
         UsageError: the user does not allow some runs.
     """
     groups: dict[object, tuple[RunSpec, OnOtherMachines, list[str]]] = {}
-    for spec in (it for it in specs if it.is_remote):
+    for spec in (it for it in specs if it.is_remote and not yes):
         runtime = Hosting(spec).remote
         assert isinstance(runtime, OnOtherMachines)
         groups.setdefault(scope(spec, runtime), (spec, runtime, []))[2].extend(
             spec.nemeses + spec.lasting
         )
     machines = attrgetter(*MACHINE_OPTIONS)
-    allowed = (
-        {machines(it) for it, _ in combinations(config) if it.yes} if groups and config else ()
-    )
+    listed = combinations(config) if groups and config.exists() else ()
+    allowed = {machines(it) for it, _ in listed if it.yes}
     for spec, remote, faults in groups.values():
         confirm(replace(spec, yes=machines(spec) in allowed), remote, faults)
 
@@ -109,8 +113,7 @@ def run_suite(
     budget: Budget,
     jobs: int,
     scheduler: str,
-    *,
-    fail_fast: bool = False,
+    fail_fast: bool,
 ) -> ExitCode:
     """Makes the runs that a suite still lacks.
 
@@ -120,7 +123,7 @@ def run_suite(
     """
     scratch = log.out / UNDER_WAY
     shutil.rmtree(scratch, ignore_errors=True)  # left by a suite that was killed
-    every = [explorer.usual.spec] if explorer else [made.spec for made in log.made.values()]
+    every = specs_of(log.made.values(), explorer)
 
     if explorer:
         log.results.set_checklist(log.number, explorer.rows, 0)

@@ -41,6 +41,10 @@ class Progress(Protocol):
     details: Sequence[str]
     """Lines that are visible until they are replaced."""
 
+    def __enter__(self) -> object: ...
+
+    def __exit__(self, *_error: object) -> None: ...
+
     def step(self, words: str, run: str = "") -> None:
         """Counts a run that has ended. ``words`` are about all runs, and ``run`` about this one."""
 

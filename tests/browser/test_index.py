@@ -14,10 +14,10 @@ import pytest
 from axe_playwright_python.sync_playwright import Axe
 from playwright.sync_api import Browser, Page, expect
 
-from harness.cli.report import write_index
 from harness.core.plan import Plan, RunSpec
 from harness.core.run import Ending
 from harness.core.verdict import ExitCode
+from harness.series.suite_outputs import write_index
 from harness.store import RunFolder
 from harness.store.results import Results
 from harness.store.run import save_judgement

@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 
 from harness import reports
-from harness.cli import suite, suite_outputs
+from harness.series import life_cycle, suite_outputs
 from harness.series.executors.worker_pool import InProcess
 from harness.series.small_runs import SmallRuns
 from tests.cli import commands
@@ -74,7 +74,7 @@ def assert_finding_is_kept(summary: Path) -> None:
     [
         (reports, "write_if_possible"),
         (SmallRuns, "make"),
-        (suite, "note_suite"),
+        (life_cycle, "note_suite"),
         (suite_outputs, "write_index"),
     ],
     ids=["report of the run", "reduction", "rates", "files of the suite"],
@@ -101,5 +101,5 @@ def test_the_findings_do_not_wait_for_the_removal_of_nodes(summary, monkeypatch)
 def test_a_second_signal_costs_no_finding(summary, monkeypatch) -> None:
     monkeypatch.setattr(InProcess, "close", cancelled(InProcess.close))
     monkeypatch.setattr(SmallRuns, "make", cancelled(SmallRuns.make))
-    monkeypatch.setattr(suite, "note_suite", cancelled(suite.note_suite))
+    monkeypatch.setattr(life_cycle, "note_suite", cancelled(life_cycle.note_suite))
     assert_finding_is_kept(summary)

@@ -14,11 +14,11 @@ import pytest
 from harness.cli import main
 from harness.cli.run import run_command
 from harness.cli.suite import suite_command
-from harness.cli.suite_advice import only_partitions
 from harness.core.plan import RunSpec
 from harness.core.verdict import ExitCode
 from harness.runs.plan.options import spec_from
 from harness.series.job import SuiteJob
+from harness.series.suite_advice import only_partitions
 from harness.suite_results.campaign import RunSummary
 
 
@@ -59,7 +59,7 @@ def test_both_commands_read_the_same_system(
 
     monkeypatch.setattr("harness.cli.run.prepare", stop)
     monkeypatch.setattr("harness.series.suite.prepare", stop)
-    monkeypatch.setattr("harness.cli.suite.Explorer", lambda spec, *_: stop(spec))
+    monkeypatch.setattr("harness.series.life_cycle.Explorer", lambda spec, *_: stop(spec))
     if file:
         Path("harness.toml").write_text(file)
     specs = []

@@ -123,7 +123,7 @@ def test_an_image_that_the_first_run_has_pulled_must_stay(suite, monkeypatch):
         monkeypatch.setattr("harness.runs.setup.tested_code.images_now", lambda _: images)
 
     have({})
-    monkeypatch.setattr("harness.cli.suite.images_now", lambda _: {"the image db": "1"})
+    monkeypatch.setattr("harness.series.life_cycle.images_now", lambda _: {"the image db": "1"})
     suite()
     have({"the image db": "1"})
     assert suite("--resume")[0] == 0

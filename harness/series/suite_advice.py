@@ -1,4 +1,4 @@
-"""What ``harness suite`` advises about its own options, before its runs and after them."""
+"""What ``harness suite`` says about its own options, before its runs and after them."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from pathlib import Path
 from harness.core.plan import RunSpec
 from harness.core.verdict import ExitCode
 from harness.reports.exports import suites
-from harness.reports.words import budget_words
+from harness.reports.words import budget_words, counted
 from harness.series.choice.explorer import FULL_BUDGET_S, Explorer
 from harness.series.choice.pace import OVERHEAD_S
 from harness.store.full_disk import full_disk_line
@@ -27,6 +27,14 @@ def only_partitions(specs: Sequence[RunSpec], explorer: Explorer | None) -> str:
         "This suite injects only partitions. For kills, pauses and the other faults, pass "
         "--nemesis all."
     )
+
+
+def heading(specs: Sequence[RunSpec], runs: int | None, budget_s: float | None, seed: int) -> str:
+    """The first line of a suite. ``runs`` is None if the suite chooses them."""
+    systems = ", ".join(dict.fromkeys(f"{spec.target} ({spec.runtime})" for spec in specs))
+    size = "chooses its runs" if runs is None else counted(runs, "run")
+    limit = "no budget" if budget_s is None else f"budget {budget_s:g} s"
+    return f"Suite of {systems} · {size} · {limit} · seed {seed}"
 
 
 def needed_s(found: Suite, planned: int, budget_s: float | None) -> float:

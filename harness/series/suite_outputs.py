@@ -10,18 +10,42 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from threading import Lock
 
-from harness.cli.meter import say
-from harness.cli.report import INDEX_FILE, write_index
 from harness.core.errors import DiskFull, HarnessError, UsageError
 from harness.core.outputs import replace_report
 from harness.core.results.seals import sealed
 from harness.reports.exports import suites
 from harness.reports.exports.annotations import emit
 from harness.reports.model import JUNIT_FILE
-from harness.store import load_run
+from harness.reports.pages import index
+from harness.store import list_run, list_runs, load_run
 from harness.store.full_disk import reporting_full_disk
-from harness.store.results import Results
+from harness.store.layout import PLAN
+from harness.store.results import Results, is_written
+from harness.store.suite_files import UNDER_WAY
 from harness.suite_results.campaign import Failure, Suite
+
+INDEX_FILE = "index.html"
+
+
+def index_of(out: Path, suite: Suite | None = None) -> index.Index:
+    """Collects the data for the overview of a folder of runs. By default, reads its last suite."""
+    under_way = [list_run(path.parent) for path in out.glob(f"{UNDER_WAY}/*/*/*/{PLAN}")]
+    runs = [it for it in under_way if it.word == "running"]
+    runs += list_runs(out, index.NEWEST)
+    if suite is not None:
+        return index.Index(runs, suite)
+    with suppress(UsageError), closing(Results(out)) as results:
+        number = results.last()
+        if number is not None:
+            return index.Index(runs, results.suite(number), is_written(out))
+    return index.Index(runs)
+
+
+def write_index(out: Path, suite: Suite | None = None) -> Path:
+    """Writes the overview as a file that works offline."""
+    path = out / INDEX_FILE
+    replace_report(path, sealed(index.render(index_of(out, suite), out)))
+    return path
 
 
 @dataclass(slots=True)
@@ -34,6 +58,7 @@ class SuiteOutputs:
 
     out: Path
     failing: Collection[str]
+    say: Callable[[str], None]
     _lock: Lock = field(default_factory=Lock)
     _is_final: bool = False
     _emitted: set[str] | None = None
@@ -70,7 +95,7 @@ class SuiteOutputs:
                 with reporting_full_disk(path):
                     write()
             except UsageError as error:  # The user has written the file during the suite.
-                say(f"{error} Then repeat the command with --resume.")
+                self.say(f"{error} Then repeat the command with --resume.")
             except DiskFull as error:
                 unwritten = error.path
                 path.unlink(missing_ok=True)  # It would show the results of an earlier suite.
