@@ -7,7 +7,7 @@ start of an operation.
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from functools import lru_cache
 from typing import Any
 
@@ -86,6 +86,10 @@ _CLOCK = _MOMENT | {"stamp", "when", "now", "date", "clock", "wall", "mono", "mo
 """Words in the names of fields with the time of an event."""
 _FOUND, _NOT_FOUND = ("value", "some"), ("nil", "null", "none")
 """The tags of answers that have a value, or say that there is none."""
+_EXPIRY = r"ttl\w*|expires?(?:[-_]?(?:at|in|after))?|expiry|expiration|exptime|ex|px"
+"""Matches the name of a field that says when a value expires."""
+_EXPIRES = re.compile(rf'(?:"(?:{_EXPIRY})"\s*:|:(?:{_EXPIRY})\s)\s*"?[0.]*[1-9]', re.IGNORECASE)
+"""Matches such a field with a positive number or a date, in JSON or EDN."""
 
 
 class Fields:
@@ -232,3 +236,12 @@ def version_fields(event: Mapping[Any, Any]) -> tuple[Any, Any]:
     if absent is not None and event[absent] in ("*", True):
         required = 0
     return None if version is None else event[version], required
+
+
+def may_expire(names: Iterable[str], content: str) -> bool:
+    """Whether one of these fields, or a field in a text, may say when a value expires."""
+    named = any(re.fullmatch(_EXPIRY, it.lower()) for it in names)
+    # Looking for the beginnings of the names is much faster than the regular expression.
+    lower = content.lower()
+    likely = any(mark + it in lower for mark in '":' for it in ("ttl", "ex", "px"))
+    return named or (likely and bool(_EXPIRES.search(content)))

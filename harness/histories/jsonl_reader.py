@@ -1,7 +1,8 @@
 """Reads histories in the project's own format (docs/history-format.md).
 
 In a file whose header has ``origin_monotonic_ns``, only the error ``mismatch`` proves that a
-refused ``cas`` found another value. In other files, other spellings count too.
+refused ``cas`` found another value. In other files, other spellings count too, and only these
+files load guesses.
 """
 
 from __future__ import annotations
@@ -25,14 +26,9 @@ from harness.core.util.depth import MAX_DEPTH, TOO_DEEP, is_too_deep
 from harness.core.util.gc_control import gc_disabled
 from harness.histories.assemble import EventError, assemble, pair
 from harness.histories.field_names import version_names
-from harness.histories.guesses.clients import numbers_with_final_reads, process_numbers
-from harness.histories.guesses.completion_keys import take_keys
-from harness.histories.guesses.ignored_answers import other_answers
-from harness.histories.guesses.late_values import take_values
-from harness.histories.guesses.outcomes import apply_words, doubt_failed_reads, is_refusal
-from harness.histories.guesses.times import usable_times
 from harness.histories.jsonl import FORMAT, VERSION, Header, Line, frozen
 from harness.histories.meanings import NO_MEANINGS, Meanings
+from harness.histories.processes import process_numbers
 from harness.histories.reading import (
     CUT_OFF,
     Assumption,
@@ -42,8 +38,10 @@ from harness.histories.reading import (
     Recorded,
     ignored_fields,
 )
+from harness.histories.reasons import is_refusal
 from harness.histories.source import Text
 from harness.histories.syntax.mapped import mapped
+from harness.histories.times import usable_times
 
 _DECODE_ERRORS = (msgspec.DecodeError, UnicodeDecodeError, RecursionError)
 
@@ -174,6 +172,8 @@ def _ignored(lines: list[Line], fields: list[dict[str, Any]]) -> IgnoredAnswers:
 
 
 def _doubts(recorded: Recorded, ignored: IgnoredAnswers) -> Iterator[Doubt]:
+    from harness.histories.guesses.ignored_answers import other_answers
+
     file = Doubted(recorded.history, Text("", ""), lambda _: recorded.history)
     for assumption in recorded.assumptions:
         yield from assumption.other_reading(file) if assumption.other_reading else ()
@@ -246,6 +246,8 @@ def _recorded(header: Header, lines: list[Line], meanings: Meanings) -> Recorded
         call.key, call.value, end.value = frozen(call.key), frozen(call.value), frozen(end.value)
         end.f, end.key = call.f, frozen(end.key)
         if meanings:
+            from harness.histories.guesses.outcomes import apply_words
+
             apply_words((call, end), meanings)
         # The harness has judged its own runs by the exact error, and must do so again.
         error = None if header.origin_monotonic_ns else end.error
@@ -257,6 +259,11 @@ def _recorded(header: Header, lines: list[Line], meanings: Meanings) -> Recorded
     if header.origin_monotonic_ns:  # Only the harness writes it.
         processes, numbered = process_numbers(map(attrgetter("process"), lines), inf)
     else:
+        from harness.histories.guesses.clients import numbers_with_final_reads
+        from harness.histories.guesses.completion_keys import take_keys
+        from harness.histories.guesses.late_values import take_values
+        from harness.histories.guesses.outcomes import doubt_failed_reads
+
         processes, numbered = numbers_with_final_reads([call for call, _ in pairs])
         ordered += take_keys(pairs, meanings)
         ordered += take_values(pairs)

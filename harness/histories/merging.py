@@ -16,10 +16,10 @@ from harness.core.errors import FormatError
 from harness.core.operations import History
 from harness.core.transactions import TXN
 from harness.core.values import Value
-from harness.histories.guesses.times import is_date
 from harness.histories.reading import Reading
 from harness.histories.source import Text
 from harness.histories.syntax.transaction_steps import NO_PROCESS
+from harness.histories.times import is_date
 
 MERGEABLE = ("edn", "porcupine-kv", "json", "csv")
 _BORDER = re.compile(r"\n;\x00\d+\n")

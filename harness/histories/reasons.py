@@ -23,7 +23,11 @@ from collections.abc import Iterator
 from enum import Enum, auto
 from functools import lru_cache
 
+from harness.core.operations import built_in
 from harness.core.values import Record, Value
+
+CONDITIONAL = built_in(lambda it: it.refusable) - {"transfer"}
+"""Functions that may answer with true or false: whether they changed anything."""
 
 
 class Reason(Enum):
@@ -151,3 +155,10 @@ def _texts(error: Value) -> Iterator[str]:
             yield from _texts(item)
     elif error is not None and not isinstance(error, bool):
         yield str(error)[:_LONGEST]
+
+
+def is_refusal(f: str, type: str, answer: Value, error: Value) -> bool:
+    """Whether a completion shows that the state of the object did not allow the call."""
+    if type == "ok" and answer is False:
+        return f in CONDITIONAL
+    return type != "info" and error is not None and f == "cas" and reason_of(error) is Reason.VALUE

@@ -1,6 +1,8 @@
 """Writes and reads the folders of runs. Also exports the readers and the writer of histories."""
 
-from harness.histories.formats import FORMATS, read_history
+from importlib import import_module
+from typing import TYPE_CHECKING
+
 from harness.histories.jsonl import Header, HistoryWriter
 from harness.histories.reading import Recorded
 from harness.store.digest import digest
@@ -13,6 +15,9 @@ from harness.store.load import (
     load_run,
 )
 from harness.store.run import RunFolder
+
+if TYPE_CHECKING:
+    from harness.histories.formats import FORMATS, read_history
 
 __all__ = [
     "FORMATS",
@@ -29,3 +34,10 @@ __all__ = [
     "load_run",
     "read_history",
 ]
+
+
+def __getattr__(name: str) -> object:
+    """Imports the readers of other formats when they are first used, because runs need none."""
+    if name in ("FORMATS", "read_history"):
+        return getattr(import_module("harness.histories.formats"), name)
+    raise AttributeError(f"module {__name__!r} has no attribute {name!r}")

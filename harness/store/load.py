@@ -23,10 +23,10 @@ from harness.core.results.outcome import RunOutcome
 from harness.core.results.setup import Repeats, Setup
 from harness.core.results.stored_formats import STORED
 from harness.core.run import Ending, Listed, PhaseSpan, RunRecord
-from harness.histories.guesses.order import for_model
 from harness.histories.jsonl import Header
 from harness.histories.jsonl_reader import read_jsonl
 from harness.histories.long_files import read_own
+from harness.histories.numbers import with_equal_numbers
 from harness.histories.source import opened
 from harness.store.codec import decode, parse
 from harness.store.copies import StoredCopies
@@ -301,13 +301,13 @@ def _history(folder: Path, *, whole: bool = True) -> tuple[Header, History]:
     if whole and path.is_file():
         with opened(path) as file:
             if plain := read_own(file, str(path)):
-                return plain.header, for_model(plain, "numbers").history
+                return plain.header, with_equal_numbers(plain)
     raw = _content(path, -1 if whole else HEADER_BYTES)
     if not raw:
         # A simulated run writes its history in large blocks, so a killed one may leave it empty.
         return Header(), History((), ("the run ended before any history was written",))
     recorded = read_jsonl(raw if whole else raw.partition(b"\n")[0], str(path))
-    return recorded.header, for_model(recorded, "numbers").history
+    return recorded.header, with_equal_numbers(recorded)
 
 
 def _unfinished(history: History) -> Ending:

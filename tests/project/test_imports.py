@@ -114,3 +114,14 @@ def test_type_checkers_see_the_optional_names_that_runs_get() -> None:
         for alias in node.names
     }
     assert declared == {name: getattr(optional, name) for name in optional.MODULES}
+
+
+@pytest.mark.parametrize("runtime", ["sim", pytest.param("netns", marks=pytest.mark.netns)])
+def test_a_plain_run_loads_no_optional_feature(runtime: str, tmp_path: Path) -> None:
+    code = "import sys; from harness.cli import main; print(main(sys.argv[1:]), *sys.modules)"
+    run = f"run --runtime {runtime} --nemesis partition --nodes 3 --time-limit 8 --seed 1".split()
+    printed = subprocess.check_output([sys.executable, "-c", code, *run], text=True, cwd=tmp_path)
+    _, *loaded = printed.splitlines()[-1].split()
+    assert "harness.reports.pages.html" in loaded, printed
+    unwanted = "harness.optional", "harness.runtime.remote", "harness.histories.guesses"
+    assert [name for name in loaded if name.startswith(unwanted)] == []

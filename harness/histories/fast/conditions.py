@@ -19,13 +19,11 @@ from harness.histories.fast.templates import Hole, Kind, Marked, Pattern, parts_
 from harness.histories.fast.times import Order, Times
 from harness.histories.field_names import (
     is_unimportant,
+    may_expire,
     other_fields,
     unusual_fields,
     version_names,
 )
-from harness.histories.guesses.doubts import may_expire
-from harness.histories.guesses.fences import has_token
-from harness.histories.guesses.versions import may_have_versions
 from harness.histories.reading import UNREAD_FIELDS, Assumption
 
 
@@ -71,6 +69,9 @@ def require_plain_meaning(
         require(not any(map(_may_be_steps, parts)), "unusual steps")
     if lines.syntax is OWN:
         return
+    from harness.histories.guesses.fences import has_token
+    from harness.histories.guesses.versions import may_have_versions
+
     operations = history.operations
     tokens = any(it.call.f in ("acquire", "release") and it.result is not None for it in operations)
     require(not (tokens or any(has_token(f, _names(lines)) for f in called)), "fencing tokens")

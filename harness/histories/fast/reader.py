@@ -28,12 +28,11 @@ from harness.histories.fast.steps import all_steps, forms_of
 from harness.histories.fast.syntaxes import JSON, OWN, NotOneEvent, Syntax
 from harness.histories.fast.templates import Kind
 from harness.histories.fast.times import Order, may_be_recorded_twice, times_of
-from harness.histories.guesses.clients import CALLS_AGAIN, calls_again
-from harness.histories.guesses.ties import TIED
-from harness.histories.guesses.times import GO_BACK
+from harness.histories.processes import CALLS_AGAIN, calls_again
 from harness.histories.reading import UNREAD_FIELDS, Assumption, Recorded
+from harness.histories.times import GO_BACK, TIES
 
-_OF_ORDER = (CALLS_AGAIN, TIED.id, GO_BACK["times"].id)
+_OF_ORDER = (CALLS_AGAIN, TIES, GO_BACK["times"].id)
 """The assumptions that depend on the order of all events. They are made here."""
 
 
@@ -79,6 +78,8 @@ def read_or_refuse(chunks: Chunks, syntax: Syntax, interpret: Callable[[bytes], 
     del groups
     table = meanings.table(index, times.separated, position)
     if syntax is not OWN:
+        from harness.histories.guesses.ties import TIED
+
         assumed += _calls_again(table, pairs, syntax)
         assumed += [TIED] if times.order is Order.TIED else []
     if times.order is Order.UNSORTED:

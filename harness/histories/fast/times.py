@@ -15,8 +15,8 @@ from harness.histories.fast.holes import INTEGER
 from harness.histories.fast.lines import Lines
 from harness.histories.fast.syntaxes import JSON, OWN
 from harness.histories.fast.templates import Hole, Kind, Pattern
-from harness.histories.guesses.times import LARGEST, MOST_NS, unit_of
 from harness.histories.reading import Assumption
+from harness.histories.times import LARGEST, MOST_NS, unit_of
 
 
 class Order(Enum):

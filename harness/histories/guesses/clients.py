@@ -5,8 +5,7 @@ The events of the process ``nemesis`` are skipped without a warning.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
-from itertools import islice
+from collections.abc import Iterator, Sequence
 
 from harness.core.history import logs
 from harness.core.history.steps import only_reads
@@ -15,9 +14,9 @@ from harness.core.operations import FIRST_FINAL, READS, Call
 from harness.core.transactions import TXN
 from harness.histories.assemble import Event
 from harness.histories.entry import Entry
+from harness.histories.processes import calls_again, process_numbers
 from harness.histories.reading import Assumption, Reading
 
-CALLS_AGAIN = "calls-again"
 _LAST_CALLS = READS | {"dequeue", logs.POLL, logs.CONSUME, logs.COMMITTED, WATCH.name, LISTEN.name}
 
 
@@ -61,18 +60,6 @@ def continued_processes(reading: Reading) -> Iterator[Assumption]:
         yield calls_again(*again[0], len(again))
 
 
-def calls_again(
-    process: object, index: int | None, f: str, before: int | None, count: int
-) -> Assumption:
-    """The assumption about ``count`` calls after an unknown outcome. It names the first of them."""
-    more = f" ({count - 1} more calls like this)" if count > 1 else ""
-    return Assumption(
-        CALLS_AGAIN,
-        f"process {process} calls again (event {index}) while the outcome of its "
-        f"{f} (event {before}) is unknown, so that may still take effect{more}",
-    )
-
-
 def numbered_processes(reading: Reading) -> list[Assumption]:
     """Gives each process that calls a number. A script may mark final reads as the harness does."""
     calls = [call for call, _ in reading.pairs]
@@ -108,24 +95,3 @@ def _keeping(
 
 def _can_be_final(call: Event) -> bool:
     return only_reads(Call(TXN, None, call.value)) if call.f == TXN else call.f in _LAST_CALLS
-
-
-def process_numbers(
-    calling: Iterable[int | str], below: float = FIRST_FINAL
-) -> tuple[dict[int | str, int], list[Assumption]]:
-    """Gives each process a number.
-
-    Numbers less than ``below`` stay as they are. Names and larger numbers are replaced by the next
-    free numbers. The default of ``below`` is :data:`FIRST_FINAL`, because the harness reserves the
-    numbers from there on for final reads.
-    """
-    processes = dict.fromkeys(calling)
-    numbers = {it: it for it in processes if isinstance(it, int) and it < below}
-    first = max(numbers.values(), default=-1) + 1
-    others = [it for it in processes if it not in numbers]
-    given = {name: number for number, name in enumerate(others, first)}
-    names = ", ".join(f"{name} is {number}" for name, number in islice(given.items(), 10))
-    kind = "names" if others and isinstance(others[0], str) else "large numbers"
-    words = f"processes with {kind} are numbered: {names}{', …' if len(given) > 10 else ''}"
-    assumed = Assumption("process-numbers", words, depends_only_on_forms=True)
-    return numbers | given, [assumed] if given else []

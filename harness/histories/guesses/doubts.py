@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import re
 from collections import Counter
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
@@ -20,6 +20,7 @@ from harness.core.history.steps import as_steps, steps_of
 from harness.core.operations import READS, History, Operation, Outcome
 from harness.core.transactions import APPEND, READ
 from harness.core.values import Value, show
+from harness.histories.field_names import may_expire
 from harness.histories.guesses.fences import may_name_owners, without_tokens
 from harness.histories.guesses.function_names import known_functions, usual_name
 from harness.histories.guesses.other_fields import with_key
@@ -31,10 +32,6 @@ from harness.histories.syntax.csv_history import column_names, is_joined, uncut
 from harness.histories.syntax.edn import sets_in
 
 _WITH_FIELDS = ("edn", "porcupine-kv", "json", "csv")
-_EXPIRY = r"ttl\w*|expires?(?:[-_]?(?:at|in|after))?|expiry|expiration|exptime|ex|px"
-"""Matches the name of a field that says when a value expires."""
-_EXPIRES = re.compile(rf'(?:"(?:{_EXPIRY})"\s*:|:(?:{_EXPIRY})\s)\s*"?[0.]*[1-9]', re.IGNORECASE)
-"""Matches such a field with a positive number or a date, in JSON or EDN."""
 _NO_EXPIRY = "If none did, pass --map FIELD=ignore for the field with the time to live."
 _FENCE = re.compile(r"\bfenc(e|ing)", re.IGNORECASE)
 _FENCED = ("fenced-lock", "lease")
@@ -203,15 +200,6 @@ def _named_locks(file: Doubted) -> Iterator[Doubt]:
         other = file.having(with_key(operations, {it.index: it.call.value for it in operations}))
         advice = "If they do, record them as the `key`."
         yield Doubt("the values do not name different locks", advice, other, unlikely=True)
-
-
-def may_expire(names: Iterable[str], content: str) -> bool:
-    """Whether one of these fields, or a field in a text, may say when a value expires."""
-    named = any(re.fullmatch(_EXPIRY, it.lower()) for it in names)
-    # Looking for the beginnings of the names is much faster than the regular expression.
-    lower = content.lower()
-    likely = any(mark + it in lower for mark in '":' for it in ("ttl", "ex", "px"))
-    return named or (likely and bool(_EXPIRES.search(content)))
 
 
 def _expiry(file: Doubted, *, table: bool) -> Iterator[Doubt]:

@@ -17,9 +17,10 @@ from harness.core.history.columns import Columns, of_form, samples
 from harness.core.operations import MISMATCH, PLAIN_READS, History, Operation, Outcome
 from harness.core.values import Value
 from harness.histories.guesses.fences import tokens
-from harness.histories.guesses.outcomes import WITHOUT_RESULT, is_refusal
+from harness.histories.guesses.outcomes import WITHOUT_RESULT
 from harness.histories.guesses.versions import is_pair
 from harness.histories.reading import Assumption, Reading
+from harness.histories.reasons import is_refusal
 
 _SYNONYMS = (
     ("write", "put", "set"),

@@ -10,6 +10,7 @@ from dataclasses import replace
 from typing import Literal, TypeAlias
 
 from harness.core.operations import History
+from harness.histories import numbers
 from harness.histories.assemble import assemble, pair
 from harness.histories.guesses import (
     answers,
@@ -25,7 +26,6 @@ from harness.histories.guesses import (
     late_values,
     markers,
     nesting,
-    numbers,
     other_fields,
     other_results,
     other_times,

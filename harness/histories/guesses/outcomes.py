@@ -27,7 +27,7 @@ from harness.core.values import Value, show
 from harness.histories.assemble import Event
 from harness.histories.meanings import OUTCOMES, Meanings, as_word, option, parts_of
 from harness.histories.reading import Assumption, Doubt, Doubted, Reading
-from harness.histories.reasons import Reason, reason_of
+from harness.histories.reasons import CONDITIONAL, is_refusal
 from harness.histories.statuses import Status, quoted, status_of
 
 WITHOUT_RESULT = BLIND | {"cas"}
@@ -38,8 +38,6 @@ WITHOUT_ARGUMENT = built_in(lambda it: it.result and not it.argument)
 If the call of such a function has a value, this is the result. Some clients add the result to the
 recorded call when they know it.
 """
-_CONDITIONAL = built_in(lambda it: it.refusable) - {"transfer"}
-"""Functions that may answer with true or false: whether they changed anything."""
 COUNTING = re.compile(r"s?add|del(ete)?|inc|(in|de)cr(ement|by)?")
 """Matches the functions that may return a sum, or the number of elements that they changed."""
 FINDS = frozenset({"read", "get", "dequeue", "pop", "lpop", "rpop"})
@@ -146,7 +144,7 @@ def meaningless_values(reading: Reading) -> None:
     for call, end in reading.pairs:
         if call.f in WITHOUT_ARGUMENT:
             call.value = None
-        confirms = end.value is True and end.f in _CONDITIONAL
+        confirms = end.value is True and end.f in CONDITIONAL
         if end.type != "ok" or end.f in WITHOUT_RESULT or confirms:
             end.value = None
 
@@ -154,10 +152,3 @@ def meaningless_values(reading: Reading) -> None:
 def unanswered(operation: Operation) -> Operation:
     """The operation with an unknown outcome."""
     return replace(operation, outcome=Outcome.INFO, end=None, result=None)
-
-
-def is_refusal(f: str, type: str, answer: Value, error: Value) -> bool:
-    """Whether a completion shows that the state of the object did not allow the call."""
-    if type == "ok" and answer is False:
-        return f in _CONDITIONAL
-    return type != "info" and error is not None and f == "cas" and reason_of(error) is Reason.VALUE

@@ -17,8 +17,8 @@ from harness.core.history.columns import of_form, samples
 from harness.core.history.watches import LISTEN, WATCH
 from harness.core.operations import History, Operation
 from harness.core.values import Value, show
-from harness.histories.guesses.numbers import EQUAL
 from harness.histories.guesses.spellings import decodings
+from harness.histories.numbers import EQUAL
 from harness.histories.reading import Assumption, Reading
 from harness.histories.statuses import Status, status_of
 from harness.histories.text_numbers import converted, notation

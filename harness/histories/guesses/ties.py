@@ -16,6 +16,7 @@ from harness.core.values import Value
 from harness.histories.assemble import assemble
 from harness.histories.guesses.records import OVERLAP
 from harness.histories.reading import Assumption, Doubt, Doubted, Reading
+from harness.histories.times import TIES
 
 
 def _concurrent(file: Doubted) -> Iterator[Doubt]:
@@ -25,7 +26,7 @@ def _concurrent(file: Doubted) -> Iterator[Doubt]:
 
 
 TIED = Assumption(
-    "tied", "events with equal times are taken in the order of their lines", _concurrent
+    TIES, "events with equal times are taken in the order of their lines", _concurrent
 )
 
 

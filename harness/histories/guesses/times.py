@@ -5,36 +5,17 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Sequence
 from datetime import UTC, datetime
-from operator import ge, gt
+from operator import ge
 
-from harness.histories.assemble import Event, EventError, check_order
+from harness.histories.assemble import EventError, check_order
 from harness.histories.entry import Entry
 from harness.histories.reading import Assumption, Reading
+from harness.histories.times import GO_BACK, LARGEST, MOST_NS, unit_of, usable_times
 
-_UNITS = (("seconds", 10**9), ("milliseconds", 10**6), ("microseconds", 10**3), ("nanoseconds", 1))
-"""Units of time, with the nanoseconds in each."""
-_SINCE_1970_S = (1_000_000_000, 4_000_000_000)
-"""The years 2001 to 2096, in seconds since 1970.
-
-Times outside this range count from another instant, such as the boot of the host.
-"""
-_DAY_S = 86_400
-MOST_NS = 2**62
 _ISO = re.compile(r"(.*\d\d:\d\d:\d\d)(?:[.,](\d{1,9})\d*)?(.*)", re.DOTALL)
 _DECIMAL = re.compile(r"\d{1,19}(?:\.\d+)?", re.ASCII)
 _1970 = datetime(1970, 1, 1, tzinfo=UTC)
-LARGEST = (2**31 - 1, 2**32 - 1, 2**53 - 1)
-"""The largest whole numbers of small types, and of JavaScript."""
 _NEVER = re.compile(r"\+?inf(inity)?|\d{20}|(0001-01-01|9999-12-31)[T ].*", re.IGNORECASE)
-
-
-GO_BACK = {
-    what: Assumption(
-        "one-clock", f"the {what} of events go back: events are sorted as if they had one clock"
-    )
-    for what in ("times", "indexes")
-}
-"""Such a file was probably joined from the files of several clients."""
 
 
 def order(reading: Reading) -> list[Assumption]:
@@ -52,22 +33,6 @@ def order(reading: Reading) -> list[Assumption]:
         check_order(events, "indexes")
         assumed.append(GO_BACK["indexes"])
     return assumed
-
-
-def usable_times(events: Sequence[Event]) -> tuple[bool, list[Assumption]]:
-    """Whether the times can order the events.
-
-    Raises:
-        EventError: neither the times nor the lines can.
-    """
-    known = [it.time for it in events if it.time is not None]
-    if any(map(gt, known, known[1:])):
-        check_order(events, "times")
-        return True, [GO_BACK["times"]]
-    if 0 < len(known) < len(events):
-        words = "some events have no time: the order of the lines counts"
-        return False, [Assumption("missing-times", words)]
-    return len(known) == len(events), []
 
 
 def endless_calls(reading: Reading) -> Iterator[Assumption]:
@@ -149,29 +114,11 @@ def as_number(time: object) -> int | float | None:
     return time if isinstance(time, int | float) and not isinstance(time, bool) else None
 
 
-def is_date(time: float) -> bool:
-    """Whether a number can be a time since 1970 in some unit."""
-    low, high = _SINCE_1970_S
-    return any(low <= time * length / 10**9 <= high for _, length in _UNITS)
-
-
 def _number(time: str) -> object:
     """The number in a text such as ``"0.25"``. The text itself if it is not a number."""
     if _DECIMAL.fullmatch(time):
         return float(time) if "." in time else int(time)
     return time
-
-
-def unit_of(numbers: Sequence[int | float]) -> tuple[int, Assumption]:
-    """Guesses the unit of times. Returns its length in nanoseconds."""
-    name, scale = _UNITS[0 if float in map(type, numbers) else -1]
-    first, last = min(numbers, default=0), max(numbers, default=0)
-    low, high = _SINCE_1970_S
-    for unit, length in _UNITS:
-        in_second = 10**9 // length
-        if low * in_second <= first <= high * in_second and last - first <= _DAY_S * in_second:
-            name, scale = f"{unit} since 1970", length
-    return scale, Assumption("time-unit", f"times are taken as {name}", depends_only_on_forms=True)
 
 
 def _iso(time: str) -> int | None:

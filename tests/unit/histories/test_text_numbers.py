@@ -21,9 +21,9 @@ from harness.core.operations import (
 )
 from harness.core.values import Value
 from harness.core.verdict import Verdict
-from harness.histories.guesses.numbers import EQUAL
 from harness.histories.guesses.order import for_model
 from harness.histories.jsonl import Header
+from harness.histories.numbers import EQUAL
 from harness.histories.reading import Recorded
 
 

@@ -13,7 +13,7 @@ from harness.core.operations import Call, Invoke, Outcome
 from harness.core.protocols import NodeStatus
 from harness.core.run import RoleSpan
 from harness.core.verdict import ExitCode
-from harness.histories.guesses.numbers import EQUAL
+from harness.histories.numbers import EQUAL
 from harness.store import RunFolder, load_evidence, load_meta, load_run
 from harness.store.load import load_judgement
 from harness.store.roles import roles_from_samples

@@ -7,10 +7,10 @@ from dataclasses import replace
 
 from harness.core.history.columns import distinct, samples
 from harness.core.history.steps import READING, as_steps
-from harness.core.operations import ANSWERED, Call, Operation
+from harness.core.operations import ANSWERED, Call, History, Operation
 from harness.core.transactions import READ, SELECT
 from harness.core.values import Value
-from harness.histories.reading import Assumption, Reading
+from harness.histories.reading import Assumption, Reading, Recorded
 from harness.histories.text_numbers import Notation, converted, notation, with_notation
 
 EQUAL = Assumption(
@@ -55,6 +55,13 @@ def equal_numbers(reading: Reading) -> Iterator[Assumption]:
     if _are_enough(reading, (old.result for old, new in pairs if old.result != new.result)):
         reading.change(operations=equal)
         yield EQUAL
+
+
+def with_equal_numbers(recorded: Recorded) -> History:
+    """The history of a run after :func:`equal_numbers`, with its warning."""
+    reading = Reading("jsonl", history=recorded.history)
+    assumed = [*equal_numbers(reading)]
+    return replace(recorded, history=reading.history).assuming(*assumed).history
 
 
 def equal_steps(reading: Reading) -> Iterator[Assumption]:
