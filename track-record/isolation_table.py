@@ -52,7 +52,7 @@ BROKEN_IN_OTHER_RUNS = {
     ("PostgreSQL 18 with a replica", "serializable"),
     ("MariaDB Galera", "serializable"),
 }
-"""The rows that get no tick even if their runs pass. docs/sql.md has the reasons."""
+"""The rows that get no tick even if their runs pass (docs/sql.md, contributing/rules.md)."""
 
 _KEPT = re.compile(r"; (?:kept |(?=no violation))(.*?)(?:;| in \d|, which [a-z ]+ allows|\.|$)")
 

@@ -121,7 +121,7 @@ def test_in_netns_etcd_has_no_phantoms(tmp_path: Path) -> None:
     ],
 )
 def test_in_netns_a_level_holds_during_faults(database: str, asked: str, tmp_path: Path) -> None:
-    # Without a binary log, a kill can undo a commit that was read (docs/sql.md).
+    # Without a binary log, a kill can undo a commit that was read (contributing/rules.md).
     durable = "sh examples/mariadb/mariadb.sh {address} --log-bin=bin --sync-binlog=1"
     more = ("--server", durable) if database == "MariaDB" else ()
     code, check = run(database, asked, tmp_path, *more, faults=True)
