@@ -52,18 +52,14 @@ T = TypeVar("T")
 class Cluster:
     """A running cluster. The test itself sends requests and injects faults."""
 
-    def __init__(
-        self, nodes: Nodes, target: Target, client: type | str, recovery_timeout_s: float = 30.0
-    ) -> None:
+    def __init__(self, nodes: Nodes, faults: ScriptedFaults) -> None:
         self.nodes = nodes.nodes
         self._cluster = nodes
-        self._client = client
-        self._recovery_timeout_s = recovery_timeout_s
-        self._target = target
+        self._faults = faults
+        self._client = faults.system.callable
+        self._recovery_timeout_s = faults.spec.recovery_timeout_s
         self._clients: list[Client] = []
         self._drops: Mapping[str, frozenset[str]] = {}
-        self._faults: ScriptedFaults | None = None
-        """Only a cluster that :func:`started` has made knows enough to plan faults."""
         self._calls: CheckedCalls | None = None
 
     def node(self, name: str) -> Node:
@@ -87,8 +83,7 @@ class Cluster:
 
     async def close(self) -> None:
         """Undoes the faults of :meth:`inject`, and closes all clients."""
-        if self._faults:
-            await self._faults.close()
+        await self._faults.close()
         if self._calls:
             await self._calls.close()
         await asyncio.gather(*(client.close() for client in self._clients))
@@ -104,7 +99,7 @@ class Cluster:
             UsageError: the name, a value or the aim is wrong.
             EnvironmentFailure: the fault does not work here, or found nothing to hit.
         """
-        return await self._scripted().inject(fault)
+        return await self._faults.inject(fault)
 
     async def call(
         self, name: str, f: str, key: object = None, value: object = None, *, required: bool = False
@@ -136,16 +131,11 @@ class Cluster:
         """
         calls = [Call(f, *map(freeze, arguments)) for f, *arguments in final]
         await self.heal()
-        return await self._checked().check(calls, self._scripted().records.values())
-
-    def _scripted(self) -> ScriptedFaults:
-        if self._faults is None:
-            raise UsageError("This method needs a cluster that harness.cluster() has started.")
-        return self._faults
+        return await self._checked().check(calls, self._faults.records.values())
 
     def _checked(self) -> CheckedCalls:
         if self._calls is None:
-            faults = self._scripted()
+            faults = self._faults
             self._calls = CheckedCalls(self._cluster, faults.system, faults.spec, faults.journal)
         return self._calls
 
@@ -175,10 +165,9 @@ class Cluster:
         await self._cut(drops)
 
     async def _cut(self, drops: Mapping[str, frozenset[str]]) -> None:
-        if self._faults:  # The proofs of other faults leave these links out.
-            cuts = self._faults.claims.of("cut")
-            cuts.release("story")
-            cuts.take("story", [(sender, node) for node in drops for sender in drops[node]])
+        cuts = self._faults.claims.of("cut")  # The proofs of other faults leave these links out.
+        cuts.release("story")
+        cuts.take("story", [(sender, node) for node in drops for sender in drops[node]])
         await self._cluster.network.cut("story", drops)
         self._drops = drops
 
@@ -201,12 +190,11 @@ class Cluster:
     async def heal(self) -> None:
         """Undoes all faults, and waits until the cluster serves requests again."""
         await self._cut({})
-        if self._faults:
-            await self._faults.end_all()
+        await self._faults.end_all()
         for name in self.nodes:
             await self._cluster.processes.resume(name)
             await self._cluster.processes.start(name)
-        await self._target.await_ready(self._cluster, self._recovery_timeout_s)
+        await self._faults.system.target.await_ready(self._cluster, self._recovery_timeout_s)
 
     async def kill(self, name: str) -> None:
         """Kills the server of a node with SIGKILL, and waits until it has exited."""
@@ -276,7 +264,7 @@ class Cluster:
         raise TimeoutError(f"No call succeeded within {self._recovery_timeout_s:g} s.") from last
 
     async def _leader_among(self, nodes: Collection[str]) -> str | None:
-        target = self._faults.target if self._faults else self._target
+        target = self._faults.target
         if not isinstance(target, HasLeader):
             raise UsageError(
                 f"{target.name} cannot name its leader. Add leader() to the client class."
@@ -341,8 +329,7 @@ async def started(spec: RunSpec, *, disks: bool = False) -> AsyncIterator[Cluste
         request = replace(request, disks=disks, shaper=spec.shaper, localhost=spec.localhost_ports)
         async with system.runtime.provision(request) as nodes, releasing(nodes, target):
             await start(nodes, target, spec.ready_timeout_s, settled=spec.settled)
-            made = Cluster(nodes, target, system.callable, spec.recovery_timeout_s)
-            made._faults = ScriptedFaults(nodes, system, spec, has_disks=disks)
+            made = Cluster(nodes, ScriptedFaults(nodes, system, spec, has_disks=disks))
             try:
                 yield made
             finally:

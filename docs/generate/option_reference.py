@@ -26,8 +26,8 @@ first line is `#:schema harness.schema.json`, editors can complete the keys from
 For tab completion, add `eval "$(_HARNESS_COMPLETE=bash_source harness)"` to `~/.bashrc`. Other \
 shells use `zsh_source` or `fish_source`."""
 
-TAUGHT = ("--test-count", "--budget")
-"""If an option has several names, the manual prefers these."""
+TAUGHT = "--test-count"
+"""Of the names of this option, the manual uses only one."""
 
 IN_BRIEF = ("museum", "zoo")
 """These commands test no system of the user, so the page leaves out their options."""
@@ -83,7 +83,7 @@ def item(option: click.Option, context: click.Context) -> str:
         words += f" One of {', '.join(f'`{it}`' for it in option.type.choices)}."
     if default := re.search(r"\[default: ([^;\]]+)", record[1]):
         words += f" Default: `{default[1]}`."
-    flag = next((name for name in TAUGHT if name in option.opts), option.opts[0])
+    flag = TAUGHT if TAUGHT in option.opts else option.opts[0]
     return f"- `{flag}`: {words}"
 
 

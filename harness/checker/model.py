@@ -66,24 +66,24 @@ class Kind(IntEnum):
     """How an action changes the state, and in which states it is allowed.
 
     The members ``IDLE``, ``READ``, ``READ_OTHER`` and ``QUERY`` leave the state unchanged.
-    ``WRITE``, ``UPDATE``, ``CAS`` and ``OTHER`` may change it. Other names, such as ``SEES`` for
-    ``READ``, are older aliases. In a ``Shape``, ``at`` is the state that ``READ`` and ``CAS``
-    require and ``READ_OTHER`` forbids, and ``to`` is the state after ``WRITE`` or ``CAS``.
+    ``WRITE``, ``UPDATE``, ``CAS`` and ``OTHER`` may change it. In a ``Shape``, ``at`` is the state
+    that ``READ`` and ``CAS`` require and ``READ_OTHER`` forbids, and ``to`` is the state after
+    ``WRITE`` or ``CAS``.
     """
 
     IDLE = 0
     """Allowed in every state, changes nothing. It does not restrict the order of other actions."""
-    SEES = READ = 1
+    READ = 1
     """Allowed only in the state ``at``."""
-    SEES_OTHER = READ_OTHER = 2
+    READ_OTHER = 2
     """Allowed in every state except ``at``."""
-    LOOKS = QUERY = 3
+    QUERY = 3
     """Changes nothing. ``step`` decides in which states it is allowed."""
-    BLIND = WRITE = 4
+    WRITE = 4
     """Allowed in every state. The new state is ``to``."""
-    TOTAL = UPDATE = 5
+    UPDATE = 5
     """Allowed in every state. ``step`` computes the new state."""
-    MOVES = CAS = 6
+    CAS = 6
     """Allowed only in the state ``at``. The new state is ``to``."""
     OTHER = 7
     """Anything else: ``step`` decides whether it is allowed and what the new state is."""

@@ -50,9 +50,8 @@ RESULTS = {True: "violation", False: "not this violation", None: "no result"}
     f"Default: {SIMULATED_COUNT} in simulation, {REAL_COUNT} on real nodes.",
 )
 @click.option(
-    "--timeout",
     "--budget",
-    "timeout",
+    "budget_s",
     type=SECONDS,
     help="How long to search, in seconds. Default: no limit.",
 )
@@ -67,7 +66,7 @@ def explain_command(
     run: Path,
     moments: int,
     test_count: int | None,
-    timeout: float | None,
+    budget_s: float | None,
     check: str | None,
     yes: bool,
     as_json: bool,
@@ -81,7 +80,7 @@ def explain_command(
     This executes the commands that RUN names, such as its --server, --client and --ssh. Explain
     only runs that you trust.
     """
-    until = time.monotonic() + (inf if timeout is None else timeout)
+    until = time.monotonic() + (inf if budget_s is None else budget_s)
     record = load_run(run)
     require_replaceable(run / REPORT_FILE, REPORT)
     inquiry = Inquiry.of(

@@ -53,12 +53,7 @@ def _field(default: Any, flag: str, help: str, **more: Any) -> Any:
     return field(default=default, metadata={"option": Option(flag, help, **more)})
 
 
-def _named(default: Any, flag: str, help: str, **more: Any) -> Any:
-    """A field that is passed only by name, so that the fields of version 0.1 keep their places."""
-    return field(default=default, kw_only=True, metadata={"option": Option(flag, help, **more)})
-
-
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class RunSpec:
     """The options of a run. Times are in seconds.
 
@@ -75,14 +70,14 @@ class RunSpec:
         "A Compose file that starts your system. Repeat it to merge files. Needs --client or "
         "--sql.",
     )
-    data: tuple[str, ...] = _named(
+    data: tuple[str, ...] = _field(
         (),
         "--data",
         "The folders in the containers of --compose that disk and power faults apply to, such as "
         "/var/lib/db or db1:/data. Default: each node's own volumes.",
         joined=True,
     )
-    share: tuple[str, ...] = _named(
+    share: tuple[str, ...] = _field(
         (),
         "--share",
         "What the system of --compose or of a manifest may use outside of its project: networks, "
@@ -96,57 +91,57 @@ class RunSpec:
         "--kubernetes, give one name: the container that runs the server.",
         joined=True,
     )
-    hosts: tuple[str, ...] = _named(
+    hosts: tuple[str, ...] = _field(
         (),
         "--hosts",
         "Machines to test over SSH, such as db1,db2,admin@db3. Each one is a node.",
         joined=True,
     )
-    unit: str = _named("", "--unit", "The systemd unit of the server on each host.")
-    pid_file: str = _named("", "--pid-file", "The PID file of the server on each host.")
-    start_command: str = _named(
+    unit: str = _field("", "--unit", "The systemd unit of the server on each host.")
+    pid_file: str = _field("", "--pid-file", "The PID file of the server on each host.")
+    start_command: str = _field(
         "",
         "--start-command",
         "With --pid-file, the shell command that starts the server again after a kill.",
     )
-    ssh: str = _named("ssh", "--ssh", "The ssh command, such as 'ssh -F staging.conf'.")
-    kubernetes: str = _named(
+    ssh: str = _field("ssh", "--ssh", "The ssh command, such as 'ssh -F staging.conf'.")
+    kubernetes: str = _field(
         "",
         "--kubernetes",
         "Running Pods to test (statefulset/NAME or pods/LABEL=VALUE), or a manifest file that "
         "starts them.",
     )
-    namespace: str = _named(
+    namespace: str = _field(
         "", "--namespace", "The Kubernetes namespace. Default: kubectl's current one."
     )
-    kubectl: str = _named(
+    kubectl: str = _field(
         "kubectl", "--kubectl", "The kubectl command, such as 'kubectl --context staging'."
     )
-    agent_image: str = _named(
+    agent_image: str = _field(
         "",
         "--agent-image",
         "The image for the Pods that inject faults. It needs Python, and nft or iptables.",
     )
-    agent_namespace: str = _named(
+    agent_namespace: str = _field(
         "",
         "--agent-namespace",
         "The namespace for the Pods that inject faults. Default: that of --namespace.",
     )
-    yes: bool = _named(False, "--yes", "Inject faults into other machines without asking.")
+    yes: bool = _field(False, "--yes", "Inject faults into other machines without asking.")
     upgrade: str = _field(
         "",
         "--upgrade",
         "The new version for a rolling upgrade: an image with --compose, or a command with "
         "--server.",
     )
-    rejoin: str = _named(
+    rejoin: str = _field(
         "",
         "--rejoin",
         "The command that restarts a removed member after its disk is wiped. {command} stands for "
         "the node's usual command. If the client has no add_member, this option lets --nemesis "
         "walk wipe nodes that are still members.",
     )
-    actions: tuple[str, ...] = _named(
+    actions: tuple[str, ...] = _field(
         (),
         "--actions",
         "Your client's own administrative methods, such as rebalance, which --nemesis action "
@@ -159,7 +154,7 @@ class RunSpec:
         "A command that starts one node. It may contain {node}, {address}, {peers:PORT}, {data}. "
         "No shell runs it.",
     )
-    server_flags: str = _named(
+    server_flags: str = _field(
         "",
         "--server-flags",
         "Further arguments for the servers of a known system, such as '--snapshot-count 100'. "
@@ -171,22 +166,22 @@ class RunSpec:
     client: str = _field(
         "", "--client", "How to call your system: FILE.py with a class, or a command."
     )
-    embedded: str = _named(
+    embedded: str = _field(
         "",
         "--embedded",
         "A library to test: FILE.py with a class that keeps its files in node.data, or a command "
         "with {data}. Replaces --server and --client.",
     )
-    sql: str = _named(
+    sql: str = _field(
         "",
         "--sql",
         "The URL of a SQL database, such as postgresql://app:secret@{address:5432}/shop or "
         "sqlite:///{data}/test.db. Replaces --client.",
     )
-    sql_replica: str = _named(
+    sql_replica: str = _field(
         "", "--sql-replica", "The URL of a replica, which gets the transactions that only read."
     )
-    sql_variety: tuple[str, ...] = _named(
+    sql_variety: tuple[str, ...] = _field(
         ("all",),
         "--sql-variety",
         "The kinds of SQL statements that transactions may use, such as merge,savepoints. To "
@@ -194,7 +189,7 @@ class RunSpec:
         "reads.",
         joined=True,
     )
-    isolation: str = _named(
+    isolation: str = _field(
         "",
         "--isolation",
         f"The isolation level that clients request: {', '.join(ASKABLE)} (the default with --sql).",
@@ -234,7 +229,7 @@ class RunSpec:
         "Where the nodes run: auto, docker, netns, vm, sim, or none if the system already runs.",
         always=True,
     )
-    vm_memory_mb: int = _named(
+    vm_memory_mb: int = _field(
         2048,
         "--vm-memory",
         "The memory of the emulated machine of --runtime vm, in megabytes. Files written in that "
@@ -242,7 +237,7 @@ class RunSpec:
         least=256,
         most=65_536,
     )
-    vm_env: tuple[str, ...] = _named(
+    vm_env: tuple[str, ...] = _field(
         (),
         "--vm-env",
         "The names of environment variables to pass to the clients with --runtime vm.",
@@ -260,7 +255,7 @@ class RunSpec:
         "How quickly faults follow each other.",
         choices=("calm", "normal", "brutal"),
     )
-    branches: tuple[str, ...] = _named(
+    branches: tuple[str, ...] = _field(
         (),
         "--branch",
         "Choose faults with another seed from some time on: 4200:7 uses seed 7 after 4200 ms. "
@@ -275,15 +270,15 @@ class RunSpec:
     )
     names: tuple[str, ...] = ()
     """The nodes' names, if they are not ``n1 … nN``."""
-    services: tuple[Service, ...] = field(default=(), kw_only=True, repr=False)
+    services: tuple[Service, ...] = field(default=(), repr=False)
     """Each node is in one of them. Empty if all nodes are alike."""
-    entry: tuple[str, ...] = _named(
+    entry: tuple[str, ...] = _field(
         (),
         "--entry",
         "The services that clients call. Default: all services that answer the client.",
         joined=True,
     )
-    trusted: tuple[str, ...] = _named(
+    trusted: tuple[str, ...] = _field(
         (),
         "--trusted",
         "Services that you do not want to test, such as db,cache. The harness injects no disk "
@@ -291,7 +286,7 @@ class RunSpec:
         joined=True,
     )
     concurrency: int = _field(10, "--concurrency", "The number of clients.", least=1, most=500)
-    client_processes: int = _named(
+    client_processes: int = _field(
         0,
         "--client-processes",
         "The number of processes that run the clients. 0 lets the harness choose. If --client is "
@@ -311,20 +306,20 @@ class RunSpec:
         "How many calls each client occasionally sends at once. 1 means no bursts.",
         least=1,
     )
-    dataset: str = _named(
+    dataset: str = _field(
         SMALL,
         "--dataset",
         "With 'large', clients fill the store before the faults begin, write large values, and "
         "delete data.",
         choices=(SMALL, LARGE),
     )
-    txn_length: int = _named(
+    txn_length: int = _field(
         4, "--txn-length", "The maximum number of steps in a transaction.", least=1, most=100
     )
-    txn_keys: int = _named(
+    txn_keys: int = _field(
         8, "--txn-keys", "How many keys transactions use at a time.", least=1, most=10_000
     )
-    txn_contention: float = _named(
+    txn_contention: float = _field(
         1.0,
         "--txn-contention",
         "How strongly transactions prefer a few hot keys, as the exponent of a Zipf distribution. "
@@ -332,14 +327,14 @@ class RunSpec:
         least=0,
         most=10,
     )
-    txn_reads: float = _named(
+    txn_reads: float = _field(
         0.5,
         "--txn-reads",
         "The share of a transaction's steps that are reads, from 0 to 1.",
         least=0,
         most=1,
     )
-    txn_pause_ms: float = _named(
+    txn_pause_ms: float = _field(
         10.0,
         "--txn-pause",
         "The longest pause between two steps of a transaction, in milliseconds.",
@@ -363,7 +358,7 @@ class RunSpec:
         "How long the cluster may take to serve again after the last fault, in seconds. Without "
         "this option, servers that still run get four times the default.",
     )
-    max_outage_s: float = _named(
+    max_outage_s: float = _field(
         10.0,
         "--max-outage",
         "How long the system may stop serving reads or writes while there is no fault, in "
@@ -400,32 +395,32 @@ class RunSpec:
         "The firewall that creates partitions.",
         choices=("auto", "nft", "iptables"),
     )
-    localhost: tuple[str, ...] = _named(
+    localhost: tuple[str, ...] = _field(
         (),
         "--localhost",
         "For servers that call each other at 127.0.0.1 or localhost: the port of each node, such "
         "as 8001,8002,8003. Join several ports of one node with +, as in 8001+9001.",
         joined=True,
     )
-    shaper: str = _named(
+    shaper: str = _field(
         "auto",
         "--shaper",
         "What delays, loses and limits packets. tc works inside the kernel, but has fewer faults. "
         "'auto' uses tc where the kernel has no NFQUEUE.",
         choices=("auto", "nfqueue", "tc"),
     )
-    host_network: bool = _named(
+    host_network: bool = _field(
         False,
         "--host-network",
         "Keep the clients in this host's network, so that they can reach outside hosts. They can "
         "then reach nodes only at node.address().",
     )
-    settled: bool = _named(
+    settled: bool = _field(
         False,
         "--settled",
         "Protect what the servers wrote before the load from power losses.",
     )
-    copies: str = _named(
+    copies: str = _field(
         "auto",
         "--copies",
         "Count on how many disks each write is when it is acknowledged. Clients then get values "
@@ -436,19 +431,19 @@ class RunSpec:
     seed: int = _field(
         0, "--seed", "The seed for all random choices. Default: a new one.", least=0, always=True
     )
-    given: tuple[str, ...] = field(default=(), kw_only=True, compare=False, repr=False)
+    given: tuple[str, ...] = field(default=(), compare=False, repr=False)
     """The names of the fields that the user has set, even if to their defaults."""
-    config: str = field(default="", kw_only=True, compare=False, repr=False)
+    config: str = field(default="", compare=False, repr=False)
     """The ``harness.toml`` that describes the system. Commands that repeat a run name it."""
-    from_config: tuple[str, ...] = field(default=(), kw_only=True, compare=False, repr=False)
+    from_config: tuple[str, ...] = field(default=(), compare=False, repr=False)
     """The names of the fields that these commands leave to :attr:`config`."""
-    stable_name: str = field(default="", kw_only=True, compare=False, repr=False)
+    stable_name: str = field(default="", compare=False, repr=False)
     """Replaces :attr:`target` in the ids of findings, if that names the checkout's folder."""
-    from_all: tuple[str, ...] = field(default=(), kw_only=True, repr=False)
+    from_all: tuple[str, ...] = field(default=(), repr=False)
     """The nemeses that ``all`` has added on real nodes. Read them through :attr:`optional`."""
-    lasting: tuple[str, ...] = field(default=(), kw_only=True, repr=False)
+    lasting: tuple[str, ...] = field(default=(), repr=False)
     """The delays with ``for=run``. They move here, so that they stay if other faults are chosen."""
-    plain_keys: bool = field(default=False, kw_only=True, compare=False, repr=False)
+    plain_keys: bool = field(default=False, compare=False, repr=False)
     """Whether a test, or stored files, rely on the keys as they are in the history."""
 
     def __post_init__(self) -> None:

@@ -189,7 +189,3 @@ class Exchanges(Protocol):
             ConnectionResetError: the server ended after the request was sent.
             TimeoutError: there was no answer in time.
         """
-
-
-BringsLoop = OwnsEventLoop
-"""The name of :class:`OwnsEventLoop` in version 0.1 (docs/compatibility.md)."""

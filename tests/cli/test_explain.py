@@ -184,7 +184,7 @@ def test_a_partial_result_does_not_replace_a_complete_one(
 
 
 def test_without_time_nothing_is_stored(failing: Path, tmp_path: Path) -> None:
-    done = harness("explain", "run", "--timeout", "1ms", "--json", cwd=tmp_path)
+    done = harness("explain", "run", "--budget", "1ms", "--json", cwd=tmp_path)
     assert done.returncode == last_json(done)["exit_code"] == ExitCode.UNKNOWN
     assert load_run(failing).explanation is None
 

@@ -293,7 +293,7 @@ def test_a_stored_run_gives_no_permission(failed: Path) -> None:
 
 
 @pytest.mark.soak
-@pytest.mark.parametrize("command", ["shrink --time 10", "bisect --good HEAD~ --trials 1"])
+@pytest.mark.parametrize("command", ["shrink --budget 10", "bisect --good HEAD~ --trials 1"])
 def test_one_permission_covers_a_search(terminal: Terminal, failed: Path, command: str) -> None:
     done = harness(f"{command} {failed} --yes")
     assert (done.returncode, done.stderr) == (ExitCode.VIOLATION, ""), done.stdout

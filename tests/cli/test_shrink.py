@@ -29,7 +29,7 @@ STALE = (
 The bug causes a violation during the second fault, so the other faults can be removed.
 """
 
-ENOUGH = ("--time", "280", "--runs", "400")
+ENOUGH = ("--budget", "280", "--runs", "400")
 """Limits that let ``harness shrink`` complete its search, even on a slow machine."""
 
 
@@ -70,7 +70,7 @@ def test_a_shrunk_run_is_a_complete_run_with_few_steps(failing: Path, tmp_path: 
 
 
 @pytest.mark.soak
-@pytest.mark.parametrize(("limit", "most"), [(("--time", "0"), 3), (("--runs", "2"), 2)])
+@pytest.mark.parametrize(("limit", "most"), [(("--budget", "0"), 3), (("--runs", "2"), 2)])
 def test_at_its_limit_the_search_keeps_the_smallest_run(
     limit: tuple[str, str], most: int, failing: Path, tmp_path: Path
 ) -> None:
@@ -82,7 +82,7 @@ def test_at_its_limit_the_search_keeps_the_smallest_run(
 
 
 def test_after_ctrl_c_the_search_keeps_the_smallest_run(failing: Path, tmp_path: Path) -> None:
-    shrinking = start("shrink", str(failing), "--time", "600", cwd=tmp_path)
+    shrinking = start("shrink", str(failing), "--budget", "600", cwd=tmp_path)
     assert shrinking.stdout is not None
     lines = []
     for line in shrinking.stdout:
@@ -110,7 +110,7 @@ def test_a_ctrl_c_whose_exception_is_lost_still_ends_the_search(failing, tmp_pat
     before = signal.signal(signal.SIGINT, signal.default_int_handler)
     monkeypatch.setattr(Trials, "once", swallow)
     try:
-        assert main(["shrink", str(failing), "--time", "600"]) == 130
+        assert main(["shrink", str(failing), "--budget", "600"]) == 130
     finally:
         signal.signal(signal.SIGINT, before)
 
@@ -145,7 +145,7 @@ def test_in_netns_the_share_of_failing_runs_is_reported(tmp_path: Path) -> None:
     small = tmp_path / last_json(done)["run"]
     text = (small / "plan.json").read_text()
     (small / "plan.json").write_text(text.replace('"sim"', '"netns"'))
-    done = harness("shrink", str(small), "--runs", "1", "--time", "20", "--json", cwd=tmp_path)
+    done = harness("shrink", str(small), "--runs", "1", "--budget", "20", "--json", cwd=tmp_path)
     found, tried = last_json(done)["confirmed"]
     assert 0 <= found <= tried and 1 <= tried <= 5
     assert f"It failed in {found} of {tried} repetition" in done.stdout

@@ -155,7 +155,7 @@ def test_the_plan_of_a_simulated_finding_fails_until_the_bug_is_gone(tmp_path):
 def test_with_netns_the_script_of_a_finding_fails_until_the_bug_is_gone(tmp_path):
     def written(attempt: int) -> Path:
         (folder := tmp_path / str(attempt)).mkdir()
-        shrunk(folder, "netns", "--time", "120", "--check", "linearizable")
+        shrunk(folder, "netns", "--budget", "120", "--check", "linearizable")
         return folder / "test_old.py"
 
     need("netns")

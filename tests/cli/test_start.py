@@ -52,13 +52,9 @@ def test_the_short_help_leaves_out_rare_commands(capsys: pytest.CaptureFixture[s
     assert "zoo" not in shown
 
 
-@pytest.mark.parametrize(("name", "older"), [("shrink", "--time"), ("explain", "--timeout")])
-def test_a_search_takes_its_budget_under_both_names(name: str, older: str) -> None:
-    new, old = (
-        cli.commands[name].make_context(name, ["RUN", flag, "2m"]).params
-        for flag in ("--budget", older)
-    )
-    assert new == old and 120 in new.values()
+@pytest.mark.parametrize("name", ["shrink", "explain"])
+def test_a_search_takes_a_budget(name: str) -> None:
+    assert 120 in cli.commands[name].make_context(name, ["RUN", "--budget", "2m"]).params.values()
 
 
 @pytest.mark.parametrize("name", COMMANDS)

@@ -324,7 +324,7 @@ def test_faults_replay_and_shrinking_in_netns(tmp_path, mode) -> None:
     if mode == "cached":
         first = load_run((tmp_path / "runs" / "latest").resolve())
         assert first.noticed
-        for command in (("replay",), ("shrink", "--time", "120")):
+        for command in (("replay",), ("shrink", "--budget", "120")):
             done = harness_process(*command, str(first.folder), cwd=tmp_path)
             assert done.returncode == 1, done.stdout + done.stderr
         assert len(load_run(tmp_path / "runs" / "latest").history) < len(first.history)

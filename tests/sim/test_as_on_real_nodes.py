@@ -94,7 +94,7 @@ def test_the_result_of_shrink_has_failed_although_its_plan_passes_now(
     if not trials_fail:
         changed(monkeypatch, search, bugs=())
     monkeypatch.setattr(shrink, "CONFIRMING", 1)
-    assert main(["shrink", str(first.folder), "--runs=2", "--time=1h", "--jobs=1", "--json"]) == 1
+    assert main(["shrink", str(first.folder), "--runs=2", "--budget=1h", "--jobs=1", "--json"]) == 1
     answer = json.loads(capsys.readouterr().out.splitlines()[-1])
     result = load_run(Path(answer["run"]))
     assert (result.ending.word, answer["confirmed"]) == ("invalid", [0, 1])

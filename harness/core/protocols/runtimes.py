@@ -29,7 +29,3 @@ class ExplainsNodes(Protocol):
 
     why_nodes: str
     """The reasons for the choice. Empty if the user chose the nodes."""
-
-
-# Names of version 0.1 (docs/compatibility.md).
-TakesContainers = AcceptsExternalContainers

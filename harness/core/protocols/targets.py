@@ -411,9 +411,3 @@ class ExternalContainers(Protocol):
     """A target whose servers run in containers of the user."""
 
     containers: Containers
-
-
-# Names of version 0.1 (docs/compatibility.md).
-TalksInLines = StdioTarget
-GivesPositions = ReportsRevision
-InContainers = ExternalContainers

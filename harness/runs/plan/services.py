@@ -37,12 +37,6 @@ def with_services(spec: RunSpec, services: Sequence[Service]) -> RunSpec:
         UsageError: one of these options has an unknown service.
     """
     known = [service.name for service in services]
-    # Up to 0.5.0, a service of a Compose file could have the name of its first node.
-    renamed = {one.nodes[0]: one.name for one in services if spec.compose}
-    entry, trusted = (
-        tuple(renamed.get(name, name) for name in names) for names in (spec.entry, spec.trusted)
-    )
-    spec = replace(spec, entry=entry, trusted=trusted)
     for option in ("entry", "trusted"):
         for name in (name for name in getattr(spec, option) if name not in known):
             raise UsageError(f"{FLAGS[option]}: {unknown('service', name, known)}")

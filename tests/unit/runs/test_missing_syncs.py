@@ -247,7 +247,7 @@ def test_only_new_runs_that_lose_unsynced_data_get_the_fix() -> None:
     simulated, accepted = prepare(RunSpec(runtime="sim", nodes=3)), accepting(found(RENAME))
 
     def syncs(fault: str, target: str = "raft", *, is_stored: bool = False) -> tuple[str, ...]:
-        spec = RunSpec(target, nemeses=(fault,))
+        spec = RunSpec(target=target, nemeses=(fault,))
         plan = replace(simulated.plan, spec=spec, runtime="netns", simulated=False)
         run = replace(simulated, plan=plan, is_stored=is_stored)
         return going_on(run, accepted).plan.added_syncs

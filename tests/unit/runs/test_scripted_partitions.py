@@ -5,7 +5,9 @@ from unittest.mock import AsyncMock
 
 import pytest
 
+from harness.core.plan import RunSpec
 from harness.manual import Cluster
+from harness.runs.scripted.faults import ScriptedFaults
 
 
 @pytest.fixture
@@ -15,7 +17,7 @@ def nodes():
 
 @pytest.fixture
 def cluster(nodes):
-    return Cluster(nodes, AsyncMock(), "")
+    return Cluster(nodes, ScriptedFaults(nodes, AsyncMock(), RunSpec(), has_disks=False))
 
 
 def cut_off_from(nodes, node):
@@ -35,6 +37,7 @@ def test_a_script_can_keep_or_replace_the_previous_partition(nodes, cluster, kee
     asyncio.run(cluster.isolate("n3", keep=keep))
     assert cut_off_from(nodes, "n1") == cut
     asyncio.run(cluster.heal())
+    assert nodes.network.cut.await_args.args[1] == {}
     asyncio.run(cluster.isolate("n2"))
     assert cut_off_from(nodes, "n1") == {"n2"}
 

@@ -82,9 +82,9 @@ def test_a_compose_file_has_a_group_for_each_cluster_and_each_program():
     assert split["worker2"]["networks"] == {"default": {"aliases": ["worker"]}}
 
 
-def aimed_at_first(*names):
+def aimed_at_first(names, entry):
     services = group_services({name: {"image": "db"} for name in names}, ())
-    spec = RunSpec(compose="compose.yaml", nemeses=(f"kill@{names[0]}",), entry=names[:1])
+    spec = RunSpec(compose="compose.yaml", nemeses=(f"kill@{names[0]}",), entry=(entry,))
     return with_services(spec, services)
 
 
@@ -93,15 +93,16 @@ def aimed_at_first(*names):
     [(("n1", "n2", "n3"), "n"), (("a", "b"), "a-group"), (("db-replica", "db"), "db-group")],
 )
 def test_the_name_of_a_group_hides_no_node(names, group):
-    spec = aimed_at_first(*names)
+    spec = aimed_at_first(names, group)
     assert sides_of(names[0], Kill(), spec) == (names[:1],)
     assert sides_of(group, Kill(), spec) == (names,)
-    assert spec.entry == (group,)
+    with pytest.raises(UsageError, match=f"there are: {group}"):
+        aimed_at_first(names, names[0])
     assert f"its whole service is @{group}" in " ".join(service_notes(spec, names))
 
 
 def test_an_aim_that_is_a_service_and_a_node_gets_a_note():
-    spec = aimed_at_first("db", "db-replica")
+    spec = aimed_at_first(("db", "db-replica"), "db")
     assert sides_of("db", Kill(), spec) == (spec.names,)
     assert "--nodes db,db-replica" in " ".join(service_notes(spec, spec.names))
 
