@@ -25,7 +25,12 @@ from harness.target.raft.ready import LEADER, Ready
 SHORTER = "a leader returns with a shorter log"
 LATE = "an answer arrives one leadership late"
 BEFORE_CONFLICT = "a message agrees and ends before a conflicting tail"
-MIXES = ("partition,kill,pause,transfer", "churn,reorder,duplicate,transfer", "comeback", "deposed")
+MIXES = (
+    "partition,kill,pause,transfer",
+    "churn,reorder,duplicate,transfer",
+    "re-election",
+    "stale-messages",
+)
 
 
 @contextmanager

@@ -24,7 +24,7 @@ from harness.core.cluster import Provision
 from harness.core.errors import EnvironmentFailure, UsageError, unknown
 from harness.core.operations import Call, Operation
 from harness.core.plan import RunSpec
-from harness.core.protocols import HasLeader, Target
+from harness.core.protocols import HasLeader
 from harness.core.util.alarm import Alarm
 from harness.core.values import freeze
 from harness.core.verdict import CheckResult

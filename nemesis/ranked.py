@@ -16,7 +16,7 @@ from random import Random
 from typing import cast
 
 from harness.core.faults import FaultStep
-from harness.core.nemeses.names import parse_fault
+from harness.core.nemeses.names import parse_fault, stable_name
 from harness.core.nemeses.periods import Period, interleave, short_period
 from harness.core.plan import RunSpec
 from harness.core.protocols import Nemesis
@@ -29,32 +29,32 @@ RANKING = (
     ("power:all", "kill:all"),
     ("clock:skew",),
     ("kill:leader",),
-    ("survivors:witness-power", "survivors:witness"),
+    ("minimal-quorum:witness-power", "minimal-quorum:witness"),
     ("action",),
-    ("unaware",),
-    ("survivors:stepwise",),
+    ("stale-leader",),
+    ("minimal-quorum:stepwise",),
     ("crash",),
-    ("rivals",),
+    ("concurrent-reconfig",),
     ("unsynced",),
-    ("answers",),
-    ("survivors:witness",),
+    ("lost-responses",),
+    ("minimal-quorum:witness",),
     ("disk:lost-sync",),
     ("pause:leader",),
-    ("survivors:witness-flip", "disk:flip"),
+    ("minimal-quorum:witness-flip", "disk:flip"),
     ("membership",),
-    ("survivors:stepwise",),
-    ("deposed",),
+    ("minimal-quorum:stepwise",),
+    ("stale-messages",),
     ("unreplicated",),
-    ("rivals",),
-    ("survivors:witness",),
-    ("backlog",),
-    ("survivors:stepwise",),
-    ("survivors:witness-flip",),
-    ("laggard",),
+    ("concurrent-reconfig",),
+    ("minimal-quorum:witness",),
+    ("uncommitted-tail",),
+    ("minimal-quorum:stepwise",),
+    ("minimal-quorum:witness-flip",),
+    ("lagging-follower",),
     ("shuffle",),
-    ("rivals",),
-    ("survivors:stepwise",),
-    ("survivors:witness-flip",),
+    ("concurrent-reconfig",),
+    ("minimal-quorum:stepwise",),
+    ("minimal-quorum:witness-flip",),
 )
 """The strongest faults. Each period has the first fault of its line that is possible.
 
@@ -70,7 +70,7 @@ PAIRS = (
     ("partition:leader", "clock"),
     ("partition:one", "snapshot:all"),
     ("pause:leader", "clock"),
-    ("kill:leader", "answers"),
+    ("kill:leader", "lost-responses"),
     ("partition:one", "power:leader"),
     ("partition:one", "kill:leader"),
 )
@@ -80,7 +80,7 @@ DRAWN_FOR_NS = 45 * SECOND
 """Nemeses draw their faults as for a load of this length, so that no fault is long."""
 
 Names = Sequence[str]
-"""The faults of a period before they are drawn, such as ``("kill:leader", "answers")``."""
+"""The faults of a period before they are drawn, such as ``("kill:leader", "lost-responses")``."""
 
 
 def ranked(
@@ -168,7 +168,7 @@ def _by_rank(
 
 def _shuffled(rng: Random, nemeses: Mapping[str, Nemesis]) -> list[Names]:
     """Periods with one fault of each nemesis, in a random order. The mild ones come last."""
-    order = rng.sample(sorted(nemeses), len(nemeses))
+    order = rng.sample(sorted(nemeses, key=stable_name), len(nemeses))
     mild = [name for name in order if all(how.mild for how in nemeses[name].variants.values())]
     shared = (mild[at : at + TOGETHER] for at in range(0, len(mild), TOGETHER))
     return [*([name] for name in order if name not in mild), *shared]

@@ -23,7 +23,7 @@ from harness.core.faults import FaultRecord, called_during
 from harness.core.findings import Severity, finding
 from harness.core.history.columns import between, of_form
 from harness.core.isolation import ISOLATION_LEVELS
-from harness.core.nemeses.names import FaultName, fault_name
+from harness.core.nemeses.names import FaultName
 from harness.core.operations import History, Operation
 from harness.core.plan import Plan
 from harness.core.results.causes import EXITS, UNKNOWN, Cause, sentence_about
@@ -388,15 +388,13 @@ def _needed_faults(record: RunRecord) -> tuple[str, ...]:
     """Names the faults that were needed to cause the violation. Empty if they are not known."""
     needed = [it for it in record.faults if it.id in record.ending.needed]
     plain = [it for it in needed if it.id in record.ending.plain_restarts]
-    names = joined(
-        tuple(f"{fault_name(it.kind)} {it.id}" for it in needed if it not in plain), "or"
-    )
+    names = joined(tuple(f"{it.kind} {it.id}" for it in needed if it not in plain), "or")
     found = [f"Without {names}, this does not happen."] if len(plain) < len(needed) else []
     for fault in plain:
         nodes = joined(restarted_by(record, fault), "and")
         found.append(
             f"Any restart of {nodes} is enough: this also happens with a plain kill in place of "
-            f"{fault_name(fault.kind)} {fault.id}, but not without a restart."
+            f"{fault.kind} {fault.id}, but not without a restart."
         )
     return tuple(map(clean, found))
 
@@ -518,7 +516,7 @@ def _left_out_of_services(plan: Plan, record: RunRecord) -> list[str]:
     names = {step.id: FaultName(step.fault.kind, None, step.fault.aim) for step in plan.schedule}
     due = [step.id for step in plan.schedule if step.id in ran or not step.fault.only_if]
     missed = {names[step] for step in due} - {names[step] for step in due if ran.get(step)}
-    words = ", ".join(sorted(fault_name(str(name)) for name in missed))
+    words = ", ".join(sorted(str(name) for name in missed))
     return [f"Faults without time or effect include {words}. Raise --time-limit."] if missed else []
 
 
@@ -526,7 +524,7 @@ def _left_out_of_all(optional: tuple[str, ...], record: RunRecord) -> list[str]:
     """Sentences about the nemeses of ``all`` that have tested nothing."""
     tried = {it.kind for it in record.faults if not it.is_too_late}
     in_vain = sorted(tried - {it.kind for it in record.faults if it.had_any_effect})
-    names = ", ".join(map(fault_name, in_vain))
+    names = ", ".join(in_vain)
     found = [f"These nemeses had no effect: {names}."] if in_vain else []
     if late := ", ".join(it for it in optional if it not in tried):
         found.append(f"There was no time for {late}. Raise --time-limit, or name them.")

@@ -10,7 +10,6 @@ from harness.analysis.operation_context import how_ended, leaders_at
 from harness.core.copies import TRACES
 from harness.core.effects import DATA_LOSS, Effect
 from harness.core.faults import FaultRecord
-from harness.core.nemeses.names import fault_name
 from harness.core.results.outcome import RunOutcome
 from harness.core.run import RunRecord
 from harness.core.walks import tallies_of, walks_of
@@ -81,7 +80,7 @@ def _leaders(record: RunRecord, fault: FaultRecord) -> tuple[str, str]:
 
 
 def _kinds(faults: Sequence[FaultRecord]) -> str:
-    kinds = Counter(fault_name(fault.kind) for fault in faults).most_common()
+    kinds = Counter(fault.kind for fault in faults).most_common()
     listed = ", ".join(f"{kind} ({number:,})" for kind, number in kinds)
     return listed and f"These faults took effect: {listed}."
 

@@ -14,7 +14,6 @@ from harness.core.cluster.compose_paths import split_paths
 from harness.core.events import JudgedSoFar
 from harness.core.faults import PART_OF, FaultRecord
 from harness.core.findings import finding
-from harness.core.nemeses.names import fault_name
 from harness.core.plan import Option, Plan, RunSpec
 from harness.core.results.causes import UNKNOWN
 from harness.core.results.defects import Defect
@@ -227,7 +226,7 @@ def folder_command(name: str, folder: Path) -> str:
 
 def named(spec: RunSpec) -> RunSpec:
     """A spec to show to people. It has the faults as a user would type them."""
-    return replace(spec, nemeses=tuple(map(fault_name, spec.asked_nemeses)), from_all=())
+    return replace(spec, nemeses=spec.asked_nemeses, from_all=())
 
 
 def run_command(plan: Plan) -> str:
@@ -305,7 +304,7 @@ def options_line(plan: Plan) -> str:
         f"seed {spec.seed}",
         spec.target,
         spec.workload_name,
-        ",".join(map(fault_name, spec.asked_nemeses)) or "no faults",
+        ",".join(spec.asked_nemeses) or "no faults",
         plan.runtime,
         counted(len(plan.nodes), "node"),
         counted(spec.concurrency, "client"),
@@ -326,7 +325,7 @@ def runtime_line(plan: Plan) -> str:
 def fault_words(fault: FaultRecord) -> str:
     """The kind and the description of a fault. A description may already name the kind."""
     is_named = PART_OF in fault.resolved or fault.kind in split_words(fault.words)[0].split()
-    return fault.words if is_named else f"{fault_name(fault.kind)} {fault.words}".rstrip()
+    return fault.words if is_named else f"{fault.kind} {fault.words}".rstrip()
 
 
 def split_words(words: str) -> tuple[str, str]:

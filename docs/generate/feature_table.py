@@ -6,7 +6,6 @@ from collections import defaultdict
 from collections.abc import Iterator, Mapping
 from unittest.mock import Mock, patch
 
-from harness.core.nemeses.names import fault_name
 from harness.optional.maelstrom.runtime import MaelstromRuntime
 from harness.optional.vm.runtime import VmRuntime
 from harness.runs.plan.options import spec_from
@@ -112,8 +111,8 @@ def page() -> str:
         patch("harness.optional.vm.runtime.shutil"),
     ):
         found = [*systems()]
-        names = sorted({name for it in found for name in it.faults()}, key=fault_name)
-        faults = {fault_name(name): tuple(works(it, name) for it in found) for name in names}
+        names = sorted({name for it in found for name in it.faults()})
+        faults = {name: tuple(works(it, name) for it in found) for name in names}
     faults = {
         name: it
         for name, it in faults.items()

@@ -16,7 +16,7 @@ import click
 from harness.cli import options
 from harness.cli.meter import say, say_json
 from harness.core.errors import UsageError, unknown
-from harness.core.nemeses.names import BUILT_IN, fault_name
+from harness.core.nemeses.names import BUILT_IN, normal_fault
 from harness.reports.screen import wrapped
 from harness.reports.words import path_words, shorten
 from harness.store.accepted import accepted_for, add_entries
@@ -102,8 +102,8 @@ def _checked(faults: tuple[str, ...], shown: Shown) -> tuple[str, ...]:
             "The cause of this finding is tested, so it needs no scope. Remove --faults."
         )
     before = {fault for run in guesses for seen in run.sightings for fault in seen.faults}
-    known = sorted({*map(fault_name, BUILT_IN), *before, ANY})
-    names = tuple(map(fault_name, faults))
+    known = sorted({*BUILT_IN, *before, ANY})
+    names = tuple(map(normal_fault, faults))
     for name in (name for name in names if name not in known):
         raise unknown("fault", name, known)
     if names and {*names}.isdisjoint((ANY, *before)):

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from harness.core.errors import UsageError
-from harness.core.nemeses.names import FOR_RUN, FaultName, fault_name
+from harness.core.nemeses.names import FOR_RUN, FaultName
 from harness.core.nemeses.values import FOR, FaultValue
 from harness.core.traits import NemesisTraits
 from harness.core.values import Value
@@ -19,7 +19,7 @@ def values_of(nemesis: object) -> dict[str, FaultValue]:
 def example_of(family: str, nemesis: object) -> str:
     """A fault of this nemesis with a value, such as ``slow:delay=300ms``."""
     key, value = next(iter(values_of(nemesis).items()))
-    return fault_name(f"{family}:{key}={value.example}")
+    return f"{family}:{key}={value.example}"
 
 
 def needed_by_values(name: FaultName, nemesis: object) -> list[str]:
@@ -35,7 +35,7 @@ def parse_values(name: FaultName, nemesis: object) -> tuple[str | None, dict[str
         UsageError: a value is unknown or wrong, is given twice, or does not fit the variant.
     """
     known, variant, parameters = values_of(nemesis), name.variant, dict[str, Value]()
-    shown, family = fault_name(str(name)), fault_name(name.family)
+    shown, family = str(name), name.family
     for key, _, text in (given.partition("=") for given in name.values):
         if (value := known.get(key)) is None:
             examples = " ".join(f"{other}={known[other].example}" for other in known)

@@ -53,7 +53,7 @@ KNOWN_BUGS = (
         BUG,
         "A linearizable read of etcd returns an old value after a message was delayed.",
         "https://github.com/etcd-io/etcd/issues/20418",
-        _run("etcd", "late", time_limit_s=170),
+        _run("etcd", "delayed-packets", time_limit_s=170),
         _run("etcd", "partition:leader"),
     ),
     KnownBug(

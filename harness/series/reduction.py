@@ -9,7 +9,6 @@ from pathlib import Path
 
 from harness.checker.causes.likely import known_facts, shared_guess
 from harness.core.findings import Family, family_of
-from harness.core.nemeses.names import fault_name
 from harness.core.plan import VM, Plan
 from harness.core.results.defects import Defect, Harm
 from harness.core.results.reduction import Reduction, SmallStep
@@ -148,7 +147,7 @@ def reduce_run(
 
 
 def _plain_words(plan: Plan) -> str:
-    faults = " and ".join(map(fault_name, plan.spec.nemeses))
+    faults = " and ".join(plan.spec.nemeses)
     return (
         f"{f'the fault {faults}' if faults else 'no fault'} in {plan.spec.time_limit_s:g} s of load"
     )

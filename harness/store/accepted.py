@@ -11,11 +11,11 @@ from pathlib import Path
 from typing import Any
 
 from harness.core.errors import UsageError, unknown
-from harness.core.nemeses.names import fault_name
 from harness.core.results.defects import ID_LENGTH, Defect, Harm
 from harness.core.results.stored_formats import STORED
 from harness.core.util.files import replace_file
 from harness.core.verdict import Anomaly
+from harness.store.upgrade.names import todays_faults
 from harness.suite_results.accepted import FILE, SCOPE, Accepted, Entry, Named
 
 ID = re.compile(f"[0-9a-f]{{{ID_LENGTH}}}")
@@ -25,6 +25,7 @@ HEAD = """\
 # To stop accepting a finding, delete its entries.
 """
 _KEYS = {field.name.replace("_", "-"): field.name for field in fields(Entry)}
+_OF_FAULTS = ("faults", "nemeses", "found-with", "avoid")
 _IDS = ("id", "guess", "tested-cause")
 
 
@@ -142,4 +143,4 @@ def _items(key: str, value: object, where: str) -> tuple[Any, ...]:
     kind, words = (int, "numbers") if key == "nodes" else (str, "texts in quotes")
     if not items or not all(type(item) is kind and item for item in items):
         raise UsageError(f"{where}: {key} must be a list of one or more {words}.")
-    return tuple(map(fault_name, items) if key == "faults" else items)
+    return tuple(map(todays_faults, items) if key in _OF_FAULTS else items)

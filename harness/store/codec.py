@@ -52,8 +52,7 @@ def to_json(thing: object, *, format: str = "", indent: bool = False) -> bytes:
     """
     data = encode(thing)
     if format and isinstance(data, dict) and (stored := STORED[format]).version > 1:
-        version = stored.oldest_version(data) if stored.oldest_version else stored.version
-        data |= {"version": version} if version > 1 else {}
+        data |= {"version": stored.version}
     raw = msgspec.json.encode(data)
     return (msgspec.json.format(raw, indent=2) if indent else raw) + b"\n"
 

@@ -57,6 +57,7 @@ from harness.store.roles import roles_from_samples, roles_from_traces
 from harness.store.setup import read_echoes
 from harness.store.transcripts import STATEMENTS, load_transcripts
 from harness.store.upgrade.effects import with_effects
+from harness.store.upgrade.names import with_todays_kinds
 from harness.store.upgrade.plans import todays_plan
 from harness.store.upgrade.verdicts import completed
 from harness.store.upgrade.walks import with_todays_steps
@@ -88,7 +89,7 @@ def load_run(folder: Path) -> RunRecord:
     register(meta.functions)  # The checks must know the workload's operations.
     plan = _plan(folder / PLAN)
     header, history = _history(folder)
-    faults = tuple(with_todays_steps(it, plan) if plan else it for it in load_faults(folder))
+    faults = load_faults(folder, plan)
     samples = list(_lines(folder / SAMPLES, SampleLine))
     judgement = load_judgement(folder)
     duration_ns = _duration(meta, history, faults, samples)
@@ -226,14 +227,16 @@ def load_meta(folder: Path) -> Meta:
     return _read(folder / META, Meta) or Meta(STORED[META].version, started_utc="")
 
 
-def load_faults(folder: Path) -> tuple[FaultRecord, ...]:
+def load_faults(folder: Path, plan: Plan | None = None) -> tuple[FaultRecord, ...]:
     """The last record of each fault, in the order in which the faults were requested.
 
     Raises:
         FormatError: the file is damaged, or of a newer version.
     """
     records = {line.record.id: line.record for line in _lines(folder / FAULTS, FaultLine)}
-    return with_effects(sorted(records.values(), key=lambda record: (record.asked_ns, record.id)))
+    named = with_todays_kinds(records.values(), plan)
+    faults = with_effects(sorted(named, key=lambda record: (record.asked_ns, record.id)))
+    return tuple(with_todays_steps(it, plan) if plan else it for it in faults)
 
 
 def find_traces(folder: Path) -> dict[str, Path]:

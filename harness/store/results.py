@@ -54,6 +54,7 @@ from harness.store.suite_files import (
     require_own_results,
     require_own_working_files,
 )
+from harness.store.upgrade.names import IN_SPEC
 from harness.store.upgrade.results import convert
 from harness.suite_results.campaign import (
     Combination,
@@ -313,7 +314,9 @@ class Results:
         path = self._out / SECRET_OPTIONS / f"{name}.json"
         if not path.exists():
             raise UsageError(f"{path} with the suite's secrets is missing. Start a new suite.")
-        return spec_of(path.read_text("utf-8"))
+        # Only the database is converted, so the file may have older names of faults.
+        faults = {field: getattr(spec_of(text), field) for field in IN_SPEC}
+        return replace(spec_of(path.read_text("utf-8")), **faults)
 
     def explores(self, suite: int) -> RunSpec | None:
         """The user's options, if the suite chooses its own combinations."""

@@ -30,7 +30,6 @@ from dataclasses import dataclass, field, fields, replace
 
 from harness.core.findings import DOES_NOT_START_AGAIN, Family, family_of
 from harness.core.modes import mode_of
-from harness.core.nemeses.names import fault_name
 from harness.core.plan import RunSpec
 from harness.core.results.causes import RACE
 from harness.core.results.crash_findings import Diagnosis
@@ -273,7 +272,7 @@ def _is_failed_start(symptom: str) -> bool:
 
 
 def _in_order(nemeses: str) -> str:
-    return ",".join(sorted(fault_name(name.strip()) for name in nemeses.split(",") if name))
+    return ",".join(sorted(name.strip() for name in nemeses.split(",") if name))
 
 
 def stands_for(symptom: str, seen: Sighting) -> bool:

@@ -22,7 +22,7 @@ from harness.core.units import MILLISECOND
 from harness.core.util.reference_counts import NO_SAMPLES
 from harness.core.values import Value
 from harness.nemesis.faults import Ms, having, until
-from harness.nemesis.network.lost_responses import EFFECT_LIMIT_S, OFF_S, Answers
+from harness.nemesis.network.lost_responses import EFFECT_LIMIT_S, OFF_S, LostResponses
 from harness.nemesis.planner import Draft
 
 VARIANTS = {
@@ -93,7 +93,7 @@ class AwkwardFault:
         return Proof(True, "no more connections are hit")
 
 
-class AwkwardClients(Answers):
+class AwkwardClients(LostResponses):
     """Makes some clients stop reading, send slowly or leave, while the others are checked."""
 
     name = "awkward-clients"

@@ -196,10 +196,12 @@ class LateFault(LinkFault):
         return healed
 
 
-class Late(Links):
+class DelayedPackets(Links):
     """Holds the packets from and to the leader, and releases them when there is a new leader."""
 
-    name = capability = "late"
+    name = "delayed-packets"
+    capability = "late"
+    letter = "late"  # The digests of runs include the ids of their faults.
     least_nodes = 3
     link_variants = ()
     takes: Mapping[str, FaultValue] = {}

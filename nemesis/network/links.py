@@ -129,7 +129,7 @@ class LinkFault:
     @property
     def is_severe(self) -> bool:
         """Whether the user's value exceeds all drawn ones. Probes and servers may then time out."""
-        is_narrow = 0 < self.kbit_per_s < Rate.on_one[0]
+        is_narrow = 0 < self.kbit_per_s < Bandwidth.on_one[0]
         is_lossy = self.percent > Loss.on_one[1]
         return self.is_given and (is_narrow or is_lossy or self.delay_ms > LONGEST_DRAWN_MS)
 
@@ -406,10 +406,11 @@ class Corrupt(Links):
     on_all, on_one = (1, 5), (5, 20)
 
 
-class Rate(Links):
+class Bandwidth(Links):
     """Limits the bandwidth, so that queues grow under load."""
 
-    name = capability = "rate"
+    name = "bandwidth"
+    capability = "rate"
     letter = "R"
     amount = "kbit_per_s"
     takes: Mapping[str, FaultValue] = {"rate": RATE, "port": PORT}

@@ -106,10 +106,11 @@ class AnswersFault:
         return Proof(True, "no more answers are hit", {DESTROYED_ANSWERS: destroyed})
 
 
-class Answers(Family):
+class LostResponses(Family):
     """Delays or loses answers to clients, to test the retries of drivers."""
 
-    name = capability = "answers"
+    name = "lost-responses"
+    capability = "answers"
     letter = "AN"
     colour = "packet"
     injection: type[Fault] = AnswersFault

@@ -219,10 +219,10 @@ class RivalsFault(SteeringFault):
             context.release(CHANGING)
 
 
-class Rivals(Steering):
+class ConcurrentReconfig(Steering):
     """Lets two leaders begin different membership changes."""
 
-    name = "rivals"
+    name = "concurrent-reconfig"
     letter = "RI"
     colour = "membership"
     weight = 6

@@ -78,10 +78,10 @@ async def _statuses(context: FaultContext, nodes: Sequence[str]) -> list[NodeSta
     return [statuses[it] for it in nodes if it in statuses]
 
 
-class Stalemate(Steering):
+class FailedElections(Steering):
     """Lets elections fail, and then leaves only a bare majority with different terms."""
 
-    name = "stalemate"
+    name = "failed-elections"
     letter = "ST"
     weight = 3
     injection = StalemateFault

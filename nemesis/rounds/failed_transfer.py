@@ -97,10 +97,10 @@ class HandoverFault(SteeringFault):
         return f"the transfer was {accepted}, and {writes} followed"
 
 
-class Handover(Steering):
+class FailedTransfer(Steering):
     """Transfers the leadership to a node that cannot take it."""
 
-    name = "handover"
+    name = "failed-transfer"
     letter = "I"
     weight = 3
     injection = HandoverFault

@@ -61,10 +61,10 @@ class BounceFault(SteeringFault):
                 return
 
 
-class Bounce(Steering):
+class FollowerRestart(Steering):
     """Restarts a follower at once, while its forwarded requests are unanswered."""
 
-    name = "bounce"
+    name = "follower-restart"
     letter = "J"
     colour = "process"
     weight = 2

@@ -177,10 +177,10 @@ def _seen(context: FaultContext, node: str, near: list[str]) -> Callable[[], Awa
     return test
 
 
-class Laggard(Steering):
+class LaggingFollower(Steering):
     """Disturbs a follower while it catches up, and then makes the majority depend on it."""
 
-    name = "laggard"
+    name = "lagging-follower"
     letter = "LA"
     injection = LaggardFault
     others: Mapping[str, type[Fault]] = dict.fromkeys(("snapshot", "snapshot-crash"), InstallFault)

@@ -127,10 +127,10 @@ class SurvivorsFault(SteeringFault):
         await self.hold(context, self.links)
 
 
-class Survivors(Steering):
+class MinimalQuorum(Steering):
     """Leaves only a bare majority, chosen by the nodes' logs and terms."""
 
-    name = "survivors"
+    name = "minimal-quorum"
     letter = "E"
     injection = SurvivorsFault
     others: Mapping[str, type[Fault]] = {

@@ -246,10 +246,10 @@ class DeposedFault(ComebackFault):
     keeps_messages = True
 
 
-class Comeback(Steering):
+class ReElection(Steering):
     """Re-elects a leader that has lost uncommitted writes."""
 
-    name = "comeback"
+    name = "re-election"
     letter = "A"
     weight = 2
     injection = ComebackFault
@@ -258,10 +258,10 @@ class Comeback(Steering):
     }
 
 
-class Deposed(Steering):
+class StaleMessages(Steering):
     """Holds a deposed leader's messages until it leads again."""
 
-    name = "deposed"
+    name = "stale-messages"
     letter = "H"
     injection = DeposedFault
     variants: Mapping[str, Variant] = {

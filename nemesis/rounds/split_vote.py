@@ -120,10 +120,11 @@ class SplitFault(SteeringFault):
             _set_latency(context, None)
 
 
-class Steady(Steering):
+class SplitVote(Steering):
     """Provokes tied elections, in a network with constant latency."""
 
-    name = capability = "steady"
+    name = "split-vote"
+    capability = "steady"
     letter = "Y"
     colour = "packet"
     weight = 2

@@ -115,10 +115,10 @@ class UnawareFault(SteeringFault):
         return None
 
 
-class Unaware(Steering):
+class StaleLeader(Steering):
     """Replaces a leader without its knowledge, while clients keep calling it."""
 
-    name = "unaware"
+    name = "stale-leader"
     letter = "UN"
     injection = UnawareFault
     latency_ms = (2, 4)

@@ -50,10 +50,10 @@ class BacklogFault(SteeringFault):
         await self.hops(20)
 
 
-class Backlog(Steering):
+class UncommittedTail(Steering):
     """Compacts and restarts with many uncommitted entries."""
 
-    name = "backlog"
+    name = "uncommitted-tail"
     letter = "BA"
     colour = "process"
     weight = 3

@@ -122,7 +122,7 @@ class Walk(Family):
 
     def fit_parts(self, refusal: Callable[[str], str | None]) -> None:
         # A runtime holds messages by the same means as for the fault delayed-packets.
-        is_possible = {EMPTY: self._may_empty, HOLD: not refusal("late")}
+        is_possible = {EMPTY: self._may_empty, HOLD: not refusal("delayed-packets")}
         ways = (way for way in WAYS if is_possible.get(way, True))
         self._ways = tuple(way for way in ways if not refusal(WAYS[way].like))
 

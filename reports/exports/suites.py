@@ -13,7 +13,6 @@ from pathlib import Path
 
 from harness.core.findings import finding
 from harness.core.modes import mode_of
-from harness.core.nemeses.names import fault_name
 from harness.core.results.causes import PERHAPS, sentence_about
 from harness.core.results.finding_files import file_of
 from harness.core.results.outcome import ACCEPTED, RunOutcome
@@ -112,11 +111,6 @@ def symptoms(failure: Failure) -> str:
     return clean(", ".join(f"{finding(it)} ({count(n)})" for it, n in failure.symptoms.items()))
 
 
-def needs(failure: Failure) -> str:
-    """The faults that are enough for a failure. Empty if they are unknown."""
-    return ", ".join(map(fault_name, failure.shape.split(", ")))
-
-
 def change(failure: Failure) -> str:
     """The change with which a failure began. Empty if it is unknown."""
     good, bad = failure.origin.good, failure.origin.bad
@@ -198,7 +192,7 @@ def coverage(suite: Suite) -> dict[str, str]:
             runs[str(getattr(it.spec, name))] += it.conclusive
         return ", ".join(f"{it} ({counted(n, 'run')})" for it, n in runs.most_common() if it)
 
-    faults = ", ".join(f"{fault_name(name)} ({n:,})" for name, n in suite.covered.faults.items())
+    faults = ", ".join(f"{name} ({n:,})" for name, n in suite.covered.faults.items())
     rows = {
         "workloads": runs_by("workload_name"),
         "isolation": runs_by("isolation"),
@@ -283,7 +277,7 @@ def facts(failure: Failure, suite: Suite) -> list[tuple[str, str]]:
     rows = [
         ("symptoms", symptoms(failure)),
         ("faults", f"{faults_of(failure, suite)}, {how_often(failure)}"),
-        ("needs", needs(failure)),
+        ("needs", failure.shape),
         ("began", change(failure)),
     ]
     return [(name, text) for name, text in rows if text]

@@ -9,7 +9,6 @@ import math
 from collections.abc import Sequence
 
 from harness.core.faults import Effect, FaultRecord
-from harness.core.nemeses.names import fault_name
 from harness.core.operations import Operation
 from harness.core.run import RunRecord
 from harness.core.units import MILLISECOND, SECOND
@@ -201,7 +200,7 @@ def _fault(fault: FaultRecord, level: int, end: int) -> dict[str, object]:
     head, more = split_words(fault.words)
     return {
         "id": clean(fault.id),
-        "name": clean(f"{fault.id} {fault_name(fault.kind)}"),
+        "name": clean(f"{fault.id} {fault.kind}"),
         "words": head,
         "who": more,
         "level": level,

@@ -22,7 +22,6 @@ from harness.core.cluster.node_logs import ESCAPE
 from harness.core.effects import Effect
 from harness.core.findings import finding
 from harness.core.isolation import describe_level
-from harness.core.nemeses.names import fault_name
 from harness.core.units import show_ms
 from harness.core.verdict import Anomaly, CheckResult
 from harness.reports import crashes, final, findings, reduction, waits, words
@@ -107,7 +106,6 @@ def _whole(report: Report, bug_report: str) -> str:
         clues=clues(_before_tear_down(report, merged), report.anomaly.nodes)
         if report.anomaly
         else (),
-        fault_name=fault_name,
         clock_words=clock_words(record),
         others=max(len(report.others), sum(map(_violations, record.results)) - 1),
         finding=finding,

@@ -12,7 +12,6 @@ from markupsafe import Markup
 from harness.analysis.operation_context import end_of
 from harness.analysis.service import called_node
 from harness.core.faults import FaultRecord
-from harness.core.nemeses.names import fault_name
 from harness.core.results.outcome import RunOutcome
 from harness.core.run import RoleSpan, RunRecord
 from harness.core.units import MILLISECOND, SECOND
@@ -220,7 +219,7 @@ def _draw_faults(
         picture.rect(f"pole {colour}", left, y, max(right - left, 2), 5)
         beyond = (other.began_ns for other, its in faults[place + 1 :] if its == level)
         room = frame.at(next(beyond, None) or frame.end) - left
-        words = (f"{fault.id} {fault_name(fault.kind)}", *split_words(fault.words))
+        words = (f"{fault.id} {fault.kind}", *split_words(fault.words))
         for number, text in enumerate(words):
             short = "" if number else fault.id
             if not fitted(picture, "in", left + 3, y + 18 + 15 * number, room - 6, text, short):

@@ -23,7 +23,6 @@ from harness.core.events import (
     ViolationNoticed,
 )
 from harness.core.faults import FaultRecord
-from harness.core.nemeses.names import fault_name
 from harness.core.units import show_ms
 from harness.core.verdict import Verdict
 from harness.core.walks import ordinary_faults
@@ -152,7 +151,7 @@ def _recent(progress: Progress) -> list[FaultRecord]:
 
 
 def _fault(fault: FaultRecord, progress: Progress) -> Text:
-    head = shorten(f"{fault.id} {fault_name(fault.kind)} {split_words(fault.words)[0]}", 34)
+    head = shorten(f"{fault.id} {fault.kind} {split_words(fault.words)[0]}", 34)
     if fault.ended_ns is None:
         lasted = progress.at_ns - (fault.began_ns or progress.at_ns)
         return Text(f"{head}  {lasted / 1e9:.1f} s", style="bold yellow")

@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from harness.core.nemeses.names import BUILT_IN, GROUPS, NAMES, fault_id, fault_name
+from harness.core.nemeses.names import BUILT_IN, GROUPS, OLDER_NAMES, normal_fault
 from harness.core.plugins import PLUGGED
 from harness.hypothesis.faults import kinds_of
 from harness.runs.plan import plugins
@@ -14,30 +14,33 @@ from harness.series.choice.explorer import Explorer
 from tests.cli.commands import harness
 
 
-@pytest.mark.parametrize("old", sorted(NAMES.keys() - {"answers"}))
-def test_both_names_give_the_same_plan(old):
-    first, second = (spec_from({"runtime": "sim", "nemesis": name}) for name in (old, NAMES[old]))
-    assert prepare(first).plan == prepare(second).plan
+@pytest.mark.parametrize("name", sorted(OLDER_NAMES.keys() - {"lost-responses"}))
+def test_both_names_give_the_same_plan(name):
+    specs = (spec_from({"runtime": "sim", "nemesis": one}) for one in (name, OLDER_NAMES[name]))
+    first, second = (prepare(spec).plan for spec in specs)
+    assert first == second
+    assert first.spec.name == f"register-{name}"
+    assert {step.fault.kind for step in first.schedule} == {name}
 
 
-def test_branches_suites_and_properties_take_new_names():
-    name = "stale-leader:leader"
+@pytest.mark.parametrize("name", ["stale-leader:leader", "unaware:leader"])
+def test_branches_suites_and_properties_take_both_names(name):
     spec = spec_from({"runtime": "sim", "nemesis": name})
     assert prepare(replace(spec, branches=(f"9000:1:{name}",))).plan.schedule
-    assert Explorer(spec, 60).usual.spec.nemeses == ("unaware:leader",)
-    assert kinds_of(name)[0].family == "unaware"
+    assert Explorer(spec, 60).usual.spec.nemeses == ("stale-leader:leader",)
+    assert kinds_of(name)[0].family == "stale-leader"
 
 
 def test_a_plug_in_keeps_its_name(monkeypatch):
-    monkeypatch.setitem(PLUGGED["nemeses"], "bandwidth", object)
-    assert (fault_id("bandwidth"), fault_name("rate")) == ("bandwidth", "rate")
+    monkeypatch.setitem(PLUGGED["nemeses"], "bounce", object)
+    assert normal_fault("bounce:all") == "bounce:all"
 
 
 def test_each_common_fault_has_one_short_line(tmp_path):
     assert sorted(BUILT_IN) == [*plugins.found("nemeses")]
     lines = harness("list", "nemeses", cwd=tmp_path).stdout.splitlines()
     listed = [line.split()[0] for line in lines if line.startswith("    ")]
-    common = [fault_name(name) for names in GROUPS.values() for name in names.split()]
+    common = [name for names in GROUPS.values() for name in names.split()]
     assert listed == [*common, "crash:copies", "crash:every", "pause:threads"]
     assert max(map(len, lines)) <= 80
     assert "`harness list nemeses all`" in lines[-1]
@@ -46,7 +49,7 @@ def test_each_common_fault_has_one_short_line(tmp_path):
 def test_the_full_list_has_every_fault(tmp_path):
     lines = harness("list", "nemeses", "all", cwd=tmp_path).stdout.splitlines()
     titles = {line.split()[0].rstrip(":") for line in lines if line[:1].isalpha()}
-    assert titles == {*map(fault_name, BUILT_IN)}
+    assert titles == {*BUILT_IN}
 
 
 @pytest.mark.parametrize(

@@ -101,7 +101,7 @@ def test_a_program_gets_lines(cluster, tmp_path):
         ("action", {}, "--actions"),
         ("membership:replace", {}, "--rejoin"),
         ("membership:wipe", {}, "may lose data"),
-        ("rivals", {"rejoin": "{command}"}, "one at a time"),
+        ("concurrent-reconfig", {"rejoin": "{command}"}, "one at a time"),
         ("membership", {"client": "node client.js"}, "--actions remove_member,add_member"),
         ("membership", {"server": None, "containers": "a,b,c"}, "--actions remove_member"),
         ("membership", {"client": None, "target": "etcd"}, "--rejoin"),

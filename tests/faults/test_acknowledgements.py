@@ -54,7 +54,7 @@ class Retries(Store):
 def run(out: Path, nemesis: str, client: type, workload: str, bug: str = "", **more) -> RunRecord:
     need("netns")
     # A stale read may come before the fault, so the run continues.
-    usual = {"time_limit": 4, "rate": 150, "seed": 1, "keep_going": True}
+    usual = {"time_limit": 4, "bandwidth": 150, "seed": 1, "keep_going": True}
     result = harness.run(
         client=client,
         server=f"{SERVER} --bug {bug}" if bug else SERVER,
@@ -129,11 +129,11 @@ def test_a_blind_retry_is_found(tmp_path: Path) -> None:
         return any(len(set(elements)) < len(elements) for elements in lists)
 
     with first_fault_until(show_a_duplicate):
-        record = run(tmp_path, "answers:reset", Retries, "append")
+        record = run(tmp_path, "lost-responses:reset", Retries, "append")
     assert findings.DUPLICATE_ELEMENT in {it.kind for one in record.results for it in one.anomalies}
 
 
 @pytest.mark.soak
 @pytest.mark.parametrize("client", [Once, Store])
 def test_no_retry_and_a_safe_retry_pass(tmp_path: Path, client: type) -> None:
-    assert run(tmp_path, "answers", client, "append").ending.outcome is RunOutcome.PASSED
+    assert run(tmp_path, "lost-responses", client, "append").ending.outcome is RunOutcome.PASSED

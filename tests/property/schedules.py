@@ -12,7 +12,7 @@ from harness.nemesis.churn import Churn
 from harness.nemesis.clock import Clock
 from harness.nemesis.disk import Disk
 from harness.nemesis.kill import Kill, Power
-from harness.nemesis.network.links import Corrupt, Duplicate, Loss, Rate, Reorder
+from harness.nemesis.network.links import Bandwidth, Corrupt, Duplicate, Loss, Reorder
 from harness.nemesis.network.partition import Partition
 from harness.nemesis.network.slow import Slow
 from harness.nemesis.pause import Pause
@@ -22,7 +22,7 @@ from harness.store.codec import encode
 
 FAMILIES: tuple[Callable[[], Nemesis], ...] = (
     *(Partition, Kill, Power, Pause, Clock, Slow, Loss),
-    *(Duplicate, Reorder, Corrupt, Rate, Disk, Churn, Restart, Resources),
+    *(Duplicate, Reorder, Corrupt, Bandwidth, Disk, Churn, Restart, Resources),
 )
 
 

@@ -21,8 +21,8 @@ from harness.nemesis.churn import Churn
 from harness.nemesis.clock import Clock
 from harness.nemesis.disk import Disk
 from harness.nemesis.kill import Kill
-from harness.nemesis.network.delayed_packets import Late
-from harness.nemesis.network.links import Corrupt, Duplicate, Loss, Rate, Reorder
+from harness.nemesis.network.delayed_packets import DelayedPackets
+from harness.nemesis.network.links import Bandwidth, Corrupt, Duplicate, Loss, Reorder
 from harness.nemesis.network.partition import Partition
 from harness.nemesis.network.slow import Slow
 from harness.nemesis.pause import Pause
@@ -40,12 +40,12 @@ def families() -> dict[str, Nemesis]:
         Duplicate(),
         Reorder(),
         Corrupt(),
-        Rate(),
+        Bandwidth(),
         Disk(),
         Churn(),
         Restart(),
         Resources(),
-        Late(),
+        DelayedPackets(),
     )
     return {nemesis.name: nemesis for nemesis in made}
 
@@ -117,7 +117,7 @@ def test_every_planned_fault_takes_effect_and_is_undone(
     # Churn can keep a server with a bad disk down. Then it writes nothing, and nothing is proven.
     assume(not {"churn", "disk"} <= set(chosen))
     # Other faults can cut off or kill the leader whose packets are held.
-    assume("late" not in chosen or len(chosen) == 1)
+    assume("delayed-packets" not in chosen or len(chosen) == 1)
     cluster = FakeCluster(tuple(f"n{number}" for number in range(1, count + 1)))
     schedule = planned(chosen, count, seed, 30)
     records = inject(cluster, schedule)
@@ -151,12 +151,12 @@ def overlapping_faults(draw: st.DrawFn) -> tuple[FaultStep, ...]:
                 ("kill", "pause"),
                 ("partition",),
                 ("slow", "loss"),
-                ("slow", "duplicate", "reorder", "corrupt", "rate"),
+                ("slow", "duplicate", "reorder", "corrupt", "bandwidth"),
                 ("clock",),
                 ("disk", "kill", "pause"),
                 ("churn", "kill"),
                 ("churn", "partition"),
-                ("late", "kill", "partition", "slow"),
+                ("delayed-packets", "kill", "partition", "slow"),
             ]
         )
     )

@@ -150,7 +150,9 @@ def test_a_removed_segment_that_was_still_needed(
         add_segment(self)
 
     monkeypatch.setattr(Storage, "_add_segment", forget_the_entries)
-    record = failed(tmp_path, "", "bounce", "append", 1, "limits=tiny", "snapshot-entries=5")
+    record = failed(
+        tmp_path, "", "follower-restart", "append", 1, "limits=tiny", "snapshot-entries=5"
+    )
     assert "destroyed" in broken(record)
 
 
@@ -184,7 +186,7 @@ def test_the_first_wrong_result_in_the_order_of_the_log(
         return None if held and argument < token else refusal(self, op, key, argument)
 
     monkeypatch.setattr(StateMachine, "_refusal", accept_old_tokens)
-    record = failed(tmp_path, "", "rivals", "lock", 2)
+    record = failed(tmp_path, "", "concurrent-reconfig", "lock", 2)
     assert likely_cause(record).id == ids.WRONG_RESULT and "answered “release" in words(record)
 
 
@@ -251,7 +253,7 @@ def test_a_snapshot_that_is_skipped_although_the_log_conflicts(tmp_path, monkeyp
         install(self, sender, replace(message, snapshot_term=term))
 
     monkeypatch.setattr(Raft, "_on_install_snapshot", ignore_the_term)
-    record = failed(tmp_path, "", "comeback,laggard", "set", 1, "snapshot-entries=5")
+    record = failed(tmp_path, "", "re-election,lagging-follower", "set", 1, "snapshot-entries=5")
     assert "commit-matched" in broken(record) and "snapshot from" in words(record)
 
 
@@ -266,5 +268,5 @@ def test_an_overlapping_append_that_is_taken_for_a_repetition(tmp_path, monkeypa
             append(self, sender, message)
 
     monkeypatch.setattr(Raft, "_on_append", confirm_all)
-    record = failed(tmp_path, "", "deposed,shuffle", "set", 1, "batch-entries=64")
+    record = failed(tmp_path, "", "stale-messages,shuffle", "set", 1, "batch-entries=64")
     assert "confirm-saved" in broken(record)

@@ -59,7 +59,7 @@ def test_another_name_changes_nothing(name: str, tmp_path: Path) -> None:
     record = run_quietly(prepare(spec), tmp_path / "built-in")
     assert judged(run_renamed(spec, tmp_path / "mine")) == judged(record)
     assert {it.verdict for it in record.results} == {Verdict.VALID}
-    if name == "survivors:witness-flip":
+    if name == "minimal-quorum:witness-flip":
         return  # It is younger than the effects, so no run has stored it without them.
     (fault,) = record.faults
     old = recorded(fault)
@@ -69,7 +69,9 @@ def test_another_name_changes_nothing(name: str, tmp_path: Path) -> None:
 
 
 def test_rounds_record_each_restart(tmp_path: Path) -> None:
-    spec = RunSpec(runtime="sim", nemeses=("backlog",), nodes=3, seed=1, time_limit_s=4, rate=10)
+    spec = RunSpec(
+        runtime="sim", nemeses=("uncommitted-tail",), nodes=3, seed=1, time_limit_s=4, rate=10
+    )
     (fault,) = run_quietly(prepare(spec), tmp_path).faults
     assert len(fault.spans(Effect.DOWN)) == fault.took_effect.figures["kills"]
 

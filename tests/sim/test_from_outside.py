@@ -37,15 +37,15 @@ def test_the_strong_faults_of_a_workload_come_often(monkeypatch):
 @pytest.mark.parametrize(
     ("nemesis", "achievement"),
     [
-        ("survivors:cut", "unequal"),
-        ("survivors:witness-power", "witnesses"),
-        ("survivors:stepwise", "elections"),
-        ("deposed", "returns"),
-        ("unaware", "unaware"),
-        ("handover", "resumed"),
-        ("laggard", "recoveries"),
-        ("stalemate", "elections"),
-        ("rivals", "elections"),
+        ("minimal-quorum:cut", "unequal"),
+        ("minimal-quorum:witness-power", "witnesses"),
+        ("minimal-quorum:stepwise", "elections"),
+        ("stale-messages", "returns"),
+        ("stale-leader", "unaware"),
+        ("failed-transfer", "resumed"),
+        ("lagging-follower", "recoveries"),
+        ("failed-elections", "elections"),
+        ("concurrent-reconfig", "elections"),
         ("shuffle", "transfers"),
     ],
 )
@@ -58,7 +58,7 @@ def test_rounds_reach_their_goal_without_terms_and_logs(tmp_path, nemesis, achie
 @pytest.mark.slow
 @pytest.mark.parametrize("variant", ["snapshot", "snapshot-crash"])
 def test_a_follower_installs_a_snapshot(tmp_path, variant):
-    record = run(tmp_path, nemesis=f"laggard:{variant}", time_limit=4, rate=10)
+    record = run(tmp_path, nemesis=f"lagging-follower:{variant}", time_limit=4, rate=10)
     figures = record.faults[0].took_effect.figures
     assert record.ending.word == "valid"
     assert figures["recoveries"]
@@ -70,12 +70,12 @@ def test_a_follower_installs_a_snapshot(tmp_path, variant):
 @pytest.mark.parametrize(
     ("bug", "nemesis"),
     [
-        ("read-before-own-term-commit", "survivors:witness"),
-        ("log-not-fsynced", "survivors:witness-power"),
-        ("damage-cut-off", "survivors:witness-flip"),
-        ("commit-earlier-term", "survivors:stepwise"),
-        ("read-joins-round", "unaware"),
-        ("two-changes-at-once", "rivals"),
+        ("read-before-own-term-commit", "minimal-quorum:witness"),
+        ("log-not-fsynced", "minimal-quorum:witness-power"),
+        ("damage-cut-off", "minimal-quorum:witness-flip"),
+        ("commit-earlier-term", "minimal-quorum:stepwise"),
+        ("read-joins-round", "stale-leader"),
+        ("two-changes-at-once", "concurrent-reconfig"),
     ],
 )
 def test_clients_see_the_bug(tmp_path, bug, nemesis):
@@ -85,8 +85,8 @@ def test_clients_see_the_bug(tmp_path, bug, nemesis):
 
 @pytest.mark.slow
 def test_a_round_waits_for_a_slow_election_even_after_another_fault(tmp_path):
-    slow = {"election_timeout": (4000, 5000), "time_limit": 6, "rate": 10}
-    _, fault = run(tmp_path, nemesis="all,disk:full,survivors:witness", **slow).faults
+    slow = {"election_timeout": (4000, 5000), "time_limit": 6, "bandwidth": 10}
+    _, fault = run(tmp_path, nemesis="all,disk:full,minimal-quorum:witness", **slow).faults
     assert fault.took_effect.figures["witnesses"] == 1
 
 
@@ -143,7 +143,10 @@ def test_the_classic_faults_come_first_even_on_one_node():
 
 
 def test_a_named_nemesis_comes_first_and_keeps_its_variant():
-    assert kinds(nemesis="all,late,rate", time_limit=4) == ["late", "rate"]
+    assert kinds(nemesis="all,delayed-packets,bandwidth", time_limit=4) == [
+        "delayed-packets",
+        "bandwidth",
+    ]
     schedule = prepared(nemesis="all,kill:one", time_limit=300).plan.schedule
     assert {it.fault.params["who"] for it in schedule if it.fault.kind == "kill"} == {"one"}
 
@@ -153,7 +156,7 @@ def test_a_long_run_has_every_nemesis_and_leaves_rounds_undisturbed():
     assert {it.fault.kind for it in plan.schedule} == {*plan.spec.nemeses}
     periods = periods_of(plan.schedule).values()
     shared = {step.fault.kind for period in periods if period[1:] for step in period}
-    mild = {"slow", "loss", "duplicate", "reorder", "corrupt", "rate", "snapshot"}
+    mild = {"slow", "loss", "duplicate", "reorder", "corrupt", "bandwidth", "snapshot"}
     assert mild < shared <= mild | {"partition", "kill", "power", "pause", "clock"}
 
 
@@ -171,7 +174,7 @@ def test_other_seeds_try_other_nemeses():
 
 
 def test_the_options_of_a_plan_give_the_same_plan():
-    first = prepared(nemesis="all,late")
+    first = prepared(nemesis="all,delayed-packets")
     assert prepare(first.plan.spec).plan == first.plan
     assert "all,delayed-packets" in shlex.split(run_command(first.plan))
     assert not swarm(first.plan.spec, first.system).optional
@@ -186,7 +189,7 @@ def test_each_nemesis_that_is_left_out_is_named_with_its_reason():
 
 @pytest.mark.slow
 def test_late_reads_the_new_leaders_write_at_the_old_leader(tmp_path):
-    record = run(tmp_path, nemesis="late", time_limit=4, rate=1)
+    record = run(tmp_path, nemesis="delayed-packets", time_limit=4, rate=1)
     old, new = record.faults[0].took_effect.figures["leaders"][0]
     began_ns = record.faults[0].began_ns
     extra = [it for it in record.history.operations if it.process >= 10 and it.start > began_ns]
@@ -201,6 +204,6 @@ def test_rounds_that_miss_their_goal_have_no_effect(tmp_path, monkeypatch):
         return False
 
     monkeypatch.setattr("harness.nemesis.rounds.stale_leader.follows", has_noticed)
-    proof = run(tmp_path, nemesis="unaware", time_limit=4).faults[0].took_effect
+    proof = run(tmp_path, nemesis="stale-leader", time_limit=4).faults[0].took_effect
     assert proof.figures["held"]
     assert not proof.holds

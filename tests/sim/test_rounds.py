@@ -42,8 +42,24 @@ SPEC = RunSpec(
     seed=1,
 )
 NEW = (
-    *("comeback", "deposed", "survivors", "bounce", "handover", "steady"),
-    *("unaware", "rivals", "laggard", "idle", "stalemate", "backlog", "shuffle", "crash"),
+    *(
+        "re-election",
+        "stale-messages",
+        "minimal-quorum",
+        "follower-restart",
+        "failed-transfer",
+        "split-vote",
+    ),
+    *(
+        "stale-leader",
+        "concurrent-reconfig",
+        "lagging-follower",
+        "idle",
+        "failed-elections",
+        "uncommitted-tail",
+        "shuffle",
+        "crash",
+    ),
 )
 
 
@@ -52,22 +68,27 @@ def run(spec: RunSpec, out: Path) -> RunRecord:
 
 
 EXAMPLES = [
-    ("match-kept", "comeback", replace(SPEC, nodes=5), "majority-commit"),
+    ("match-kept", "re-election", replace(SPEC, nodes=5), "majority-commit"),
     (
         "whole-log-confirmed",
-        "comeback",
+        "re-election",
         replace(SPEC, options=("snapshot-entries=5",)),
         "majority-commit",
     ),
-    ("old-answer-counted", "deposed", replace(SPEC, nodes=5, seed=3), "majority-commit"),
-    ("longer-log-wins", "survivors", replace(SPEC, seed=2), "leader-completeness"),
-    ("read-numbers-restart", "bounce", replace(SPEC, workload="register"), "linearizable"),
-    ("transfer-never-ends", "handover:away", SPEC, "availability"),
-    ("timeout-not-random", "steady:failover", replace(SPEC, nodes=5), "availability"),
-    ("read-joins-round", "unaware", replace(SPEC, workload="append"), "linearizable"),
+    ("old-answer-counted", "stale-messages", replace(SPEC, nodes=5, seed=3), "majority-commit"),
+    ("longer-log-wins", "minimal-quorum", replace(SPEC, seed=2), "leader-completeness"),
+    (
+        "read-numbers-restart",
+        "follower-restart",
+        replace(SPEC, workload="register"),
+        "linearizable",
+    ),
+    ("transfer-never-ends", "failed-transfer:away", SPEC, "availability"),
+    ("timeout-not-random", "split-vote:failover", replace(SPEC, nodes=5), "availability"),
+    ("read-joins-round", "stale-leader", replace(SPEC, workload="append"), "linearizable"),
     (
         "change-before-own-term-commit",
-        "rivals",
+        "concurrent-reconfig",
         replace(SPEC, nodes=4, seed=2),
         "leader-completeness",
     ),
@@ -77,7 +98,12 @@ EXAMPLES = [
         replace(SPEC, workload="append", options=("sessions=no",), seed=13),
         "append",
     ),
-    ("compacted-append-rejected", "laggard", replace(SPEC, time_limit_s=8, seed=5), "availability"),
+    (
+        "compacted-append-rejected",
+        "lagging-follower",
+        replace(SPEC, time_limit_s=8, seed=5),
+        "availability",
+    ),
     ("recovery-not-synced", "crash", replace(SPEC, seed=10), "monotonic-state"),
 ]
 
@@ -153,9 +179,9 @@ def confirm_rounds_of_old_terms(monkeypatch):
 @pytest.mark.parametrize(
     ("plant", "nemesis", "cause"),
     [
-        (ignore_old_pre_votes, "stalemate", "newer-term"),
-        (forget_the_ends_of_segments, "backlog", "destroyed"),
-        (confirm_rounds_of_old_terms, "deposed", "unconfirmed"),
+        (ignore_old_pre_votes, "failed-elections", "newer-term"),
+        (forget_the_ends_of_segments, "uncommitted-tail", "destroyed"),
+        (confirm_rounds_of_old_terms, "stale-messages", "unconfirmed"),
     ],
 )
 def test_a_planted_bug_is_found_and_explained(plant, nemesis, cause, tmp_path, monkeypatch):
@@ -174,7 +200,9 @@ def test_a_planted_bug_is_found_and_explained(plant, nemesis, cause, tmp_path, m
 def test_a_slow_snapshot_is_no_lack_of_availability(tmp_path: Path) -> None:
     """The majority needs a follower whose snapshot has more than a hundred pieces."""
     options = ("batch-entries=64", "sessions=short", "limits=tiny")
-    spec = replace(SPEC, nemeses=("laggard",), intensity="brutal", options=options, workload="lock")
+    spec = replace(
+        SPEC, nemeses=("lagging-follower",), intensity="brutal", options=options, workload="lock"
+    )
     record = run(replace(spec, nodes=4, concurrency=20, rate=100, time_limit_s=15), tmp_path)
     (result,) = (it for it in record.results if it.checker == "availability")
     assert int(str(result.figures["longest_ms"])) > 2000 and not result.anomalies
@@ -192,11 +220,13 @@ def test_the_faults_take_turns_and_are_undone(tmp_path: Path) -> None:
 
 
 def test_two_nemeses_never_change_the_members_at_once(tmp_path: Path) -> None:
-    spec = replace(SPEC, nemeses=("rivals", "membership:remove"), intensity="brutal", nodes=5)
+    spec = replace(
+        SPEC, nemeses=("concurrent-reconfig", "membership:remove"), intensity="brutal", nodes=5
+    )
     record = run(replace(spec, time_limit_s=10), tmp_path)
     assert record.ending.exit_code is ExitCode.VALID
     removals = [it for it in record.faults if it.kind == "membership" and it.began_ns]
-    rivals = [it for it in record.faults if it.kind == "rivals"]
+    rivals = [it for it in record.faults if it.kind == "concurrent-reconfig"]
     assert any(rival.in_force(it.began_ns or 0) for it in removals for rival in rivals)
     # A round of the other nemesis would end with all nodes as voters.
     assert all(it.took_effect.holds for it in removals)
@@ -204,8 +234,8 @@ def test_two_nemeses_never_change_the_members_at_once(tmp_path: Path) -> None:
 
 def test_the_three_interleavings_occur_inside_the_servers() -> None:
     spec = replace(SPEC, nodes=5, options=("snapshot-entries=5",))
-    comeback = interleavings.count(replace(spec, nemeses=("comeback",)))
-    deposed = interleavings.count(replace(spec, nemeses=("deposed",)))
+    comeback = interleavings.count(replace(spec, nemeses=("re-election",)))
+    deposed = interleavings.count(replace(spec, nemeses=("stale-messages",)))
     assert comeback[interleavings.SHORTER] >= 2
     assert comeback[interleavings.BEFORE_CONFLICT] >= 1
     assert deposed[interleavings.LATE] >= 10
@@ -232,13 +262,13 @@ def test_the_term_of_a_half_installed_snapshot_is_saved_before_any_entry() -> No
 
 
 def test_votes_are_split_without_jitter(tmp_path: Path) -> None:
-    (fault,) = run(replace(SPEC, nemeses=("steady:split",)), tmp_path).faults
+    (fault,) = run(replace(SPEC, nemeses=("split-vote:split",)), tmp_path).faults
     ties, rounds = (fault.took_effect.figures[it] for it in ("ties", "rounds"))
     assert isinstance(ties, int) and isinstance(rounds, int) and 2 * ties > rounds
 
 
 def test_a_script_has_the_calls_that_a_fault_asked_for(tmp_path: Path) -> None:
-    record = run(replace(SPEC, nemeses=("comeback",)), tmp_path)
+    record = run(replace(SPEC, nemeses=("re-election",)), tmp_path)
     assert record.plan is not None
     script = script_of(record.plan, record.history)
     spec = replace(record.plan.spec, concurrency=len(script.clients))

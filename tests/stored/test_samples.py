@@ -23,6 +23,7 @@ from typing import Any
 import pytest
 
 from harness.cli import main
+from harness.core.nemeses.names import normal_fault
 from harness.core.plan import Plan
 from harness.core.results.causes import UNREPLICATED
 from harness.core.results.crash_findings import DATA_FILE
@@ -123,6 +124,15 @@ def differences(then: Any, now: Any, where: str = "") -> Iterator[str]:
                 yield f"{where}: {then!r} became {now!r}"
 
 
+def with_todays_names(data: dict[str, Any]) -> dict[str, Any]:
+    """The options or the coverage of a suite, as they must be read today."""
+    if "nemeses" in data:
+        data["nemeses"] = [*map(normal_fault, data["nemeses"])]
+    if "hints" in data:
+        data["faults"] = {normal_fault(name): count for name, count in data["faults"].items()}
+    return data
+
+
 def drop_new_checks(then: dict[str, Any], now: dict[str, Any]) -> None:
     """A later version may run more checks. Removes their results from ``now``."""
     for path, checked in now["checked"].items():
@@ -157,7 +167,7 @@ def test_every_value_of_later_formats_is_read(samples, lacked, monkeypatch):
         "events.jsonl",
         *lacked,
     }
-    then = json.loads(Path("later.json").read_text())
+    then = json.loads(Path("later.json").read_text(), object_hook=with_todays_names)
     empty = {name for name, values in then.items() if not values}
     assert empty == ({"recipes"} if "vm.json" in lacked else set())
     assert all(then["statements"].values())

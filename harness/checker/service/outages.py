@@ -23,7 +23,6 @@ from harness.checker.service.excuses import Excuses
 from harness.core import findings
 from harness.core.faults import WAITED_IN_VAIN, FaultRecord
 from harness.core.history.columns import FOREVER
-from harness.core.nemeses.names import fault_name
 from harness.core.operations import OR_PEER, Operation, Outcome
 from harness.core.plan import Plan
 from harness.core.protocols import Evidence, Limits
@@ -157,7 +156,7 @@ class Outages:
             if isinstance(waited_ms := fault.resolved.get(WAITED_IN_VAIN), int):
                 yield (
                     f"The harness gave up waiting for a failover after "
-                    f"{show_ms(waited_ms * MILLISECOND)} of {fault_name(fault.kind)} {fault.id}. "
+                    f"{show_ms(waited_ms * MILLISECOND)} of {fault.kind} {fault.id}. "
                     "If the system needs longer, pass --recovery-timeout with that time."
                 )
 
@@ -212,7 +211,7 @@ class Outages:
         since, until = outage.since, outage.until
         spans = _spans(ordinary_faults(self.faults))
         faults = (fault for began, ended, fault in spans if began < until and since < ended)
-        found = [f"the {fault_name(fault.kind)} fault {fault.id}" for fault in faults][:1]
+        found = [f"the {fault.kind} fault {fault.id}" for fault in faults][:1]
         if self.excuses.starvation.excused_ns(since, until) >= outage.length_ns / 4:
             found.append("an overload of this machine")
         if self.excuses.stuck_during(outage) or self.excuses.of_clients_ns(outage, since, until):

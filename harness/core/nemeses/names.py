@@ -1,9 +1,4 @@
-"""The names of the built-in nemeses, and their groups.
-
-A nemesis has an *id*, which is its name in version 0.1. Ids never change, because seeds, stored
-runs, folders and JSON depend on them. Users can type either, and read the name. A plug-in keeps its
-name even if a built-in nemesis has the same one.
-"""
+"""The names of the built-in nemeses, and their groups."""
 
 from __future__ import annotations
 
@@ -12,41 +7,45 @@ from typing import NamedTuple
 
 from harness.core.plugins import PLUGGED, declared
 
-NAMES = {
-    "answers": "lost-responses",
-    "backlog": "uncommitted-tail",
-    "bounce": "follower-restart",
-    "comeback": "re-election",
-    "deposed": "stale-messages",
-    "handover": "failed-transfer",
-    "laggard": "lagging-follower",
-    "late": "delayed-packets",
-    "rate": "bandwidth",
-    "rivals": "concurrent-reconfig",
-    "stalemate": "failed-elections",
-    "steady": "split-vote",
-    "survivors": "minimal-quorum",
-    "unaware": "stale-leader",
+OLDER_NAMES = {
+    "bandwidth": "rate",
+    "concurrent-reconfig": "rivals",
+    "delayed-packets": "late",
+    "failed-elections": "stalemate",
+    "failed-transfer": "handover",
+    "follower-restart": "bounce",
+    "lagging-follower": "laggard",
+    "lost-responses": "answers",
+    "minimal-quorum": "survivors",
+    "re-election": "comeback",
+    "split-vote": "steady",
+    "stale-leader": "unaware",
+    "stale-messages": "deposed",
+    "uncommitted-tail": "backlog",
 }
-"""The names that differ from their ids."""
+"""Users can still type these, and earlier releases have stored them."""
+_TODAYS_NAMES = {older: name for name, older in OLDER_NAMES.items()}
 
 GROUPS = {
     "Searches of clusters": "walk",
     "Processes and clocks": "kill pause restart calls clock resources",
-    "Network": "partition slow rate loss duplicate reorder corrupt late answers awkward-clients",
+    "Network": "partition slow bandwidth loss duplicate reorder corrupt delayed-packets "
+    "lost-responses awkward-clients",
     "Durability": "power crash disk unsynced unreplicated",
     "Operators' actions": "membership transfer snapshot upgrade action",
 }
 """The sections of ``harness list nemeses``."""
 
 SPECIALISED = {
-    "Elections": "churn unaware deposed comeback survivors stalemate steady handover",
-    "Replication": "laggard bounce backlog rivals idle shuffle",
+    "Elections": "churn stale-leader stale-messages re-election minimal-quorum failed-elections "
+    "split-vote failed-transfer",
+    "Replication": "lagging-follower follower-restart uncommitted-tail concurrent-reconfig idle "
+    "shuffle",
 }
 """These faults overlap with ``walk``, so only full lists have them."""
 
 BUILT_IN = " ".join((GROUPS | SPECIALISED).values()).split()
-"""The ids, beginning with the most common faults."""
+"""The names, beginning with the most common faults."""
 
 
 _VALUE = re.compile(r":([^:@=]*=[^:@]*)")
@@ -89,20 +88,18 @@ def with_joined_ports(faults: str) -> str:
     return _PORT_LIST.sub(lambda ports: ports[0].replace(",", "+"), faults)
 
 
-def fault_name(fault: str) -> str:
-    """``stale-leader:leader`` for ``unaware:leader``."""
-    family = parse_fault(fault).family
-    name = NAMES.get(family)
-    is_free = name and name not in PLUGGED["nemeses"] and name not in declared("nemeses")
-    return f"{name}{fault.removeprefix(family)}" if is_free else fault
+def normal_fault(fault: str) -> str:
+    """The one spelling of a fault from the user or from a file. Values come before the aim.
 
-
-def fault_id(fault: str) -> str:
-    """``unaware:leader`` for ``stale-leader:leader``. Load the plug-ins first.
-
-    Values come before the aim in the result.
+    An older name becomes today's, unless a loaded plug-in has this name.
     """
     parts = parse_fault(with_joined_ports(fault))
     family = parts.family
-    ids = (old for old, name in NAMES.items() if name == family == fault_name(old))
-    return str(parts._replace(family=next(ids, family)))
+    if family in _TODAYS_NAMES and family not in {*PLUGGED["nemeses"], *declared("nemeses")}:
+        family = _TODAYS_NAMES[family]
+    return str(parts._replace(family=family))
+
+
+def stable_name(family: str) -> str:
+    """What stands for a nemesis in random choices and in digests, so that a new name keeps them."""
+    return OLDER_NAMES.get(family, family)

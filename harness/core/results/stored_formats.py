@@ -23,13 +23,10 @@ class StoredFormat:
         version: the version that this harness writes. Data without a version has version 1.
         converters: a function for each older version that needs one. It takes data of that version
             and returns data of the next version.
-        oldest_version: the oldest version that can express some data. It is stored instead, so
-            that older harnesses can read the data.
     """
 
     version: int = 1
     converters: Mapping[int, Callable[[Any], Any]] = field(default_factory=dict)
-    oldest_version: Callable[[Any], int] | None = None
 
     def check(self, version: Any, where: str) -> None:
         """Raises an error if this harness cannot read data of this version.
@@ -60,20 +57,8 @@ class StoredFormat:
         return data
 
 
-def _version_of_plan(plan: Any) -> int:
-    """A harness that ignored lasting delays, or services, could report a false outage.
-
-    One that read other keys than the stored files of a crash have would report a false loss.
-    """
-    if plan.get("searches_crashes"):
-        return 4
-    if plan["spec"]["lasting"]:
-        return 3
-    return 2 if len(plan["spec"]["services"]) > 1 else 1
-
-
 STORED = {
-    "plan.json": StoredFormat(4, oldest_version=_version_of_plan),
+    "plan.json": StoredFormat(4),
     "meta.json": StoredFormat(),
     "history.jsonl": StoredFormat(),
     "faults.jsonl": StoredFormat(),

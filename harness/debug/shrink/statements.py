@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 from harness.analysis.operation_context import end_of
 from harness.analysis.reachability import spared_majority
-from harness.core.nemeses.names import FaultName, fault_name
+from harness.core.nemeses.names import FaultName
 from harness.core.operations import OR_PEER, Call, Operation, Outcome
 from harness.core.plan import Plan
 from harness.core.run import RunRecord
@@ -152,7 +152,7 @@ class Statements:
         """The statement for an event, and the time of the run at which it returns."""
         match event:
             case Begin(fault):
-                family = fault_name(fault.name.family)
+                family = fault.name.family
                 self._numbers[family] += 1
                 number = self._numbers[family]
                 self._handles[fault] = re.sub(r"\W", "_", family) + f"_{number}" * (number > 1)
@@ -178,12 +178,12 @@ class Statements:
     def _fault(self, name: FaultName) -> str:
         sides = [side.split("+") for side in name.aim.split("/")] if name.aim else []
         if not (self._elections and sides):
-            return literal(fault_name(str(name)))
+            return literal(str(name))
         for number, side in enumerate(sides):
             for node in side:
                 self._pasts[node] += ((name, number),)
         aim = "/".join("+".join(f"{{{self._node(node)}}}" for node in side) for side in sides)
-        head = fault_name(str(name._replace(aim=""))).replace("{", "{{").replace("}", "}}")
+        head = str(name._replace(aim="")).replace("{", "{{").replace("}", "}}")
         return "f" + literal(f"{head}@{aim}")
 
 

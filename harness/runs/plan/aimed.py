@@ -24,7 +24,7 @@ from harness.core.aims import (
 )
 from harness.core.errors import UsageError
 from harness.core.faults import FaultStep
-from harness.core.nemeses.names import FaultName, fault_name, parse_fault
+from harness.core.nemeses.names import FaultName, parse_fault
 from harness.core.nemeses.values import FOR
 from harness.core.nemesis_values import parse_values
 from harness.core.plan import RunSpec
@@ -51,7 +51,7 @@ def plan_aimed(
     traits = NemesisTraits.of(nemesis)
     variant, given = parse_values(for_nodes(name, nemesis, spec), nemesis)
     of_clients = variant == traits.client_variant
-    sides, shown = sides_of(name.aim, nemesis, spec, of_clients=of_clients), fault_name(str(name))
+    sides, shown = sides_of(name.aim, nemesis, spec, of_clients=of_clients), str(name)
     nodes, who = nodes_of(sides, nemesis, spec), ""
     if len(sides) == 2 and not traits.sees_all_services:
         if not traits.link_variants:

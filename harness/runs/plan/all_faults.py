@@ -7,7 +7,6 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from harness.core.aims import EACH, NEEDS_DISKS
-from harness.core.nemeses.names import fault_name
 from harness.core.plan import RunSpec
 from harness.core.protocols import HasLeader, capability_of
 from harness.core.traits import NemesisTraits
@@ -113,7 +112,7 @@ def left_out_notes(spec: RunSpec, system: System) -> Iterator[str]:
             and suits_services(name, spec, system)
             and (why := why_left_out(name, spec, system))
         ):
-            names[why].append(fault_name(name))
+            names[why].append(name)
     if "disk" in spec.optional and minority(len(spec.node_names)) and has_cluster(spec, system):
         names["if the system promises to survive it, pass --nemesis all,disk"] = ["damaged data"]
     for why, some in names.items():

@@ -8,7 +8,7 @@ from dataclasses import dataclass, replace
 
 from harness.core.errors import UsageError
 from harness.core.faults import FaultStep
-from harness.core.nemeses.names import fault_id
+from harness.core.nemeses.names import normal_fault
 from harness.core.nemeses.periods import numbered, shifted
 from harness.core.plan import RunSpec
 from harness.core.protocols import Nemesis
@@ -55,7 +55,7 @@ def branches_of(spec: RunSpec) -> list[Branch]:
         parts = re.fullmatch(r"([0-9]{1,12}):([0-9]{1,20})(?::(.+))?", text)
         if parts is None:
             raise UsageError(f"--branch {text}: Write MILLISECONDS:SEED, such as 4200:7.")
-        branch = Branch(int(parts[1]), int(parts[2]), fault_id(parts[3] or ""))
+        branch = Branch(int(parts[1]), int(parts[2]), normal_fault(parts[3] or ""))
         if branch.added and branch.added not in spec.nemeses:
             raise UsageError(f"--branch {text}: Add {branch.added} to --nemesis.")
         if branch.at_ms > last_branch_ms(spec):

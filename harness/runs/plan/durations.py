@@ -13,7 +13,7 @@ from dataclasses import replace
 from harness.core.aims import takes_turns
 from harness.core.errors import UsageError
 from harness.core.faults import FaultStep
-from harness.core.nemeses.names import fault_name, parse_fault
+from harness.core.nemeses.names import parse_fault
 from harness.core.nemeses.periods import FIRST_NS, length_ns, numbered, periods_of, shifted
 from harness.core.nemeses.values import FOR
 from harness.core.plan import RunSpec
@@ -62,7 +62,7 @@ def _with_duration(step: FaultStep, spec: RunSpec) -> FaultStep:
         return step
     if for_ms * MILLISECOND > spec.time_limit_s * SECOND:
         raise UsageError(
-            f"{fault_name(step.fault.kind)}:for={FOR.unit.show(for_ms)} is longer than the load. "
+            f"{step.fault.kind}:for={FOR.unit.show(for_ms)} is longer than the load. "
             f"Pass --time-limit {_load_s(for_ms)} or more."
         )
     return replace(step, duration_ns=for_ms * MILLISECOND)

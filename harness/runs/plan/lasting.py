@@ -15,7 +15,7 @@ from itertools import combinations, product
 from harness.core.aims import hits_clients, sides_hit
 from harness.core.errors import UsageError
 from harness.core.faults import FaultSpec, FaultStep
-from harness.core.nemeses.names import FOR_RUN, FaultName, fault_name, parse_fault
+from harness.core.nemeses.names import FOR_RUN, FaultName, parse_fault
 from harness.core.plan import Lasting, RunSpec
 from harness.core.protocols import Nemesis
 from harness.core.traits import NemesisTraits
@@ -57,6 +57,6 @@ def lasting_trip_ms(name: FaultName, fault: FaultSpec, nemesis: Nemesis) -> int:
     if trip_ms := NemesisTraits.of(nemesis).added_trip_ms(fault):
         return trip_ms
     raise UsageError(
-        f"{fault_name(str(name))}: Only a chosen delay can last for the whole run, as in "
+        f"{name}: Only a chosen delay can last for the whole run, as in "
         f"slow:delay=50ms:{FOR_RUN}. Give other faults a time, such as for=10s."
     )

@@ -18,7 +18,7 @@ from harness.core import aims
 from harness.core.cluster import Place
 from harness.core.cluster.services import service_names
 from harness.core.faults import FaultStep
-from harness.core.nemeses.names import FOR_RUN, FaultName, fault_name, parse_fault
+from harness.core.nemeses.names import FOR_RUN, FaultName, parse_fault
 from harness.core.nemeses.values import FOR
 from harness.core.nemesis_values import parse_values, shown_values
 from harness.core.protocols import ExternalContainers, Nemesis
@@ -104,7 +104,7 @@ def untested_of(run: SystemRun) -> Iterator[str]:
         if suits_services(name, spec, run.system) and (
             why := why_impossible(name, spec, run.system)
         ):
-            names[why].append(fault_name(name))
+            names[why].append(name)
     for why, some in names.items():
         yield public(f"{', '.join(some)}: {why}", redactor_for(spec))
 
@@ -143,7 +143,7 @@ def _fault(step: FaultStep, run: SystemRun) -> FaultOutline:
     hits = _hits(nemesis, [variant, *drawn[:1]], str(fault.params.get("who")))
     return FaultOutline(
         id=step.id,
-        fault=fault_name(str(FaultName(fault.kind, variant, fault.aim))),
+        fault=str(FaultName(fault.kind, variant, fault.aim)),
         at_s=step.at_ns / SECOND,
         duration_s=step.duration_ns / SECOND,
         hits="the links" if is_link else hits,

@@ -21,7 +21,7 @@ from harness.core.clients.user_code import add_user_class, add_user_module, impo
 from harness.core.cluster import Runtime
 from harness.core.errors import EnvironmentFailure, UsageError, unknown
 from harness.core.findings import register
-from harness.core.nemeses.names import fault_id, fault_name, parse_fault
+from harness.core.nemeses.names import normal_fault, parse_fault
 from harness.core.plan import RunSpec
 from harness.core.plugins import PLUGGED, declared
 from harness.core.protocols import Checker, Nemesis
@@ -67,8 +67,7 @@ def load(kind: str, name: str) -> Any:
     points, (what, _) = found(kind), KINDS[kind]
     if name not in points:
         own = CHECKERS if kind == "checkers" else ()
-        installed = sorted(map(fault_name, points)) if kind == "nemeses" else points
-        raise unknown(what, name, [*own, *installed, *PLUGGED[kind]])
+        raise unknown(what, name, [*own, *points, *PLUGGED[kind]])
     add_user_module(points[name].module.partition(".")[0])
     try:
         return points[name].load()
@@ -108,7 +107,7 @@ def plug_in(file: str) -> dict[str, Any]:
 
 
 def with_plugins(spec: RunSpec) -> RunSpec:
-    """Loads the plug-ins. Replaces a target's file by its name, and names of faults by their ids.
+    """Loads the plug-ins. Replaces a target's file by its name, and gives faults one spelling.
 
     Raises:
         UsageError: a file cannot be loaded, or has no target.
@@ -121,7 +120,9 @@ def with_plugins(spec: RunSpec) -> RunSpec:
             raise UsageError(f"{spec.target}: The file has no target class.")
         spec = replace(spec, target=found.name, plugins=(*spec.plugins, spec.target))
     return replace(
-        spec, nemeses=tuple(map(fault_id, spec.nemeses)), lasting=tuple(map(fault_id, spec.lasting))
+        spec,
+        nemeses=tuple(map(normal_fault, spec.nemeses)),
+        lasting=tuple(map(normal_fault, spec.lasting)),
     )
 
 

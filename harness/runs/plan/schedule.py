@@ -15,7 +15,7 @@ from harness.core.aims import EACH, nodes_of, sides_of, takes_turns
 from harness.core.errors import UsageError, unknown
 from harness.core.faults import FaultStep
 from harness.core.history.payloads import SMALL
-from harness.core.nemeses.names import FaultName, fault_name, parse_fault
+from harness.core.nemeses.names import FaultName, parse_fault, stable_name
 from harness.core.nemeses.periods import lay_out, shifted
 from harness.core.nemesis_values import example_of, parse_values
 from harness.core.plan import RunSpec
@@ -46,7 +46,7 @@ def make_nemeses(names: tuple[str, ...]) -> Mapping[str, Nemesis]:
     for name in names:
         family, variant = variant_of(name)
         if names.count(name) > 1:
-            raise UsageError(f"nemesis {fault_name(name)!r} is named twice")
+            raise UsageError(f"nemesis {name!r} is named twice")
         if family == "all" and name != family:
             raise UsageError(f"{name}: all takes no aim or variant. Name faults, such as kill.")
         if "=" in family:
@@ -57,9 +57,9 @@ def make_nemeses(names: tuple[str, ...]) -> Mapping[str, Nemesis]:
         if variant is not None and variant not in nemesis.variants:
             if variant.lstrip("+-")[:1].isdigit():
                 example = example_of(family, nemesis)
-                raise UsageError(f"{fault_name(name)}: A value needs its name, as in {example}.")
-            known = [fault_name(f"{family}:{item}") for item in nemesis.variants]
-            raise unknown("nemesis", fault_name(name), known)
+                raise UsageError(f"{name}: A value needs its name, as in {example}.")
+            known = [f"{family}:{item}" for item in nemesis.variants]
+            raise unknown("nemesis", name, known)
         parse_values(parse_fault(name), nemesis)
         made[family] = nemesis
     return made
@@ -120,7 +120,7 @@ def _timetable(
     load_ns = round(spec.time_limit_s * SECOND)
     turns = turns_of(names, spec, nemeses)
     variants = {name: turns[name].label for name in turns}
-    streams = {name: derive(spec.seed, f"nemesis/{name}") for name in variants}
+    streams = {name: derive(spec.seed, f"nemesis/{stable_name(name)}") for name in variants}
 
     def plan(name: str, variant: str | None, load_ns: int = load_ns) -> tuple[FaultStep, ...]:
         return turns[name].plan(streams[name], load_ns, variant)

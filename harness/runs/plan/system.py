@@ -30,7 +30,7 @@ from harness.core.cluster.services import Service, tested_disks
 from harness.core.errors import EnvironmentFailure, HarnessError, UsageError
 from harness.core.fresh_names import UNCHANGED, FreshNames
 from harness.core.modes import mode_asked_by
-from harness.core.nemeses.names import fault_name, parse_fault
+from harness.core.nemeses.names import parse_fault
 from harness.core.nemesis_values import needed_by_values
 from harness.core.operations import Call
 from harness.core.operators import operator_of
@@ -469,12 +469,11 @@ class System(Hosting):
         for fault in faults:
             if reason := self.refusal(fault):
                 able = [it for it, why in self.faults(variant_of(fault)[0]).items() if not why]
-                rest = ",".join(fault_name(it) for it in faults if not self.refusal(it)) or "none"
+                rest = ",".join(it for it in faults if not self.refusal(it)) or "none"
                 use = f"To run without it, pass --nemesis {rest}"
                 use += ". Or pass --runtime sim" if self._simulation_has(fault) else ""
-                use = f"Use {' or '.join(map(fault_name, able))}" if able else use
-                name = fault_name(fault)
-                raise EnvironmentFailure(f"Nemesis {name} does not work here: {reason}. {use}.")
+                use = f"Use {' or '.join(able)}" if able else use
+                raise EnvironmentFailure(f"Nemesis {fault} does not work here: {reason}. {use}.")
 
     def _simulation_has(self, fault: str) -> bool:
         """Whether this system can be simulated, and the fault would work there."""

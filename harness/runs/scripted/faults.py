@@ -12,7 +12,7 @@ from harness.core.cluster.network import CLIENT_DELAY
 from harness.core.errors import EnvironmentFailure, UsageError
 from harness.core.events import FaultChanged, RunEvent
 from harness.core.faults import FaultRecord, FaultStep
-from harness.core.nemeses.names import fault_id, fault_name, is_lasting, parse_fault
+from harness.core.nemeses.names import is_lasting, normal_fault, parse_fault
 from harness.core.nemeses.values import DAY_MS
 from harness.core.plan import RunSpec
 from harness.core.protocols import HasParts, Nemesis
@@ -96,7 +96,9 @@ class ScriptedFaults:
     async def inject(self, fault: str) -> InjectedFault:
         """Begins a fault, and returns when it is in force."""
         # The first question about a runtime's faults may start an agent.
-        nemesis, step = await asyncio.to_thread(self._plan, fault_id(fault), next(self._numbers))
+        nemesis, step = await asyncio.to_thread(
+            self._plan, normal_fault(fault), next(self._numbers)
+        )
         nemeses = {step.fault.kind: nemesis}
         delays_clients = CLIENT_DELAY in NemesisTraits.of(nemesis).needs_of(step.fault)
         if delays_clients and self.target is self.system.target:
@@ -127,9 +129,9 @@ class ScriptedFaults:
         return replace(self.spec, services=()) if hits_all else self.spec
 
     def _plan(self, fault: str, number: int) -> tuple[Nemesis, FaultStep]:
-        name, shown, system = parse_fault(fault), fault_name(fault), self.system
+        name, system = parse_fault(fault), self.system
         if "," in fault or name.aim == EACH or fault in ("all", "none"):
-            raise UsageError(f"{shown}: inject() takes one fault with one aim, such as kill@n1.")
+            raise UsageError(f"{fault}: inject() takes one fault with one aim, such as kill@n1.")
         nemesis = make_nemeses((fault,))[name.family]
         traits = NemesisTraits.of(nemesis)
         traits.fit_variants(system.target)
@@ -139,12 +141,12 @@ class ScriptedFaults:
         if is_lasting(fault):
             lasting_trip_ms(name, step.fault, nemesis)
         if isinstance(nemesis.fault(step.fault), HasParts):
-            raise UsageError(f"{shown} needs the calls of a workload. Use it in harness.run().")
+            raise UsageError(f"{fault} needs the calls of a workload. Use it in harness.run().")
         if reason := system.refusal(str(for_nodes(name, nemesis, spec))):
-            raise EnvironmentFailure(f"{shown} does not work here: {reason}.")
+            raise EnvironmentFailure(f"{fault} does not work here: {reason}.")
         if needs_disks(fault) and not self._has_disks:
             raise UsageError(
-                f"{shown} needs the harness's disks. Start the cluster with disks=True."
+                f"{fault} needs the harness's disks. Start the cluster with disks=True."
             )
         duration_ns = (step.fault.for_ms or DAY_MS) * MILLISECOND
         prefix = step.id.rstrip("0123456789")

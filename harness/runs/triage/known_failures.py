@@ -10,7 +10,6 @@ from dataclasses import replace
 from functools import partial
 
 from harness.core.faults import FaultRecord
-from harness.core.nemeses.names import fault_name
 from harness.core.plan import Plan
 from harness.core.results.causes import EXITS
 from harness.core.results.defects import Defect, Harm
@@ -36,7 +35,7 @@ def _accepted_symptom(
     plan: Plan, entries: Sequence[Entry], anomaly: Anomaly, faults: Sequence[FaultRecord]
 ) -> str:
     """A fault that is still in force has not proven its effect yet, so each one counts."""
-    names = {fault_name(one.kind) for one in ordinary_faults(faults) if one.began_ns is not None}
+    names = {one.kind for one in ordinary_faults(faults) if one.began_ns is not None}
     seen = sighting_in(plan, names, anomaly, EXITS)
     defect = Defect("", "", Harm.NO_SERVICE)
     limited = (replace(entry, symptoms=entry.failed_starts) for entry in entries)

@@ -12,7 +12,6 @@ from harness.analysis.crash_log import quoted
 from harness.analysis.rare_lines import message_of
 from harness.checker.causes.requests import refused_repetition
 from harness.core.findings import READ_FAILED_WRITE
-from harness.core.nemeses.names import fault_name
 from harness.core.plan import Plan
 from harness.core.results.defects import Harm, Sighting
 from harness.core.run import RunRecord
@@ -44,7 +43,7 @@ def sighting_of(record: RunRecord, anomaly: Anomaly, cause: str) -> Sighting:
     # Without a cause, only the order in time connects a violation with a fault.
     until_ns = inf if cause or anomaly.at_ns is None else anomaly.at_ns
     faults = {
-        fault_name(fault.kind)
+        fault.kind
         for fault in record.ordinary_faults
         if fault.had_any_effect and fault.asked_ns <= until_ns
     }

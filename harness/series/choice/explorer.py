@@ -17,7 +17,7 @@ from typing import cast
 
 from harness.core.checklist import ROWS, allowed_rows
 from harness.core.modes import COPY_SEARCH, mode_of
-from harness.core.nemeses.names import BUILT_IN, fault_name, parse_fault
+from harness.core.nemeses.names import BUILT_IN, parse_fault
 from harness.core.plan import FLAGS, RunSpec
 from harness.core.verdict import ExitCode
 from harness.nemesis.walk.ways import NEED_DISKS, questions_of
@@ -262,7 +262,7 @@ class Explorer:
         done.update(suite.covered.faults if suite.covered else ())
         faults = [name for name in BUILT_IN if space.chooses_faults and name not in done]
         faults = [name for name in faults if suits_services(name, largest, space.system)]
-        missed = [fault_name(name) for name in faults if self._is_possible(name, largest)]
+        missed = [name for name in faults if self._is_possible(name, largest)]
         for name, values in {**self._feedback.choices(), "workload": space.workloads}.items():
             used = {getattr(spec, name) for spec in (*tested, self.usual.spec)}
             missed[:0] = [f"{name}={value}" for value in values if value and value not in used]

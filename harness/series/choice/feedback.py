@@ -18,7 +18,7 @@ from harness.core.checklist import FAILED_IN, LEARNT, ROWS
 from harness.core.history.payloads import SMALL
 from harness.core.isolation import ISOLATION_LEVELS
 from harness.core.modes import mode_asked_by, mode_of
-from harness.core.nemeses.names import fault_name, parse_fault
+from harness.core.nemeses.names import parse_fault
 from harness.core.plan import FLAGS, RunSpec
 from harness.core.results.causes import NEVER_SYNCS, NOT_ON_DISK
 from harness.core.results.crash_findings import FEWEST_STATES
@@ -120,7 +120,7 @@ class Feedback:
         if mode_asked_by(fault).chooses_steps:
             has_kills = "kill" in self.avoided and not spares_servers(fault)
             return has_kills or ("disk" in self.avoided and needs_files(fault))
-        return fault_name(family) in self.avoided
+        return family in self.avoided
 
     @property
     def _avoids_only_power(self) -> bool:

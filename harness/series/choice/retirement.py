@@ -6,7 +6,6 @@ from collections import defaultdict, deque
 
 from harness.core.checklist import FAILED_IN
 from harness.core.modes import mode_of
-from harness.core.nemeses.names import fault_name
 from harness.core.plan import RunSpec
 from harness.core.results.defects import Defect, Sighting, guessed
 from harness.core.verdict import ExitCode
@@ -22,7 +21,7 @@ ENOUGH_ACCEPTED = 2
 def faults_of(spec: RunSpec) -> str:
     """Names the choice of a run's faults: ``kill:all on 3 nodes``."""
     # With --upgrade, every run gets that fault besides the chosen ones.
-    faults = ",".join(fault_name(name) for name in spec.asked_nemeses if name != "upgrade")
+    faults = ",".join(name for name in spec.asked_nemeses if name != "upgrade")
     return f"{faults} on {counted(spec.nodes, 'node')}"
 
 

@@ -103,12 +103,12 @@ _SLOW_READERS = Scenario(
     "awkward-clients:stop-reading,snapshot", 25, WATCHES, "brutal", 500.0, 1, LARGE_FIRST
 )
 _CRASH = Scenario("crash", 25, LOSSES, rate=300.0, milder=("crash:kill",))
-_LATE = Scenario("late:leader", 30, READS)
+_LATE = Scenario("delayed-packets:leader", 30, READS)
 _FULL_DISK = Scenario("disk:full", 15, LOSSES, "brutal")
 _AWKWARD = Scenario("awkward-clients", 15, LOSSES, "brutal")
 _HOLDS = Scenario("pause:threads", 30, LOSSES, rate=500.0)
 _CLOCKS = Scenario("partition,clock", 20, READS)
-_CHURN = Scenario("churn,slow,answers", 20, LOSSES)
+_CHURN = Scenario("churn,slow,lost-responses", 20, LOSSES)
 _CALLS = Scenario("calls", 25, LOSSES)
 _FUNCTIONS = Scenario("crash:function", 25, LOSSES, rate=300.0)
 _SWARM = Scenario(None, 20)
@@ -225,7 +225,7 @@ SERVICE_SCENARIOS = (
     Scenario("kill@each", 15, LOSSES, "brutal"),
     Scenario("power:all@each", 10, LOSSES, "brutal"),
     Scenario("partition:reject@each", 15, LOSSES),
-    Scenario("restart@each,answers@each", 20, LOSSES),
+    Scenario("restart@each,lost-responses@each", 20, LOSSES),
     Scenario("crash@each", 20, LOSSES, milder=("crash:kill@each",)),
     Scenario("pause:threads@each", 30, LOSSES),
     Scenario("slow@each", 15),

@@ -12,7 +12,6 @@ from harness.core import optional
 from harness.core.errors import HarnessError
 from harness.core.isolation import READ_COMMITTED, SNAPSHOT_ISOLATION
 from harness.core.modes import mode_asked_by, mode_of
-from harness.core.nemeses.names import fault_name
 from harness.core.plan import RunSpec
 from harness.core.protocols import HasFunctions, HasLeader
 from harness.core.traits import NemesisTraits, WorkloadTraits
@@ -43,7 +42,14 @@ STRICTER = {
 knows whether they fit."""
 SIZES = (3, 1, 5)
 WALK = "walk"
-_OPTIONAL = ("action", "upgrade", "steady", "backlog", "handover", "rivals")
+_OPTIONAL = (
+    "action",
+    "upgrade",
+    "split-vote",
+    "uncommitted-tail",
+    "failed-transfer",
+    "concurrent-reconfig",
+)
 """Faults without advice, because few systems can have them, or another fault needs the same."""
 _OF_STORES = ("membership", "transfer", "snapshot")
 """Faults with advice only if the system has a leader, or is a library."""
@@ -188,7 +194,7 @@ class SearchSpace:
                 fits &= not (system.application and isinstance(nemesis, Steering))
                 fits &= suits_services(name, self._found, system)
                 if fits and system.refusal(name) and (why := why_left_out(name, largest, system)):
-                    needs[why].append(fault_name(name))
+                    needs[why].append(name)
         for name, need in self._other_workloads():
             needs[need].append(name)
         yield from (f"{', '.join(names)}: {need}" for need, names in needs.items())

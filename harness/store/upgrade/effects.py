@@ -19,7 +19,7 @@ _DAMAGED = (Effect.RESTARTED, Effect.DISK_DAMAGED)
 _MEMBERS = (Effect.MEMBERS_CHANGED, Effect.CONFINED)
 
 _TABLE: Mapping[str, tuple[Effect, ...]] = {
-    "kill steady:leader": _KILLED,
+    "kill split-vote:leader": _KILLED,
     "power": (*_KILLED, Effect.POWER_LOST),
     "pause": (Effect.PAUSED, Effect.CONFINED),
     "restart": (Effect.RESTARTED, Effect.CONFINED),
@@ -37,11 +37,12 @@ _TABLE: Mapping[str, tuple[Effect, ...]] = {
     "membership:wipe": (*_MEMBERS, Effect.DISK_EMPTIED),
     "transfer": (Effect.LEADER_MOVED,),
     "snapshot": (Effect.CONFINED,),
-    "handover": (Effect.INTERRUPTED, Effect.CONFINED),
-    "churn:cut steady unaware": (Effect.INTERRUPTED,),
-    "churn crash survivors bounce laggard backlog comeback deposed stalemate shuffle": _ROUNDS,
+    "failed-transfer": (Effect.INTERRUPTED, Effect.CONFINED),
+    "churn:cut split-vote stale-leader": (Effect.INTERRUPTED,),
+    "churn crash minimal-quorum follower-restart lagging-follower uncommitted-tail": _ROUNDS,
+    "re-election stale-messages failed-elections shuffle": _ROUNDS,
     "crash:power crash:mixed": (*_ROUNDS, Effect.POWER_LOST),
-    "rivals": (*_ROUNDS, Effect.MEMBERS_CHANGED),
+    "concurrent-reconfig": (*_ROUNDS, Effect.MEMBERS_CHANGED),
     "idle": (*_ROUNDS, Effect.NO_WRITES),
 }
 _BY_NAME = {name: kinds for names, kinds in _TABLE.items() for name in names.split()}

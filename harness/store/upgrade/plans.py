@@ -5,12 +5,15 @@ from __future__ import annotations
 from contextlib import suppress
 from typing import Any
 
+from harness.core.nemeses.names import normal_fault
+from harness.store.upgrade.names import OLD_PLANS, rename_in_spec
 from harness.store.upgrade.walks import WALK, todays_walk
 
 
 def todays_plan(plan: Any) -> Any:
     """Damaged data stay as they are, because the decoder then names the damaged field."""
-    for convert in _keep_plain_keys, _keep_plain_statements, _add_durations, _convert_walks:
+    steps = _keep_plain_keys, _keep_plain_statements, _add_durations, _convert_walks, _rename_faults
+    for convert in steps:
         with suppress(AttributeError, LookupError, TypeError):
             convert(plan)
     return plan
@@ -41,3 +44,10 @@ def _convert_walks(plan: Any) -> None:
     for fault in (step["fault"] for step in plan["schedule"]):
         if fault["kind"] == WALK:
             fault["params"] = todays_walk(fault["params"])
+
+
+def _rename_faults(plan: Any) -> None:
+    if plan.get("version", 1) in OLD_PLANS:
+        rename_in_spec(plan["spec"])
+        for fault in (step["fault"] for step in plan["schedule"]):
+            fault["kind"] = normal_fault(fault["kind"])

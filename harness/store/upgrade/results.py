@@ -5,18 +5,19 @@
 | 2 | which code each suite tested, and each run's symptom and cause |
 | 3 | whether a suite chose its own runs, and each run's faults and number of operations |
 | 4 | visits to crash points, and further findings of a run |
-| 5 | one table for all findings |
+| 5 | one table for all findings, and today's names of faults |
 """
 
 from __future__ import annotations
 
+import json
 import sqlite3
 from collections.abc import Collection, Iterator
 from dataclasses import replace
 from typing import Any
 
 from harness.core import findings
-from harness.core.nemeses.names import fault_name, parse_fault
+from harness.core.nemeses.names import parse_fault
 from harness.core.plan import RunSpec
 from harness.core.results import causes
 from harness.core.results.defects import Defect, Sighting, guessed
@@ -24,14 +25,16 @@ from harness.core.results.titles import titled
 from harness.store.codec import parse
 from harness.store.findings import FINDINGS, Row
 from harness.store.suite_files import FILE
+from harness.store.upgrade.names import rename_in_spec, todays_faults
 from harness.suite_results.accepted import nemesis_of
 from harness.suite_results.grouping import Group
 
 
 def convert(db: sqlite3.Connection, version: int) -> None:
     """Brings a database of this version to the current one. The caller adds missing tables."""
-    for step in (_add_causes, _add_coverage, None, _join_findings)[version - 1 :]:
-        if step:
+    steps = (2, _add_causes), (3, _add_coverage), (5, _rename_faults), (5, _join_findings)
+    for added_in, step in steps:
+        if version < added_in:
             step(db)
 
 
@@ -50,6 +53,29 @@ def _add_coverage(db: sqlite3.Connection) -> None:
     for table, column in (("suites", "explores"), ("suites", "hints"), ("runs", "faults")):
         db.execute(f"alter table {table} add column {column} text not null default ''")
     db.execute("alter table runs add column operations integer not null default 0")
+
+
+def _rename_faults(db: sqlite3.Connection) -> None:
+    for function in (todays_faults, _todays_spec, _todays_turn):
+        db.create_function(function.__name__, 1, function)
+    db.execute("update runs set faults = todays_faults(faults), shape = todays_faults(shape)")
+    db.execute("update combinations set spec = _todays_spec(spec)")
+    db.execute("update suites set explores = _todays_spec(explores) where explores != ''")
+    if _table(db, "turns"):
+        db.execute("update turns set turn = _todays_turn(turn)")
+
+
+def _todays_spec(text: str) -> str:
+    rename_in_spec(spec := json.loads(text))
+    return json.dumps(spec, ensure_ascii=False)
+
+
+def _todays_turn(text: str) -> str:
+    turn = json.loads(text)
+    rename_in_spec(turn["spec"])
+    turn["theme"] = todays_faults(turn["theme"])
+    turn["faults"] = [*map(todays_faults, turn.get("faults", ()))]
+    return json.dumps(turn)
 
 
 def _join_findings(db: sqlite3.Connection) -> None:
@@ -100,7 +126,7 @@ def _sighting(
         workload=spec.workload_name,
         nodes=len(spec.node_names),
         isolation=spec.isolation,
-        faults=tuple(sorted({*map(fault_name, names)})),
+        faults=tuple(sorted({*names})),
     )
 
 

@@ -148,7 +148,7 @@ def test_periods_with_the_same_majority_are_joined(
 def test_only_the_time_with_a_bare_majority_is_judged_during_rounds(
     until_s: int, away: tuple[str, ...], wrong: bool
 ) -> None:
-    rounds = during(2, 12, "laggard", nodes=("n1", "n2", "n3"))
+    rounds = during(2, 12, "lagging-follower", nodes=("n1", "n2", "n3"))
     proof = PROOF.plus("", **{BARE_MAJORITY: ((SECOND, until_s * SECOND, away),)})
     assert not is_violation(3, rounds)
     assert is_violation(3, recorded(rounds, bit=proof)) is wrong

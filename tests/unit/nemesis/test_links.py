@@ -12,7 +12,7 @@ from harness.core.errors import UsageError
 from harness.core.faults import FaultSpec
 from harness.core.protocols import Nemesis
 from harness.core.values import Value
-from harness.nemesis.network.links import Corrupt, Duplicate, Loss, Rate, Reorder
+from harness.nemesis.network.links import Bandwidth, Corrupt, Duplicate, Loss, Reorder
 from harness.nemesis.network.slow import Slow
 from tests.support.fakes import FakeCluster, FakeTarget, context, run
 from tests.unit.nemesis.course import Course, course
@@ -85,7 +85,7 @@ def test_loss(where: str, words: str) -> None:
         (Duplicate(), {"percent": 20, "late_ms": 90}, "20 % duplicated, 90 ms later", "duplicated"),
         (Reorder(), {"percent": 20, "late_ms": 90}, "20 % reordered, 90 ms later", "reordered"),
         (Corrupt(), {"percent": 20}, "20 % corrupted", "corrupted"),
-        (Rate(), {"kbit_per_s": 64}, "64 kbit/s", "limited"),
+        (Bandwidth(), {"kbit_per_s": 64}, "64 kbit/s", "limited"),
     ],
 )
 def test_other_link_faults(
@@ -106,7 +106,7 @@ EVERY: list[tuple[Nemesis, dict[str, Value]]] = [
     (Duplicate(), {**lossy("one"), "late_ms": 100}),
     (Reorder(), {**lossy("one"), "late_ms": 100}),
     (Corrupt(), lossy("one")),
-    (Rate(), {"where": "one", "order": ORDER, "kbit_per_s": 64}),
+    (Bandwidth(), {"where": "one", "order": ORDER, "kbit_per_s": 64}),
 ]
 
 

@@ -22,8 +22,8 @@ from harness.nemesis.churn import Churn
 from harness.nemesis.clock import Clock
 from harness.nemesis.disk import Disk
 from harness.nemesis.kill import Kill, Power
-from harness.nemesis.network.delayed_packets import Late
-from harness.nemesis.network.links import Corrupt, Duplicate, Loss, Rate, Reorder
+from harness.nemesis.network.delayed_packets import DelayedPackets
+from harness.nemesis.network.links import Bandwidth, Corrupt, Duplicate, Loss, Reorder
 from harness.nemesis.network.partition import Partition
 from harness.nemesis.network.slow import Slow
 from harness.nemesis.pause import Pause
@@ -103,8 +103,8 @@ CASES: tuple[tuple[Nemesis, dict[str, Value]], ...] = (
     (Duplicate(), ordered(where="all", percent=40, late_ms=50)),
     (Reorder(), ordered(where="one", percent=40, late_ms=50)),
     (Corrupt(), ordered(where="all", percent=20)),
-    (Rate(), ordered(where="one-way", kbit_per_s=256)),
-    (Late(), LATE),
+    (Bandwidth(), ordered(where="one-way", kbit_per_s=256)),
+    (DelayedPackets(), LATE),
     (Power(), ordered(who="majority", gap_ms=100)),
     (Disk(), ordered(who="one", gap_ms=0, how="flip")),
     (Disk(), ordered(who="leader", gap_ms=0, how="full")),
@@ -126,7 +126,7 @@ CASES: tuple[tuple[Nemesis, dict[str, Value]], ...] = (
 )
 
 
-NEED_TRAFFIC = Slow, Loss, Duplicate, Reorder, Corrupt, Rate, Late, Disk, Resources
+NEED_TRAFFIC = Slow, Loss, Duplicate, Reorder, Corrupt, Bandwidth, DelayedPackets, Disk, Resources
 """These faults show their effect only in a share of the packets or of the work of a server."""
 
 

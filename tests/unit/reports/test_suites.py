@@ -157,12 +157,11 @@ def test_the_next_step_after_a_published_bug_leaves_it_out(project: Project) -> 
     )
 
 
-def test_people_read_new_names_and_programs_old_ones(project: Project) -> None:
-    suite = project.suite(OLD, replace(LOSS, spec=replace(SET, nemeses=("unaware",))))
-    page = index.render(index.Index([], suite), OUT)
-    assert "unaware" not in "".join([*printed(suite), page])
-    assert "stale-leader" not in str(suites.to_data(suite, 1))
-    assert 'name="shop set unaware"' in suites.to_junit(suite, (), OUT)
+def test_people_and_programs_read_the_same_name(project: Project) -> None:
+    suite = project.suite(OLD, replace(LOSS, spec=replace(SET, nemeses=("stale-leader",))))
+    assert "stale-leader" in index.render(index.Index([], suite), OUT)
+    assert "stale-leader" in str(suites.to_data(suite, 1))
+    assert 'name="shop set stale-leader"' in suites.to_junit(suite, (), OUT)
 
 
 def test_the_progress_of_a_resumed_suite_has_its_earlier_failures(project: Project) -> None:

@@ -13,7 +13,7 @@ from harness.analysis.reachability import cut_off, spared_majority
 from harness.core.cluster.services import Service
 from harness.core.errors import UsageError
 from harness.core.faults import VOTERS, Effect, EffectSpan, FaultRecord, FaultSpec, Proof
-from harness.core.nemeses.names import fault_id, fault_name
+from harness.core.nemeses.names import normal_fault
 from harness.core.observations import Observations
 from harness.core.plan import RunSpec
 from harness.core.protocols import FaultContext, NodeStatus
@@ -58,8 +58,8 @@ def aiming_with(*leaders: str) -> Aiming:
 
 
 def test_names_keep_their_aim():
-    assert fault_name("rate@s/db") == "bandwidth@s/db"
-    assert fault_id("bandwidth:one@s") == "rate:one@s"
+    assert normal_fault("rate@s/db") == "bandwidth@s/db"
+    assert normal_fault("bandwidth:one@s") == "bandwidth:one@s"
     assert "/" not in replace(SPEC, nemeses=("slow@s/db",)).name
 
 

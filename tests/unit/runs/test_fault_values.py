@@ -9,7 +9,7 @@ import harness
 from harness.core.aims import sides_of
 from harness.core.errors import EnvironmentFailure, UsageError
 from harness.core.faults import FaultRecord, Proof
-from harness.core.nemeses.names import fault_id
+from harness.core.nemeses.names import normal_fault
 from harness.core.nemesis_values import values_of
 from harness.core.plan import RunSpec
 from harness.core.units import MILLISECOND, SECOND
@@ -25,7 +25,7 @@ from harness.series.choice.explorer import Explorer
 
 
 def schedule_of(faults, **more):
-    names = tuple(map(fault_id, faults.split(",")))
+    names = tuple(map(normal_fault, faults.split(",")))
     return make_schedule(RunSpec(nemeses=names, **more), make_nemeses(names))
 
 
@@ -148,7 +148,7 @@ def test_a_comma_between_ports_separates_no_faults():
     spec = spec_from({"nemesis": "partition:port=1,2-3@n1,loss:port=4,kill", "time_limit": "1m30s"})
     assert spec.nemeses == ("partition:port=1+2-3@n1", "loss:port=4", "kill")
     assert spec.time_limit_s == 90
-    assert fault_id("partition@n1:port=1,2") == "partition:port=1+2@n1"
+    assert normal_fault("partition@n1:port=1,2") == "partition:port=1+2@n1"
 
 
 @pytest.mark.parametrize("fault", ["slow:delay=300ms", "slow:clients", "partition:clients"])

@@ -84,7 +84,7 @@ def test_all_begins_with_the_services_that_clients_call():
 
 
 def test_a_fault_of_clusters_needs_the_leader():
-    faults = planned((KEEPER, service("store", 3, called=True)), "survivors")
+    faults = planned((KEEPER, service("store", 3, called=True)), "minimal-quorum")
     assert all(LED in fault.only_if for fault in faults)
 
 
@@ -132,7 +132,7 @@ def doubts(services, nemesis, *hit, **more):
         ((KEEPER, STORE), "partition@keeper/store", ["keeper/store"], True),
         ((API, WORKER, DB), "kill@each", ["api", "worker"], False),
         ((API, WORKER, DB), "kill@worker", ["worker"], True),
-        ((API, WORKER, DB), "answers", ["api"], True),
+        ((API, WORKER, DB), "lost-responses", ["api"], True),
     ],
 )
 def test_a_fault_must_reach_the_data(services, nemesis, hit, is_enough):

@@ -95,8 +95,8 @@ def test_faults_that_find_different_failures_continue():
     ("faults", "is_on_files", "loses"),
     [
         ("power power:all@each crash crash:function unsynced disk:lost-sync walk", True, True),
-        ("crash:kill disk:full disk:io-error laggard:snapshot-crash", True, False),
-        ("kill laggard unreplicated all walk:servers walk:network", False, False),
+        ("crash:kill disk:full disk:io-error lagging-follower:snapshot-crash", True, False),
+        ("kill lagging-follower unreplicated all walk:servers walk:network", False, False),
     ],
 )
 def test_faults_declare_what_they_do_to_files(faults, is_on_files, loses):

@@ -15,7 +15,6 @@ from harness.core.errors import EnvironmentFailure, FormatError
 from harness.core.plan import RunSpec
 from harness.core.results.stored_formats import STORED, StoredFormat
 from harness.store import load_run
-from harness.store.codec import to_json
 from harness.store.results import Results
 from harness.store.suite_files import FILE
 from harness.store.upgrade import results as upgrade
@@ -50,6 +49,7 @@ def test_damage_in_an_older_file_is_one_line(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     run = run_folder(tmp_path)
+    edit(run / "plan.json", lambda data: data.pop("version"))
     for name, where in (("plan.json", ""), ("history.jsonl", ":1:1"), ("faults.jsonl", ":1")):
         with monkeypatch.context() as patch:
             version_2(patch, name, lambda data: data["missing"])
@@ -66,11 +66,8 @@ def test_a_wrong_version_is_refused(version: object, tmp_path: Path) -> None:
         load_run(run)
 
 
-def test_only_a_plan_with_lasting_delays_has_version_3(tmp_path):
-    run = run_folder(tmp_path)
-    assert "version" not in json.loads(to_json(load_run(run).plan, format="plan.json"))
-    edit(run / "plan.json", lambda data: data["spec"].update(lasting=["slow:delay=5ms:for=run"]))
-    assert json.loads(to_json(load_run(run).plan, format="plan.json"))["version"] == 3
+def test_a_plan_has_a_version_that_earlier_releases_refuse(tmp_path):
+    assert json.loads((run_folder(tmp_path) / "plan.json").read_text())["version"] == 4
 
 
 def test_a_plan_from_before_sql_variety_has_plain_statements(tmp_path):
@@ -119,6 +116,7 @@ def test_older_files_are_converted(tmp_path: Path, monkeypatch: pytest.MonkeyPat
         return json.loads(json.dumps(data).replace('"n2"', '"n3"').replace('"n1"', '"n2"'))
 
     run = run_folder(tmp_path)
+    edit(run / "plan.json", lambda data: data.pop("version"))
     for name in FILES:
         version_2(monkeypatch, name, renamed)
     record = load_run(run)

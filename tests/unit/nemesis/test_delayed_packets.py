@@ -11,7 +11,7 @@ import pytest
 from harness.core.errors import EnvironmentFailure, UsageError
 from harness.core.faults import FaultSpec
 from harness.core.util.reference_counts import NO_NEW_CALLS
-from harness.nemesis.network.delayed_packets import Late
+from harness.nemesis.network.delayed_packets import DelayedPackets
 from tests.support.fakes import FakeCluster, FakeTarget, context, run
 from tests.unit.nemesis.course import Course, course
 
@@ -19,12 +19,12 @@ NODES = ("n1", "n2", "n3")
 
 
 def planned(seed: int = 1) -> FaultSpec:
-    return Late().plan(random.Random(seed), NODES, 60 * 10**9, None)[0].fault
+    return DelayedPackets().plan(random.Random(seed), NODES, 60 * 10**9, None)[0].fault
 
 
 def inject(cluster: FakeCluster) -> Course:
     target = FakeTarget(cluster, crowned="n2")
-    return run(course(Late(), dict(planned().params), cluster, target, lasts_s=7.0))
+    return run(course(DelayedPackets(), dict(planned().params), cluster, target, lasts_s=7.0))
 
 
 def test_all_held_packets_arrive() -> None:
@@ -56,7 +56,7 @@ def test_clients_come_back_to_the_leader_while_it_is_held() -> None:
 
     async def story() -> list[tuple[bool, bool]]:
         where = context(cluster, FakeTarget(cluster, crowned="n2"))
-        fault = Late().fault(planned())
+        fault = DelayedPackets().fault(planned())
         await fault.begin(where)
         seen: list[tuple[bool, bool]] = []
         for _ in range(700):
@@ -80,7 +80,7 @@ def test_there_is_no_leader() -> None:
 
     async def story() -> None:
         where = context(cluster, FakeTarget(cluster, anarchy=True))
-        fault = Late().fault(planned())
+        fault = DelayedPackets().fault(planned())
         await fault.begin(where)
         with pytest.raises(EnvironmentFailure, match="there is no leader"):
             await fault.prove(where)
@@ -92,4 +92,4 @@ def test_there_is_no_leader() -> None:
 
 def test_it_needs_three_nodes() -> None:
     with pytest.raises(UsageError, match="at least 3 nodes"):
-        Late().plan(random.Random(1), NODES[:2], 60 * 10**9, None)
+        DelayedPackets().plan(random.Random(1), NODES[:2], 60 * 10**9, None)
