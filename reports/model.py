@@ -36,6 +36,7 @@ from harness.core.run import RunRecord
 from harness.core.units import show_ms
 from harness.core.verdict import Anomaly, CheckResult, Verdict
 from harness.core.walks import story_of, walks_of
+from harness.optional.explain.curve import Curve
 from harness.privacy.public import public_record
 from harness.reports import findings
 from harness.reports.commands import Command, commands_for
@@ -46,7 +47,6 @@ from harness.reports.figures import is_mismatch
 from harness.reports.findings import published_bug
 from harness.reports.isolation import Isolation, Proof, isolation_of
 from harness.reports.node_states import with_deaths
-from harness.reports.probability import Curve
 from harness.reports.step_facts import Facts, facts_of
 from harness.reports.story import Story
 from harness.reports.waits import wait_words, without_waits

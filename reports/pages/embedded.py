@@ -12,6 +12,7 @@ from harness.core.faults import Effect, FaultRecord
 from harness.core.operations import Operation
 from harness.core.run import RunRecord
 from harness.core.units import MILLISECOND, SECOND
+from harness.optional.explain.curve import Curve
 from harness.reports.copies import copies_of, dots
 from harness.reports.figures import OUTCOMES, Figures, is_mismatch
 from harness.reports.model import Report
@@ -19,7 +20,6 @@ from harness.reports.node_states import CUT_OFF, PAUSED, absences
 from harness.reports.pages import lanes
 from harness.reports.pages.events import DEAD, Event
 from harness.reports.pages.palette import MARK, TINT, fault_colour
-from harness.reports.probability import Curve
 from harness.reports.story import banded_faults
 from harness.reports.words import clean, split_words
 

@@ -9,6 +9,7 @@ from markupsafe import Markup
 
 from harness.core.copies import Copies
 from harness.core.units import MILLISECOND, show_ms
+from harness.optional.explain.curve import percent
 from harness.reports.copies import copies_of, count_words, dots
 from harness.reports.figures import Figures
 from harness.reports.model import Report
@@ -17,7 +18,6 @@ from harness.reports.pages.embedded import decades
 from harness.reports.pages.lanes import LEFT, WIDTH, Frame
 from harness.reports.pages.palette import fault_colour
 from harness.reports.pages.svg import Picture, text_width
-from harness.reports.probability import percent
 from harness.reports.story import banded_faults
 from harness.reports.words import counted, shorten
 
