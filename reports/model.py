@@ -36,7 +36,6 @@ from harness.core.run import RunRecord
 from harness.core.units import show_ms
 from harness.core.verdict import Anomaly, CheckResult, Verdict
 from harness.core.walks import story_of, walks_of
-from harness.optional.explain.curve import Curve
 from harness.privacy.public import public_record
 from harness.reports import findings
 from harness.reports.commands import Command, commands_for
@@ -152,7 +151,7 @@ class Report:
     others: tuple[Anomaly, ...]
     counterexample: Counterexample | None
     isolation: Isolation | None = None
-    curve: Curve | None = None
+    curve: optional.Curve | None = None
     settings: tuple[tuple[str, str], ...] = ()
     unknown_settings: str = ""
     story: Story | None = None
@@ -330,7 +329,9 @@ def build(run: RunRecord | Report) -> Report:
         lost = _lost_unnoticed(run, anomaly)
     # After a check with a weaker promise, the run may have no violation to explain.
     if (when := run.explanation) and anomaly:
-        curve = attempt("probability over time", lambda: Curve.of(when, run, anomaly), None)
+        curve = attempt(
+            "probability over time", lambda: optional.Curve.of(when, run, anomaly), None
+        )
     report = Report(
         record=run,
         headline=shorten(run.ending.sentence),

@@ -1,1 +1,1 @@
-"""Examines a failed run: replays, shrinks, explains and bisects it."""
+"""Examines a failed run: replays, shrinks and bisects it."""

@@ -1,1 +1,1 @@
-"""Checks the traces of Raft nodes. ``invariants`` decide verdicts, and ``rules`` name causes."""
+"""Checks the traces of Raft nodes. The rules that only name causes are an optional feature."""

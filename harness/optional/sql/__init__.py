@@ -1,1 +1,1 @@
-"""The SQL that clients send and reports print."""
+"""SQL databases: their dialects, the ``adapter`` that calls them, and scripts in ``reports``."""
