@@ -23,8 +23,8 @@ if TYPE_CHECKING:
     from harness.optional.sql.embedded import HostedConnection, RemoteConnection, UrlDatabase
     from harness.optional.sql.play_scripts import with_played_scripts
     from harness.optional.sql.published_bugs import UPSERT_READ, PublishedBug, published
-    from harness.optional.sql.reports.script import Database, script
-    from harness.optional.sql.reports.statements import Ran, what_ran
+    from harness.optional.sql.reporting.script import Database, script
+    from harness.optional.sql.reporting.statements import Ran, what_ran
     from harness.optional.sql.variety import GROUPS
     from harness.optional.threads.causes import (
         only_held_point,
@@ -67,10 +67,10 @@ MODULES = {
     "PublishedBug": "sql.published_bugs",
     "UPSERT_READ": "sql.published_bugs",
     "published": "sql.published_bugs",
-    "Database": "sql.reports.script",
-    "script": "sql.reports.script",
-    "Ran": "sql.reports.statements",
-    "what_ran": "sql.reports.statements",
+    "Database": "sql.reporting.script",
+    "script": "sql.reporting.script",
+    "Ran": "sql.reporting.statements",
+    "what_ran": "sql.reporting.statements",
     "GROUPS": "sql.variety",
     "only_held_point": "threads.causes",
     "several_held_points": "threads.causes",

@@ -20,7 +20,7 @@ from harness.core.verdict import Played
 from harness.optional.sql.adapter.session import SqlError
 from harness.optional.sql.dialects import DIALECTS, LISTS
 from harness.optional.sql.forms import GUARDS, SAVEPOINT, UNDO, Form, conditional
-from harness.optional.sql.reports.statements import bystanders, what_ran
+from harness.optional.sql.reporting.statements import bystanders, what_ran
 from harness.optional.sql.script import answering
 from harness.optional.sql.variety import safe_forms
 from harness.reports.isolation import Proof

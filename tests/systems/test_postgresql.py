@@ -18,7 +18,7 @@ from psycopg.pq import PGconn, Ping
 
 from harness.core.errors import EnvironmentFailure
 from harness.optional.sql.forms import GUARDS
-from harness.optional.sql.reports.script import playable
+from harness.optional.sql.reporting.script import playable
 from harness.reports.isolation import Proof
 from harness.store import load_run
 from tests.cli.commands import harness, until

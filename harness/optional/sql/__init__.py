@@ -1,1 +1,1 @@
-"""SQL databases: their dialects, the ``adapter`` that calls them, and scripts in ``reports``."""
+"""SQL databases: their dialects, the ``adapter`` that calls them, and scripts in ``reporting``."""

@@ -30,8 +30,8 @@ from harness.engine import PreparedRun
 from harness.engine.runner import stop_servers
 from harness.engine.set_up import in_control, releasing, start
 from harness.optional.sql.adapter.target import SqlTarget
-from harness.optional.sql.reports.script import playable
-from harness.optional.sql.reports.statements import bystanders, what_ran
+from harness.optional.sql.reporting.script import playable
+from harness.optional.sql.reporting.statements import bystanders, what_ran
 from harness.optional.sql.script import Script
 from harness.reports.isolation import Proof, isolation_of
 from harness.runs.local_homes import local_homes

@@ -14,7 +14,7 @@ from harness.checker import check_isolation
 from harness.core.isolation import ISOLATION_LEVELS
 from harness.core.operations import Call, History, Operation, Outcome
 from harness.core.verdict import Anomaly, Verdict
-from harness.optional.sql.reports.script import playable
+from harness.optional.sql.reporting.script import playable
 from harness.optional.sql.script import Script
 from harness.reports.isolation import Proof, examples
 from tests.oracles.random_transactions import MODELS, random_history
@@ -128,7 +128,7 @@ def test_a_script_gives_the_answers_of_any_interleaving(
     level: str, write: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     # Most of these interleavings have no anomaly, and would get no script.
-    monkeypatch.setattr("harness.optional.sql.reports.script.may_be_serial", lambda *_: False)
+    monkeypatch.setattr("harness.optional.sql.reporting.script.may_be_serial", lambda *_: False)
     rng = random.Random(1)
     found = [it for _ in range(150) if (it := random_transactions(rng, level, write))]
     assert len(found) > 40

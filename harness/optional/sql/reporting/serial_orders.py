@@ -7,7 +7,7 @@ from collections.abc import Mapping, Sequence
 from harness.core.operations import Outcome
 from harness.core.transactions import APPEND, DELETE, READ, SELECT, ShownTransaction, Step
 from harness.core.values import Value
-from harness.optional.sql.reports.interleaving import Event, asked_of, rows_of
+from harness.optional.sql.reporting.interleaving import Event, asked_of, rows_of
 from harness.reports.isolation import BEGIN, END, is_read
 
 MOST_STATES = 2_000

@@ -13,7 +13,7 @@ from harness.core.transactions import READ, ShownTransaction, Step
 from harness.core.transcripts import SentStep
 from harness.core.values import Value
 from harness.core.verdict import Anomaly
-from harness.optional.sql.reports.interleaving import Event
+from harness.optional.sql.reporting.interleaving import Event
 from harness.reports.isolation import END, is_read
 
 NEAR = 200

@@ -26,9 +26,9 @@ from harness.core.values import Value, show
 from harness.core.verdict import Anomaly
 from harness.optional.sql import dialects as sql
 from harness.optional.sql.forms import attempts
-from harness.optional.sql.reports.interleaving import Event, asked_of, interleave, rows_of
-from harness.optional.sql.reports.serial_orders import may_be_serial
-from harness.optional.sql.reports.statements import Ran
+from harness.optional.sql.reporting.interleaving import Event, asked_of, interleave, rows_of
+from harness.optional.sql.reporting.serial_orders import may_be_serial
+from harness.optional.sql.reporting.statements import Ran
 from harness.optional.sql.script import REPLICA, Line, Script, answer_words, answering, renamed
 from harness.reports.isolation import BEGIN, END, is_read
 from harness.reports.words import clean, counted, joined, shorten
