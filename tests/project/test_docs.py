@@ -117,8 +117,9 @@ def test_troubleshooting_quotes_messages_that_exist() -> None:
     assert quoted and [it for it in quoted if it not in code] == []
 
 
-def test_the_architecture_names_only_files_that_exist() -> None:
-    named = re.findall(r"`([\w/]+/\w+\.py)`", PAGES["ARCHITECTURE.md"].read_text())
+@pytest.mark.parametrize("page", ["ARCHITECTURE.md", "contributing/map.md"])
+def test_the_architecture_names_only_files_that_exist(page: str) -> None:
+    named = re.findall(r"`([\w/]+/\w+\.py)`", (ROOT / page).read_text())
     missing = [it for it in named if not any((ROOT / at / it).exists() for at in ("", "harness"))]
     assert named and missing == []
 
