@@ -22,6 +22,6 @@ def test_they_are_listed_beside_other_findings(monkeypatch: pytest.MonkeyPatch) 
         total.add(Tally(findings={"a": known}, unexamined=finding))
     judge = Mock(return_value=Mock(ending=Mock(sentence="Gone.")))
     folder = MagicMock(full=None)
-    results.store(MagicMock(tally=lambda: total, search=None), folder, done, judge)
+    results.store_search(MagicMock(tally=lambda: total, search=None), folder, done, judge)
     summary = folder.call_args.args[0].result
     assert [found.cause for found in listed_findings([summary])] == ["a", "b", "c"]
