@@ -8,14 +8,12 @@ import time
 from collections.abc import Sequence
 from datetime import timedelta
 from math import inf
-from typing import TextIO
 
 import click
 from rich.console import Console as Terminal
 from rich.live import Live
 from rich.text import Text
 
-from harness.reports.terminal.glyphs import fitting
 from harness.reports.terminal.plain import guarded
 from harness.reports.words import clean, count
 
@@ -39,10 +37,9 @@ class Meter:
         self._total, self._until, self._began = total, until, time.time()
         self._done, self._words = 0, ""
         self.details: Sequence[str] = ()
-        self._stream = sys.stdout  # The bar replaces sys.stdout while it is shown.
-        terminal = Terminal(file=self._stream, highlight=False, markup=False, emoji=False)
+        terminal = Terminal(file=sys.stdout, highlight=False, markup=False, emoji=False)
         bar = Live(console=terminal, get_renderable=self._panel, transient=True)
-        self._bar = bar if self._stream.isatty() and terminal.is_interactive else None
+        self._bar = bar if sys.stdout.isatty() and terminal.is_interactive else None
 
     def __enter__(self) -> Meter:
         if self._bar is not None:
@@ -65,7 +62,7 @@ class Meter:
         share, left = self._progress()
         done = f"{count(self._done)} of {count(self._total)}  " if self._total else ""
         lines = f"{'━' * round(share * BAR):─<{BAR}}  {done}{left}{self._words}", *self.details
-        text = "\n".join(_fit(line, self._stream) for line in lines)
+        text = "\n".join(_safe(line) for line in lines)
         return Text(text, no_wrap=True, overflow="crop")
 
     def step(self, words: str, run: str = "") -> None:
@@ -82,7 +79,7 @@ class Meter:
         if self._bar is None:
             say(text)
         else:
-            self._bar.console.print(Text(_fit(text, self._stream)))
+            self._bar.console.print(Text(_safe(text)))
 
     def log(self, text: str) -> None:
         """Prints a line if there is no bar, below which :attr:`details` would say the same."""
@@ -92,7 +89,7 @@ class Meter:
 
 def say(*lines: str) -> None:
     """Prints lines. Text in them cannot control the terminal or the CI system."""
-    sys.stdout.write("".join(f"{_fit(it, sys.stdout)}\n" for it in lines))
+    sys.stdout.write("".join(f"{_safe(it)}\n" for it in lines))
     sys.stdout.flush()
 
 
@@ -101,5 +98,5 @@ def say_json(**fields: object) -> None:
     click.echo(json.dumps(fields))
 
 
-def _fit(text: str, stream: TextIO) -> str:
-    return guarded(fitting(getattr(stream, "encoding", None))(clean(text)))
+def _safe(text: str) -> str:
+    return guarded(clean(text))

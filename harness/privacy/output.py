@@ -94,7 +94,7 @@ def _stream(number: int, like: TextIO | None, pending: Pending) -> TextIO:
     return _Stream(
         io.BufferedWriter(_Descriptor(number, pending)),
         encoding="utf-8" if like is None else like.encoding,
-        errors="backslashreplace",
+        errors="replace",
         line_buffering=True,
     )
 

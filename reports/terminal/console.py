@@ -29,7 +29,6 @@ from harness.privacy.redaction import Redactor
 from harness.reports import final
 from harness.reports.model import Report, build
 from harness.reports.screen import HEIGHT
-from harness.reports.terminal.glyphs import fitting
 from harness.reports.terminal.plain import PlainView, guarded
 from harness.reports.terminal.progress import Progress
 from harness.reports.words import clean, outcome_style
@@ -63,11 +62,9 @@ class Console:
     ) -> None:
         self._stream = sys.stdout if stream is None else stream
         env = os.environ if env is None else env
-        self._fit = fitting(getattr(self._stream, "encoding", None))
         if live is None:
             in_ci = env.get("CI", "").lower() not in ("", "0", "false")
-            dumb = env.get("TERM") == "dumb" or self._fit is not str
-            live = self._stream.isatty() and not in_ci and not dumb
+            live = self._stream.isatty() and not in_ci and env.get("TERM") != "dumb"
         self._terminal: Terminal | None = None
         if live:
             from rich.console import Console as Terminal  # slow to load
@@ -114,7 +111,7 @@ class Console:
 
     def say(self, text: str, style: str = "") -> None:
         """Prints a line. Text in it cannot control the terminal or the CI system."""
-        text = self._fit(clean(text))
+        text = clean(text)
         if self._terminal is not None:
             from rich.text import Text
 

@@ -451,9 +451,9 @@ def test_output_without_utf8_is_ascii(tmp_path: Path) -> None:
     events = answered(("write", "é"), ("write", "b"), ("read", "é"))
     path = history(tmp_path / "späť.jsonl", events)
     poor = {**environment(), "PYTHONIOENCODING": "ascii"}
-    for arguments in (["check", str(path)], ["list"], ["check", "nowhere-ť"]):
+    for code, arguments in enumerate((["list"], ["check", str(path)], ["check", "nowhere-ť"])):
         done = subprocess.run(
             command(*arguments), capture_output=True, env=poor, cwd=tmp_path, check=False
         )
         assert b"Traceback" not in done.stderr, done.stderr
-        assert done.stdout.isascii()
+        assert done.returncode == code and done.stdout.isascii()

@@ -58,7 +58,7 @@ def test_a_file_with_accents_works_in_an_ascii_locale(tmp_path):
     done = in_locale(ASCII, command("run"), tmp_path)
     assert done.returncode == 0, done.stdout + done.stderr
     assert (tmp_path / "läufe-日本/latest/report.html").is_file()
-    assert done.stdout.isascii() and b"ok PASSED" in done.stdout
+    assert done.stdout.isascii() and b"? PASSED" in done.stdout
 
 
 def test_the_library_reads_the_file_as_utf_8(tmp_path):

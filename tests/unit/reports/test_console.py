@@ -53,14 +53,13 @@ ESCAPES = re.compile(r"\x1b\[[0-9;?]*[A-Za-z]")
 class Utf8(io.StringIO):
     """A text stream with the encoding UTF-8, which can also claim to be a terminal."""
 
-    def __init__(self, encoding: str = "utf-8", *, terminal: bool = False) -> None:
+    def __init__(self, *, terminal: bool = False) -> None:
         super().__init__()
-        self._encoding = encoding
         self._terminal = terminal
 
     @property
     def encoding(self) -> str:  # type: ignore[override]
-        return self._encoding
+        return "utf-8"
 
     def isatty(self) -> bool:
         return self._terminal
@@ -115,12 +114,6 @@ def test_a_fault_that_was_not_injected_has_one_line() -> None:
 
 def test_plain_lines() -> None:
     golden.check("stale-read.console.txt", output_of(records.stale_read(), Utf8()))
-
-
-def test_plain_lines_without_utf8() -> None:
-    text = output_of(records.stale_read(), Utf8("ascii"))
-    assert text.isascii()
-    golden.check("stale-read.console-ascii.txt", text)
 
 
 @pytest.mark.parametrize("name", ["valid", "unknown", "inadequate", "two_leaders"])
@@ -246,18 +239,17 @@ def test_no_value_becomes_a_command_or_a_control_sequence(text: str) -> None:
         records.foreign(),
         ending=Ending("invalid", ExitCode.VIOLATION, f"::error::{text}"),
     )
-    for encoding in ("utf-8", "ascii"):
-        stream = Utf8(encoding)
-        console = Console(stream, env={})
-        for words in (text, f"::set-env::{text}", f"  ::x {text}", f"##[error]{text}"):
-            console.say(words)
-            console(Noted(0, words))
-        records.finish(console, record)
-        for line in stream.getvalue().split("\n"):
-            assert line.isprintable()
-            assert not line.lstrip().startswith("::")
-            assert "##[" not in line
-        stream.getvalue().encode(encoding)
+    stream = Utf8()
+    console = Console(stream, env={})
+    for words in (text, f"::set-env::{text}", f"  ::x {text}", f"##[error]{text}"):
+        console.say(words)
+        console(Noted(0, words))
+    records.finish(console, record)
+    for line in stream.getvalue().split("\n"):
+        assert line.isprintable()
+        assert not line.lstrip().startswith("::")
+        assert "##[" not in line
+    stream.getvalue().encode()
 
 
 def test_markup_of_rich_is_text() -> None:

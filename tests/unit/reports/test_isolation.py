@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import io
 import json
 import re
 import xml.etree.ElementTree as ET
@@ -26,7 +25,6 @@ from harness.reports.exports import issue, junit
 from harness.reports.exports.annotations import commands
 from harness.reports.isolation import Proof
 from harness.reports.pages import cycle, html
-from harness.reports.terminal.console import Console
 from harness.result import result_of
 from harness.store import load_run
 from tests.unit.reports import golden, records
@@ -61,13 +59,6 @@ def test_the_words_of_a_transaction() -> None:
 
 def test_the_console() -> None:
     golden.check("write-skew.block.txt", "\n".join(final.lines(build(SKEW))) + "\n")
-
-
-def test_the_console_without_utf_8() -> None:
-    stream = io.TextIOWrapper(io.BytesIO(), encoding="ascii")
-    records.finish(Console(stream, env={}), SKEW)
-    stream.seek(0)
-    assert "read 3 -> []; append 4 7" in stream.read()
 
 
 def test_a_run_that_passed_shows_its_level_but_no_violation(tmp_path: Path) -> None:

@@ -24,7 +24,6 @@ from harness.reports.counterexample import Counterexample, counterexample_of
 from harness.reports.figures import figures
 from harness.reports.model import build
 from harness.reports.pages import lanes, overview, timeline
-from harness.reports.terminal.glyphs import fitting
 from harness.reports.timescale import Need, scale
 from tests.unit.reports import golden, records
 from tests.unit.reports.records import HOSTILE, STALE, ms
@@ -65,8 +64,7 @@ def test_nodes_around_a_violation() -> None:
 
 def test_text_pictures() -> None:
     example = stale_read()
-    text = [*textline.timeline(example).lines, "", *textline.sentences(example), ""]
-    text += map(fitting("ascii"), textline.timeline(example).lines)
+    text = [*textline.timeline(example).lines, "", *textline.sentences(example)]
     golden.check("stale-read.txt", "\n".join(text) + "\n")
 
 
@@ -126,12 +124,6 @@ def test_disks_without_a_majority_of_copies() -> None:
 def test_round_ticks() -> None:
     assert lanes.tick_step(60_000_000_000, 12) == 5_000_000_000
     assert lanes.tick_step(1, 12) == 1
-
-
-@pytest.mark.parametrize("encoding", [None, "ascii", "latin-1", "cp1252"])
-def test_symbols_without_utf8(encoding: str | None) -> None:
-    assert fitting(encoding)("✕ ① a → b … “c” ü") == 'X 1 a -> b ... "c" \\xfc'
-    assert fitting("UTF-8")("✕ ü") == "✕ ü"
 
 
 def test_text_pictures_lose_details_when_they_are_too_wide() -> None:
