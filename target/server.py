@@ -71,7 +71,7 @@ class Process:
         }
         raft, identity = options.config.raft, secrets.randbits(62) + 2
         storage = Storage(self.files, limits=raft.limits, bugs=raft.bugs, new_identity=identity)
-        trace = (self.home / "trace.jsonl").open("a", buffering=1)
+        trace = (self.home / "trace.jsonl").open("a", buffering=1, encoding="utf-8")
         # Each start has its own random numbers. Otherwise a cluster whose nodes are all killed
         # together would always elect the same leader again.
         seed = f"{options.seed}/{self.node}/{trace.tell()}" if options.seed is not None else None

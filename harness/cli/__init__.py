@@ -27,7 +27,6 @@ from harness.core.errors import HarnessError
 from harness.core.results.settings import without_secrets_of
 from harness.core.util.gc_control import gc_disabled
 from harness.core.util.signals import noting_ctrl_c
-from harness.core.util.utf8 import restart_in_utf8
 from harness.core.verdict import ExitCode
 from harness.privacy.output import delivered
 from harness.privacy.redaction import Redactor
@@ -141,8 +140,6 @@ def main(arguments: list[str] | None = None) -> int:
     if sys.platform == "win32":
         words = "Windows is not supported. Install and run the harness in WSL2."
         return _complain(words, ExitCode.ENVIRONMENT)
-    if arguments is None:
-        restart_in_utf8()
     given = sys.argv[1:] if arguments is None else arguments
     with _signals(), delivered():
         # Not list(…): after `harness list` that name is a module here.
@@ -185,6 +182,11 @@ def _run(arguments: list[str]) -> int:
         if isinstance(error, OSError):  # For example a full disk, or a folder that was removed.
             where = f"{error.filename}: " if error.filename else ""
             return _complain(f"{where}{error.strerror or error}", ExitCode.ENVIRONMENT, arguments)
+        if isinstance(error, UnicodeEncodeError) and sys.getfilesystemencoding() != "utf-8":
+            words = (
+                f"The locale's encoding lacks {error.object[error.start]!a}. Set LC_ALL=C.UTF-8."
+            )
+            return _complain(words, ExitCode.ENVIRONMENT, arguments)
         traceback.print_exc()
         return _complain("Internal error. This is a bug in the harness: please report it.", 70)
 

@@ -44,7 +44,7 @@ def run_at(
             paths = [now.folder / NODES / node / it for it in (STATUS, OUTPUT, LOGGED)]
             if not all(it.exists() for it in paths):
                 raise EnvironmentFailure(f"The run ended before the command. {now.ending.sentence}")
-            found[node] = [it.read_text(errors="replace") for it in paths]
+            found[node] = [it.read_text("utf-8", "replace") for it in paths]
     if not is_same_until(then, now, at_ns):
         raise EnvironmentFailure("The run does not repeat exactly. Remove --exec to see why.")
     for node, (status, output, logged) in found.items():

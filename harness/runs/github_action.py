@@ -25,7 +25,6 @@ from tempfile import mkdtemp
 
 from harness.core.errors import UsageError
 from harness.core.util.files import regular_files
-from harness.core.util.utf8 import restart_in_utf8
 from harness.store.sharing import is_shared
 
 BUDGET = "10m"
@@ -98,7 +97,6 @@ def _digest(content: bytes) -> str:
 
 
 def _main() -> None:
-    restart_in_utf8()
     job_folder = Path(os.environ["RUNNER_TEMP"])
     outputs = uploads(Path(sys.argv[1]), job_folder) if sys.argv[1:] else settings(os.environ)
     # With a delimiter, a line break in an input cannot begin another output.

@@ -166,7 +166,9 @@ class RaftTarget(OperatorRequests):
         raft = replace(config.raft, limits=self._limits)
         config = replace(config, raft=raft, incarnation=now)
         storage = Storage(host.files, limits=self._limits, bugs=raft.bugs, new_identity=now + 2)
-        trace = Trace((host.home / self.trace_file).open("a", TRACE_BYTES), host.node, host.true_ns)
+        trace = Trace(
+            (host.home / self.trace_file).open("a", TRACE_BYTES, "utf-8"), host.node, host.true_ns
+        )
         return Driver(host, config, storage, trace, rng)
 
     async def await_ready(self, cluster: Cluster, timeout_s: float) -> None:

@@ -164,7 +164,6 @@ class Job:
             chdir(self.workspace),
             patch.dict(os.environ, [it.split("=", 1) for it in variables], clear=True),
             patch.object(sys, "argv", arguments),
-            patch.object(github_action, "restart_in_utf8"),
         ):
             github_action._main()
 

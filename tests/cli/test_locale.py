@@ -9,6 +9,7 @@ import sys
 
 import pytest
 
+from harness.core.verdict import ExitCode
 from tests.cli.commands import ROOT, command, environment, need
 
 ASCII = {"LC_ALL": "C", "PYTHONUTF8": "0", "PYTHONCOERCECLOCALE": "0"}
@@ -21,15 +22,15 @@ runtime = "sim"
 time-limit = "0.5s"
 nemesis = "none"
 seed = 1
-out = "läufe-日本"
 """
+WITH_OUT = SIMULATED + 'out = "läufe-日本"'
 OWN_SERVER = """
 [target]
 name = "bücher-日本"
-server = "python3 störe.py --me {address}:8000 --nodes {nodes:8000}"
+server = "python3 store.py --me {address}:8000 --nodes {nodes:8000}"
 nodes = 3
 [client]
-file = "clïent.py"
+file = "client.py"
 [run]
 nemesis = "kill:all"
 time-limit = "10s"
@@ -57,12 +58,19 @@ def test_a_file_with_accents_works_in_an_ascii_locale(tmp_path):
     (tmp_path / "harness.toml").write_text(SIMULATED, "utf-8")
     done = in_locale(ASCII, command("run"), tmp_path)
     assert done.returncode == 0, done.stdout + done.stderr
-    assert (tmp_path / "läufe-日本/latest/report.html").is_file()
+    assert (tmp_path / "runs/latest/report.html").is_file()
     assert done.stdout.isascii() and b"? PASSED" in done.stdout
 
 
+def test_a_path_outside_the_encoding_gets_advice(tmp_path):
+    (tmp_path / "harness.toml").write_text(WITH_OUT, "utf-8")
+    done = in_locale(ASCII, command("run"), tmp_path)
+    assert done.returncode == ExitCode.ENVIRONMENT
+    assert done.stderr == b"harness: The locale's encoding lacks '\\xe4'. Set LC_ALL=C.UTF-8.\n"
+
+
 def test_the_library_reads_the_file_as_utf_8(tmp_path):
-    (tmp_path / "harness.toml").write_text(SIMULATED, "utf-8")
+    (tmp_path / "harness.toml").write_text(WITH_OUT, "utf-8")
     script = (
         "from harness.runs.plan.config import default_file, read_run\n"
         "print(ascii(read_run(default_file())['out']))"
@@ -73,16 +81,13 @@ def test_the_library_reads_the_file_as_utf_8(tmp_path):
 
 @pytest.mark.soak
 @pytest.mark.netns
-@pytest.mark.parametrize("kind", ["ascii", "latin-1", "latin-1 with PYTHONUTF8"])
-def test_all_commands_work_with_accents_in_names(kind, tmp_path, request):
+@pytest.mark.parametrize("kind", ["ascii", "latin-1"])
+def test_all_commands_work_with_accents_in_the_systems_name(kind, tmp_path, request):
     need("netns")
     variables = ASCII if kind == "ascii" else request.getfixturevalue("latin_1")
-    variables = variables | ({"PYTHONUTF8": "1"} if "UTF8" in kind else {})
-    folder = tmp_path / "café"
-    folder.mkdir()
-    shutil.copy(ROOT / "examples/store/store.py", folder / "störe.py")
-    shutil.copy(ROOT / "examples/store/client.py", folder / "clïent.py")
-    (folder / "harness.toml").write_text(OWN_SERVER, "utf-8")
+    shutil.copy(ROOT / "examples/store/store.py", tmp_path / "store.py")
+    shutil.copy(ROOT / "examples/store/client.py", tmp_path / "client.py")
+    (tmp_path / "harness.toml").write_text(OWN_SERVER, "utf-8")
     steps = {
         "run": 1,
         "check runs/latest": 1,
@@ -91,16 +96,16 @@ def test_all_commands_work_with_accents_in_names(kind, tmp_path, request):
         "report runs": 0,
     }
     for step, code in steps.items():
-        done = in_locale(variables, command(*step.split()), folder)
+        done = in_locale(variables, command(*step.split()), tmp_path)
         assert (done.returncode, done.stderr) == (code, b""), done.stdout
-    assert "bücher-日本" in (folder / "runs/index.html").read_text("utf-8")
+    assert "bücher-日本" in (tmp_path / "runs/index.html").read_text("utf-8")
 
 
 @pytest.mark.soak
 def test_a_folder_with_a_latin_1_name_keeps_its_meaning(tmp_path, latin_1):
     folder = tmp_path / os.fsdecode(b"caf\xe9")
     folder.mkdir()
-    (folder / "harness.toml").write_text(SIMULATED.replace("-日本", ""), "utf-8")
+    (folder / "harness.toml").write_text(WITH_OUT.replace("-日本", ""), "utf-8")
     done = in_locale(latin_1, command("run"), folder)
     assert done.returncode == 0, done.stdout + done.stderr
     assert (folder / os.fsdecode(b"l\xe4ufe/latest/report.html")).is_file()

@@ -37,7 +37,7 @@ def writers_of(log: Path) -> Iterator[Process]:
             outputs = (folder / "fd" / number for number in "12")
             # A server may know its home by another path.
             if any(link.readlink().name == log.name and link.samefile(log) for link in outputs):
-                argv = (folder / "cmdline").read_text(errors="replace").rstrip("\0").split("\0")
+                argv = (folder / "cmdline").read_text("utf-8", "replace").rstrip("\0").split("\0")
                 status = (folder / "exe").stat()
                 stamp = f"{status.st_size} {status.st_mtime_ns}"
                 yield Process((folder / "exe").readlink(), stamp, tuple(argv))

@@ -187,6 +187,6 @@ class Services(Processes):
         return cast("int | None", ended["code"])
 
     def _failure(self, name: str, what: str) -> NodeFailure:
-        last = self.logs[name].read_text(errors="replace").strip().rpartition("\n")[2]
+        last = self.logs[name].read_text("utf-8", "replace").strip().rpartition("\n")[2]
         log = f"Its log ends with: {last}" if last else "Its log is empty."
         return NodeFailure(f"Service {name} {what}. {log}")
