@@ -49,7 +49,7 @@ ROUNDS = "rounds"
 AS_CHOSEN = "as_chosen"
 """A parameter of a walk: its given steps must prove as much as steps that it has chosen."""
 LIKE = "like"
-"""A key in ``FaultRecord.resolved``: the id of the ordinary nemesis that a step resembles."""
+"""A key in ``FaultRecord.resolved``: the name of the ordinary nemesis that a step resembles."""
 STEP = "step"
 """A key in ``FaultRecord.resolved``: the number of the step that has begun a fault."""
 

@@ -51,7 +51,7 @@ Later rounds use the same durations again, in the same order.
 
 
 @dataclass(kw_only=True)
-class LateFault(LinkFault):
+class DelayedPacketsFault(LinkFault):
     """Holds the packets from and to the leader until another node leads, then releases them.
 
     The fault repeats these steps with the current leader:
@@ -208,7 +208,7 @@ class DelayedPackets(Links):
     variants: Mapping[str, Variant] = {
         "leader": Variant("the links between the leader and the others", by_name=True)
     }
-    injection = LateFault
+    injection = DelayedPacketsFault
 
     def possible(self, nodes: int) -> list[str]:  # noqa: ARG002
         """Returns the only variant, ``leader``.

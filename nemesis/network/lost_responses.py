@@ -35,7 +35,7 @@ EFFECT_LIMIT_S = 6.0
 
 
 @dataclass(kw_only=True)
-class AnswersFault:
+class LostResponsesFault:
     """Hits ``percent`` of the answers of all nodes."""
 
     how: Literal["reset", "lost", "late"]
@@ -113,7 +113,7 @@ class LostResponses(Family):
     capability = "answers"
     letter = "AN"
     colour = "packet"
-    injection: type[Fault] = AnswersFault
+    injection: type[Fault] = LostResponsesFault
     variants: Mapping[str, Variant] = {
         # First, because it causes retries whatever the time-outs of the driver are.
         "reset": Variant("the client gets a reset instead of the answer", early=True),
