@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from functools import cache
-from typing import TYPE_CHECKING, Any, cast
+from typing import TYPE_CHECKING, cast
 
 if TYPE_CHECKING:
     from importlib.metadata import EntryPoint, EntryPoints
@@ -12,16 +12,6 @@ PLUGGED: dict[str, dict[str, type]] = {
     kind: {} for kind in ("targets", "workloads", "nemeses", "runtimes", "checkers")
 }
 """Classes from files of the user: kind → name → class."""
-
-
-def use_public_path(package: dict[str, Any]) -> None:
-    """Makes a package, given by its globals, the module of the names from its internal files.
-
-    So messages, ``help()`` and pickles have the path that plug-ins import.
-    """
-    for member in package.values():
-        if getattr(member, "__module__", "").startswith(f"{package['__name__']}."):
-            member.__module__ = package["__name__"]
 
 
 @cache

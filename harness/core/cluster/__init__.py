@@ -5,9 +5,6 @@ from harness.core.cluster.disks import *
 from harness.core.cluster.network import *
 from harness.core.cluster.nodes import *
 from harness.core.cluster.processes import *
-from harness.core.plugins import use_public_path
 
 CLIENTS = "clients"
 """The name that stands for all clients in a link from clients to a node."""
-
-use_public_path(globals())

@@ -6,11 +6,8 @@ async code on one event loop, so that a simulated runtime can replace a real one
 """
 
 # ruff: noqa: F403
-from harness.core.plugins import use_public_path
 from harness.core.protocols.checks import *
 from harness.core.protocols.nemeses import *
 from harness.core.protocols.runtimes import *
 from harness.core.protocols.targets import *
 from harness.core.protocols.workloads import *
-
-use_public_path(globals())
