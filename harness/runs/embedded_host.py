@@ -43,6 +43,8 @@ def main(node: str, data: str) -> None:
 
 
 def _load(library: Library, data: str) -> object:
+    if library.is_sql:
+        import_module("harness.optional.sql.embedded")  # Otherwise each fork would import it.
     if library.argv:
         return type("Program", (_Program,), {"argv": library.argv})
     if library.url:
