@@ -11,6 +11,7 @@ from itertools import compress, pairwise
 
 from harness.checker.model import Kind, Model, Shape, any_state
 from harness.checker.models.initial_states import own_work
+from harness.checker.search.antichain import fails_from_any_state
 from harness.checker.search.built_in import Posed, kinds_of, pose
 from harness.checker.search.engines import ENGINES, Engine, solve
 from harness.checker.search.limits import Budget, LimitReached, in_turns
@@ -23,7 +24,7 @@ from harness.checker.search.wgl import wgl
 from harness.columns.arrays import Numbers, in_order_of_appearance, numbers
 from harness.columns.lazy import np
 from harness.columns.rows import Rows, as_columns
-from harness.core.history.columns import Columns, between, by_key
+from harness.core.history.columns import Columns, between, by_key, having
 from harness.core.operations import History, Operation
 from harness.core.util.gc_control import gc_disabled
 from harness.core.util.record import record
@@ -42,6 +43,7 @@ class Judged:
             unknown.
         limit: the limit that stopped the search. None if the search was completed.
         assumed: the model with the assumed initial state, if one was assumed.
+        for_any_initial: whether it is known that no initial state gets past the culprit.
         doubtful: whether the assumed state may be the work of the operations themselves.
     """
 
@@ -52,6 +54,7 @@ class Judged:
     limit: str | None = None
     assumed: Model | None = None
     doubtful: bool = False
+    for_any_initial: bool = False
 
 
 def judge_all(
@@ -70,7 +73,7 @@ def judge_all(
         stops = not complete and model.initial_states is None
         columns = _columns(history.operations, model, chosen)
         if columns is not None and (posed := pose(columns, model)):
-            found = _together(columns, posed, budget, chosen, stops=stops)
+            found = _together(columns, posed, model, budget, chosen, stops=stops)
         else:
             kinds = None if columns is None else kinds_of(columns, model)
             parts = by_key(columns) if columns and kinds is not None else partition(history, model)
@@ -95,7 +98,7 @@ def judge(
     """The verdict for one object."""
     columns = _columns(operations, model, engine)
     if columns is not None and (posed := pose(columns, model)) and len(posed.effects.initial) == 1:
-        (found,) = _together(columns, posed, budget, engine, stops=False)
+        (found,) = _together(columns, posed, model, budget, engine, stops=False)
         return replace(found, key=key, operations=operations)
     return _in_turns([(key, operations)], model, budget, engine, stops=False)[0]
 
@@ -111,31 +114,42 @@ def _columns(operations: Sequence[Operation], model: Model, engine: Engine) -> C
 
 
 def _together(
-    columns: Columns, posed: Posed, budget: Budget, engine: Engine, *, stops: bool
+    columns: Columns, posed: Posed, model: Model, budget: Budget, engine: Engine, *, stops: bool
 ) -> list[Judged]:
     """The verdicts for all keys of registers or counters."""
-    parts = by_key(columns)
     try:
         budget.check()
         solved = solve(posed.effects, budget, engine, stops=stops)
     except LimitReached as limit:
-        return [Judged(key, operations, limit=limit.words) for key, operations in parts.items()]
-    ordered, idle = posed.rows[solved.order], posed.idle.by_key()
+        return [Judged(key, it, limit=limit.words) for key, it in by_key(columns).items()]
+
+    def violated(key: Hashable, operations: Sequence[Operation], place: int) -> Judged:
+        (culprit,) = columns.make(posed.rows[place : place + 1])
+        found = Judged(key, operations, culprit=culprit)
+        with suppress(LimitReached):
+            if model.initial_states and fails_from_any_state(posed.effects, place, budget):
+                return replace(found, for_any_initial=True)
+        return found
+
+    if stops and solved.culprits:
+        place = solved.culprits[min(solved.culprits)]
+        (key,) = posed.rows[place : place + 1].by_key()
+        return [violated(key, having(columns, "key", [key]), place)]
+    parts, ordered, idle = by_key(columns), posed.rows[solved.order], posed.idle.by_key()
     indexes = array("q", ordered.column("index").tobytes())
     bounds = np.searchsorted(posed.effects.owner[solved.order], np.arange(len(parts) + 1)).tolist()
     found = []
     for owner, (key, operations) in enumerate(parts.items()):
         own = slice(bounds[owner], bounds[owner + 1])
-        if (place := solved.culprits.get(owner)) is not None:
-            (culprit,) = columns.make(posed.rows[place : place + 1])
-            found.append(Judged(key, operations, culprit=culprit))
+        if owner in solved.culprits:
+            found.append(violated(key, operations, solved.culprits[owner]))
         elif owner in solved.limits:
             found.append(Judged(key, operations, limit=solved.limits[owner].words))
         elif key in idle:
             found.append(Judged(key, operations, _witness(ordered[own], idle[key])))
         else:
             found.append(Judged(key, operations, indexes[own]))
-    return [it for it in found if it.culprit][:1] if stops and solved.culprits else found
+    return found
 
 
 def _legal_lists(
@@ -272,7 +286,7 @@ def _with_other_initial(best: Judged, model: Model, budget: Budget, engine: Engi
     be the work of the first operations is not used for this, because it would mislead.
     """
     culprit, operations = best.culprit, best.operations
-    if culprit is None or model.initial_states is None:
+    if culprit is None or model.initial_states is None or best.for_any_initial:
         return best
     before = between(operations, "start", high=culprit.end or 0)
     is_own, is_cause = own_work(operations, model), own_work(before, model)

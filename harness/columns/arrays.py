@@ -17,6 +17,7 @@ Flags: TypeAlias = "NDArray[np.bool_]"
 LOWEST = -(2**63)
 """A number below all others."""
 
+_MANY = 1_000
 _DENSE = 8
 """Numbers are dense if their range is at most this many times their count. A table then replaces
 sorting."""
@@ -88,6 +89,23 @@ def in_order_of_appearance(items: Numbers) -> tuple[Numbers, Numbers]:
     return inverse(order)[groups], first[order]
 
 
+def sorted_places(items: Numbers) -> Numbers:
+    """The places of the items in ascending order. Equal items stay in order.
+
+    NumPy sorts numbers several times faster than places. So each place is packed into the low bits
+    of its item, if there is room.
+    """
+    bits = len(items).bit_length()
+    if len(items) < _MANY or (int(items.max()) - (low := int(items.min()))) >> (63 - bits):
+        return np.argsort(items, kind="stable")
+    packed: Numbers = items - low
+    packed <<= bits
+    packed |= np.arange(len(items))
+    packed.sort()
+    packed &= (1 << bits) - 1
+    return packed
+
+
 def inverse(order: Numbers) -> Numbers:
     """The place of each number in a permutation."""
     places = np.empty_like(order)
@@ -116,6 +134,6 @@ def place_in(known: Numbers, wanted: Numbers) -> Numbers:
 
 def highest_before(times: Numbers, values: Numbers, limits: Numbers) -> Numbers:
     """For each limit, the highest value whose time is below it, or :data:`LOWEST`."""
-    order = np.argsort(times, kind="stable")
+    order = sorted_places(times)
     highest = np.maximum.accumulate(np.append(LOWEST, values[order]))
     return highest[np.searchsorted(times[order], limits)]

@@ -8,9 +8,10 @@ checks: two values are equal if their codes are equal after :func:`compared`.
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Sequence, Sized
 from contextlib import suppress
 from itertools import count, repeat
+from typing import cast
 
 from harness.columns.arrays import Flags, Numbers, numbers
 from harness.columns.lazy import np
@@ -122,6 +123,8 @@ class Codes:
         if is_integer(codes).all():
             integers: list[Value] = as_integers(codes).tolist()
             return integers
+        if (codes & _TAG == _OTHER).all():
+            return [*map(self.others.__getitem__, as_integers(codes).tolist())]
         return [*map(self.value, codes.tolist())]
 
     def lists(self, codes: Numbers) -> tuple[Numbers, Numbers]:
@@ -131,17 +134,32 @@ class Codes:
 
     def types(self, codes: Numbers) -> Numbers:
         """Numbers that are equal for values of the same type, as forms define it."""
-        if len(self._types) < len(self.others):
-            new = map(_type_of, self.others[len(self._types) :])
-            self._types = np.append(self._types, numbers(map(self._type_numbers.__getitem__, new)))
         tags = codes & _TAG
         found: Numbers = np.where(tags == _INTEGER, 0, codes)  # These are below _FIRST_TYPE.
         others = np.flatnonzero(tags == _OTHER)
-        found[others] = _FIRST_TYPE + self._types[as_integers(codes[others])]
+        places, types = as_integers(codes[others]), self._known_types()
+        new = np.flatnonzero(np.bincount(places[types[places] == _NO_TYPE]))
+        kinds = map(_type_of, map(self.others.__getitem__, new.tolist()))
+        types[new] = numbers(map(self._type_numbers.__getitem__, kinds))
+        found[others] = _FIRST_TYPE + types[places]
         return found
 
+    def encode_integer_lists(self, lists: Sequence[Value]) -> Numbers:
+        """Like :meth:`encode`, for lists of whole numbers. It knows their types at once."""
+        found = self.encode(lists)
+        is_long = numbers(map(len, cast("Sequence[Sized]", lists))) > _SHORT_LIST
+        example = (0,) * (_SHORT_LIST + 1)
+        self._known_types()[as_integers(found[is_long])] = self._type_numbers[_type_of(example)]
+        return found
 
-_FIRST_TYPE = 8
+    def _known_types(self) -> Numbers:
+        """The number of the type of each of the ``others``, or ``_NO_TYPE``."""
+        if len(self._types) < len(self.others):  # It grows in large steps, so copying is rare.
+            self._types = np.append(self._types, np.full(len(self.others), _NO_TYPE))
+        return self._types
+
+
+_NO_TYPE, _FIRST_TYPE = -1, 8
 _SHORT_LIST = 3
 
 

@@ -22,17 +22,19 @@ from heapq import heappop, heappush
 from itertools import count
 from typing import NamedTuple, TypeAlias
 
-from harness.checker.search.effects import CAS, NEVER, NONE, READ, WRITE
+from harness.checker.search.effects import CAS, NEVER, NONE, READ, WRITE, Effects
 from harness.checker.search.limits import Budget
 from harness.checker.search.moves import Configuration, Moves, Trail, favourite
 from harness.checker.search.windows import Numbered, Windows, ceilings, places_of
-from harness.columns.arrays import Numbers
+from harness.columns.arrays import Numbers, sorted_places
+from harness.columns.lazy import np
 
 PRICE = 4
 """Using up a spare counts like going back by this number of returns."""
 PATIENCE = 200
 """The number of steps without progress before the first local proof."""
-_LONGEST_PATIENCE = 10_000
+_LONGEST_PATIENCE, _LONGEST_WAY = 10_000, 50_000
+"""The steps without progress, and the returns, that the search for an earlier culprit gets."""
 _DISTANCES = (0, 8, 64, 512)
 """How many returns before the call of the stuck operation a local proof looks for its anchor."""
 _DEPTH = 20_000
@@ -56,7 +58,7 @@ def search(history: Numbered, owner: int, budget: Budget, refuted: int | None = 
     """Searches for a legal order of the operations on one object.
 
     ``refuted`` is an operation whose return is known to have none. The search then only looks for
-    an earlier culprit, and gives up where that is hard.
+    an earlier culprit, and gives up where that is hard or far.
 
     Raises:
         LimitReached: the budget is used up.
@@ -64,6 +66,8 @@ def search(history: Numbered, owner: int, budget: Budget, refuted: int | None = 
     windows, depth = Windows(history, owner), _DEPTH
     if windows.first == windows.last:
         return Found(None)
+    if refuted is not None and refuted - windows.first > _LONGEST_WAY:
+        return Found(None, refuted)
     while True:
         window, initial = windows.around(windows.first), int(history.effects.initial[owner])
         start = (window, initial, window.all, window.changes, 0, None)
@@ -239,6 +243,24 @@ def _cost(choice: _Choice) -> int:
     """The search prefers configurations that have passed many returns with few spares."""
     _, _, _, _, used, _ = choice[0]
     return PRICE * used.bit_count() - _position(choice)
+
+
+def fails_from_any_state(effects: Effects, culprit: int, budget: Budget) -> bool:
+    """Whether a local proof shows that no initial state gets past the return of an operation.
+
+    Raises:
+        LimitReached: the budget is used up.
+    """
+    first, last = effects.owner.searchsorted(effects.owner[culprit] + np.arange(2))
+    own, end = effects[first:last], effects.ends[culprit]
+    earlier = np.flatnonzero(own.ends < effects.calls[culprit])
+    anchors = earlier[sorted_places(own.ends[earlier])[-2 * _DISTANCES[-1] :]]
+    # What has returned before all possible anchors plays no part.
+    near, _ = own[own.ends > own.calls[anchors].min(initial=end)].before(end + 1)
+    windows = Windows(Numbered(near), int(effects.owner[culprit]))
+    for operation in range(windows.first, windows.last):
+        windows.around(operation)
+    return len(anchors) > 0 and _is_refuted(windows, windows.last - 1, budget, PATIENCE)
 
 
 def _is_refuted(windows: Windows, stuck: int, budget: Budget, patience: int) -> bool:

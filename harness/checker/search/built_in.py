@@ -30,7 +30,7 @@ from harness.columns.arrays import (
     numbers,
     order_of_groups,
 )
-from harness.columns.codes import ABSENT, as_integers, compared, is_integer
+from harness.columns.codes import ABSENT, LIMIT, as_integers, compared, is_integer
 from harness.columns.lazy import np
 from harness.columns.rows import Rows
 from harness.core.history.columns import FOREVER, Columns
@@ -166,7 +166,7 @@ def _of_counters(effects: Effects) -> Effects | None:
     """Replaces the codes by sums and amounts. None if one of them is no small whole number."""
     is_read = effects.kind == READ
     codes = np.append(np.where(is_read, effects.at, effects.to), effects.initial)
-    if not is_integer(codes).all() or np.abs(codes).sum(dtype=float) > NEVER:
+    if not is_integer(codes).all() or np.abs(codes).sum(dtype=float) > LIMIT:
         return None
     values = as_integers(codes)
     amounts = values[: len(effects)][~is_read]

@@ -9,8 +9,8 @@ from harness.checker.model import Kind
 from harness.columns.arrays import Flags, Numbers
 from harness.columns.lazy import np
 
-NEVER = 2**62
-"""The position of a return that did not happen."""
+NEVER = 2**36
+"""The position of a return that did not happen. It leaves room for a fast sort."""
 NONE = -1
 """Stands for a state or an operation where there is none."""
 
@@ -52,7 +52,7 @@ class Effects:
     def __len__(self) -> int:
         return len(self.kind)
 
-    def __getitem__(self, wanted: Flags | Numbers) -> Effects:
+    def __getitem__(self, wanted: slice | Flags | Numbers) -> Effects:
         return replace(
             self,
             owner=self.owner[wanted],

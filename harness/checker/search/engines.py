@@ -22,9 +22,10 @@ from harness.checker.search.limits import Budget, LimitReached, in_turns
 from harness.checker.search.monitors.registers import registers
 from harness.checker.search.moves import Trail
 from harness.checker.search.orders import legal_order, periods_of
-from harness.checker.search.shortcuts import in_order_of_return, refuted
+from harness.checker.search.pieces import Pieces
+from harness.checker.search.shortcuts import refuted
 from harness.checker.search.windows import Numbered
-from harness.columns.arrays import Flags, Numbers, order_of_groups
+from harness.columns.arrays import Numbers, order_of_groups
 from harness.columns.lazy import np
 
 TINY = 24
@@ -54,7 +55,8 @@ class Solved:
 
     Attributes:
         order: the legal orders, one object after the other. Each has all operations that returned,
-            and the unanswered ones that must have taken effect.
+            and the unanswered ones that must have taken effect. The operations of an object without
+            a legal order are arbitrary.
         culprits: for each object without one, the operation whose return no legal order passes.
         limits: for each undecided object, the limit that stopped its search.
     """
@@ -70,58 +72,62 @@ def solve(effects: Effects, budget: Budget, engine: Engine, *, stops: bool = Fal
     Raises:
         LimitReached: the monitor has used up the budget.
     """
-    objects = len(effects.initial)
-    orders, culprits, is_open = [effects.owner[:0]], dict[int, int](), np.ones(objects, bool)
-    suspects: Mapping[int, int] = {}
-    if engine is Engine.FASTEST and len(effects) > TINY:
-        if effects.are_registers:
-            is_open, culprits, orders = _without_search(effects, budget)
-        if is_open.any() and not (stops and culprits):
-            suspects = {it: place for it, place in refuted(effects).items() if is_open[it]}
-    if stops and (culprits or suspects):
-        return Solved(orders[0][:0], {**suspects, **culprits}, {})
-    limits: dict[int, LimitReached] = {}
-    if is_open.any():
-        places = np.flatnonzero(is_open[effects.owner])
-        known = {it: int(places.searchsorted(place)) for it, place in suspects.items()}
-        some = effects if len(places) == len(effects) else effects[places]
-        searched = _search(some, np.flatnonzero(is_open).tolist(), known, budget, stops=stops)
-        culprits |= {it: int(places[place]) for it, place in searched.culprits.items()}
-        orders.append(places[searched.order])
-        limits = searched.limits
-    order = np.concatenate(orders)
-    return Solved(order[order_of_groups(effects.owner[order], objects)], culprits, limits)
+    is_fast = engine is Engine.FASTEST and len(effects) > TINY
+    are_registers = is_fast and effects.are_registers
+    solved, places = Solved(effects.owner[:0], {}, {}), np.arange(len(effects))
+    if are_registers:
+        decided, culprits, solved.order = registers(effects, budget)
+        violated = np.flatnonzero(culprits != NONE)
+        solved.culprits = dict(zip(violated.tolist(), culprits[violated].tolist(), strict=True))
+        places = places[~decided[effects.owner]]
+    if not len(places) or (stops and solved.culprits):
+        return solved
+    some = effects if len(places) == len(effects) else effects[places]
+    suspects = refuted(some) if is_fast else {}
+    if stops and suspects:
+        found = Solved(places[:0], suspects, {})
+    elif are_registers:
+        found = _search_pieces(some, suspects, budget, stops=stops)
+    else:
+        found = _search(some, suspects, budget, stops=stops)
+    for owner in found.limits.keys() & suspects.keys():  # It is not known to be the first one.
+        found.culprits[owner] = suspects[owner]
+        del found.limits[owner]
+    order = np.append(solved.order, places[found.order])
+    return Solved(
+        order[order_of_groups(effects.owner[order], len(effects.initial))],
+        solved.culprits | {owner: int(places[it]) for owner, it in found.culprits.items()},
+        found.limits,
+    )
 
 
-def _without_search(
-    effects: Effects, budget: Budget
-) -> tuple[Flags, dict[int, int], list[Numbers]]:
-    """Which registers are left to the search, and the culprits and legal orders of the others."""
-    decided, culprits, order = registers(effects, budget)
-    orders = [order]
-    if not decided.all():
-        is_legal, order = in_order_of_return(effects)
-        orders.append(order[(is_legal & ~decided)[effects.owner[order]]])
-        decided |= is_legal
-    violated = np.flatnonzero(culprits != NONE).tolist()
-    return ~decided, {it: int(culprits[it]) for it in violated}, orders
+def _search_pieces(
+    effects: Effects, suspects: Mapping[int, int], budget: Budget, *, stops: bool
+) -> Solved:
+    """Like :func:`_search`, for registers. It searches only where the order is not obvious."""
+    pieces = Pieces(effects)
+    # A suspect that is left out has an earlier culprit, because its own piece is legal.
+    hard = {owner: int(pieces.places.searchsorted(it)) for owner, it in suspects.items()}
+    places = np.append(pieces.places, NONE)
+    hard = {owner: it for owner, it in hard.items() if places[it] == suspects[owner]}
+    found = _search(pieces.hard, hard, budget, stops=stops)
+    culprits = {owner: int(places[it]) for owner, it in found.culprits.items()}
+    return Solved(pieces.completed(found.order), culprits, found.limits)
 
 
 def _search(
-    effects: Effects, owners: list[int], suspects: Mapping[int, int], budget: Budget, *, stops: bool
+    effects: Effects, suspects: Mapping[int, int], budget: Budget, *, stops: bool
 ) -> Solved:
     """Searches for the legal orders of some objects, or for culprits before their suspects."""
     history, trails = Numbered(effects), dict[int, Trail]()
     solved = Solved(effects.owner[:0], {}, {})
     goals = {it: int(history.ends.searchsorted(effects.ends[at])) for it, at in suspects.items()}
+    owners = np.flatnonzero(np.diff(history.answered)).tolist()
     searches = {it: partial(search, history, it, refuted=goals.get(it)) for it in owners}
     sizes = np.bincount(effects.owner, minlength=len(effects.initial)).tolist()
     for owner, found in in_turns(searches, sizes, budget):
         if isinstance(found, LimitReached):
-            if owner in suspects:
-                solved.culprits[owner] = suspects[owner]
-            else:
-                solved.limits[owner] = found
+            solved.limits[owner] = found
         elif found.culprit == NONE:
             trails[owner] = found.trail
         else:

@@ -8,7 +8,7 @@ from typing import NamedTuple
 from harness.checker.search.effects import NONE, QUERY, READ, WRITE, Effects
 from harness.checker.search.moves import Trail
 from harness.checker.search.windows import Numbered
-from harness.columns.arrays import Flags, Numbers
+from harness.columns.arrays import Flags, Numbers, sorted_places
 from harness.columns.lazy import np
 
 
@@ -59,7 +59,7 @@ def legal_order(effects: Effects, periods: Periods, required: Flags) -> Numbers:
     places = np.concatenate((absorbed, periods.operations[stepped], observers))
     slots = (3 * absorbing, 3 * stepped + 1, 3 * _allowing(effects, periods, observers) + 2)
     length = effects.calls.max(initial=0) + 1
-    return places[np.argsort(np.concatenate(slots) * length + effects.calls[places], kind="stable")]
+    return places[sorted_places(np.concatenate(slots) * length + effects.calls[places])]
 
 
 def _allowing(effects: Effects, periods: Periods, observers: Numbers) -> Numbers:
@@ -83,4 +83,4 @@ def with_idle(starts: Numbers, idle_starts: Numbers) -> Numbers:
     Returns the new order, as places in ``starts`` followed by ``idle_starts``. Each operation takes
     effect as early as it can, so the result respects real time.
     """
-    return np.argsort(np.append(np.maximum.accumulate(starts), idle_starts), kind="stable")
+    return sorted_places(np.append(np.maximum.accumulate(starts), idle_starts))

@@ -25,7 +25,7 @@ from harness.checker.model import (
 )
 from harness.checker.search.effects import NEVER, Effects
 from harness.checker.search.timeline import Timeline, timeline
-from harness.columns.arrays import numbers
+from harness.columns.arrays import numbers, sorted_places
 from harness.columns.lazy import np
 from harness.core.errors import UsageError
 from harness.core.history.columns import FOREVER
@@ -129,7 +129,7 @@ class Problem(Timeline):
     def events(self) -> list[int]:
         """The calls and returns in order: twice the place of an operation, plus 1 for a return."""
         both = np.column_stack((self.calls, self.ends)).ravel()
-        events: list[int] = np.argsort(both, kind="stable")[: self.length].tolist()
+        events: list[int] = sorted_places(both)[: self.length].tolist()
         return events
 
     def effects(self) -> Effects:

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from harness.checker.search.effects import CAS, NEVER, NONE, READ, READ_OTHER, WRITE, Effects
-from harness.columns.arrays import Flags, Numbers, highest_before
+from harness.checker.search.effects import CAS, NEVER, READ, WRITE, Effects
+from harness.columns.arrays import Flags, Numbers, highest_before, sorted_places
 from harness.columns.lazy import np
 
 
@@ -75,7 +75,7 @@ def _are_out_of_bounds(effects: Effects, reads: Numbers) -> Flags:
     added = effects.at[reads] - effects.initial[owners]
 
     def total(times: Numbers, limits: Numbers) -> Numbers:
-        order = np.argsort(times, kind="stable")
+        order = sorted_places(times)
         sums: Numbers = np.append(0, np.cumsum(effects.to[adds[order]]))
         return sums[np.searchsorted(times[order], limits)] - earlier
 
@@ -96,19 +96,3 @@ def _are_out_of_bounds(effects: Effects, reads: Numbers) -> Flags:
     known = np.append(ends, effects.ends[adds]), np.append(seen, grown)
     is_wrong |= earlier + added < highest_before(*known, calls)
     return is_wrong
-
-
-def in_order_of_return(effects: Effects) -> tuple[Flags, Numbers]:
-    """For which registers the order of the returns is legal, and the answered operations in it.
-
-    This is so for most keys whose operations seldom overlap.
-    """
-    order = np.argsort(effects.ends, kind="stable")[: np.count_nonzero(effects.ends != NEVER)]
-    kind, owner = effects.kind[order], effects.owner[order]
-    places = np.arange(len(order))
-    last_change = np.append(NONE, np.maximum.accumulate(np.where(kind >= WRITE, places, NONE)))[:-1]
-    is_own = (last_change != NONE) & (owner[last_change] == owner)
-    state = np.where(is_own, effects.to[order[last_change]], effects.initial[owner])
-    is_wrong = (kind != WRITE) & ((state == effects.at[order]) == (kind == READ_OTHER))
-    is_legal: Flags = np.bincount(owner[is_wrong], minlength=len(effects.initial)) == 0
-    return is_legal, order

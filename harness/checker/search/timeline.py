@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from typing import NamedTuple, TypeAlias
 
 from harness.checker.model import Model
-from harness.columns.arrays import Numbers, inverse, order_of_groups
+from harness.columns.arrays import LOWEST, Numbers, inverse, order_of_groups, sorted_places
 from harness.columns.lazy import np
 from harness.core.history.columns import FOREVER
 from harness.core.operations import Operation
@@ -76,7 +76,11 @@ def positions(
     At equal times calls come first, because an operation that starts when another one ends is
     concurrent with it. With ``objects``, the events of object 0 come first, and so on.
     """
-    order = np.argsort(np.concatenate((starts, ends)), kind="stable")
+    if not len(starts):
+        return starts, ends
+    # A small number for FOREVER leaves room for a fast sort.
+    last = max(starts.max(), ends.max(where=ends != FOREVER, initial=LOWEST)) + 1
+    order = sorted_places(np.concatenate((starts, np.minimum(ends, last))))
     if objects is not None and (count := int(objects.max(initial=0)) + 1) > 1:
         order = order[order_of_groups(np.tile(objects, 2)[order], count)]
     places = inverse(order)

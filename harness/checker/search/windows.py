@@ -24,7 +24,8 @@ from harness.checker.search.effects import (
     WRITE,
     Effects,
 )
-from harness.columns.arrays import Numbers
+from harness.columns.arrays import Numbers, sorted_places
+from harness.columns.codes import LIMIT
 from harness.columns.lazy import np
 
 SIZE = 100
@@ -137,7 +138,7 @@ class Numbered:
         )
         count = len(effects) - int(is_unanswered.sum())
         self.calls, self.ends = effects.calls[self.places], effects.ends[self.places[:count]]
-        by_call = np.argsort(self.calls[:count], kind="stable")
+        by_call = sorted_places(self.calls[:count])
         self.by_call = by_call.data
         self.called = np.append(0, np.searchsorted(self.calls[by_call], self.ends)).data
         self.spares = np.searchsorted(self.calls[count:], self.ends).data
@@ -185,7 +186,7 @@ def ceilings(windows: Windows, goal: int) -> Numbers:
     kind, at, to = (np.asarray(it[own]) for it in history.columns)
     returned = np.append(0, np.cumsum(to))
     before_call = np.searchsorted(history.ends[own], history.calls[own])
-    room = np.full(len(returned), NEVER)
+    room = np.full(len(returned), LIMIT)
     reads = kind == READ
     np.minimum.at(room, before_call[reads], (at - returned[before_call])[reads])
     found: Numbers = np.minimum.accumulate(room[::-1])[::-1][1:] + returned[:-1]

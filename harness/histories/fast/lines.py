@@ -6,12 +6,13 @@ import re
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
+from functools import cached_property
 from itertools import chain, count, islice, pairwise
 
 import numpy as np
 
 from harness.columns.arrays import Numbers, numbers, offsets, ranked
-from harness.columns.codes import Codes
+from harness.columns.codes import Codes, is_integer
 from harness.core.values import EXACT, Value
 from harness.histories.fast import Unusual, require
 from harness.histories.fast.holes import (
@@ -78,7 +79,7 @@ class _Collector:
         return Pieces([*self.known], skeleton.astype(np.int32), first, self.tokens.done())
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True)
 class Lines:
     """The lines of a file.
 
@@ -115,7 +116,14 @@ class Lines:
         if pattern.kind == FLOAT:
             return self.codes.encode(found.view(np.float64).tolist())
         require(pattern.kind != STEPS, "a transaction within a value")
-        return self.codes.encode([*self._lists(found)]) if pattern.kind == LIST else found
+        if pattern.kind != LIST:
+            return found
+        encode = self.codes.encode_integer_lists if self._has_integer_items else self.codes.encode
+        return encode([*self._lists(found)])
+
+    @cached_property
+    def _has_integer_items(self) -> bool:
+        return bool(is_integer(self.items).all())
 
     def _lists(self, wanted: Numbers) -> Iterator[Value]:
         """Some long lists. Equal items share objects, because the reads of a set repeat them."""

@@ -9,14 +9,21 @@ Tests of lists use many short keys, so all keys can be decided at once.
 
 from __future__ import annotations
 
-from functools import cache
 from itertools import chain
 
 from harness.checker.model import State
 from harness.checker.search.monitors.prefixes import Prefix, Prefixes
 from harness.checker.search.monitors.stages import in_stages
 from harness.checker.search.timeline import Decide, Timeline, positions
-from harness.columns.arrays import Flags, Numbers, first_of_each, grouped, numbers, place_in
+from harness.columns.arrays import (
+    Flags,
+    Numbers,
+    first_of_each,
+    grouped,
+    numbers,
+    place_in,
+    sorted_places,
+)
 from harness.columns.codes import compared
 from harness.columns.lazy import np
 from harness.columns.rows import Rows
@@ -68,9 +75,8 @@ class _Lists:
         first = first_of_each(self.results, different)
         self.holders = owner[is_read][first]
         answers = [*self.codes.decode(results[first]), initial]
-        contents = self.contents = [it if isinstance(it, tuple) else () for it in answers]
+        self.contents = contents = [it if isinstance(it, tuple) else () for it in answers]
         self.lengths = numbers(map(len, contents))
-        self.extends = cache(lambda old, new: contents[new][: len(contents[old])] == contents[old])
 
         self.is_unclear = np.full(count, not isinstance(initial, tuple))
         self.is_unclear[owner[~is_read & ~is_append]] = True
@@ -106,10 +112,11 @@ class _Lists:
 
     def _longest(self, results: Numbers) -> tuple[Flags, Numbers]:
         """For each list, whether some ``results`` contradict each other, and the longest one."""
-        results = results[np.lexsort((self.lengths[results], self.holders[results]))]
+        results = results[sorted_places(grouped(self.holders[results], self.lengths[results])[0])]
         holders, initial = self.holders[results], len(self.contents) - 1
         before = np.where(np.diff(holders, prepend=-1) == 0, np.roll(results, 1), initial)
-        fits = np.fromiter(map(self.extends, before.tolist(), results.tolist()), np.bool_)
+        old, new = (map(self.contents.__getitem__, it.tolist()) for it in (before, results))
+        fits = np.array([b[: len(a)] == a for a, b in zip(old, new, strict=True)], np.bool_)
         longest = np.full(len(self.is_unclear), initial)
         is_last = np.diff(holders, append=-1) != 0
         longest[holders[is_last]] = results[is_last]

@@ -28,7 +28,7 @@ from typing import NamedTuple
 
 from harness.checker.search.effects import CAS, NEVER, NONE, READ, WRITE, Effects
 from harness.checker.search.limits import Budget
-from harness.columns.arrays import Flags, Numbers
+from harness.columns.arrays import Flags, Numbers, sorted_places
 from harness.columns.lazy import np
 
 
@@ -97,7 +97,7 @@ def _sorted(effects: Effects) -> tuple[Numbers, Numbers]:
     is_needed = is_needed[:count]
     chained = np.flatnonzero(is_needed & (effects.kind == CAS))
     is_wrong[chained] |= np.bincount(parents[chained])[parents[chained]] > 1
-    order = np.argsort(calls, kind="stable")
+    order = sorted_places(calls)
     order = order[is_needed[order]]
     blocks = roots[order]
     first_return, last_call = np.full(len(roots), NEVER), np.full(len(roots), NONE)
@@ -109,7 +109,7 @@ def _sorted(effects: Effects) -> tuple[Numbers, Numbers]:
     np.minimum.at(zones[count:], effects.owner, calls)
     # A read follows its source, and precedes the cas that replaces the value.
     within = (2 * depths[:count] - is_read)[order]
-    order = order[np.argsort(zones[blocks] * (within.max(initial=0) + 1) + within, kind="stable")]
+    order = order[sorted_places(zones[blocks] * (within.max(initial=0) + 1) + within)]
     calls, ends = calls[order], ends[order]
     is_wrong[order] |= np.maximum.accumulate(calls) > ends
     is_wrong &= is_needed

@@ -18,7 +18,7 @@ from typing import TypeAlias
 from harness.checker.search.monitors.prefixes import Prefixes
 from harness.checker.search.monitors.stages import in_stages
 from harness.checker.search.timeline import Decide, Timeline
-from harness.columns.arrays import Numbers, first_of_each, numbers, place_in, ranked
+from harness.columns.arrays import Numbers, first_of_each, numbers, place_in, ranked, sorted_places
 from harness.columns.codes import Codes, compared
 from harness.columns.lazy import np
 from harness.core.values import Value
@@ -98,7 +98,7 @@ class _Set:
     def _chain(self, seen: Numbers, sizes: Numbers) -> dict[int, Numbers] | None:
         """What each of some contents adds to the one before it. None if they form no chain."""
         found = {0: self.initial}
-        for small, large in pairwise([0, *seen[np.argsort(sizes[seen], kind="stable")].tolist()]):
+        for small, large in pairwise([0, *seen[sorted_places(sizes[seen])].tolist()]):
             if (new := self.added(small, large)) is None:
                 return None
             found[large] = new

@@ -7,7 +7,7 @@ earlier stages have been called. There is a legal order if and only if this is b
 from __future__ import annotations
 
 from harness.checker.search.monitors.prefixes import Prefix
-from harness.columns.arrays import Flags, Numbers
+from harness.columns.arrays import Flags, Numbers, sorted_places
 from harness.columns.lazy import np
 
 
@@ -21,5 +21,5 @@ def in_stages(prefix: Prefix, stages: Numbers, is_needed: Flags) -> tuple[Number
     np.maximum.at(called, stages[is_needed] + 1, prefix.calls[is_needed])
     places = np.flatnonzero(is_needed | (prefix.ends < prefix.never))
     times = np.maximum(prefix.calls, np.maximum.accumulate(called)[stages])[places]
-    order = places[np.argsort(times * count + stages[places], kind="stable")]
+    order = places[sorted_places(times * count + stages[places])]
     return order, places[times >= prefix.ends[places]]
