@@ -11,6 +11,7 @@ import pytest
 
 from harness.checker import objects, parse_model, verify_witness
 from harness.checker.search import antichain, engines, windows
+from harness.checker.search.engines import Engine
 from harness.checker.search.limits import Budget
 from harness.core.operations import History
 from harness.core.protocols import Limits
@@ -60,6 +61,23 @@ def is_linearizable(seed):
     assert named <= violated
     assert bool(named) == bool(violated)
     return not violated
+
+
+def test_a_proof_for_any_initial_state_holds_for_each_one():
+    proven = 0
+    for seed in range(300):
+        rng = random.Random(seed)
+        history = history_of(rng, SUBJECTS["cas-register"])
+        with patch.object(objects, "FEW", 0), patch.object(antichain, "_DISTANCES", (0, 2)):
+            model = parse_model("cas-register:initial=any")
+            found = objects.judge_all(history, model, Budget(Limits()), "auto")
+        for it in (it for it in found if it.for_any_initial):
+            proven += 1
+            for initial in ("nil", *range(5)):
+                model = parse_model(f"cas-register:initial={initial}")
+                other = objects.judge(it.key, it.operations, model, Budget(Limits()), Engine.WGL)
+                assert objects.returned(other.culprit) <= objects.returned(it.culprit), seed
+    assert proven > 20
 
 
 @pytest.mark.parametrize("count", [250, pytest.param(20_000, marks=pytest.mark.soak)])

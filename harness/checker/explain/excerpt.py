@@ -37,7 +37,7 @@ class Excerpt(NamedTuple):
     Attributes:
         window: the operations around the culprit, with the earlier unanswered ones that matter.
         since: from this time on, the window shows the possible states. None if it does not, because
-            it is unknown whether an earlier unanswered write has taken effect before the window.
+            the state at its beginning is unknown, or whether an earlier unanswered write was used.
         proof: the window, and the writes from which the culprit has read.
         related: these, other calls that wrote the same values, and the end of the history.
     """
@@ -51,7 +51,8 @@ class Excerpt(NamedTuple):
 def excerpt(operations: Sequence[Operation], culprit: Operation, model: Model) -> Excerpt | None:
     """An excerpt for a culprit. None if the history is short, or not that of a register.
 
-    The caller has to check whether ``proof`` fails at the culprit.
+    The caller has to check whether ``proof`` fails at the culprit. Its first operations may fail
+    too, because they lack their past.
     """
     if len(operations) <= LONG or model.builtin not in ("register", "kv") or culprit.end is None:
         return None
@@ -65,16 +66,16 @@ def excerpt(operations: Sequence[Operation], culprit: Operation, model: Model) -
     if len(earlier) <= 2 * NEAR:
         window = proof = [*between(operations, "start", high=culprit.end)]
         since: int | None = window[0].start
-    elif beginning := _beginning(done, earlier[-2 * NEAR].start):
-        cut, overlapping = beginning
+    else:
+        beginning = _beginning(done, earlier[-2 * NEAR].start)
+        cut = beginning[0] if beginning else earlier[-2 * NEAR].start
+        overlapping = beginning[1] if beginning else _open_at(operations, cut)
         window = [*overlapping, *between(operations, "start", cut + 1, culprit.end)]
         old = between(unanswered, "start", high=cut)
         open_, sure = _still_open(old, operations, done, cut, _needed(window, model))
         window = in_order_of_call([*window, *(it for it in open_ if written(it) not in needed)])
-        since = earlier[-NEAR].start if sure else None
+        since = earlier[-NEAR].start if sure and beginning else None
         proof = in_order_of_call([*window, *_sources(operations, needed, cut, model)])
-    else:
-        return None
     writers = having(calls, "written", needed)
     failed = of_form(writers, lambda it: it.outcome is Outcome.FAIL)
     others = of_form(writers, lambda it: it.outcome is not Outcome.FAIL)
@@ -129,6 +130,10 @@ def _beginning(done: Sequence[Operation], before: int) -> tuple[int, Sequence[Op
         if all(it.call.f != "cas" for it in overlapping):
             return end, overlapping
     return None
+
+
+def _open_at(operations: Sequence[Operation], time: int) -> Sequence[Operation]:
+    return between(between(operations, "start", high=time), "end", low=time)
 
 
 def _still_open(

@@ -12,7 +12,7 @@ from contextlib import suppress
 from harness.analysis.delta_debugging import minimize
 from harness.checker.explain.contradictions import fewest_above, in_collection, in_other
 from harness.checker.model import Model
-from harness.checker.objects import judge
+from harness.checker.objects import judge, returned
 from harness.checker.search.limits import Budget, LimitReached
 from harness.core.operations import Operation
 from harness.core.values import Value
@@ -202,6 +202,19 @@ def fails_at(
     if found.limit is not None:
         raise LimitReached(found.limit)
     return found.culprit is not None and found.culprit.index == culprit.index
+
+
+def failing_first(
+    operations: Sequence[Operation], culprit: Operation, model: Model, budget: Budget
+) -> Sequence[Operation] | None:
+    """The operations without those that fail before the culprit. None if it does not fail then."""
+    while (first := judge(None, operations, model, budget).culprit) is not None:
+        if first.index == culprit.index:
+            return operations
+        if returned(first) > returned(culprit):
+            break
+        operations = [it for it in operations if it.index != first.index]
+    return None
 
 
 def shrink(

@@ -10,7 +10,7 @@ from typing import cast
 from harness.checker.explain.classify import Classification, classify
 from harness.checker.explain.digests import Digest, digests
 from harness.checker.explain.excerpt import Excerpt, excerpt, first_replacement, in_order_of_call
-from harness.checker.explain.minimize import fails_at, focused, shrink
+from harness.checker.explain.minimize import failing_first, fails_at, focused, shrink
 from harness.checker.explain.phrases import did, had_happened, step, tells_state
 from harness.checker.explain.possible_states import (
     UNCLEAR,
@@ -39,6 +39,9 @@ MANY = 5_000
 the possible states. If an object has more than ``MANY`` operations, each limit is at most
 ``QUICK_S``, because a search seldom finds more in a long history.
 """
+
+MOST_SHRUNK, MOST_SHOWN = 100_000, 1_000
+"""With more operations than these before and after shrinking, there is no counterexample."""
 
 MOST_SEEN = 10_000
 """The possible states are not computed from more operations than this."""
@@ -101,11 +104,15 @@ class Violation:
         digest = self._digest(budget(SHRINK_S))
         proof = related = digest.operations if digest else operations
         if near is not None:
-            proof, related = near.proof, near.related
-            if not _fails(proof, culprit, model, budget(SHRINK_S)):
-                near, proof = None, operations
+            related = near.related
+            proof = failing_first(near.proof, culprit, model, budget(SHRINK_S)) or operations
+            near = near if proof is near.proof else None
+        if len(self._strongest or proof) > MOST_SHRUNK:
+            return self.name(), ()
         wrong = having(proof, "index", [culprit.index])[0]
         kept, values = shrink(self._strongest or proof, wrong, model, budget(SHRINK_S))
+        if len(kept) > MOST_SHOWN:
+            return self.name(), ()
         named = self._classified(related, kept, wrong)
         if digest is not None:
             kept = [*having(operations, "index", [it.index for it in kept])]

@@ -8,6 +8,7 @@ from unittest.mock import patch
 
 import pytest
 
+from benchmarks.checker.families import Sample
 from harness.checker import check, parse_model
 from harness.checker.anomalies import writes
 from harness.checker.checks.consistency import LinearizabilityCheck
@@ -59,3 +60,15 @@ def test_one_element_explains_the_read_of_a_large_set(at_the_end, kind):
     (anomaly,) = check(History([*adds, early, late]), "set", levels="never").anomalies
     assert (anomaly.kind, anomaly.operations) == (kind, (2_000, 6_000))
     assert "without 2000" in anomaly.sentence and anomaly.legal == ("{… 2000}",)
+
+
+def test_a_busy_register_with_few_values_gets_a_short_counterexample():
+    """Each of its writes overlaps a cas, so no window of it begins with a known state."""
+    _, history = Sample("cas", 103, 6_000).histories()
+    result = check(history, "cas-register", levels="never")
+    (anomaly,) = result.anomalies
+    assert 1 < len(anomaly.operations) < 10
+    shown = [it for it in history.operations if it.index in anomaly.operations]
+    assert (
+        check(History(shown), "cas-register", engine="wgl").anomalies[0].culprit == anomaly.culprit
+    )

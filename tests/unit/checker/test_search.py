@@ -13,7 +13,7 @@ from unittest.mock import patch
 
 import pytest
 
-from harness.checker import check, parse_model, verify_witness
+from harness.checker import check, objects, parse_model, verify_witness
 from harness.checker.model import Action, Choice, Model, Refused, State
 from harness.checker.objects import judge, judge_all
 from harness.checker.search import antichain
@@ -213,3 +213,19 @@ def test_a_hard_key_does_not_starve_a_later_one(copied) -> None:
     allowed.last_step = 15_000
     hard, easy = judge_all(History([*too_many_orders(), *other]), model, allowed, "auto")
     assert (hard.limit, easy.culprit) == ("15,000 search steps", other[-1])
+
+
+@pytest.mark.parametrize("first", [None, 7])
+def test_other_initial_states_are_tried_only_if_they_can_help(first) -> None:
+    calls = [
+        ("read", None, first),
+        *(("write", it % 3, None) for it in range(60)),
+        ("read", None, 0),
+    ]
+    operations = [op(at, f, it, 2 * at, 2 * at + 1, got) for at, (f, it, got) in enumerate(calls)]
+    with patch.object(objects, "solve", side_effect=objects.solve) as solve:
+        (found,) = judge_all(
+            History(operations), parse_model("register:initial=any"), budget(), "auto"
+        )
+    assert (found.culprit, found.for_any_initial) == (operations[-1], first is None)
+    assert (solve.call_count == 1) == (first is None)
