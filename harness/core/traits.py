@@ -68,6 +68,8 @@ class WorkloadTraits(_Traits):
     """
     strong_faults: tuple[str, ...] = ()
     """The nemeses that ``--nemesis all`` uses more often on real nodes."""
+    is_revealing = False
+    """Whether it shows lost writes, repeated writes and stale reads. ``--guided`` prefers it."""
     in_step = False
     """Whether all threads call at the same moments."""
     catch_up: CatchUp | None = None

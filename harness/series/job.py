@@ -292,7 +292,7 @@ class KeptJob(Job):
 
 
 SHRUNK_EACH = 3
-"""How many failures of the same kind are shrunk."""
+"""How many failures with the same symptom are shrunk."""
 
 TRIALS = 60
 """The maximum number of runs to shrink one failure."""
@@ -306,8 +306,8 @@ class SuiteJob(Job):
     violation. The summary of a failed run includes the run's folder.
 
     Attributes:
-        known: how many failures of each kind were already shrunk. After :data:`SHRUNK_EACH` of
-            them, no more are shrunk. The caller updates the numbers between runs.
+        known: how many failures with each symptom were already shrunk. After :data:`SHRUNK_EACH`
+            of them, no more are shrunk. The caller updates the numbers between runs.
     """
 
     known: Counter[str] = field(default_factory=Counter)
@@ -394,7 +394,7 @@ class SuiteJob(Job):
         """
         wanted = worst_violation(record)
         simulated = record.plan is not None and record.plan.simulated
-        if wanted is None or not simulated or self.known[tried.kind] >= SHRUNK_EACH:
+        if wanted is None or not simulated or self.known[tried.symptom] >= SHRUNK_EACH:
             return ""
         # A result that arrives after the end of the budget is lost, and its violation with it.
         until = time.monotonic() + (self.until - time.time()) / 2

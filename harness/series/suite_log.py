@@ -63,7 +63,7 @@ class SuiteLog:
         keep: the number of folders that are kept for each symptom of a failure.
         made: the stored combinations by their numbers.
         numbers: the number of each combination, by its options.
-        shrunk: how many failures of each kind were shrunk.
+        shrunk: how many failures with each symptom were shrunk.
         accepted: the user's accepted findings.
         code: VALID, or the exit code of a run that has ruled out further runs.
         syncs: the missing syncs that were found, by system. Later runs simulate their fixes.
@@ -169,7 +169,7 @@ class SuiteLog:
             self._count(run.spec, run.points[kind])
         if family_of(whole.symptom) == Family.OUTAGE:
             self.stuck.append(run.spec.target)
-        self.shrunk[run.kind] += bool(run.shape)
+        self.shrunk[run.symptom] += bool(run.shape)
         new = []
         if run.exit_code is ExitCode.VIOLATION:
             new = [one for one in run.unaccepted if self._is_new(run.spec.target, one)]

@@ -14,7 +14,7 @@ from itertools import count
 
 from harness.core.plan import RunSpec
 from harness.core.protocols import FitsSmallRuns
-from harness.core.traits import NemesisTraits
+from harness.core.traits import NemesisTraits, WorkloadTraits
 from harness.core.transactions import TRANSACTION_MODELS, TXN
 from harness.core.util.rng import derive
 from harness.runs.plan import plugins
@@ -91,11 +91,7 @@ class GuidedSearch:
         return replace(spec, nemeses=nemeses, options=(*drawn.options, *small), branches=branches)
 
     def _with_one_nemesis(self) -> RunSpec:
-        """A run of the nemesis whose turn it is, with settings that this nemesis has not had yet.
-
-        The workload ``append`` is preferred, because it shows lost writes, repeated writes and
-        stale reads.
-        """
+        """A run of the nemesis whose turn it is, with settings that it has not had yet."""
 
         def turn(name: str) -> tuple[float, float]:
             return (len(self._alone[name]) + 1) / self._weights[name], self._rng.random()
@@ -104,8 +100,8 @@ class GuidedSearch:
         had = {setting for spec in self._alone[nemesis] for setting in _settings(spec)}
 
         def novelty(spec: RunSpec) -> int:
-            bonus = 1 if spec.workload == "append" else 0
-            return len(_settings(spec) - had) + bonus
+            is_revealing = WorkloadTraits.of(plugins.workload(spec.workload)).is_revealing
+            return len(_settings(spec) - had) + int(is_revealing)
 
         best = max((self._new() for _ in range(CANDIDATES)), key=novelty)
         spec = replace(best, nemeses=(nemesis,))

@@ -186,7 +186,7 @@ def on_worker(attempt: SuiteJob, specs: Sequence[RunSpec], alone: bool) -> list[
     with machine(alone=alone):
         for spec in specs:
             made.append(here(spec))
-            here.known[made[-1].kind] += bool(made[-1].shape)
+            here.known[made[-1].symptom] += bool(made[-1].shape)
             if time.monotonic() > until:
                 break
     return made
