@@ -7,7 +7,6 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 from harness.analysis.operation_context import end_of
-from harness.analysis.rare_lines import Weight
 from harness.core.operations import Operation, Outcome
 from harness.core.run import RunRecord
 from harness.core.values import show
@@ -40,12 +39,10 @@ class ToldStep(NamedTuple):
     is_in_proof: bool
 
 
-def told_steps(
-    run: RunRecord | Report, most: int = MOST_FACTS, least: Weight = Weight.USUAL
-) -> list[ToldStep]:
+def told_steps(run: RunRecord | Report, most: int = MOST_FACTS) -> list[ToldStep]:
     """All steps of a run's walks. Only a run with a violation has facts.
 
-    Besides the calls of the proof, a step has at most ``most`` facts of at least this weight.
+    Besides the calls of the proof, a step has at most ``most`` facts.
     """
     report = build(run)
     if not (story := report.story):
@@ -55,8 +52,8 @@ def told_steps(
         of_proof[story.place_at(at_ns)].append((at_ns, words))
     states, nodes, steps = NodeStates(report.record), story.nodes, []
     for place, scene in enumerate(story.scenes):
-        weighty = [fact for fact in report.facts.get(place, ()) if fact.weight >= least]
-        timed = [(fact.at_ns, str(fact)) for fact in most_telling(weighty, most)]
+        facts = most_telling(report.facts.get(place, ()), most)
+        timed = [(fact.at_ns, str(fact)) for fact in facts]
         timed = sorted(timed + of_proof[place], key=lambda pair: pair[0])
         cells = (f"{node} {states.after(scene, node)}" for node in nodes)
         steps.append(

@@ -40,10 +40,6 @@ class Copy:
         """Whether the node had the write at a time, synced or not."""
         return self.written_ns <= at_ns and (self.removed_ns is None or at_ns < self.removed_ns)
 
-    def is_durable(self, at_ns: int) -> bool:
-        """Whether the node had the write at a time, and had synced it."""
-        return self.is_written(at_ns) and self.durable_ns is not None and self.durable_ns <= at_ns
-
 
 @dataclass(frozen=True, slots=True)
 class WriteCopies:
