@@ -107,8 +107,10 @@ def summary_of(record: RunRecord, spec: RunSpec, wall_s: float) -> RunSummary:
     )
 
 
-def without_run(spec: RunSpec, error: HarnessError) -> RunSummary:
-    """The summary of a run that an error has left without a record."""
+def without_run(spec: RunSpec, raised: Exception) -> RunSummary:
+    """The summary of a run that an error has left without a record. Raises a bug again."""
+    if not isinstance(error := blamed(raised), HarnessError):
+        raise raised
     full_disk = error.path if isinstance(error, DiskFull) else ""
     code = error.exit_code
     return RunSummary(spec, code.name.lower(), code, str(error), full_disk=full_disk)
@@ -232,9 +234,7 @@ class Job:
                 run = replace(run, on_start=partial(self._started, spec, deadline, time.time()))
                 record = self.make(replace(run, on_load=deadline.on_load), out, deadline)
         except Exception as raised:
-            if not isinstance(error := blamed(raised), HarnessError):
-                raise
-            return without_run(spec, error)
+            return without_run(spec, raised)
         wall_s = clock() - began
         is_due = self.accepted.concerns(run.plan.spec) or record.ending.doubts
         if is_due and not record.ending.defects:

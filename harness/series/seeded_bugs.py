@@ -79,22 +79,14 @@ MIXES: Mapping[str, Mix] = {
 
 @dataclass(frozen=True, slots=True)
 class Cell:
-    """The runs of one bug with one mix and one workload. ``bug`` is None in a control cell."""
+    """The runs of one bug with one mix and one workload. ``row`` is their score, without runs."""
 
-    bug: str | None
-    mix: str
-    nemeses: tuple[str, ...]
-    workload: str
+    row: Score
     specs: tuple[RunSpec, ...]
 
     def __str__(self) -> str:
-        mix = self.mix or ",".join(self.nemeses) or "none"
-        return f"{self.bug or 'control'}  {mix}  {self.workload}"
-
-    def score(self, runs: Sequence[RunSummary]) -> Score:
-        """Creates the score of this cell from its runs."""
-        runtime = self.specs[0].runtime
-        return Score(self.bug, self.nemeses, self.workload, runtime, tuple(runs), self.mix)
+        mix = self.row.mix or ",".join(self.row.nemeses) or "none"
+        return f"{self.row.bug or 'control'}  {mix}  {self.row.workload}"
 
 
 def score_cells(
@@ -109,7 +101,7 @@ def score_cells(
             runs.append(run)
             progress.step(str(cell))
         if len(runs) == len(cell.specs):
-            scored(todo.pop(0).score(runs))
+            scored(replace(todo.pop(0).row, tried=tuple(runs)))
             runs.clear()
 
     real = [cell.specs[0] for cell in cells if not prepare(cell.specs[0]).simulated]
@@ -173,4 +165,4 @@ def cells(
                 turns = mix.workloads if workload == CHOSEN_BY_SEED else (workload,)
                 runs = islice(runs_of(spec, run.system, mix.draws, turns), seeds)
                 specs = (replace(one, nodes=mix.nodes or one.nodes) for one in runs)
-                yield Cell(bug, name, spec.nemeses, workload, tuple(specs))
+                yield Cell(Score(bug, spec.nemeses, workload, spec.runtime, (), name), tuple(specs))

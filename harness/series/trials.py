@@ -12,8 +12,7 @@ from pathlib import Path
 from tempfile import mkdtemp
 from typing import Protocol
 
-from harness.core.clients.user_code import blamed
-from harness.core.errors import DiskFull, EnvironmentFailure, HarnessError, UsageError
+from harness.core.errors import DiskFull, EnvironmentFailure, UsageError
 from harness.core.plan import Plan, RunSpec
 from harness.core.protocols import HasTrace
 from harness.core.run import RunRecord
@@ -182,9 +181,7 @@ class _TrialJob(Job):
                 run = replace(run, own_style=style, on_load=deadline.on_load)
             record = run_quietly(run, file.with_suffix(""), deadline.observe, stop=deadline)
         except Exception as raised:
-            if not isinstance(error := blamed(raised), HarnessError):
-                raise
-            return without_run(spec, error)
+            return without_run(spec, raised)
         is_cut = deadline.has_cut() or deadline.is_set()
         how = triage(record, self.accepted, SERIES).ending
         return RunSummary(
