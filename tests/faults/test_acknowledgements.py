@@ -54,7 +54,7 @@ class Retries(Store):
 def run(out: Path, nemesis: str, client: type, workload: str, bug: str = "", **more) -> RunRecord:
     need("netns")
     # A stale read may come before the fault, so the run continues.
-    usual = {"time_limit": 4, "bandwidth": 150, "seed": 1, "keep_going": True}
+    usual = {"time_limit": 4, "rate": 150, "seed": 1, "keep_going": True}
     result = harness.run(
         client=client,
         server=f"{SERVER} --bug {bug}" if bug else SERVER,

@@ -85,7 +85,7 @@ def test_clients_see_the_bug(tmp_path, bug, nemesis):
 
 @pytest.mark.slow
 def test_a_round_waits_for_a_slow_election_even_after_another_fault(tmp_path):
-    slow = {"election_timeout": (4000, 5000), "time_limit": 6, "bandwidth": 10}
+    slow = {"election_timeout": (4000, 5000), "time_limit": 6, "rate": 10}
     _, fault = run(tmp_path, nemesis="all,disk:full,minimal-quorum:witness", **slow).faults
     assert fault.took_effect.figures["witnesses"] == 1
 
