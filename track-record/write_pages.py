@@ -267,8 +267,8 @@ def speed_headline() -> Iterator[str]:
         yield (
             f"Beside Porcupine, this checker is {speed_summary(cases)}. "
             f"The median covers only the {total(cases, BOTH)} kinds that both checkers decided. "
-            "It is for the verdict without an explanation, on new histories of the families that "
-            "we tuned on."
+            "It is for the verdict without an explanation, on histories that we had not seen. "
+            "We tuned on others from the same generator."
         )
     else:
         yield "The checker's speed beside Porcupine is not measured for this release."

@@ -95,7 +95,7 @@ def wrong_prefix(operations: Sequence[Operation], model: Model) -> str | None:
         assert action is not None
         return successors(model, state, action)
 
-    calls, ends = problem.intervals()
+    calls, ends = problem.calls.tolist(), problem.ends.tolist()
     possible = {(model.init, frozenset[int]())}
     for last, event in enumerate(problem.events, 1):
         if not event & 1:

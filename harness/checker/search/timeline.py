@@ -36,10 +36,6 @@ class Timeline:
     ends: Numbers
     length: int
 
-    def intervals(self) -> tuple[list[int], list[int]]:
-        """The calls and the returns as lists."""
-        return self.calls.tolist(), self.ends.tolist()
-
     def returning_at(self, position: int) -> Operation:
         """The operation that returns at a position."""
         return self.operations[int(np.argmax(self.ends == position))]
