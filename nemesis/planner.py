@@ -204,6 +204,11 @@ class Window:
     at_ns: int
     duration_ns: int
 
+    @property
+    def end_ns(self) -> int:
+        """When the harness begins to undo the fault."""
+        return self.at_ns + self.duration_ns
+
 
 def windows(rng: random.Random, load_ns: int, intensity: str = "normal") -> tuple[Window, ...]:
     """The times of one nemesis' faults. They do not overlap, and there is at least one.
