@@ -176,7 +176,7 @@ def check(
     explain = explain or promise != LINEARIZABLE
     judged = judge_all(history, model, budget, engine, complete=explain)
     took = (time.perf_counter() - began) * 1e3
-    result = _result(history, model, judged, took, budget.visited)
+    result = _result(history, model, judged, took, budget)
     if promise == LINEARIZABLE and result.anomalies:
         if not explain:
             return replace(result, history=history, model=model)
@@ -256,14 +256,16 @@ def lost_or_wrong(anomalies: Sequence[Anomaly]) -> bool:
 
 
 def _result(
-    history: History, model: Model, judged: Sequence[Judged], took_ms: float, visited: int
+    history: History, model: Model, judged: Sequence[Judged], took_ms: float, budget: Budget
 ) -> Linearizability:
     """Combines the verdicts for all objects into one result. The worst verdict decides."""
     cut = [item for item in judged if item.limit is not None]
     figures: dict[str, Value] = {
         "operations": len(history),
         "keys": len(judged),
-        "visited": visited,
+        "visited": budget.visited,
+        "widest": budget.widest,
+        "search_ms": round(budget.search_ns / 1e6, 3),
         "check_ms": round(took_ms, 3),
         "explain_ms": 0,
     }

@@ -113,10 +113,10 @@ class _Walk:
             steps += self._follow(there)
             failures = 0 if moves.furthest > before else failures + 1
             if steps >= _BATCH:
-                budget.spend(steps)
+                budget.spend(steps, len(self._way) + len(self._other_ways))
                 steps = 0
                 self._forget()
-        budget.spend(steps)
+        budget.spend(steps, len(self._way) + len(self._other_ways))
         return failures <= patience
 
     def _next(self) -> Configuration | None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from math import inf
+from time import thread_time_ns
 from typing import TypeVar
 
 from harness.core.protocols import Limits
@@ -31,6 +32,8 @@ class Budget:
 
     Attributes:
         visited: the number of steps that searches have taken.
+        widest: the highest number of open choices that a search had when it counted its steps.
+        search_ns: the processor time of the searches.
         last_step: the searches stop when ``visited`` exceeds this. Unlike a limit of time, it stops
             them at the same place each time.
     """
@@ -42,7 +45,9 @@ class Budget:
         "_memory_bytes",
         "_time_s",
         "last_step",
+        "search_ns",
         "visited",
+        "widest",
     )
 
     MEMORY_EVERY_S = 0.02
@@ -58,12 +63,13 @@ class Budget:
         self._deadline = min(now + limits.time_s, limits.until)
         self._highest: int | None = None
         self._memory_at = now + self.MEMORY_EVERY_S
-        self.visited = 0
+        self.visited = self.widest = self.search_ns = 0
         self.last_step = inf
 
-    def spend(self, steps: int) -> None:
+    def spend(self, steps: int, choices: int) -> None:
         """Counts the steps of a search, and then does the same as :meth:`check`."""
         self.visited += steps
+        self.widest = max(self.widest, choices)
         if self.visited > self.last_step:
             raise StepsUsed(f"{self.last_step:,} search steps")
         self.check()
@@ -110,11 +116,13 @@ def in_turns(
                 own = budget.visited + share * (sizes[number] + _OVERHEAD)
                 budget.last_step = min(own, last_step)
             found: T | LimitReached
+            began = thread_time_ns()
             try:
                 budget.check()
                 found = searches[number](budget)
             except LimitReached as limit:
                 found = limit.with_traceback(None)  # The traceback would keep the search's memory.
+            budget.search_ns += thread_time_ns() - began
             budget.last_step = last_step
             if isinstance(found, StepsUsed) and budget.visited <= last_step:
                 waiting.append(number)

@@ -75,7 +75,7 @@ def wgl(problem: Problem, budget: Budget) -> Solution:
     while place:
         steps += 1
         if steps % _LOOK_EVERY == 0:
-            budget.spend(_LOOK_EVERY)
+            budget.spend(_LOOK_EVERY, len(stack))
         event = events[place - 1]
         operation = event >> 1
         if not event & 1:

@@ -229,3 +229,11 @@ def test_other_initial_states_are_tried_only_if_they_can_help(first) -> None:
         )
     assert (found.culprit, found.for_any_initial) == (operations[-1], first is None)
     assert (solve.call_count == 1) == (first is None)
+
+
+def test_the_figures_show_the_effort_of_the_search() -> None:
+    operations = [op(it, "add", 1 + it % 2, 0, 9) for it in range(6)]
+    history = History([*operations, op(9, "read", None, 10, 11, 9)])
+    figures = check(history, "counter").figures
+    assert figures["visited"] == 6 <= figures["widest"]
+    assert figures["search_ms"] >= 0
