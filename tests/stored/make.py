@@ -190,6 +190,22 @@ entry = ["api"]
 [client]
 file = "elements.py"
 """
+REFUSING = """
+import os
+from database import SQLite as _SQLite
+
+class Refusing(_SQLite):
+    def __init__(self, node):
+        super().__init__(node)
+        self.term = f"{node.data}/term"
+        if os.path.exists(self.term) and not os.path.getsize(self.term):
+            raise ValueError("the term is empty")
+
+    def compact(self):
+        with open(self.term + ".new", "w") as file:
+            file.write("1")
+        os.rename(self.term + ".new", self.term)
+"""
 SEARCH = """
 [target]
 embedded = "files.py"
@@ -314,7 +330,7 @@ def describe_real() -> dict[str, Any]:
 
 
 def describe_walks() -> dict[str, Any]:
-    """Like :func:`describe`, for the samples of :func:`make_walks` or :func:`make_additions`."""
+    """Like :func:`describe`, for the samples of :func:`make_walks` and the functions after it."""
     from harness.store.accepted import accepted_for
 
     runs = sorted(str(path.parent) for path in Path().glob("*/*/2*/plan.json"))
@@ -431,6 +447,30 @@ def make_additions() -> None:
     remove_local_paths()
 
 
+def make_findings() -> None:
+    """Makes samples of a storm, of a run with two findings, and of a dead server's tested cause."""
+    walk = (*SMALL, "20", "--nemesis", "walk", "--time-limit")
+    harness("run", *walk, "20", "--out", "storm")
+    bugs = ("--bug", "early-ack", "--bug", "local-read-follower")
+    harness("suite", "--target", "raft", *walk, "12", "--seeds", "1", *bugs, "--out", "two")
+    for name, text in {"refusing.py": REFUSING, "database.py": DATABASE}.items():
+        Path(name).write_text(text.lstrip())
+    run = ("run", "--seed", "5", "--rate", "10", "--concurrency", "1", "--time-limit", "25")
+    harness(*run, "--embedded", "refusing.py", "--nemesis", "crash:every", "--out", "dead")
+    for finding in load_run(Path("dead/latest")).ending.defects:
+        harness("accept", finding.id, "--reason", "A missing sync", "--out", "dead")
+    remove_local_paths()
+
+
+def make_in(folder: str, maker: Callable[[], None]) -> str:
+    """The other samples must not see the findings that are accepted in this folder."""
+    Path(folder).mkdir()
+    with chdir(folder):
+        maker()
+        Path("expected.json").write_text(json.dumps(plain(describe_walks())))
+    return folder
+
+
 def make(archive: Path, with_nodes: bool) -> None:
     """Makes the samples in the working folder, and packs them."""
     # In the background of a shell, the commands would inherit an ignored SIGINT.
@@ -445,17 +485,11 @@ def make(archive: Path, with_nodes: bool) -> None:
         Path("real.json").write_text(json.dumps(plain(describe_real())))
         names += ["real", "search", "real.json", *USER_FILES]
     if find_spec("harness.store.accepted"):
-        Path("walks").mkdir()
-        with chdir("walks"):  # The other samples must not see the accepted findings.
-            make_walks()
-            Path("expected.json").write_text(json.dumps(plain(describe_walks())))
-        names.append("walks")
+        names.append(make_in("walks", make_walks))
     if with_nodes and find_spec("harness.core.server_assertions"):
-        Path("additions").mkdir()
-        with chdir("additions"):
-            make_additions()
-            Path("expected.json").write_text(json.dumps(plain(describe_walks())))
-        names.append("additions")
+        names.append(make_in("additions", make_additions))
+    if with_nodes and find_spec("harness.core.results.finding_files"):
+        names.append(make_in("findings", make_findings))
     short, long = ("--time-limit", "4"), ("--time-limit", "300")
     harness("run", *SMALL, "20", *short, "--nemesis", "partition")
     harness("run", *SMALL, "20", *short, "--nemesis", "kill", "--bug", "early-ack")

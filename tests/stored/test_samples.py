@@ -30,7 +30,7 @@ from harness.core.results.crash_findings import DATA_FILE
 from harness.core.results.stored_formats import STORED
 from harness.core.verdict import ExitCode
 from harness.core.walks import story_of, walks_of
-from harness.nemesis.walk.steps import read_steps
+from harness.nemesis.walk.steps import Disturbance, read_steps
 from harness.runs.plan import plugins
 from harness.runs.plan.prepare import plan_of
 from harness.runs.triage.steps import STORED as STORED_RUN
@@ -66,18 +66,25 @@ WITH_LATER_FORMATS = [
     path for path in ARCHIVES if not path.name.startswith(("1b79867", "2b3c89e8"))
 ]
 WITH_ADDITIONS = [path for path in WITH_WALKS if not path.name.startswith(("22fd4e7a", "e8d8b1f5"))]
+WITH_FINDINGS = [path for path in WITH_ADDITIONS if not path.name.startswith("3884d890")]
+"""These releases also store which code a suite has tested."""
 LACKED_FORMATS = {
     "2a847398.tar.xz": {"crash.json", "harness-accepted.toml", "marks.json"},
     "ebad24c6.tar.xz": {"harness-accepted.toml", "marks.json", "vm.json"},
     "22fd4e7a.tar.xz": {"crash.json", "marks.json", "vm.json"},
     "e8d8b1f5.tar.xz": {"vm.json"},
     "3884d890.tar.xz": {"vm.json"},
+    "860e8b6b.tar.xz": {"vm.json"},
 }
 """The formats that came after a release, or for which only an earlier release has a sample."""
 WITH_STEPS = ("register-crash", "register-crash-function", "register-pause-threads", "set-calls")
 """The names of the runs whose faults record their steps, so that a replay can repeat them."""
 MADE_BY_READERS = {"warnings"}
 """Fields with texts that are created when a file is read. Versions may have different texts."""
+RECOMPUTED = {"former_symptom"}
+"""Fields that :mod:`harness.store.upgrade` derives from the violation when it needs them."""
+CONVERTED = re.compile(r"[^:]*\.(figures\.steps|params\.steps|params\.ways)\b")
+"""The steps and ways of a walk. The tests replay them instead of comparing them."""
 GROUPED = re.compile(r"\.failures\[\d+\](\.defect)?$")
 """The findings of a suite. The reader groups its runs, and makes a title for each group."""
 
@@ -109,7 +116,7 @@ def differences(then: Any, now: Any, where: str = "") -> Iterator[str]:
                 yield from differences(then.get(str(key)), item, f"{where}.{key}")
         case dict(), _:
             made = {"title"} if GROUPED.search(where) else set()
-            for name in then.keys() - MADE_BY_READERS - made:
+            for name in then.keys() - MADE_BY_READERS - RECOMPUTED - made:
                 yield from differences(then[name], getattr(now, name), f"{where}.{name}")
         case list(), set() | frozenset():
             yield from differences(then, plain(now), where)
@@ -197,9 +204,7 @@ def test_every_value_of_walks_and_accepted_findings_is_read(
         # This release let an entry for stale reads hide the lost writes of this run.
         assert then["checked"][later]["exit_code"] == ExitCode.VALID
         then["checked"][later]["exit_code"] = ExitCode.VIOLATION
-    # The steps and ways of a walk are converted. The next test replays them.
-    converted = re.compile(r"[^:]*\.(figures\.steps|params\.steps|params\.ways)\b")
-    assert then["entries"] and [*filterfalse(converted.match, differences(then, now))] == []
+    assert then["entries"] and [*filterfalse(CONVERTED.match, differences(then, now))] == []
     for run in then["records"]:
         for walk in walks_of(load_run(Path(run)).faults):
             assert len(read_steps(walk.took_effect.figures["steps"])) >= len(story_of([walk])) > 0
@@ -238,6 +243,52 @@ def test_assertions_and_added_syncs_are_read(samples, monkeypatch):
     (synced,) = Path("synced").glob("*/2*")
     added = {name for entry in now["entries"] for name in entry.added_syncs}
     assert added and {*plan_of(load_run(synced)).added_syncs} == added
+
+
+with_findings = pytest.mark.parametrize(
+    "samples", WITH_FINDINGS, indirect=True, ids=lambda path: path.name
+)
+
+
+@with_findings
+def test_further_findings_and_tested_causes_are_read(samples, monkeypatch):
+    monkeypatch.chdir(samples / "findings")
+    then = json.loads(Path("expected.json").read_text())
+    now = describe_walks()
+    drop_new_checks(then, now)
+    assert [*filterfalse(CONVERTED.match, differences(then, now))] == []
+    (repeats,) = Path("two").glob("*/2*/repeats-*.json")
+    (further,) = load_run(repeats.parent).repeats_beside.values()
+    assert further.counts == {"suite": (1, 1)}
+    assert all(entry.tested_cause for entry in now["entries"])
+    (dead,) = Path("dead").glob("*/2*")
+    findings = triage(load_run(dead), accepted_for(), STORED_RUN).ending.defects
+    assert {finding.accepted for finding in findings} == {"A missing sync"}
+
+
+def disturbances(run: Path) -> list[tuple[str, int]]:
+    (walk,) = walks_of(load_run(run).faults)
+    steps = read_steps(walk.took_effect.figures["steps"])
+    return [(step.way, step.at_ms) for step in steps if isinstance(step, Disturbance)]
+
+
+@with_findings
+def test_a_storm_is_replayed(samples):
+    (run,) = samples.glob("findings/storm/*/2*")
+    answer = last_json(harness("replay", "--json", str(run), cwd=samples))
+    assert answer["verdict"] == load_run(run).ending.word == "valid"
+    then, now = (disturbances(folder) for folder in (run, samples / answer["run"]))
+    assert then and now == then
+
+
+@with_findings
+def test_a_suite_of_an_earlier_raft_is_not_resumed(samples):
+    done = harness("suite", "--resume", "--out", "suite", cwd=samples)
+    assert done.returncode == 2
+    assert "the reference Raft changed after it began" in " ".join(done.stderr.split())
+    then = json.loads((samples / "expected.json").read_text())["suite"]
+    with closing(Results(samples / "suite")) as results:
+        assert list(differences(then, results.suite(1), ".suite")) == []
 
 
 with_real_nodes = pytest.mark.parametrize(
@@ -363,6 +414,9 @@ def test_a_run_is_replayed(samples: Path) -> None:
         assert list(differences(kept, now)) == []
 
 
+@pytest.mark.parametrize(
+    "samples", sorted({*ARCHIVES} - {*WITH_FINDINGS}), indirect=True, ids=lambda path: path.name
+)
 def test_a_suite_is_resumed(samples: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Runs that are already stored are kept. Only the missing ones are made."""
     then = json.loads((samples / "expected.json").read_text())["suite"]
