@@ -174,7 +174,7 @@ class Report:
 
     @property
     def reduction(self) -> Reduction | None:
-        """What the reduction of a walk has found. In its small run, the steps are the run's own."""
+        """What the reduction of a walk has found. A reduced run has its own steps here."""
         return self.record.repeats.reduction if self.anomaly else None
 
     @property
@@ -188,7 +188,7 @@ class Report:
         cause = self.record.ending.cause or Cause()
         is_guess = cause.id not in ("", EXITS) and not (self.defect and self.defect.is_tested)
         if self.reduction and self.reduction.guess in cause.evidence:
-            is_guess = False  # The small run states it.
+            is_guess = False  # The reduced run states it.
         return "Also seen" if self.has_small_run and not is_guess else cause_label(self.defect)
 
     @property

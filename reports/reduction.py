@@ -1,4 +1,4 @@
-"""The words of all views about the small run of a finding."""
+"""The words of all views about the reduced run of a finding."""
 
 from __future__ import annotations
 
@@ -51,7 +51,7 @@ def observed(reduction: Reduction) -> str:
 
 
 def obstacle(reduction: Reduction) -> str:
-    """Says why the original run is shown. Empty if there is a small run."""
+    """Says why the original run is shown. Empty if there is a reduced run."""
     return reduction.obstacle and clean(f"This run was not reduced. {reduction.obstacle}")
 
 

@@ -2,7 +2,7 @@
 
 A replay repeats the steps of a walk. Whenever the cluster has healed, its leader takes the place of
 the original leader. In each hop, the original winner gets the first chance to win the election. A
-small run takes its steps up to five times, because a step may go another way.
+reduced run takes its steps up to five times, because a step may go another way.
 
 Two changes of the members at once go to the same leader, unless a storm replaces it between them.
 

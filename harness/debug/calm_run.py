@@ -53,7 +53,7 @@ def damage_words(calm: RunRecord) -> str:
 
 
 def why_no_write(calm: RunRecord) -> str:
-    """Empty if a calm run has written. A fix may only refuse all writes of a small run."""
+    """Empty if a calm run has written. A fix may only refuse all writes of a reduced run."""
     if has_written(calm):
         return ""
     return f"The system takes no write, even without faults: {calm.ending.sentence}"

@@ -17,7 +17,7 @@ MOST_RUNS = 100
 MEASURING = 10
 """The number of runs if the known rate is of no use."""
 LONGEST_MEASUREMENT = 12
-"""A reduction repeats its small run at most this often."""
+"""A reduction repeats its reduced run at most this often."""
 FEW_UNCLEAR, UNCLEAR_EACH = 5, 2
 """A confirmation allows the first number of runs that do not count, and the second for each one
 that does."""

@@ -174,7 +174,7 @@ def _planned_faults(record: RunRecord) -> list[FaultRecord]:
 def _events(
     record: RunRecord, faults: Sequence[FaultRecord], writes: Sequence[Operation], *, by_id: bool
 ) -> Counter[str]:
-    """A small run needs each of its faults. In a long one, any fault of a kind will do."""
+    """A reduced run needs each of its faults. In a long one, any fault of a kind will do."""
     events, since_ns = Counter({WRITTEN: len(writes)}), 0
     nodes = record.plan.nodes if record.plan else ()
     for fault in faults:

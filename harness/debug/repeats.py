@@ -89,7 +89,7 @@ def note_shrunk(
 
 
 def note_unreduced(original: RunRecord, reduction: Reduction) -> None:
-    """Notes why a walk has no small run."""
+    """Notes why a walk has no reduced run."""
     if not original.repeats.smallest:
         _store(original, replace(original.repeats, reduction=reduction))
 

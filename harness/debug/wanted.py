@@ -172,7 +172,7 @@ class Wanted:
         return nearest >= Likeness.FOLLOWS or (bool(self.detail) and self.detail == other.detail)
 
     def may_give_way_to(self, other: Wanted) -> bool:
-        """Whether a small run may show another violation instead. A milder one would hide harm."""
+        """Whether a reduced run may show another violation. A milder one would hide harm."""
         return self.is_related_to(other) and not is_milder(self._sighting, other._sighting)
 
     def has_headline_of(self, record: RunRecord) -> bool:
@@ -226,7 +226,7 @@ def judge_pass(course: Course, record: RunRecord) -> Judged:
 
 
 def _is_only_small(record: RunRecord) -> bool:
-    """Whether an inconclusive run lacks nothing but calls, of which a small run needs few."""
+    """Whether an inconclusive run lacks nothing but calls, of which a reduced run needs few."""
     figures = record.ending.adequacy.figures
     return (
         bool(figures.get("ok") and not figures.get("unread_keys"))

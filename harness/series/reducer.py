@@ -35,7 +35,7 @@ CHOICE_SHARE = 0.1
 STRICT_SHARE = 0.4
 """For this share of the time, the search insists on the original's symptom and cause."""
 OVERTIME = 1.6
-"""A small run is of no use without its rate, so its repetitions may raise the limit this much."""
+"""A reduced run is of no use without its rate, so its repetitions may raise the limit this much."""
 PLAIN, PLAIN_TRIES = "a plain fault", 2
 RELIABLE = 3
 """The search ends once a plain run has failed this many times more than it has passed."""
@@ -47,10 +47,10 @@ _LATE = "A shorter run failed once, but there was no time to repeat it."
 
 @dataclass(frozen=True, slots=True)
 class Order:
-    """A failed run, and the violation that its small run must have.
+    """A failed run, and the violation that its reduced run must have.
 
     Attributes:
-        finding: the finding of a suite, whose id the small run gets.
+        finding: the finding of a suite, whose id the reduced run gets.
         began: when that suite began. Its folders are named after this time.
     """
 
@@ -83,7 +83,7 @@ class Reducer:
     replaces the original only if it has its symptom and its likely cause, unless none has these.
 
     Attributes:
-        wanted: the violation of the small run. It may become a related one.
+        wanted: the violation of the reduced run. It may become a related one.
     """
 
     def __init__(
@@ -270,7 +270,7 @@ class Reducer:
         elif shown is Shown.UNCLEAR:
             self._error = f"The last reason: {shortfall}." if shortfall else run.sentence
         self._count(trial, shown, record)
-        # When the time is over, only the repetitions of the small run are worth the wait.
+        # When the time is over, only the repetitions of the reduced run are worth the wait.
         if not (self._is_over() and (best := self.best)):
             return False
         rate = self.search.trials.counts(best.same())

@@ -54,8 +54,8 @@ class Reduced:
     """The result of a reduction.
 
     Attributes:
-        record: the stored small run. None if no trial has failed.
-        failure: that of the small run, or else of the original one.
+        record: the stored reduced run. None if no trial has failed.
+        failure: that of the reduced run, or else of the original one.
         trials: the number of runs that were begun.
     """
 
@@ -79,7 +79,7 @@ def reduce_run(
     accepted: Accepted,
     observer: Callable[[str, Failure], None] = lambda *_: None,
 ) -> Reduced:
-    """Stores the small run in ``out``, even after a Ctrl-C, and tells the original run of it."""
+    """Stores the reduced run in ``out``, even after a Ctrl-C, and tells the original run of it."""
     original, wanted = order.original, order.wanted
     first = first_failure(original, wanted)
     recovery_s = first.plan.spec.recovery_timeout_s
@@ -172,7 +172,7 @@ def _with_story(
 
 
 def _with_finding(record: RunRecord, order: Order, accepted: Accepted) -> RunRecord:
-    """Guesses vary between runs, so the small run keeps the id that the user already knows."""
+    """Guesses vary between runs, so the reduced run keeps the id that the user already knows."""
     record = replace(record, ending=replace(record.ending, cause=None, defects=()))
     record = triage(record, accepted, SERIES)
     own, known = record.ending.own, order.known

@@ -40,7 +40,7 @@ EMULATED_LIMIT_S = 600.0
 
 @dataclass(slots=True)
 class SmallRuns:
-    """Stores a small run for each finding that has none yet, or else the reason why not.
+    """Stores a reduced run for each finding that has none yet, or else the reason why not.
 
     Attributes:
         is_interrupted: if this is set, the remaining findings only get their reason.
@@ -55,7 +55,7 @@ class SmallRuns:
     is_interrupted: bool = False
 
     def make(self) -> None:
-        """Afterwards, the link ``latest`` names the small run that the summary shows first."""
+        """Afterwards, the link ``latest`` names the reduced run that the summary shows first."""
         suite = self.results.suite(self.suite)
         began = datetime.fromisoformat(suite.began)
         unreduced = defaultdict[RunSpec, list[tuple[Failure, RunRecord]]](list)

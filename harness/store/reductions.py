@@ -1,4 +1,4 @@
-"""Keeps in results.sqlite the small runs that a suite has made of its findings."""
+"""Keeps in results.sqlite the reduced runs that a suite has made of its findings."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ class SmallRun:
 
     Attributes:
         reduction: None if only the rate of the finding's own run was measured.
-        sentence: the headline of the small run. Empty if there is none.
+        sentence: the headline of the reduced run. Empty if there is none.
         defect: its finding, which replaces that of the suite. It has another id if a test has named
             a missing sync, or if the same steps have shown the worse violation that explains it.
     """
@@ -44,7 +44,7 @@ def add_small_run(db: sqlite3.Connection, suite: int, failure: Failure, small: S
 
 
 def with_small_runs(db: sqlite3.Connection, suite: int, found: Iterable[Failure]) -> list[Failure]:
-    """The failures with their small runs. Those that then have the same id become one."""
+    """The failures with their reduced runs. Those that then have the same id become one."""
     rows = db.execute("select system, id, small_run from reductions where suite = ?", (suite,))
     stored = {(system, name): text for system, name, text in rows}
     joined: dict[object, Failure] = {}
@@ -69,7 +69,7 @@ def _reduced(failure: Failure, small: SmallRun) -> Failure:
 
 
 def _comparable(one: Failure, other: Failure) -> tuple[Failure, Failure]:
-    """A small run that has not failed again gives way to one that has."""
+    """A reduced run that has not failed again gives way to one that has."""
 
     def has_rate(failure: Failure) -> bool:
         return failure.reduction is not None and failure.reduction.failed > 0
@@ -80,7 +80,7 @@ def _comparable(one: Failure, other: Failure) -> tuple[Failure, Failure]:
 
 
 def _rank(failure: Failure) -> tuple[int, float]:
-    """The worse harm is the better example, and then the shorter small run."""
+    """The worse harm is the better example, and then the shorter reduced run."""
     assert failure.defect
     small = failure.reduction
     return failure.defect.harm.rank, len(small.steps) if small and not small.obstacle else inf

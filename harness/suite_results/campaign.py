@@ -347,7 +347,7 @@ class Failure:
         quickest: the run of this suite that found the failure in the shortest time.
         defect: its id, cause and harm, and whether it is accepted. None without a violation.
         shown: the findings of its runs. Those without a tested cause may have other ids.
-        reduction: what the suite has made of a run. With a small run, ``first`` is that run.
+        reduction: what the suite has made of a run. With a reduced run, ``first`` is that run.
         folders: those of its kept runs, in the order in which they suit as ``first``.
         has_rate: whether ``first`` was repeated, so that ``harness confirm`` can test a fix.
     """

@@ -23,7 +23,7 @@ docs/glossary.md explains the words that users see. The code also has these:
 - A *deck* is a list of choices that the *dealer* deals in a random order, so that each gets a turn.
 - A *scene* records what happened in one step, and the *story* is all scenes of a walk.
 - A *miss* is an aim that a step did not reach.
-- A *round* is one pass of a small run through its steps.
+- A *round* is one pass of a reduced run through its steps.
 - The *course* is what a failed run went through. A repetition passes only if it went through the
   same (:mod:`harness.debug.course`).
 

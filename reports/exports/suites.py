@@ -227,17 +227,17 @@ def cause_words(failure: Failure) -> str:
 
 
 def small_run(failure: Failure) -> Reduction | None:
-    """The reduction of a failure, if it has given a small run."""
+    """The reduction of a failure, if it has given a reduced run."""
     return failure.reduction if failure.reduction and not failure.reduction.obstacle else None
 
 
 def steps(failure: Failure, *, facts: bool = True) -> list[str]:
-    """The few steps of a failure, or why its walk has no small run. Empty for other runs."""
+    """The few steps of a failure, or why its walk has no reduced run. Empty for other runs."""
     return reduction.lines(failure.reduction, facts=facts) if failure.reduction else []
 
 
 def evidence(failure: Failure) -> list[str]:
-    """The results of the tests of a failure's cause, and then what its small run has shown."""
+    """The results of the tests of a failure's cause, and then what its reduced run has shown."""
     small = failure.reduction
     return [*filter(None, (reduction.evidence(small), reduction.observed(small)))] if small else []
 
@@ -313,7 +313,7 @@ def _details(failure: Failure, suite: Suite, out: Path) -> Iterator[str]:
 
 
 def command_for(failure: Failure, example: Example, out: Path) -> str:
-    """The command that repeats an example of a failure. No options would give a small run."""
+    """The command that repeats an example of a failure. No options would give a reduced run."""
     if small_run(failure) and example is failure.first:
         return folder_command("replay", out / example.folder)
     return repeat_command(example, out)

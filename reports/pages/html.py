@@ -116,7 +116,7 @@ def _whole(report: Report, bug_report: str) -> str:
 
 
 def _small_page(report: Report) -> str:
-    """The link from a walk to the report of its small run. Empty if that is elsewhere."""
+    """The link from a walk to the report of its reduced run. Empty if that is elsewhere."""
     page = f"../../{report.reduction.folder}/report.html" if report.reduction else ""
     return quote(page, errors="replace") if (report.record.folder / page).is_file() else ""
 

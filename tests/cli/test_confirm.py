@@ -1,4 +1,4 @@
-"""Tests ``harness confirm``, and the small runs that it repeats."""
+"""Tests ``harness confirm``, and the reduced runs that it repeats."""
 
 import json
 import re

@@ -119,7 +119,7 @@ def test_the_action_shares_no_secret_and_the_run_can_be_repeated(tmp_path: Path)
     summary = Path(job.env["GITHUB_STEP_SUMMARY"]).read_bytes()
     assert not leaks(uploaded | cached | {"log": job.log.encode(), "summary": summary})
 
-    plans = [*job.workspace.glob("runs/*/*/plan.json")]  # The suite adds a small run.
+    plans = [*job.workspace.glob("runs/*/*/plan.json")]  # The suite adds a reduced run.
     assert {plan.stat().st_mode & 0o777 for plan in plans} == {0o600}
     (plan,) = (plan for plan in plans if not load_run(plan.parent).plan.shrunk_from)
     assert harness("replay", str(plan.parent), cwd=job.workspace).returncode == 1

@@ -59,7 +59,7 @@ def known_facts(record: RunRecord, anomaly: Anomaly) -> str:
 
 
 def shared_guess(small: RunRecord, anomaly: Anomaly, known: Defect | None) -> str:
-    """The likely cause of a small run: a broken file, or a guess that the original run had too."""
+    """The likely cause of a reduced run: a broken file, or a guess that both runs have."""
     if words := broken_file(small, anomaly):
         return words
     own = small.ending.own

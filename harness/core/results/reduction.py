@@ -9,7 +9,7 @@ from harness.core.results.crash_findings import Diagnosis
 
 @dataclass(frozen=True, slots=True)
 class SmallStep:
-    """A step of the small run, with the calls of the proof and what the nodes did."""
+    """A step of the reduced run, with the calls of the proof and what the nodes did."""
 
     number: int
     sentence: str
@@ -21,8 +21,8 @@ class Reduction:
     """The result. Its texts may quote a server, so a view must escape them.
 
     Attributes:
-        obstacle: why there is no small run, as a sentence. All other fields are then empty.
-        folder: that of the small run, relative to the folder of all runs.
+        obstacle: why there is no reduced run, as a sentence. All other fields are then empty.
+        folder: that of the reduced run, relative to the folder of all runs.
         steps: those before its violation, in all rounds.
         length: the number of steps in one round, if the violation came in a later one.
         rounds: how often its repetitions have taken the steps.

@@ -74,7 +74,7 @@ class Repeats:
         counts: for each way of repeating, the number of runs with the violation, and of all runs.
         smallest: the folder of the run that ``harness shrink`` made of this one.
         steps: the faults and calls of that run.
-        reduction: for a walk on real nodes, its own small run, or the one that was made of it.
+        reduction: for a walk on real nodes, its own reduced run, or the one that was made of it.
         rounds: how often the replays took the steps of their walk at most, or 1 without a walk. It
             is 0 if version 0.7.0 has counted them.
         patience_s: how long the replays waited for a recovery, if the run itself waits longer.

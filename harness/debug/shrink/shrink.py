@@ -89,7 +89,7 @@ class Trials:
     damage: str = ""
     _is_sound: bool = False
     _rehearsed: Sequence[Sequence[Operation]] = ()
-    """The first rehearsal of an application. It takes longer than a small run."""
+    """The first rehearsal of an application. It takes longer than a reduced run."""
 
     def is_over(self) -> bool:
         """Whether the remaining time is too short for another run."""

@@ -62,7 +62,7 @@ def copy_run(source: Path, plan: Plan, out: Path, began: datetime | None = None)
 
 
 def write_views(record: RunRecord) -> None:
-    """Writes the report of a small run, and its ``steps.txt``."""
+    """Writes the report of a reduced run, and its ``steps.txt``."""
     reports.write(record, record.folder)
     few = reduction.with_cause(record.repeats.reduction)
     content = "\n".join([*few, "", *steps.lines(record)]).lstrip("\n") + "\n"

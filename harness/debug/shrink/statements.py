@@ -1,4 +1,4 @@
-"""Turns the calls, faults and elections of a small run into the statements of a script."""
+"""Turns the calls, faults and elections of a reduced run into the statements of a script."""
 
 from __future__ import annotations
 

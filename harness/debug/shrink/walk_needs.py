@@ -87,7 +87,7 @@ class Needs:
         yield _Test(self._varied.without(step), step)
 
     def _number(self, step: Step) -> int:
-        """Its number in the story of the small run, in the round with the violation if it can."""
+        """Its number in the story of the reduced run, in the round with the violation if it can."""
         taken = self._failure.before_violation
         planned = (self._failure.offset + step.number, step.number)
         return next((taken.index(number) + 1 for number in planned if number in taken), 0)

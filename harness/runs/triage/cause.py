@@ -64,7 +64,7 @@ def _separate_nodes(record: RunRecord, anomaly: Anomaly) -> Cause | None:
 
 
 def own_diagnosis(record: RunRecord) -> Diagnosis | None:
-    """What a search, or the tests of a small run, have found out about this run's violation."""
+    """What a search, or the tests of a reduced run, have found out about this run's violation."""
     if record.ending.cause and record.ending.cause.id == SEPARATE_NODES:
         return None  # The search has assumed that the nodes are one cluster.
     if record.plan and record.plan.shrunk_from and record.repeats.reduction:

@@ -293,7 +293,7 @@ def guessed(run: RunSummary) -> RunSummary:
 
 
 def with_small_run(project: Project, small: SmallRun, *runs: RunSummary) -> Suite:
-    """Stores the small run for the last finding of a suite."""
+    """Stores the reduced run for the last finding of a suite."""
     suite = project.suite(OLD, *runs)
     project.results.add_small_run(suite.number, suite.failures[-1], small)
     return project.results.suite(suite.number)

@@ -1,4 +1,4 @@
-"""Tests which small run stands for two findings that have become one."""
+"""Tests which reduced run stands for two findings that have become one."""
 
 from types import SimpleNamespace
 from unittest.mock import Mock
