@@ -35,7 +35,7 @@ __all__ = [
     "run",
     "unique",
 ]
-__version__ = "0.8.0"
+__version__ = "0.9.0"
 
 # A checkout without symbolic links has some packages only at the top of the repository.
 if not os.path.isdir(f"{__path__[0]}/target"):  # noqa: PTH112  # pathlib is slow to import.
