@@ -79,10 +79,8 @@ LACKED_FORMATS = {
 """The formats that came after a release, or for which only an earlier release has a sample."""
 WITH_STEPS = ("register-crash", "register-crash-function", "register-pause-threads", "set-calls")
 """The names of the runs whose faults record their steps, so that a replay can repeat them."""
-MADE_BY_READERS = {"warnings"}
-"""Fields with texts that are created when a file is read. Versions may have different texts."""
-RECOMPUTED = {"former_symptom"}
-"""Fields that :mod:`harness.store.upgrade` derives from the violation when it needs them."""
+MADE_BY_READERS = {"warnings", "former_symptom"}
+"""Fields that are not stored, but derived when a file is read. Versions may differ in them."""
 CONVERTED = re.compile(r"[^:]*\.(figures\.steps|params\.steps|params\.ways)\b")
 """The steps and ways of a walk. The tests replay them instead of comparing them."""
 GROUPED = re.compile(r"\.failures\[\d+\](\.defect)?$")
@@ -116,7 +114,7 @@ def differences(then: Any, now: Any, where: str = "") -> Iterator[str]:
                 yield from differences(then.get(str(key)), item, f"{where}.{key}")
         case dict(), _:
             made = {"title"} if GROUPED.search(where) else set()
-            for name in then.keys() - MADE_BY_READERS - RECOMPUTED - made:
+            for name in then.keys() - MADE_BY_READERS - made:
                 yield from differences(then[name], getattr(now, name), f"{where}.{name}")
         case list(), set() | frozenset():
             yield from differences(then, plain(now), where)
@@ -145,6 +143,14 @@ def drop_new_checks(then: dict[str, Any], now: dict[str, Any]) -> None:
     for path, checked in now["checked"].items():
         known = then["checked"][path]["checkers"]
         checked["checkers"] = {name: checked["checkers"][name] for name in known}
+
+
+def walks_then_and_now() -> tuple[dict[str, Any], dict[str, Any]]:
+    """What the earlier version and this one read from the samples in the current folder."""
+    then = json.loads(Path("expected.json").read_text())
+    now = describe_walks()
+    drop_new_checks(then, now)
+    return then, now
 
 
 def test_every_value_is_read(samples: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -196,9 +202,7 @@ def test_every_value_of_walks_and_accepted_findings_is_read(
     samples: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.chdir(samples / "walks")
-    then = json.loads(Path("expected.json").read_text())
-    now = describe_walks()
-    drop_new_checks(then, now)
+    then, now = walks_then_and_now()
     (later,) = (run for run in then["records"] if run.startswith("accepted/"))
     if then["records"][later]["plan"]["versions"]["quorum-harness"] == "0.5.0":
         # This release let an entry for stale reads hide the lost writes of this run.
@@ -233,9 +237,7 @@ def test_a_stored_entry_still_accepts_its_finding(samples: Path) -> None:
 @pytest.mark.parametrize("samples", WITH_ADDITIONS, indirect=True, ids=lambda path: path.name)
 def test_assertions_and_added_syncs_are_read(samples, monkeypatch):
     monkeypatch.chdir(samples / "additions")
-    then = json.loads(Path("expected.json").read_text())
-    now = describe_walks()
-    drop_new_checks(then, now)
+    then, now = walks_then_and_now()
     assert list(differences(then, now)) == []
     (asserted,) = Path("asserted").glob("*/2*")
     assert (asserted / "nodes/n1/assertions.jsonl").is_file()
@@ -253,9 +255,7 @@ with_findings = pytest.mark.parametrize(
 @with_findings
 def test_further_findings_and_tested_causes_are_read(samples, monkeypatch):
     monkeypatch.chdir(samples / "findings")
-    then = json.loads(Path("expected.json").read_text())
-    now = describe_walks()
-    drop_new_checks(then, now)
+    then, now = walks_then_and_now()
     assert [*filterfalse(CONVERTED.match, differences(then, now))] == []
     (repeats,) = Path("two").glob("*/2*/repeats-*.json")
     (further,) = load_run(repeats.parent).repeats_beside.values()
