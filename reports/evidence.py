@@ -101,7 +101,7 @@ def _of_answer(record: RunRecord, read: Operation, write: Operation | None) -> s
     nodes = dict.fromkeys((read.node, write.node))
     between = (_events(record, node, write.start, end_of(read)) for node in nodes)
     events = "; ".join(filter(None, between))
-    return f"{words} In between, {events}." if events else words
+    return f"{words} Between its call and the answer, {events}." if events else words
 
 
 def _of_service(record: RunRecord, anomaly: Anomaly, node: str | None, at_ns: int) -> str:

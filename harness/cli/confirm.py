@@ -15,7 +15,7 @@ from harness.debug.confirmation import LUCK, Answer, runs_needed
 from harness.debug.rate import Rate
 from harness.reports.screen import wrapped
 from harness.reports.words import counted, outcome_style, path_words
-from harness.series.confirmation import Confirmed, Repetitions, confirm
+from harness.series.confirmation import NO_RATE, Confirmed, Repetitions, confirm
 from harness.store import load_run
 
 _SIGNS = {Answer.FIXED: "valid", Answer.STILL_THERE: "invalid", Answer.CANNOT_TELL: "inadequate"}
@@ -91,8 +91,7 @@ def _of_failure(result: Confirmed) -> Iterator[str]:
     if runs.measured.tried and runs.is_interrupted:
         yield "These runs do not add to the rate, because they were interrupted."
     elif not (runs.is_unchanged or runs.tally.needed):
-        yield "These runs give no rate, because the project's files or the options have changed."
-        yield "Make the run again with `harness replay`, and keep logs outside the project."
+        yield NO_RATE
     elif runs.measured.tried:
         if needed := runs_needed(Rate.stored_in(load_run(runs.original.folder))):
             yield f"A fix will need {counted(needed, 'run')} without it."

@@ -11,6 +11,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from harness import reports
+from harness.core.plan import Plan
 from harness.core.results.reduction import Reduction
 from harness.core.results.setup import CALLS, REPLAYS, SEEDS, SHRUNK, SUITE, Repeats
 from harness.core.run import RunRecord
@@ -101,8 +102,13 @@ def is_same_system(original: RunRecord, later: RunRecord) -> bool:
         return False
     if not (original.setup and later.setup and later.plan):
         return True
-    code = "" if later.plan.simulated else later.setup.code or code_now([later.plan.spec]).digest
+    code = later.setup.code or digest_now(later.plan)
     return original.setup.code == code and original.setup.matches(later.setup)
+
+
+def digest_now(plan: Plan) -> str:
+    """What a failed run with this plan would now store as the digest of its code."""
+    return "" if plan.simulated else code_now([plan.spec]).digest
 
 
 def _with(repeats: Repeats, way: str, rate: Rate) -> Repeats:

@@ -28,7 +28,7 @@ from harness.debug.confirmation import (
 )
 from harness.debug.course import has_written
 from harness.debug.rate import Rate
-from harness.debug.repeats import add_replays, is_same_system
+from harness.debug.repeats import add_replays, digest_now, is_same_system
 from harness.debug.shrink.shrinking import stretched
 from harness.debug.shrink.smallest import copy_run
 from harness.debug.todays_plan import todays_plan
@@ -53,6 +53,10 @@ FEWEST_RUNS = 4
 """If all of these fail, the rate is good enough."""
 START_S, SIMULATION_S = 3.0, 1.0
 """The usual time that a run needs for its processes and its checks, and that of a simulation."""
+NO_RATE = (
+    "The trials give no rate, because the project's files or the options have changed since this "
+    "run. Make it again with `harness replay` before the fix, and keep logs outside the project."
+)
 
 
 @dataclass(slots=True)
@@ -248,6 +252,8 @@ def confirm(
         say(f"{before}, so a fix needs {counted(tally.needed, 'run')} without it.")
         if is_vague(rate):
             say("Fewer may be enough if you first run this command without the fix.")
+    elif has_changed or (original.setup and original.setup.code != digest_now(plan)):
+        say(NO_RATE)
     runs, failed = Repetitions(original, wanted, plan, tally, say, not has_changed), None
     if short_s := original.repeats.patience_s:  # The rate is that of runs which waited less.
         runs.plan, runs.patience_s = waiting(plan, short_s), plan.spec.recovery_timeout_s

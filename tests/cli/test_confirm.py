@@ -9,6 +9,7 @@ from itertools import count
 
 import pytest
 
+from harness.core.results.setup import Setup
 from harness.core.verdict import ExitCode
 from harness.core.walks import ROUNDS, story_of
 from harness.debug.confirmation import Answer
@@ -19,7 +20,7 @@ from harness.reports import reduction
 from harness.reports.words import TESTED
 from harness.runs.plan.prepare import prepare_again
 from harness.series import trials
-from harness.series.confirmation import confirm, measure_unreduced
+from harness.series.confirmation import NO_RATE, confirm, measure_unreduced
 from harness.series.reduction import MEASURE_FIRST
 from harness.store import load_run
 from harness.suite_results.accepted import NOTHING
@@ -110,6 +111,13 @@ def test_passes_prove_nothing_without_a_rate(run):
     after = confirmed(run)
     assert (after["answer"], after["exit_code"]) == ("cannot tell", ExitCode.INADEQUATE)
     assert "its rate is unknown" in after["text"]
+
+
+@pytest.mark.parametrize("has_changed", [False, True])
+def test_changed_code_is_named_before_the_trials_that_cannot_measure_it(run, has_changed):
+    original, said = replace(load_run(run), setup=Setup(code="other" if has_changed else "")), []
+    confirm(original, run.parent, 1, said.append)
+    assert (said[0] == NO_RATE) is has_changed
 
 
 def test_each_measurement_counts_and_has_new_seeds(run, monkeypatch):

@@ -51,8 +51,8 @@ def quorum_remarks(record: RunRecord, results: Sequence[CheckResult]) -> Iterato
             )
     elif _keeps_read_after_write(record, results):
         yield (
-            "Each read reflects the writes that were acknowledged before it. If the system "
-            f"promises only that, as quorum stores do, pass --promise {READ_AFTER_WRITE}."
+            "The history keeps a weaker promise. If the system does not claim to be "
+            f"linearizable, pass --promise {READ_AFTER_WRITE}."
         )
 
 
