@@ -251,7 +251,7 @@ def confirm(
         before = f"It failed in {rate.failed} of {counted(rate.tried, 'run')}"
         say(f"{before}, so a fix needs {counted(tally.needed, 'run')} without it.")
         if is_vague(rate):
-            say("Fewer may be enough if you first run this command without the fix.")
+            say("Fewer may be enough after a further measurement without the fix.")
     elif has_changed or (original.setup and original.setup.code != digest_now(plan)):
         say(NO_RATE)
     runs, failed = Repetitions(original, wanted, plan, tally, say, not has_changed), None
