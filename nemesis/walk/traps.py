@@ -10,6 +10,7 @@ from math import ceil
 from random import Random
 from typing import cast
 
+from harness.core.cluster import HasDisks
 from harness.core.cluster.disks import Aim, AimsAtPoints, CountsPoints, DiskTrouble
 from harness.core.points import DURING, MIDDLE, Points, events_of, point_words
 from harness.core.protocols import FaultContext
@@ -72,8 +73,9 @@ class Traps:
 
     @property
     def can_aim(self) -> bool:
-        """Otherwise the disks only count points."""
-        return isinstance(disks_of(self.context), AimsAtPoints)
+        """Otherwise the disks only count points, or the harness does not control them."""
+        cluster = self.context.cluster
+        return isinstance(cluster, HasDisks) and isinstance(cluster.disks, AimsAtPoints)
 
     def similar_to(self, point: str) -> str:
         """The least visited point with the same activity and a common file. May be empty."""

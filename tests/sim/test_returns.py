@@ -57,6 +57,14 @@ def test_a_walk_counts_only_what_has_happened(tmp_path, steps, reached):
     assert len({node for node, role in roles if role == "leader"}) == 1
 
 
+@pytest.mark.parametrize("seconds", [12, pytest.param(120, marks=pytest.mark.soak)])
+def test_a_walk_without_disk_faults_needs_no_control_of_the_disks(tmp_path, monkeypatch, seconds):
+    """Some Compose files, running containers and remote machines give no such control."""
+    monkeypatch.setattr("harness.nemesis.disk.HasDisks", type("Absent", (), {}))
+    record = walked(tmp_path, nemesis="walk:servers", time_limit=seconds, rate=10)
+    assert record.ending.exit_code is ExitCode.VALID, record.ending.sentence
+
+
 def test_a_node_is_asked_for_all_that_it_has_missed(tmp_path):
     record = walked(tmp_path, [KILL, MISS.but(writes=16, overwrites=True), Return(**ONE)])
     _, missed, returned = story_of(record.faults)
