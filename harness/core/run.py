@@ -18,7 +18,7 @@ from harness.core.results.crash_findings import CrashFinding
 from harness.core.results.defects import Absent, Defect
 from harness.core.results.explanation import Explanation
 from harness.core.results.extras import NOT_SHOWN, Extras
-from harness.core.results.outcome import ACCEPTED, RunOutcome, decide
+from harness.core.results.outcome import ACCEPTED, FAILED_TO_RUN, RunOutcome, decide
 from harness.core.results.settings import Settings
 from harness.core.results.setup import Repeats, Setup
 from harness.core.transcripts import Transcripts
@@ -154,7 +154,11 @@ class Ending:
         """The remarks about the violation in the headline, and those about the whole run."""
         own = self.own.account.remarks if self.own and self.own.account else ()
         taken = {words for one in self.defects if one.account for words in one.account.remarks}
-        return *own, *(words for words in self.remarks if words not in taken)
+        remarks = *own, *(words for words in self.remarks if words not in taken)
+        has_failed = any(self.otherwise is one.exit_code for one in FAILED_TO_RUN)
+        if has_failed and not self.is_accepted:  # An accepted run shows this as its obstacle.
+            return *remarks, f"The run did not finish: {self.otherwise_sentence}"
+        return remarks
 
     def led_by(self, defect: Defect) -> Ending:
         """The ending with the headline and the cause of another one of its findings."""

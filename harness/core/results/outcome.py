@@ -45,6 +45,9 @@ class RunOutcome(Enum):
         return next(it for it in cls if it.exit_code is code)
 
 
+FAILED_TO_RUN = (RunOutcome.COULD_NOT_RUN, RunOutcome.WRONG_USAGE, RunOutcome.HARNESS_FAILED)
+
+
 def decide(*, violations: object, doubts: object, gaps: object) -> RunOutcome:
     """The outcome of a run or of a suite, from whether it has any of these.
 

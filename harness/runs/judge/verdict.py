@@ -28,7 +28,7 @@ from harness.core.operations import History
 from harness.core.points import visits_of
 from harness.core.results.crash_findings import CRASH_STATES
 from harness.core.results.defects import Harm
-from harness.core.results.outcome import RunOutcome, decide
+from harness.core.results.outcome import FAILED_TO_RUN, RunOutcome, decide
 from harness.core.run import Adequacy, Ending, RunRecord
 from harness.core.verdict import (
     LEVELS,
@@ -72,7 +72,7 @@ def ending(
 
 
 def _naming_simulation(ended: Ending, record: RunRecord) -> Ending:
-    is_verdict = ended.outcome not in (RunOutcome.INTERRUPTED, *_FAILED_TO_RUN)
+    is_verdict = ended.outcome not in (RunOutcome.INTERRUPTED, *FAILED_TO_RUN)
     if is_verdict and record.plan and record.plan.simulated:
         sentence = re.sub(r"^(The|An?|No|After) ", lambda word: word[0].lower(), ended.sentence)
         return replace(ended, sentence=f"In the simulation, {sentence}")
@@ -217,15 +217,15 @@ def ending_again(record: RunRecord, results: Sequence[CheckResult]) -> Ending:
     new, stored = ending(record, results), record.ending
     if new.outcome is RunOutcome.BROKEN:
         before = RunOutcome.of(stored.otherwise or stored.exit_code)
-        if before not in (RunOutcome.INTERRUPTED, *_FAILED_TO_RUN):
+        if before not in (RunOutcome.INTERRUPTED, *FAILED_TO_RUN):
             return new
-        code = before.exit_code if before in _FAILED_TO_RUN else ExitCode.UNKNOWN
+        code = before.exit_code if before in FAILED_TO_RUN else ExitCode.UNKNOWN
         sentence = stored.otherwise_sentence or stored.sentence
         return replace(new, otherwise=code, otherwise_sentence=sentence)
     if stored.outcome is RunOutcome.INTERRUPTED:
         words = "The run was interrupted. What it recorded has no violation."
         return Ending.of(RunOutcome.UNDECIDED, words, new.adequacy)
-    if stored.outcome in _FAILED_TO_RUN:
+    if stored.outcome in FAILED_TO_RUN:
         return replace(stored, adequacy=new.adequacy)
     return new
 
@@ -241,9 +241,6 @@ def with_doubt(record: RunRecord, reason: str) -> Ending:
         words = f"The run tested too little: {reason}"
         return _with_otherwise(ended, Ending.of(RunOutcome.INCONCLUSIVE, words))
     return replace(ended, adequacy=found) if ended.outcome is RunOutcome.INCONCLUSIVE else ended
-
-
-_FAILED_TO_RUN = (RunOutcome.COULD_NOT_RUN, RunOutcome.WRONG_USAGE, RunOutcome.HARNESS_FAILED)
 
 
 def _ended_early(trouble: BaseException, found: Adequacy) -> Ending:
@@ -354,7 +351,7 @@ def _of_generated(run: RunSummary) -> ExitCode:
 
 
 FAILS_A_SUITE = {
-    it.word: it.exit_code for it in (RunOutcome.BROKEN, RunOutcome.UNDECIDED, *_FAILED_TO_RUN)
+    it.word: it.exit_code for it in (RunOutcome.BROKEN, RunOutcome.UNDECIDED, *FAILED_TO_RUN)
 }
 """The outcomes that always fail a suite, with their exit codes."""
 
@@ -371,7 +368,7 @@ def of_suite(suite: Suite, fail_on: Sequence[str]) -> ExitCode:
         gaps=not suite.is_conclusive or words.intersection(fail_on),
     )
     return worst_exit(
-        [outcome.exit_code, *(it.exit_code for it in _FAILED_TO_RUN if it.word in words)]
+        [outcome.exit_code, *(it.exit_code for it in FAILED_TO_RUN if it.word in words)]
     )
 
 

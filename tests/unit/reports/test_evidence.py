@@ -5,6 +5,7 @@ from dataclasses import replace
 from harness.analysis.operation_context import circumstances
 from harness.checker.causes.old_data import old_copy
 from harness.core.effects import Effect, EffectSpan
+from harness.core.errors import EnvironmentFailure
 from harness.core.findings import NO_SERVICE_AT_A_NODE
 from harness.core.operations import Call, History, Outcome
 from harness.core.results.reduction import Reduction, SmallStep
@@ -14,6 +15,7 @@ from harness.reports import build, final, reduction
 from harness.reports.evidence import evidence_of
 from harness.reports.exports import issue
 from harness.reports.pages import html
+from harness.runs.judge.verdict import ending
 from tests.unit.reports.records import STALE, fault, ms, op, stale_read
 from tests.unit.reports.test_step_facts import dead_after_a_power_loss
 
@@ -25,6 +27,16 @@ def test_each_view_first_says_who_answered_in_which_role():
     assert "still leader" in actor and "“write 4” had been acknowledged by the leader n4" in actor
     assert actor in html.render(report) and actor in issue.text(report)
     assert " ".join(" ".join(final.details(report)).split()).startswith(actor)
+
+
+def test_a_violation_does_not_hide_the_error_that_ended_its_run():
+    record = stale_read()
+    whole = build(replace(record, ending=ending(record, record.results)))
+    ended = ending(record, record.results, EnvironmentFailure("The disk is gone."))
+    cut = build(replace(record, ending=ended))
+    for view in html.render, issue.text, lambda report: " ".join(final.details(report)):
+        assert "The run did not finish: The disk is gone." in " ".join(view(cut).split())
+        assert "did not finish" not in view(whole)
 
 
 def test_a_node_that_does_not_serve_has_its_error_and_the_file_of_its_disk_error():
