@@ -85,9 +85,10 @@ def _find(name: str, out: Path) -> Shown:
     every = shown_findings(out)
     if found := [one for one in every if one.finding.id == name]:
         return min(found, key=lambda one: bool(one.finding.accepted))
-    known = dict.fromkeys(f"{one.finding.id} ({shorten(one.finding.title, 50)})" for one in every)
+    titles = {one.finding.id: one.finding.title for one in every}
+    known = [f"{id_} ({shorten(title, 50)})" for id_, title in titles.items()]
     there = (
-        f"It has: {', '.join([*known][:5])}." if known else "Pass the folder of its run with --out."
+        f"It has: {', '.join(known[:5])}." if known else "Pass the folder of its run with --out."
     )
     raise UsageError(f"{shorten(path_words(out))} has no finding {shorten(name, 40)!r}. {there}")
 
