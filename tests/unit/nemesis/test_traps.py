@@ -31,10 +31,10 @@ class Disk:
 
 
 @pytest.fixture
-def crashes(monkeypatch):
+def crashes():
     disk = Disk()
-    monkeypatch.setattr("harness.nemesis.walk.traps.disks_of", lambda _: disk)
-    traps = Traps(SimpleNamespace(seen=Observations()), Random(1), {}, Learnt({}, {}))
+    context = SimpleNamespace(seen=Observations(), cluster=SimpleNamespace(disks=disk))
+    traps = Traps(context, Random(1), {}, Learnt({}, {}))
 
     async def crash(where, way):
         async with traps.at("n1", way) as trap:
