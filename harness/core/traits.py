@@ -201,6 +201,8 @@ class TargetTraits(_Traits):
     """Gives the command that starts a node in another version of the server."""
     client_settings: Callable[[Cluster], Awaitable[Settings]] | None = None
     """Asks the client or the system for settings. The caller handles time-outs and exceptions."""
+    key_mark = ""
+    """The digits that the run adds to each key. The harness sets this."""
 
     def reseed(self, seed: int) -> None:
         """Gives later clients another seed, because runs can share a set-up."""

@@ -151,12 +151,15 @@ def recent_values(seen: Observations) -> set[str]:
     return {value for call in calls for value in telling_values(call)}
 
 
-def values_in(catch: Catch, values: set[str]) -> tuple[str, ...]:
-    """The values in a connection's last segment that has any, as text or as 32-bit numbers."""
+def values_in(catch: Catch, values: set[str], key_mark: str) -> tuple[str, ...]:
+    """The values in a connection's last segment that has any, as text or as 32-bit numbers.
+
+    The traffic has ``key_mark`` in each key, but ``values`` and the result have the plain keys.
+    """
     for segment in map(bytes.fromhex, catch.recent):
         encoded = re.findall(rb"(?:[A-Za-z0-9+/]{4}){4,}", segment)  # Brokers often carry base64.
         data = b" ".join([segment, *map(b64decode, encoded)])
-        words = {*re.findall(r"[A-Za-z0-9]+", data.decode("latin-1"))}
+        words = {*re.findall(r"[A-Za-z0-9]+", data.decode("latin-1").replace(key_mark, ""))}
         for at in range(len(data) - 3):
             words.add(str(int.from_bytes(data[at : at + 4], "big")))
             words.add(str(int.from_bytes(data[at : at + 4], "little")))

@@ -30,6 +30,7 @@ from harness.core.cluster import Link
 from harness.core.faults import TOO_LATE, Effect, Proof
 from harness.core.points import POINT_KIND
 from harness.core.protocols import FaultContext, Resolved, Target, Variant
+from harness.core.traits import TargetTraits
 from harness.core.units import MILLISECOND
 from harness.core.util.rng import derive
 from harness.core.util.tasks import task_group
@@ -161,6 +162,7 @@ class _CallVisitor(Visitor[Step]):
         super().__init__(context, fault.visits, service, derive(fault.seed, service))
         self.fault = fault
         self.traffic = fault.traffic
+        self.values_in = partial(values_in, key_mark=TargetTraits.of(context.target).key_mark)
         self.nodes = [node for node in fault.nodes if fault.traffic.service(node) == service]
         self.steps: dict[str, Step] = {}
         """The step for each point."""
@@ -254,7 +256,7 @@ class _CallVisitor(Visitor[Step]):
         hold_ms = max([first.hold_ms, *(ms for ms in expiries if ms <= LONGEST_HOLD_MS)])
         at_ns = context.seen.now()
         values = recent_values(context.seen)
-        own = {value for _, catch in taken for value in values_in(catch, values)}
+        own = {value for _, catch in taken for value in self.values_in(catch, values)}
         if first.action in (HOLD, PAUSE):  # A late call does harm only if others overtake it.
             context.seen.overtake(own)
         if first.action in KILLS:
@@ -268,12 +270,13 @@ class _CallVisitor(Visitor[Step]):
         number = len(self.fault.hits)
         for planned, catch in taken:
             step = planned._replace(hold_ms=hold_ms, round=number)
-            self.fault.hits.append(_hit(step, catch, at_ns, values))
+            self.fault.hits.append(_hit(step, catch, at_ns, self.values_in(catch, values)))
             self.note_hit(step, step.point)
         if first.action in KILLS:
             values -= {value for hit in self.fault.hits[number:] for value in hit.values}
             for catch in await self.traffic.network.last_calls(node):
-                hit = _hit(Step(self.name, catch.call, AFTER), catch, at_ns, values)
+                step = Step(self.name, catch.call, AFTER)
+                hit = _hit(step, catch, at_ns, self.values_in(catch, values))
                 if hit.values:
                     self.fault.besides.append(hit)
                     values -= {*hit.values}
@@ -307,7 +310,7 @@ class _CallVisitor(Visitor[Step]):
         return round((self.context.seen.now() - began_ns) // MILLISECOND, -2)
 
 
-def _hit(step: Step, catch: Catch, at_ns: int, values: set[str]) -> Hit:
+def _hit(step: Step, catch: Catch, at_ns: int, values: tuple[str, ...]) -> Hit:
     lost = "the answer to" if catch.is_answer else "its connection at"
     words, kind = {
         HOLD: (f"was held for {step.hold_ms / 1000:g} s", "is held before a call"),
@@ -316,7 +319,7 @@ def _hit(step: Step, catch: Catch, at_ns: int, values: set[str]) -> Hit:
     }.get(step.action, ("was killed", "is killed between two calls"))
     words = f"{catch.node} {words}"
     kind = f"{step.service or 'a node'} {kind}"
-    return Hit(catch.node, at_ns, step, words, kind, values_in(catch, values))
+    return Hit(catch.node, at_ns, step, words, kind, values)
 
 
 def _aimed_links(context: FaultContext) -> list[Link]:

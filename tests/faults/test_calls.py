@@ -9,7 +9,7 @@ import msgspec
 import pytest
 
 import harness
-from harness.core.capabilities.calls import HITS, Hit
+from harness.core.capabilities.calls import HITS, Hit, telling_values
 from harness.core.results.outcome import RunOutcome
 from harness.debug.shrink.shrink import first_failure, shrink
 from harness.debug.wanted import wanted_of
@@ -34,6 +34,7 @@ def ask(path):
 class Handler(BaseHTTPRequestHandler):
     def do_POST(self):
         if not sys.argv[2:]:
+            self.path = self.path.partition("?")[0]
             print(self.path + "\\n", end="", flush=True)
             answer = [*paths] if self.path == "/all" else self.path not in paths
             paths.add(self.path)
@@ -54,8 +55,8 @@ class Orders:
             return json.load(answer)
 
     @harness.operation(order=harness.unique)
-    def place(self, _key, order):
-        self.post(self.api, order)
+    def place(self, key, order):
+        self.post(self.api, f"{order}?{key}")
 
     @harness.eventually
     def saved_orders_are_shipped(self, _key, calls):
@@ -88,7 +89,10 @@ def run(folder, action):
     record = load_run(result.folder)
     arrived = (result.folder / "nodes" / "shop" / "log.txt").read_text().split()
     hits = msgspec.convert(record.faults[0].took_effect.figures[HITS], list[Hit])
-    caught = (hit for hit in hits if hit.step.round >= 0 and hit.values)
+    caught = [hit for hit in hits if hit.step.round >= 0 and hit.values]
+    # The servers get longer keys, but a hit names the history's key, so that clients can use it.
+    placed = (made.call for made in record.history.operations if made.call.f == "Orders.place")
+    assert {hit.values for hit in caught} <= {(*telling_values(call),) for call in placed}
     return record, {
         hit.step.call.split()[-1].replace("*", hit.values[0]) in arrived for hit in caught
     }

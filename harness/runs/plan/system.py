@@ -254,6 +254,7 @@ class System(Hosting):
             target.client = with_rules(target.client, self.application)
         if self.names != UNCHANGED:
             target.client = with_fresh_keys(target.client, self.names)
+            target.key_mark = self.names.mark
 
     @property
     def _restores_disks(self) -> bool:

@@ -17,9 +17,11 @@ from harness.nemesis.points.call_traffic import values_in
         ([pickle.dumps([123456])], ("123456",)),
         ([b'"body": "' + b64encode(b"[[123456], {}, {}]")], ("123456",)),
         ([b"COMMIT", b"k7", b"123456"], ("k7",)),
+        ([b"GET /k5839201740007"], ("k7",)),
+        ([b"GET /k1112223330007"], ()),
         ([b"1234567 k77 secret"], ()),
     ],
 )
 def test_only_whole_values_of_the_latest_call_count(segments, values):
     catch = Catch("api", "", False, 0, [segment.hex() for segment in segments])
-    assert values_in(catch, {"123456", "k7"}) == values
+    assert values_in(catch, {"123456", "k7"}, "583920174000") == values
