@@ -8,6 +8,7 @@
 - ``in-memory``: the elements reach no file.
 - ``encoded``: the log hides the values.
 - ``16-bit``: a larger element ends the server.
+- ``drops-some``: the server silently ignores each ninth request with a new element.
 - ``short-row``: a set silently takes no elements beyond 1,000 characters.
 """
 
@@ -36,10 +37,14 @@ def serve(folder, trait, index):
         sets.setdefault(key, []).extend(new)
     is_late = trait in ("late-sync", "first-syncs") and index != "1"
     listener = socket.create_server(("", PORT), backlog=100)
+    additions = 0
     while True:
         with listener.accept()[0] as connection, suppress(OSError, ValueError):
             key, elements = json.loads(connection.makefile().readline())
             new = [*{*elements} - {*sets.setdefault(key, [])}]
+            additions += bool(new)
+            if trait == "drops-some" and additions % 9 == 0:
+                new = []
             if trait == "16-bit":
                 struct.pack(f"{len(new)}h", *new)
             if trait == "in-memory":

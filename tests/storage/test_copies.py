@@ -65,6 +65,14 @@ def test_a_write_that_the_last_node_brings_back_is_not_lost(tmp_path) -> None:
     assert record.crash.diagnosis == UNSYNCED_ANSWER
 
 
+def test_a_violation_before_any_crash_is_not_blamed_on_the_search(tmp_path) -> None:
+    record = run_sets(tmp_path, "drops-some", nemesis="crash:copies")
+    assert record.ending.outcome is RunOutcome.BROKEN
+    assert record.crash is None
+    assert [one.cause_id for one in record.ending.defects] == [""]
+    assert findings.LOST_ELEMENT in kinds(record)
+
+
 @pytest.mark.soak
 def test_an_unsynced_commit_record_is_named(tmp_path) -> None:
     record = run_sets(tmp_path, "late-commit", nemesis="crash:copies")

@@ -95,9 +95,7 @@ class CopySearch(Search):
         self._seen = await self._run.counting.end()
         self._save(self._seen)
         await save_logs(servers, first)
-        if first.failure and first.failure.result.verdict is Verdict.INVALID:
-            await self._keep(first, guess("a slow majority"))
-        elif first.failure:
+        if first.failure:  # Nothing has crashed yet, so the usual checks judge and explain it.
             self.tally.obstacle = first.failure.result.reason
         elif not any(view.files[view.ready_position() :] for view in map(first.of, servers.nodes)):
             self.tally.obstacle = NO_CHANGES
