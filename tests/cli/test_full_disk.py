@@ -28,7 +28,9 @@ from harness.core.verdict import ExitCode
 from harness.debug.shrink import shrink
 from harness.engine import Recording
 from harness.histories.jsonl import HistoryWriter
-from harness.runs.judge.full_disk import keep_sound
+from harness.reports import build, final
+from harness.runs.judge.full_disk import keep_sound, with_full_disk
+from harness.runs.judge.verdict import ending
 from harness.series import job, suite_log
 from harness.store import RunFolder, load_run
 from harness.store.load import load_evidence
@@ -37,6 +39,7 @@ from harness.suite_results.campaign import Combination, RunSummary
 from tests.cli.commands import command, environment, harness, last_json, need
 from tests.cli.files import answered, rows
 from tests.support.marks import in_soak
+from tests.unit.reports.records import stale_read
 
 SUITE = """
 [target]
@@ -220,6 +223,14 @@ def test_only_a_violation_outweighs_a_full_disk_in_run(
     assert done.returncode == code, done.stdout + done.stderr
     assert_one_line(done)
     assert ("1 run: " in done.stdout) == (moment == "load")
+
+
+def test_a_full_disk_that_ends_a_broken_run_gets_its_advice_once():
+    record, full = stale_read(), DiskFull("runs", os.strerror(errno.ENOSPC))
+    record = with_full_disk(replace(record, ending=ending(record, record.results, full)), full)
+    text = " ".join(" ".join(final.details(build(record))).split())
+    assert "The run did not finish: The disk was full." in text
+    assert text.count(ADVICE) == 1
 
 
 def test_a_history_ends_at_its_first_lost_event(tmp_path):

@@ -10,6 +10,7 @@ which it renames to ``trace-incomplete.jsonl``.
 from __future__ import annotations
 
 from contextlib import suppress
+from dataclasses import replace
 
 from harness.checker.checks.availability import AvailabilityCheck
 from harness.checker.checks.critical_errors import CriticalErrors
@@ -54,4 +55,6 @@ def with_full_disk(record: RunRecord, full: DiskFull | None) -> RunRecord:
     if record.ending.exit_code is not ExitCode.VIOLATION:
         raise full
     record.missing[FULL_DISK] = f"The run's folder is incomplete. {full}"
-    return record
+    # That sentence has the place and the advice, so the ending does not repeat them.
+    reason = record.ending.otherwise_sentence.replace(str(full), "The disk was full.")
+    return replace(record, ending=replace(record.ending, otherwise_sentence=reason))
