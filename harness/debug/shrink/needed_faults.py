@@ -21,6 +21,7 @@ from harness.core.units import MILLISECOND, SECOND
 from harness.debug.shrink.shrink import SearchEnded, Trials, first_failure
 from harness.debug.wanted import worst_violation
 from harness.nemesis.selectors import leader_first
+from harness.runs.deadline import Deadline
 
 LIMIT_S = 5.0
 """How long the repeated runs may take in all, in seconds."""
@@ -55,7 +56,8 @@ def with_needed_faults(record: RunRecord) -> RunRecord:
     killed = any(parse_fault(name).family == "kill" for name in shorter.spec.nemeses)
     nemeses = shorter.spec.nemeses if killed else (*shorter.spec.nemeses, "kill")
     killing = replace(shorter, spec=replace(shorter.spec, nemeses=nemeses))
-    trials = Trials(wanted, None, time.monotonic() + LIMIT_S)
+    deadline = Deadline(time.time() + LIMIT_S)
+    trials = Trials(wanted, None, time.monotonic() + LIMIT_S, stop=deadline)
     try:
         if trials.once(replace(shorter, schedule=before)) is None:
             return record
@@ -76,7 +78,7 @@ def with_needed_faults(record: RunRecord) -> RunRecord:
         ]
     except SearchEnded:
         return record
-    if trials.odd:  # A run that could not be made shows nothing.
+    if trials.odd or deadline.is_over():  # A run that was not made or fully checked shows nothing.
         return record
     ending = replace(record.ending, needed=tuple(needed), plain_restarts=tuple(restarts))
     return replace(record, ending=ending)

@@ -28,6 +28,7 @@ from harness.debug.shrink.walk_trials import seeded
 from harness.debug.wanted import Shown, Wanted
 from harness.engine.clients.scripts import script_of
 from harness.reports.words import counted
+from harness.runs.deadline import Deadline
 from harness.runs.execute import completed, run_quietly
 from harness.runs.plan.prepare import plan_of, prepare_again
 from harness.store.rehearsal import load_rehearsal
@@ -71,6 +72,7 @@ class Trials:
         on_failure: gets each failure and the folder of its run, which is removed afterwards.
         is_guarded: whether a run without faults comes first, and after each violation.
         damage: why the search has ended, if such a run has not passed.
+        stop: also ends a run that is under way, which ``until`` does not.
     """
 
     wanted: Wanted
@@ -87,6 +89,7 @@ class Trials:
     on_failure: Callable[[Failure, Path], None] = lambda *_: None
     is_guarded: bool = False
     damage: str = ""
+    stop: Deadline | None = None
     _is_sound: bool = False
     _rehearsed: Sequence[Sequence[Operation]] = ()
     """The first rehearsal of an application. It takes longer than a reduced run."""
@@ -124,7 +127,7 @@ class Trials:
             try:
                 run = prepare_again(plan)
                 run = replace(run, rehearsed=self._rehearsed) if self._rehearsed else run
-                record = run_quietly(run, Path(folder), checkers=checkers)
+                record = run_quietly(run, Path(folder), checkers=checkers, stop=self.stop)
             except DiskFull:
                 raise  # The plan must not count as one without the violation.
             except (UsageError, EnvironmentFailure):

@@ -39,7 +39,9 @@ def _play_scripts(record: RunRecord, context: Context) -> RunRecord:
 def _find_needed(record: RunRecord, context: Context) -> RunRecord:
     if not ((find := context.find_needed) and record.ending.defects):
         return record
-    return record.extras.attempt("list of needed faults", lambda: find(record), record)
+    # A budget would stop an event loop at any line, so the search ends its runs itself.
+    name = "list of needed faults"
+    return record.extras.attempt(name, lambda: find(record), record, budgeted=False)
 
 
 STEPS: tuple[Step, ...] = (
