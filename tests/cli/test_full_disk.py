@@ -226,7 +226,8 @@ def test_only_a_violation_outweighs_a_full_disk_in_run(
 
 
 def test_a_full_disk_that_ends_a_broken_run_gets_its_advice_once():
-    record, full = stale_read(), DiskFull("runs", os.strerror(errno.ENOSPC))
+    record = replace(stale_read(), missing={})  # Other tests get the same record.
+    full = DiskFull("runs", os.strerror(errno.ENOSPC))
     record = with_full_disk(replace(record, ending=ending(record, record.results, full)), full)
     text = " ".join(" ".join(final.details(build(record))).split())
     assert "The run did not finish: The disk was full." in text
