@@ -5,6 +5,7 @@ from __future__ import annotations
 import random
 from collections import Counter
 from dataclasses import replace
+from math import inf
 from unittest.mock import patch
 
 import pytest
@@ -19,6 +20,8 @@ from tests.oracles.fuzz_checker import SUBJECTS, UNIQUE, random_history
 
 FAMILIES = ("register", "cas-register", "kv", "counter", "mutex", "number")
 GENERATORS = [it for it in (*SUBJECTS.values(), *UNIQUE.values()) if it.model.startswith(FAMILIES)]
+UNTIMED = Limits(time_s=inf)
+"""The depth-first search is slow on a few histories, and a busy machine must not stop it."""
 
 
 def history_of(rng, generator):
@@ -41,7 +44,9 @@ def is_linearizable(seed):
     history, model = history_of(rng, generator), parse_model(generator.model)
 
     def judged(engine, **more):
-        return objects.judge_all(history, model, Budget(Limits()), engine, **more)
+        found = objects.judge_all(history, model, Budget(UNTIMED), engine, **more)
+        assert not any(it.limit for it in found), seed
+        return found
 
     expected = {it.key: it.culprit for it in judged("wgl")}
     violated = {key for key, culprit in expected.items() if culprit}
@@ -70,12 +75,12 @@ def test_a_proof_for_any_initial_state_holds_for_each_one():
         history = history_of(rng, SUBJECTS["cas-register"])
         with patch.object(objects, "FEW", 0), patch.object(antichain, "_DISTANCES", (0, 2)):
             model = parse_model("cas-register:initial=any")
-            found = objects.judge_all(history, model, Budget(Limits()), "auto")
+            found = objects.judge_all(history, model, Budget(UNTIMED), "auto")
         for it in (it for it in found if it.for_any_initial):
             proven += 1
             for initial in ("nil", *range(5)):
                 model = parse_model(f"cas-register:initial={initial}")
-                other = objects.judge(it.key, it.operations, model, Budget(Limits()), Engine.WGL)
+                other = objects.judge(it.key, it.operations, model, Budget(UNTIMED), Engine.WGL)
                 assert objects.returned(other.culprit) <= objects.returned(it.culprit), seed
     assert proven > 20
 
