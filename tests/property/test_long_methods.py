@@ -44,10 +44,9 @@ def is_linearizable(seed):
     history, model = history_of(rng, generator), parse_model(generator.model)
 
     def judged(engine, **more):
-        found = objects.judge_all(history, model, Budget(UNTIMED), engine, **more)
-        assert not any(it.limit for it in found), seed
-        return found
+        return objects.judge_all(history, model, Budget(UNTIMED), engine, **more)
 
+    # If this search runs out of memory for a key, the others must not name a culprit there.
     expected = {it.key: it.culprit for it in judged("wgl")}
     violated = {key for key, culprit in expected.items() if culprit}
     small = {"PATIENCE": rng.choice([1, 5]), "_DEPTH": rng.choice([2, 999]), "_BATCH": 1}
@@ -59,6 +58,7 @@ def is_linearizable(seed):
     ):
         for engine in ("auto", "antichain"):
             found = judged(engine)
+            assert not any(it.limit for it in found), seed
             assert {it.key: it.culprit for it in found} == expected, seed
             if not violated:
                 assert verify_witness(history, model, {it.key: it.witness for it in found}) is None
