@@ -163,9 +163,12 @@ def unproven_list() -> Iterator[str]:
     yield table(("bug", "probably needs", "why it is not counted"), rows)
 
 
-def tuned_score() -> Iterator[str]:
-    found = score(cases_of("tuned"))
-    yield f"**Suites that found their bug: {found}.** {source(load('tuned'))}"
+def only_score(part: str, label: str) -> Iterator[str]:
+    """The score of a part that has no blind one."""
+    if measured := load(part):
+        yield f"**{label}: {score(measured.cases)}.** {source(measured)}"
+    else:
+        yield f"This release has no score. `make evidence-{part}` measures it."
 
 
 def tuned() -> Iterator[str]:
@@ -182,13 +185,15 @@ def names(cases: Iterable[Case]) -> str:
 
 def seeded_score() -> Iterator[str]:
     cases = cases_of("seeded")
-    yield f"**Found: {score(cases)}.** {source(load('seeded'))}"
+    yield from only_score("seeded", "Found")
     if causes := [f"{total(group)} {key}" for key, group in grouped(cases, "cause") if key]:
         yield f"Causes in the verdicts: {', '.join(causes)}."
 
 
 def seeded() -> Iterator[str]:
     cases = cases_of("seeded")
+    if not cases:
+        yield source(None)
     for field, head in (("outcome", "outcome"), ("cause", "cause in the verdict")):
         rows = [(key, total(group), names(group)) for key, group in grouped(cases, field) if key]
         if rows:
@@ -287,7 +292,7 @@ PARTS: dict[str, Callable[[], Iterator[str]]] = {
     "blind-3": blind_score,
     "blind-3-cases": blind_list,
     "blind-3-unproven": unproven_list,
-    "tuned": tuned_score,
+    "tuned": partial(only_score, "tuned", "Suites that found their bug"),
     "tuned-cases": tuned,
     "seeded": seeded_score,
     "seeded-cases": seeded,

@@ -55,8 +55,8 @@ def test_the_readme_has_each_blind_score_once():
 
 def test_each_stored_case_of_a_published_bug_has_a_row():
     for name, listed in counted_bugs().items():
-        stored = {case.name for case in counted(name) + counted(f"{name}-first")}
-        assert stored == {bug.title for bug in listed}
+        for part in filter(load, (name, f"{name}-first")):
+            assert {case.name for case in counted(part)} == {bug.title for bug in listed}
 
 
 def test_a_published_bug_without_a_proof_is_listed_but_not_counted(begun):
@@ -88,6 +88,7 @@ def test_a_new_score_stands_beside_the_blind_one(begun):
 
 
 def test_a_measurement_that_could_not_run_replaces_nothing(begun):
+    store("seeded", begun, [Case("early-ack", FOUND)])
     before = load("seeded")
     with pytest.raises(SystemExit, match="could run"):
         store("seeded", begun, [Case("early-ack", NOT_RUN)])
