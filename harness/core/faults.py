@@ -15,8 +15,11 @@ from harness.core.effects import DATA_LOSS, UNTIL_UNDONE
 from harness.core.effects import Effect as Effect  # noqa: PLC0414
 from harness.core.effects import EffectSpan as EffectSpan  # noqa: PLC0414
 from harness.core.history.columns import FOREVER, called_within
-from harness.core.operations import OR_PEER, Operation, Outcome
+from harness.core.history.steps import READING, as_steps
+from harness.core.operations import OR_PEER, Operation, Outcome, is_answer, written
+from harness.core.transactions import TXN
 from harness.core.values import Value
+from harness.core.wording import counted, listed
 
 
 @dataclass(frozen=True, slots=True)
@@ -76,6 +79,11 @@ SILENT = "silent"
 
 The engine compares it with the history, and does not store it.
 """
+
+MADE_UP = "made_up"
+"""A figure in the same proof: the functions with answers that no node seems to have given."""
+LEAST_MADE_UP = 5
+"""While other nodes run, fewer answers may be theirs, and lack data by chance."""
 
 NO_DATA = "no_data"
 """A figure of a power loss that has killed its servers, but found all data folders unused."""
@@ -266,21 +274,53 @@ def unless_contradicted(
     proof = Proof(proof.holds, proof.words, figures)
     if not silent:
         return proof
-    served = [it for it in operations if it.start > since_ns and it.outcome is Outcome.OK]
+    served = [it for it in operations if it.start > since_ns and is_answer(it.outcome, it.error)]
     served = [it for it in served if not it.call.function.local]
-    if not silent.issuperset(cluster.nodes):
+    are_all_silent = silent.issuperset(cluster.nodes)
+    if not are_all_silent:
         served = [it for it in served if it.node in silent]
         # A driver that finds other nodes may use a shared connection to them unnoticed.
         if served and any((it.node or "").endswith(OR_PEER) for it in operations):
             return proof
     if not served:
         return proof
+    methods = tuple(sorted({call.call.f for call in served}))
     words = (
-        f"{' '.join(sorted(silent))} should have been silent, but answered {len(served):,} of the "
-        "new calls. The fault hit another program than the one that the client calls, or the "
-        "client uses other nodes without node.seeds() or {nodes:PORT}"
+        f"{' '.join(sorted(silent))} should have been silent, but the client's {listed(methods)} "
+        f"answered {counted(len(served), 'new call')}. "
     )
-    return Proof(False, words, proof.figures)
+    may_be_real = _may_be_real(served, operations)
+    if may_be_real:
+        words += (
+            "The fault hit another program than the one that the client calls, or the client uses "
+            "a cache, or other nodes without node.seeds() or {nodes:PORT}"
+        )
+    else:
+        words += "The client seems to hide errors. If a request fails, it must raise an exception"
+    if are_all_silent or (len(served) >= LEAST_MADE_UP and not may_be_real):
+        figures[MADE_UP] = methods
+    return Proof(False, words, figures)
+
+
+def _may_be_real(answers: Sequence[Operation], operations: Sequence[Operation]) -> bool:
+    """Whether a server may have given these answers, because they have data or their writes show.
+
+    A client that hides an error has no data to return, and its write has no effect.
+    """
+    writes = {(done.call.key, written(done)) for done in answers if done.outcome is Outcome.OK}
+    shown = (
+        (read.call.key, value)
+        for read in operations
+        if read.result
+        for value in (read.result if isinstance(read.result, tuple) else (read.result,))
+    )
+    return any(map(_has_data, answers)) or not writes.isdisjoint(shown)
+
+
+def _has_data(answer: Operation) -> bool:
+    if answer.call.f == TXN:
+        return any(found for f, _, found in as_steps(answer.result) if f in READING)
+    return any(answer.result) if isinstance(answer.result, tuple) else bool(answer.result)
 
 
 def _names(data: Value) -> tuple[str, ...]:

@@ -426,7 +426,7 @@ def test_a_client_cannot_follow_a_node_to_an_address_that_only_nodes_can_reach()
 
 
 @pytest.mark.parametrize(
-    ("f", "answer"), [("cas", 0), ("cas", b"false"), ("transfer", "0"), ("release", 0)]
+    ("f", "answer"), [("transfer", b"false"), ("transfer", "0"), ("release", 0)]
 )
 def test_the_outcome_is_unknown_if_an_answer_has_two_meanings(f: str, answer: object) -> None:
     client = type("Client", (), {"__init__": lambda *_: None, f: lambda *_: answer})

@@ -6,15 +6,18 @@ from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import replace
 
+from harness.analysis.operation_context import named_by
 from harness.analysis.overload import unjudged
 from harness.checker.causes.leftover_data import leftover_data
 from harness.checker.causes.separate_nodes import separate_nodes
 from harness.core.cluster.set_up_signs import SetUpSigns
 from harness.core.errors import HarnessError
+from harness.core.faults import MADE_UP
 from harness.core.results.causes import Cause
 from harness.core.results.outcome import RunOutcome
 from harness.core.run import Ending, RunRecord
 from harness.core.verdict import Anomaly, gravest
+from harness.core.walks import long_name
 from harness.store import load_run
 from harness.store.layout import NODES
 
@@ -36,6 +39,8 @@ def unless_set_up_is_wrong(record: RunRecord) -> RunRecord:
 
 def _mistake(record: RunRecord, anomaly: Anomaly) -> Cause | None:
     assert record.plan
+    if cause := _hidden_error(record, anomaly):
+        return cause
     signs = SetUpSigns.read(record.folder / NODES)
     if (cause := separate_nodes(record, anomaly, signs)) and cause.id:
         return cause
@@ -43,6 +48,16 @@ def _mistake(record: RunRecord, anomaly: Anomaly) -> Cause | None:
     if record.plan.runtime != "netns":
         return None
     return leftover_data(record, anomaly, signs.old_files, _earlier(record))
+
+
+def _hidden_error(record: RunRecord, anomaly: Anomaly) -> Cause | None:
+    """The violation rests on a method that has answered for a node which could not answer."""
+    functions = {call.call.f for call in named_by(record, anomaly)}
+    for fault in record.faults:
+        methods = fault.took_effect.figures.get(MADE_UP)
+        if isinstance(methods, tuple) and functions.intersection(methods):
+            return Cause(evidence=(f"During {long_name(fault)}, {fault.took_effect.words}.",))
+    return None
 
 
 def _earlier(record: RunRecord) -> Iterator[RunRecord]:

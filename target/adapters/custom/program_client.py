@@ -22,11 +22,12 @@ from harness.analysis.crash_log import NEAR, quoted, telling_line
 from harness.analysis.log_entries import Sign, has
 from harness.core.cluster import Cluster
 from harness.core.history.steps import only_reads
-from harness.core.operations import MISMATCH, OR_PEER, Call, Completion, Outcome
+from harness.core.operations import OR_PEER, Call, Completion, Outcome
 from harness.core.protocols import TargetOptions
 from harness.core.transactions import TXN
 from harness.core.values import freeze
 from harness.target.adapters.closing import Closing
+from harness.target.adapters.custom.answers import checked, without_result
 from harness.target.adapters.custom.program_pool import START_S, ProgramPool
 from harness.target.adapters.custom.program_process import POLL_S, ProgramProcess
 from harness.target.adapters.custom.steps import answered_steps
@@ -66,6 +67,8 @@ class ProgramClient(Closing):
         self._is_on_trial = False
         """Whether the process has not succeeded since it failed for an earlier client."""
         self._action: Call | None = None
+        self.workload = ""
+        """The workload whose calls this client makes, if any."""
         self.answered = False
         """Whether the program answered the last call, even if it refused it."""
         self.last_words: str | None = None
@@ -149,12 +152,11 @@ class ProgramClient(Closing):
             case {"ok": value} if call.f == TXN:
                 steps = answered_steps(call, value, self._options.model, "the client's txn")
                 return Completion(Outcome.OK, steps, node=self._answering)
-            case {"ok": False} if call.function.refusable:
-                return Completion(Outcome.FAIL, error=MISMATCH, node=self._answering)
-            case {"ok": False} if not call.function.result:
-                return Completion(Outcome.INFO, error=f"{call.f} returned false")
+            case {"ok": value} if done := without_result(call, value, self._answering):
+                return done
             case {"ok": value}:
-                return Completion(Outcome.OK, plain(freeze(value), call.f), node=self._answering)
+                result = checked(call, plain(freeze(value), call.f), self.workload)
+                return Completion(Outcome.OK, result, node=self._answering)
             case {"fail": words}:
                 return Completion(Outcome.FAIL, error=str(words), node=self._answering)
         return Completion(Outcome.INFO, error=str(answer["unknown"]), node=self._answering)

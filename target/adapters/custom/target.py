@@ -250,6 +250,8 @@ class CustomTarget:
     def client(self, cluster: Cluster, node: str, _process: int) -> Client:
         """A client that talks to ``node``."""
         client = self._waiting_client(node, _process) or self._new_client(cluster, node, _process)
+        # The key of the target's own calls may hold another type than the keys of the workload.
+        client.workload = "" if _process == FIRST_FINAL else self._options.workload
         if self._options.probe is logs.PROBE:
             return LogClient(client, getattr(self, "functions", None))
         return client

@@ -27,7 +27,6 @@ from harness.core.errors import Failed, UsageError
 from harness.core.history import logs
 from harness.core.history.steps import only_reads
 from harness.core.operations import (
-    MISMATCH,
     Call,
     Completion,
     Outcome,
@@ -39,6 +38,7 @@ from harness.core.util.live_threads import Interrupted
 from harness.core.util.timers import TimeLimit
 from harness.core.values import Value, freeze, thaw
 from harness.target.adapters.closing import Closing
+from harness.target.adapters.custom.answers import checked, without_result
 from harness.target.adapters.custom.client_errors import ClientErrors
 from harness.target.adapters.custom.client_node import Node, on_loop
 from harness.target.adapters.custom.client_thread import ClientThread
@@ -145,6 +145,8 @@ class UserClient(Closing):
         self.error: Exception | None = None
         """The last exception that a call has raised."""
         self._errors = errors
+        self.workload = ""
+        """The workload whose calls this client makes, if any."""
 
     async def start(self, timeout_s: float) -> None:
         """Creates the user's object. If that fails, the first call tries again."""
@@ -205,30 +207,19 @@ class UserClient(Closing):
 
     def _answered(self, call: Call, answer: Any) -> Completion:
         self.answered = True
-        name, called = self._node.answering, call.function
+        name = self._node.answering
         position = self._instance.position if self._instance is not None else None
         if call.f == TXN:
             who = f"client {self._kind.__name__}: transaction"
             steps = answered_steps(call, answer, self._model, who)
             return Completion(Outcome.OK, steps, node=name, position=position)
-        if called.refusable and (answer is False or (call.f == "acquire" and answer is None)):
-            return Completion(Outcome.FAIL, error=MISMATCH, node=name)
-        if call.f == "acquire" and answer is True:
-            raise UsageError(
-                f"client {self._kind.__name__}: acquire returned True: return the token of the lock"
-            )
-        if called.refusable and not called.result and _is_zero(answer):
-            words = f"{call.f} returned {answer!r}, which may mean a refusal: return True or False"
-            return Completion(Outcome.INFO, error=words, node=name)
-        if not called.result:
-            if answer is False:
-                return Completion(Outcome.INFO, error=f"{call.f} returned False", node=name)
-            return Completion(Outcome.OK, node=name, position=position)
+        if done := without_result(call, answer, name):
+            return replace(done, position=position) if done.outcome is Outcome.OK else done
         if call.f == "snapshot" and (isinstance(answer, Mapping) or not answer):
             balances = answer or {}
             answer = [balances.get(account) for account in thaw(call.value)]  # type: ignore[attr-defined]
         try:
-            value = plain(answer, call.f)
+            value = checked(call, plain(answer, call.f), self.workload)
         except TypeError as error:
             raise UsageError(f"client {self._kind.__name__}: {call.f} returned {error}") from None
         if call.f == "acquire":
@@ -398,17 +389,6 @@ def plain(answer: Any, f: str) -> Value:
             return freeze(dict(answer))
         case _:
             return freeze(answer)
-
-
-def _is_zero(answer: Any) -> bool:
-    """Whether an answer is 0 or the text of False.
-
-    Some libraries mean by it that nothing was changed, and others that there was no error.
-    """
-    words = answer.decode(errors="replace") if isinstance(answer, bytes) else answer
-    return (type(words) is int and words == 0) or (
-        isinstance(words, str) and words.lower() in ("0", "false")
-    )
 
 
 def _was_refused(error: BaseException | None) -> bool:
