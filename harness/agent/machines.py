@@ -13,7 +13,7 @@ from ipaddress import IPv6Interface, ip_address
 from pathlib import Path
 from typing import NamedTuple
 
-from harness.agent import linux
+from harness.agent import linux, ptrace
 from harness.agent.enclosures import Enclosure
 from harness.agent.netlink import Netlink, attributes
 
@@ -29,6 +29,8 @@ CLIENTS = "clients"
 
 TRACERS: list[Callable[[int], bool]] = []
 """For each tracer of the agent, a function that says whether a signal has stopped a process."""
+DISK_HELPERS: set[int] = set()
+"""The processes that stop threads at the end of a sync (:mod:`harness.agent.disk.overlaps`)."""
 
 # Constants of linux/netlink.h, linux/sock_diag.h and net/tcp_states.h.
 _SOCK_DIAG, _BY_FAMILY, LISTEN = 4, 20, 10
@@ -136,9 +138,19 @@ class Process:
     @property
     def stopped(self) -> bool:
         """Whether SIGSTOP has stopped it."""
+        if self.state == "t" and DISK_HELPERS and _tracer_of(self.pid) in (0, *DISK_HELPERS):
+            return False
         if self.state == "t" and TRACERS:  # A traced process also stops at each system call.
             return any(is_paused(self.pid) for is_paused in tuple(TRACERS))
         return self.state in "Tt"
+
+
+def _tracer_of(pid: int) -> int:
+    """0 if the process has no tracer any more."""
+    try:
+        return int(ptrace.status(pid, "TracerPid"))
+    except OSError:
+        return 0
 
 
 def server_processes(machine: Machine) -> list[Process]:

@@ -743,8 +743,13 @@ class Agent:
     async def _do_power_off(self, node: str) -> Answer:
         """Simulates a power loss: kills the server and loses data that was not synced.
 
-        Waits a short time for a sync to begin, because most data is at risk during a sync.
+        Waits a short time for a sync to begin, because most data is at risk during a sync. If
+        the server writes during its syncs, it first gets the chance to acknowledge such a write.
         """
+        is_waiting = self._ask_disk(node, "aim_at_overlap")
+        while is_waiting:
+            await asyncio.sleep(0.005)
+            is_waiting = self._ask_disk(node, "awaits_overlap")
         for _ in range(SYNC_POLLS):
             if self._ask_disk(node, "hold_syncs"):
                 break

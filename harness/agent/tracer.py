@@ -491,13 +491,18 @@ def _is_inside(process: Process, call: int, stack: int, at: int, tries: int) -> 
 
 
 def _seize(thread: int) -> None:
-    try:
-        ptrace.seize(thread)
-    except PermissionError:
+    """Tries for a while, because a disk traces a thread until its late sync returns."""
+    deadline = time.monotonic() + _WAIT_S
+    while True:
+        with suppress(PermissionError):
+            ptrace.seize(thread)
+            return
         tracer = int(ptrace.status(thread, "TracerPid"))
         if tracer == os.getpid() or not _lives(thread):
             return
-        raise Refused(f"process {tracer} traces it already" if tracer else _FORBIDDEN) from None
+        if time.monotonic() > deadline:
+            raise Refused(f"process {tracer} traces it already" if tracer else _FORBIDDEN)
+        time.sleep(10 * _POLL_S)
 
 
 def _state(thread: int) -> str:

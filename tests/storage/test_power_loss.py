@@ -7,7 +7,12 @@ from pathlib import Path
 
 import pytest
 
+import harness
+from harness.core.results.outcome import RunOutcome
+from harness.store.load import load_run
 from tests.cli.commands import ROOT, harness_process, need
+from tests.programs import PROGRAMS
+from tests.support.load import without_report
 
 pytestmark = [pytest.mark.netns, pytest.mark.soak]
 
@@ -29,3 +34,23 @@ def test_a_power_loss_records_the_lost_files(tmp_path: Path, writes: bool) -> No
     stored = next(tmp_path.rglob("faults.jsonl")).read_text()
     assert bool(re.search(r'"detail": ?"[^"]* of ledger', stored)) == writes, done.stdout
     assert ("WAS ONLY A KILL" in done.stdout) != writes and "HAD NO EFFECT" not in done.stdout
+
+
+@pytest.mark.parametrize(
+    ("log", "outcome"), [("Log", RunOutcome.PASSED), ("EagerLog", RunOutcome.BROKEN)]
+)
+@without_report()
+def test_a_write_during_a_sync_is_not_synced(tmp_path: Path, log: str, outcome: RunOutcome) -> None:
+    need("netns")
+    done = harness.run(
+        embedded=f"{PROGRAMS / 'group_log.py'}:{log}",
+        runtime="netns",
+        nemesis="power",
+        intensity="brutal",
+        time_limit=20,
+        seed=1,
+        out=tmp_path,
+    )
+    record = load_run(done.folder)
+    assert record.ending.outcome is outcome
+    assert bool(record.copies.short) == (outcome is RunOutcome.BROKEN)

@@ -19,7 +19,7 @@ from typing import Any
 from harness.agent import linux
 from harness.agent.disk import writeback
 from harness.agent.helper import Helper
-from harness.agent.machines import Machine
+from harness.agent.machines import DISK_HELPERS, Machine
 from harness.agent.servers.processes import reap_later
 from harness.agent.tools import Refused
 
@@ -56,6 +56,7 @@ class Disks:
         connections = [_open_device() for _ in mount_points]
         self._helper = Helper("disk.fuse", "keeps the nodes' disks", connections, RECORDING_S)
         self.pid = self._helper.pid
+        DISK_HELPERS.add(self.pid)
         # The helper answers only after it has entered a mount namespace of its own. It must not
         # inherit the mounts.
         self.ask(self._nodes[0], "counts")

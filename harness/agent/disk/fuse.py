@@ -26,6 +26,7 @@ from harness.agent.disk.content import pages_of
 from harness.agent.disk.inode import Inode
 from harness.agent.disk.node_disk import NodeDisk
 from harness.agent.disk.operations import MAX_WRITE, Op, Operations, Request
+from harness.agent.disk.overlaps import Overlaps
 from harness.agent.disk.set_up import status_of
 from harness.agent.disk.sync_ranges import MsyncLook, SyncRanges
 from harness.agent.helper import Timers, serve
@@ -83,6 +84,7 @@ class Mount:
         self._disk = NodeDisk(random.SystemRandom())
         self._operations = Operations(self._disk)
         self._ranges = SyncRanges()
+        self._overlaps = Overlaps(timers)
         self._connection = connection
         self._timers = timers
         self._syncs: dict[int, Sync] = {}
@@ -150,10 +152,12 @@ class Mount:
         if disk.tree.moment != moment:
             if request.opcode == Op.WRITE and answer[:4] != request.body[16:20]:  # It was short.
                 self._distrust_cache(request)
+            inode = self._operations.inodes[request.number]
+            if not request.is_mapped_write and self._overlaps.changed(inode, request.thread):
+                self._loses_power = True
             if disk.repairs:
                 disk.repairs.note_change(request.thread)
             if disk.set_up and disk.recording:
-                inode = self._operations.inodes[request.number]
                 disk.set_up.changed(inode, request.thread, len(disk.recording.log))
             if self._watching is None or (request.is_mapped_write and self._is_in_burst(request)):
                 disk.tree.sync_all()
@@ -260,6 +264,8 @@ class Mount:
             self._disk.sync_count += 1
             if sync.delayed_ns:
                 self._disk.time_sync(time.monotonic_ns() - sync.delayed_ns)
+            if only is None and sync.answer is None:
+                self._overlaps.synced(sync.inode, sync.thread)
             self._reply(unique, sync.answer or b"")
 
     def _reply(self, unique: int, body: bytes = b"", error: int = 0) -> None:
@@ -372,6 +378,15 @@ class Mount:
         while select.select([ended, self._connection], [], [], _NOTIFY_S)[0] == [self._connection]:
             self.receive()
         os.close(ended)
+
+    def aim_at_overlap(self) -> bool:
+        """Lets a change overlap one last sync. Returns whether the power loss must wait for it."""
+        if not (self._stalled or self._syncs or self._holds):
+            self._overlaps.aim()
+        return self.awaits_overlap()
+
+    def awaits_overlap(self) -> bool:
+        return self._overlaps.is_aiming()
 
     def hold_syncs(self) -> bool:
         """Begins a power loss: no sync ends. Returns whether the server waits for the disk."""

@@ -521,6 +521,83 @@ assert os.waitpid(child, 0)[1] == 9
 disks.ask("n1", "stall", chance=0, spared=[])
 assert dict(disks.ask("n1", "listing"))["log"] == 9000
 """
+OVERLAPS = """
+# This process serves a second disk, whose timers run only when the test says so.
+import select
+from harness.agent import machines, ptrace
+from harness.agent.disk import fuse, overlaps
+from harness.agent.disk.disks import _OPTIONS
+from harness.agent.helper import Timers
+
+HOUR_NS = 3600 * 10**9
+overlaps.AIM_NS = overlaps.LATE_NS = overlaps.GAP_NS = HOUR_NS
+machines.DISK_HELPERS.add(os.getpid())
+connection, timers = os.open("/dev/fuse", os.O_RDWR), Timers()
+linux.mount("test", str(top), "fuse", 0, f"fd={connection},{_OPTIONS}")
+mount = fuse.Mount(connection, timers)
+mount._watching = 0
+
+def serve_until(is_reached):
+    while not is_reached():
+        select.select([connection], [], [], 0.001)
+        mount.receive()
+
+def start(*steps):
+    '''Runs a process until it ends, stops or waits for a sync. Returns its ID and its state.'''
+    if (child := os.fork()) == 0:
+        file = os.open(top / "log", os.O_WRONLY | os.O_CREAT | os.O_APPEND)
+        for step in steps:
+            step(file)
+        os._exit(0)
+    serve_until(lambda: ptrace.status(child, "State") in "Zt" or mount.syncs()["waiting"])
+    return child, ptrace.status(child, "State")
+
+def write(file):
+    os.write(file, b"x")
+
+def let_return(child):
+    timers.run(time.monotonic_ns() + 2 * HOUR_NS)
+    serve_until(lambda: ptrace.status(child, "State") == "Z")
+    assert os.waitpid(child, 0)[1] == 0
+
+def unsynced():
+    return sum(step.size for step in mount._disk.tree.files()["log"].unsynced)
+
+# A single thread has no use for late syncs.
+assert start(write, os.fsync, write, os.fsync, write)[1] == "Z"
+assert not mount.aim_at_overlap()
+
+# A write ends during the sync of another thread, which does not save it.
+syncer, state = start(os.fsync)
+assert state == "t" and not machines.Process(syncer, state, 0).stopped
+assert start(write)[1] == "Z"
+assert ptrace.status(syncer, "State") == "t"
+let_return(syncer)
+assert unsynced() == 1
+
+# The next late sync is not due yet.
+assert start(os.fsync)[1] == "Z"
+assert unsynced() == 0
+
+# A server can be killed during a late sync.
+mount._overlaps._next_ns = 0
+syncer, state = start(os.fdatasync)
+assert state == "t"
+os.kill(syncer, signal.SIGKILL)
+timers.run(time.monotonic_ns() + 2 * HOUR_NS)
+assert not Path(f"/proc/{syncer}").exists()
+
+# A power loss lets one overlapped sync return, and no later one.
+assert mount.aim_at_overlap()
+syncer, state = start(os.fsync)
+assert state == "t" and start(write)[1] == "Z"
+let_return(syncer)
+syncer, _ = start(os.fsync)
+assert mount.syncs()["waiting"] == unsynced() == 1
+os.kill(syncer, signal.SIGKILL)
+mount.fail_syncs()
+os.close(connection)
+"""
 END = """
 print("done", flush=True)
 os._exit(0)
@@ -529,8 +606,8 @@ os._exit(0)
 
 @pytest.mark.parametrize(
     "script",
-    [FAULTS, RECORDING, RANGES, SPACE, ADDED_SYNCS, WAITS],
-    ids=["faults", "recording", "ranges", "space", "added syncs", "waits"],
+    [FAULTS, RECORDING, RANGES, SPACE, ADDED_SYNCS, WAITS, OVERLAPS],
+    ids=["faults", "recording", "ranges", "space", "added syncs", "waits", "overlaps"],
 )
 def test_the_mounted_file_system(tmp_path: Path, script: str) -> None:
     ended = subprocess.run(
