@@ -8,12 +8,13 @@ from __future__ import annotations
 
 import re
 from collections import Counter
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
-from itertools import chain, pairwise
+from itertools import islice
 from pathlib import Path
 
-from harness.analysis.log_entries import Level, Sign, has, is_panic, level_of, parse, rank
+from harness.analysis.log_entries import Level, Sign, has, level_of, parse, rank
+from harness.analysis.panics import GO_REACH, STACK_REACH, is_panic, is_panic_at_exit
 
 NEAR = 30
 """How many lines count as the end of a log. Servers also log errors that they survive."""
@@ -22,6 +23,8 @@ NEAR_ERROR = 5
 ROUTINE = 5
 """A line that a log has more often than this is part of the normal operation."""
 LONGEST_LINE = 300
+PART_LINES = 1000
+"""How many lines of a log are read at once."""
 AFTER_TRACEBACK = 3
 """How many lines may follow the frames of a traceback that ended the server, with its message."""
 
@@ -45,6 +48,8 @@ def crash_line(lines: Sequence[str]) -> int | None:
         is_near = place >= len(lines) - NEAR
         if has(Sign.DEATH, line) or (is_near and has(Sign.DEATH_AT_THE_END, line)):
             return place
+        if has(Sign.GO_DEATH, line) and is_panic_at_exit(lines, place):
+            return place
     for place in range(max(1, len(lines) - AFTER_TRACEBACK), len(lines)):
         frames = lines[max(0, place - 2) : place]
         is_message = lines[place - 1].startswith("  ") and not lines[place].startswith(" ")
@@ -61,7 +66,7 @@ def fatal_line(lines: Sequence[str]) -> int | None:
     """
     fatal: dict[int, str] = {}
     for place in reversed(range(len(lines))):
-        if is_panic(lines[place]):
+        if is_panic_at_exit(lines, place):
             return place
         if has(Sign.FATAL, lines[place]):
             fatal[place] = _NUMBERS.sub(r"\1", lines[place])
@@ -119,11 +124,27 @@ def panics(log: Path) -> Mapping[str, int]:
     first: dict[str, str] = {}
     counts: Counter[str] = Counter()
     with suppress(OSError), log.open(encoding="utf-8", errors="replace") as file:
-        for pair in pairwise(chain(file, [""])):
-            if is_panic(pair[0]):
-                place = _NUMBERS.sub(r"\1", quoted(pair[0]))
-                counts[first.setdefault(place, quoted_at(pair, 0))] += 1
+        for lines, place in _with_neighbours(file):
+            if is_panic(lines, place):
+                words = _NUMBERS.sub(r"\1", quoted(lines[place]))
+                counts[first.setdefault(words, quoted_at(lines, place))] += 1
     return counts
+
+
+def _with_neighbours(log: Iterator[str]) -> Iterator[tuple[Sequence[str], int]]:
+    """Each line of a long log, as an index into a part that also has its stack."""
+    lines: list[str] = []
+    place = 0
+    while more := [*islice(log, PART_LINES)]:
+        lines += more
+        while place < len(lines) - GO_REACH:
+            yield lines, place
+            place += 1
+        done = max(0, place - STACK_REACH)
+        lines = lines[done:]
+        place -= done
+    for rest in range(place, len(lines)):
+        yield lines, rest
 
 
 def quoted(line: str, longest: int = LONGEST_LINE) -> str:

@@ -23,15 +23,17 @@ _BEGINNING_BYTES = 1 << 14
 STACK_LINES = 12
 """How many lines of a report may pass before it names a place in the source."""
 
-_UNDEFINED = r"\S+:\d+:\d+: runtime error: "
+_UNDEFINED = r"\S*[A-Za-z]:\d+:\d+: runtime error: "
 _HEAD = re.compile(
-    r"WARNING: DATA RACE"
-    r"|(WARNING|ERROR): \w+Sanitizer: .+?(?= \(pid=| on (unknown )?(address|0x)|$)"
+    r"WARNING: DATA RACE(?! *\w)"
+    r"|(?<=\d==)(WARNING|ERROR): \w+Sanitizer: .+?(?= \(pid=| on (unknown )?(address|0x)|$)"
+    r"|WARNING: \w+Sanitizer: .+?(?= \(pid=\d+\))"
     rf"|(?<!\S){_UNDEFINED}[^:\n]{{,100}}"
     r"|(?<=\d== )(Invalid (read|write|free)|Possible data race|.*uninitialised (value|byte)"
     r"|Mismatched free|Source and destination overlap|Jump to the invalid address"
     r"|.*unaddressable byte|Argument .* has a fishy|Conflicting (load|store))"
 )
+"""The first line of a report. That of a sanitizer has its process id, or a place in the source."""
 _HINTS = re.compile("DATA RACE|Sanitizer|runtime error|== ")
 """Every head has one of these texts. Looking for them is much faster."""
 _END = re.compile(r"^(SUMMARY: \w+Sanitizer|={18}$)")
@@ -89,6 +91,14 @@ def reports_among(files: Iterable[Path]) -> bytes:
     return kept
 
 
+def excerpts(output: str) -> dict[str, str]:
+    """The beginning of each different report in some output, by its words without numbers."""
+    if not _HINTS.search(output):
+        return {}
+    found = _with_stacks(iter(output.splitlines(keepends=True)))
+    return {_NUMBERS.sub("", _words(head, stack)): head + "".join(stack) for head, stack in found}
+
+
 def reports(log: Path) -> Mapping[str, int]:
     """Counts the reports by their kind and their first place in the server's source.
 
@@ -103,11 +113,16 @@ def _counted(log: Path, first: dict[str, str]) -> Counter[str]:
     counts: Counter[str] = Counter()
     with suppress(OSError), log.open(encoding="utf-8", errors="replace") as file:
         for head, stack in _with_stacks(file):
-            places = (place for line in stack for place in _PLACE.findall(line))
-            place = next((place for place in places if not OF_RUNTIME.search(place)), "")
-            words = f"“{head}” at {place}" if place and not _PLACE.match(head) else f"“{head}”"
+            words = _words(head, stack)
             counts[first.setdefault(_NUMBERS.sub("", words), words)] += 1
     return counts
+
+
+def _words(line: str, stack: Sequence[str]) -> str:
+    head = _head(line)
+    places = (place for frame in stack for place in _PLACE.findall(frame))
+    place = next((place for place in places if not OF_RUNTIME.search(place)), "")
+    return f"“{head}” at {place}" if place and not _PLACE.match(head) else f"“{head}”"
 
 
 def _head(line: str) -> str:
@@ -118,10 +133,10 @@ def _head(line: str) -> str:
 def _with_stacks(lines: Iterator[str]) -> Iterator[tuple[str, list[str]]]:
     head, stack = "", list[str]()
     for line in lines:
-        if following := _head(line):
+        if is_report(line):
             if head:
                 yield head, stack
-            head, stack = following, []
+            head, stack = line, []
         elif head and len(stack) < STACK_LINES:
             stack.append(line)
     if head:

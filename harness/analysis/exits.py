@@ -37,7 +37,8 @@ from harness.analysis.crash_log import (
     telling_line,
 )
 from harness.analysis.detectors import ends_with_halt, ends_with_report, is_report
-from harness.analysis.log_entries import is_panic
+from harness.analysis.log_entries import names_panic
+from harness.analysis.panics import is_panic_at_exit
 from harness.analysis.report_places import place_of, place_of_crash
 from harness.analysis.signals import fatal_signal, is_deliberate, may_be_on_purpose
 from harness.core.cluster import Cluster
@@ -154,6 +155,13 @@ class Exited:
         return self.is_bug or self.was_halted or crash_line(self.lines) is not None
 
     @property
+    def is_orderly(self) -> bool:
+        """Whether the server has chosen to exit, and not because of a broken assumption."""
+        if self.signal or self.has_crashed:
+            return False
+        return not (self.lines and is_panic_at_exit(self.lines, exit_line(self.lines)))
+
+    @property
     def gave_up(self) -> bool:
         """Whether the last message has a reason for which some systems exit on purpose.
 
@@ -165,17 +173,19 @@ class Exited:
         if (crash := crash_line(self.lines)) is not None:
             return is_crash_by_design(quoted_at(self.lines, crash))
         reason = quoted(self.lines[exit_line(self.lines)])
-        if signal and is_panic(reason):  # A logging library has aborted after a failed check.
+        if signal and names_panic(reason):  # A logging library has aborted after a failed check.
             return is_crash_by_design(reason)
         return is_by_design(f"{reason} {self.lines[-1]}")
 
 
 RULES: Sequence[tuple[Callable[[Exited, Setting], bool], str]] = (
+    (lambda exited, _: exited.was_halted, CRASH),
     (lambda exited, setting: setting.only_refused_writes and exited.is_bug, CRASH),
     (lambda _, setting: setting.was_hit, EXPECTED),
     (lambda exited, setting: setting.lost_service and not exited.is_bug, EXPECTED),
     (lambda _, setting: setting.stays_up, CRASH),
     (lambda exited, setting: exited.gave_up and setting.was_disturbed, EXPECTED),
+    (lambda exited, setting: setting.misses_peer and exited.is_orderly, EXPECTED),
     (lambda exited, _: exited.gave_up, UNEXPLAINED),
     (lambda exited, setting: setting.may_be_job and exited.exit_code == 0, UNEXPLAINED),
     (lambda exited, _: exited.has_crashed, CRASH),

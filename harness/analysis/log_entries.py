@@ -14,6 +14,10 @@ from harness.core.units import SECOND
 RECENT_NS = 10 * SECOND
 """A message is new at a moment if its first entry is at most this far away."""
 TRACEBACK = "Traceback (most"
+SEGMENTATION_FAULT = r"Segmentation fault(?! (?!at 0x)[a-z])"
+"""As shells and runtimes report it. In a sentence, another word would follow."""
+C_ASSERTION = r"Assertion [`'\"].*['\"] failed"
+_TERMINATE = r"terminate called (after|without|recursively)"
 
 
 def _level_pattern(names: str, letter: str) -> str:
@@ -28,27 +32,38 @@ def _level_pattern(names: str, letter: str) -> str:
 class Sign(StrEnum):
     """The patterns by which languages and logging libraries report trouble.
 
-    :mod:`harness.analysis.crash_log` decides verdicts by them, except by the last two.
+    :mod:`.crash_log` and :mod:`.panics` decide verdicts by them, except by the last two.
     """
 
     DEATH = (
-        r"^panic: |^fatal error: |^SIG(SEGV|BUS|ILL|ABRT): "  # Go
-        r"|^Fatal Python error: |A fatal error has been detected by the Java Runtime"
+        r"^Fatal Python error: |A fatal error has been detected by the Java Runtime"
         r"|crashed by signal|=== ASSERTION FAILED ==="  # Redis
         r"|^==\d+==ERROR: \w+Sanitizer"
     )
     """No server survives these lines. The stacks of all threads may follow them."""
+    GO_DEATH = r"^panic: |^fatal error: |^SIG(SEGV|BUS|ILL|ABRT): "
+    """The same, but only with a stack, because an ordinary line can begin like this."""
     DEATH_AT_THE_END = (
         r"thread '.*' (\(\d+\) )?panicked at|^Exception in thread \"main\"|^Unhandled exception\b"
-        r"|^Node\.js v\d|terminate called|Assertion .* failed|Segmentation fault|core dumped"
-        r"|Invariant failure"
+        rf"|^Node\.js v\d|{_TERMINATE}|{C_ASSERTION}|{SEGMENTATION_FAULT}|\(core dumped\)"
+        r"|Invariant failure\b"
     )
-    PANIC = _level_pattern("panic", "P") + (
-        r"|\bpanicked at\b|(^|[\s\"])panic(: | serving )|\bAssertionError\b|\bTRAP: "
-        r"|(?i:\bassert(ion)?\b.{0,200}\bfail(ed|ure)\b|\b(failed|fatal) assert)|\bCheck failed: "
-        r"|Invariant failure|Segmentation fault|terminate called"
+    PANIC = (
+        r"(^|[\s\[])PANIC(:  |[\]\t])"  # The level of an entry, as a word or as a field.
+        r"|(?<![\w-])(?i:(level|severity)\"?[=:] ?\"?panic\b.*\b(msg|message)\b)"
+        r"|thread '.*' (\(\d+\) )?panicked at|\bpanicked at .*\.rs:\d"
+        rf"|\bTRAP: (failed Assert|\w+\()|{C_ASSERTION}|{SEGMENTATION_FAULT}|{_TERMINATE}"
     )
     """A broken assumption of a program. It may survive that, for example in a thread."""
+    ASSERTION = (
+        r"\bAssertionError(:| \[|\s*$|\\n)|(^|\] |# )Check failed: |Invariant failure\b"
+        r"|(?i:\b(failed|fatal) assert(ion)?\b"
+        r"|\bassert(ion)?(:? ?[`'\"(\[].{0,200}[`'\")\]])? (has )?fail(ed|ure)\b"
+        r"|\bassert(ion)?\b.{0,200}\bfailed (at|in) \S+:\d)"
+    )
+    """The same, if the line has a place in the source or a stack."""
+    NAMED_PANIC = r"(^|[\s\"\[])(panic(: | serving )|PANIC\b)"
+    """The same, if the line has a stack."""
     FATAL = _level_pattern("fatal|ftl|crit|critical|emerg", "F") + "|^Kernel pid terminated"
     WARNING = _level_pattern("warn|warning|wrn", "W") + r"|\d W \| |\d\.\d{3} # "
     ERROR = _level_pattern("error|err|severe", "E")
@@ -101,15 +116,16 @@ def has(sign: Sign, line: str) -> bool:
     return re.search(sign, line) is not None
 
 
-def is_panic(line: str) -> bool:
-    """Whether a line reports a panic, a failed assertion or a fatal signal."""
+def names_panic(line: str) -> bool:
+    """Whether a line has the words of a panic. :mod:`.panics` decides whether it reports one."""
+    signs = Sign.PANIC, Sign.DEATH, Sign.GO_DEATH, Sign.ASSERTION, Sign.NAMED_PANIC
     has_hint = _PANIC_HINTS.search(line.lower()) is not None
-    return has_hint and (has(Sign.PANIC, line) or has(Sign.DEATH, line))
+    return has_hint and any(has(sign, line) for sign in signs)
 
 
 def level_of(line: str) -> Level:
     """The level that a line has without its neighbours."""
-    if is_panic(line) or line.startswith((TRACEBACK, "Exception in thread")):
+    if names_panic(line) or line.startswith((TRACEBACK, "Exception in thread")):
         return Level.CRASH
     if has(Sign.FATAL, line):
         return Level.FATAL

@@ -35,6 +35,11 @@ AFTERMATH_NS = 10 * SECOND
 """An outage that begins this soon after a fault is part of the recovery from it."""
 
 
+def is_served_by(call: Operation, node: str) -> bool:
+    """Whether the server of a node has carried out a call."""
+    return call.node == node and call.outcome is Outcome.OK and not call.call.function.local
+
+
 def kind_of(call: Call) -> str | None:
     """:data:`READ`, :data:`WRITE`, or None if a failure of the call says nothing about service."""
     return READ if only_reads(call) else WRITE if call.function.shows_writes else None

@@ -6,6 +6,8 @@ import re
 from collections.abc import Sequence
 
 from harness.analysis.crash_log import NEAR, fatal_line
+from harness.analysis.detectors import is_report
+from harness.analysis.log_entries import C_ASSERTION, SEGMENTATION_FAULT
 
 ABORT = "SIGABRT"
 SIGNALS = {4: "SIGILL", 5: "SIGTRAP", 6: ABORT, 7: "SIGBUS", 8: "SIGFPE", 11: "SIGSEGV"}
@@ -23,9 +25,8 @@ _DISK_ERROR = re.compile(
     r"|\b(ENOSPC|EIO|EROFS)\b",
     re.IGNORECASE,
 )
-_BUG = re.compile(
-    r"Assertion .* failed|double free|^(free|malloc|realloc)\(\): |stack smashing|Sanitizer"
-)
+_BUG = re.compile(rf"{C_ASSERTION}|double free|^(free|malloc|realloc)\(\): |stack smashing")
+_SEGMENTATION_FAULT = re.compile(SEGMENTATION_FAULT)
 
 
 def fatal_signal(exit_code: int | None, lines: Sequence[str]) -> str:
@@ -37,14 +38,12 @@ def fatal_signal(exit_code: int | None, lines: Sequence[str]) -> str:
     code = exit_code or 0
     name = SIGNALS.get(-code if code < 0 else code - SHELL_OFFSET, "")
     # A start script can hide the exit code, but its shell reports the crash.
-    return name or (
-        "SIGSEGV" if any("Segmentation fault" in line for line in lines[-NEAR:]) else ""
-    )
+    return name or ("SIGSEGV" if any(map(_SEGMENTATION_FAULT.search, lines[-NEAR:])) else "")
 
 
 def may_be_on_purpose(signal: str, lines: Sequence[str]) -> bool:
     """Whether a signal comes from abort(3), and the log shows no bug that has led to it."""
-    return signal == ABORT and not any(map(_BUG.search, lines))
+    return signal == ABORT and not any(_BUG.search(line) or is_report(line) for line in lines)
 
 
 def is_deliberate(signal: str, lines: Sequence[str]) -> bool:

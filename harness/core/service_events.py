@@ -36,6 +36,8 @@ class Setting:
         only_refused_writes: whether these faults have only made writes fail, and changed no data.
         lost_service: whether a fault has disturbed another service in the last 30 s, or 5 s if
             the server has replicas.
+        misses_peer: whether a fault has just kept another server from it, and it is started again
+            without an operator. The checks withdraw this if the server has never returned.
         stays_up: whether the target promises that its servers never exit.
         may_be_job: whether it may be a program that ends when its work is done.
         was_disturbed: whether any fault was in force in the last 30 s.
@@ -55,6 +57,7 @@ class Setting:
     may_be_cut_off: bool = False
     is_doubtful: bool = False
     shortage: Shortage = ""
+    misses_peer: bool = False
 
 
 @dataclass(frozen=True, slots=True)

@@ -17,7 +17,7 @@ from harness.analysis.operation_context import end_of, leaders_at
 from harness.analysis.reachability import spared_majority
 from harness.analysis.walk_suspects import scenes_before
 from harness.core.faults import PART_OF, FaultRecord
-from harness.core.findings import FAILED_ASSERTION
+from harness.core.findings import DETECTED_BUG, FAILED_ASSERTION
 from harness.core.history.columns import of_form
 from harness.core.history.steps import only_reads
 from harness.core.operations import Operation, Outcome
@@ -77,7 +77,9 @@ class Course:
         if anomaly and anomaly.kind == FAILED_ASSERTION:
             is_unreachable = anomaly.detail in listed_in(record.results, UNREACHABLE)
             events[_REPORTED if is_unreachable else _evaluated(anomaly.detail)] = 1
-        if anomaly and is_report(anomaly.message or anomaly.detail) and _has_detector(record):
+        said = (anomaly.message or anomaly.detail) if anomaly else ""
+        is_detected = anomaly and (anomaly.kind == DETECTED_BUG or is_report(said))
+        if is_detected and _has_detector(record):
             events[_DETECTED] = 1
         return cls(dict(events), *_steps_before(record, anomaly))
 

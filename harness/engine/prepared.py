@@ -69,6 +69,8 @@ class PreparedRun:
     """How often the earlier runs of a suite have visited each fault point, by its name."""
     known_failures: KnownFailures | None = field(default=None, kw_only=True)
     """The failed starts that the run repairs."""
+    has_accepted: bool = field(default=False, kw_only=True)
+    """Whether the user has accepted findings of the system, so that ids decide the exit code."""
     jobs: int = field(default=1, kw_only=True)
     """How many nodes search crash states side by side."""
     replays: RunRecord | None = field(default=None, kw_only=True)

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 from harness.core.events import LOAD, PhaseBegan, RunEvent, RunStarted
 from harness.core.plan import VM
 from harness.core.protocols import Limits
-from harness.core.util.reference_counts import DEMANDED
+from harness.core.util.reference_counts import DEMANDED, Claims
 from harness.engine.prepared import Load
 
 if TYPE_CHECKING:
@@ -30,7 +30,7 @@ class Deadline(threading.Event):
 
     A run whose load has begun finishes its recovery and its final reads, which have their own time
     limits. So does a write that a walk demands. Otherwise the budget would drop just those runs in
-    which a server hangs.
+    which a server hangs. A search finishes the test of a cause if the finding may be accepted.
 
     Attributes:
         phase: the phase in which the run was cut short. Otherwise its current phase.
@@ -40,10 +40,11 @@ class Deadline(threading.Event):
         super().__init__()
         self._until, self._parent = until, parent
         self._has_cut_load = self._has_recovery = self._must_finish = False
+        self._demands: Claims[str] = Claims()
         self.phase = "set-up"
 
     def is_set(self) -> bool:
-        is_late = self.is_over() and not self._must_finish
+        is_late = self.is_over() and not (self._must_finish or self._demands.by_fault)
         return is_late or bool(self._parent and self._parent.poll())
 
     def is_over(self) -> bool:
@@ -70,9 +71,10 @@ class Deadline(threading.Event):
 
     def on_load(self, load: Load) -> None:
         """Sends this process's id to the parent, and sets the latest end of the load."""
+        self._demands = load.injector.claims.of(DEMANDED)
 
         def end() -> None:
-            if load.injector.claims.of(DEMANDED).by_fault:
+            if self._demands.by_fault:
                 asyncio.get_running_loop().call_later(POLL_S, end)
                 return
             self._has_cut_load = self.phase in LOAD

@@ -215,7 +215,7 @@ def going_on(run: Prepared, accepted: Accepted) -> Prepared:
         return run
     run = with_known_syncs(run, accepted.added_syncs(run.plan.spec))
     plan = replace(run.plan, spec=replace(run.plan.spec, keep_going=True))
-    return replace(run, plan=plan, known_failures=known_failures(plan, accepted))
+    return replace(run, plan=plan, known_failures=known_failures(plan, accepted), has_accepted=True)
 
 
 def with_known_syncs(run: Prepared, names: Collection[str]) -> Prepared:

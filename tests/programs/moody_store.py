@@ -4,11 +4,18 @@ import os
 import socket
 import sys
 import time
+from contextlib import suppress
 from pathlib import Path
 
 PORT = 8000
 OVERFLOW = "log.c:7:3: runtime error: signed integer overflow: 2147483647 + 1"
 GIVING_UP = "FATAL: the index has no such page"
+NO_PRIMARY = "the primary is not up yet"
+FIRST_WORDS = {
+    "overflows": OVERFLOW,
+    "panics": "panic: nil map [recovered]\n\ngoroutine 7 [running]:",
+    "chats": "WARNING: HtmlSanitizer: no tags\npanic: false\nassertion checks: 12 passed, 0 failed",
+}
 
 
 class Client:
@@ -40,8 +47,8 @@ def serve(folder, mood):
     (folder / "started").touch()
     if mood == "slow" and is_restart:
         time.sleep(40)
-    if mood in ("overflows", "panics"):
-        print(OVERFLOW if mood == "overflows" else "panic: nil map [recovered]", flush=True)
+    if mood in FIRST_WORDS:
+        print(FIRST_WORDS[mood], flush=True)
     listener = socket.create_server(("", PORT), backlog=64)
     for calls in range(10**6):
         if calls == 40 and not is_restart and mood == "gives-up":
@@ -59,5 +66,32 @@ def serve(folder, mood):
             link.sendall(f"{number}\n".encode())
 
 
+def forward():
+    """Passes each call to n1, and exits whenever n1 is down."""
+    with socket.create_server(("", PORT), backlog=64) as listener:
+        while True:
+            with listener.accept()[0] as link:
+                line = link.makefile("rb").readline()
+                try:
+                    with socket.create_connection(("n1", PORT)) as primary:
+                        primary.sendall(line or b"\n")
+                        answer = primary.makefile("rb").readline()
+                except OSError:
+                    sys.exit(NO_PRIMARY)
+                with suppress(OSError):
+                    link.sendall(answer)
+
+
+def main(folder, mood):
+    if mood in ("n2", "n3"):
+        forward()
+    try:
+        serve(Path(folder), mood)
+    except OSError:
+        if mood != "halts":
+            raise
+        sys.exit(OVERFLOW)
+
+
 if __name__ == "__main__":
-    serve(Path(sys.argv[1]), sys.argv[2])
+    main(*sys.argv[1:3])

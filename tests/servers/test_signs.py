@@ -41,6 +41,26 @@ def test_an_error_exit_is_a_violation_although_a_loop_restarts_the_server(tmp_pa
     assert code == ExitCode.VIOLATION and moody_store.GIVING_UP in text
 
 
+@pytest.mark.soak
+def test_a_disk_error_excuses_no_report(tmp_path):
+    options = "--nemesis=disk:io-error", "--intensity=brutal", "--time-limit=6"
+    code, text = run(tmp_path, f"{STORE} {{data}} halts", *options)
+    assert code == ExitCode.VIOLATION and "log.c:7:3" in text
+
+
+@pytest.mark.soak
+def test_ordinary_words_in_a_log_pass(tmp_path):
+    assert run(tmp_path, f"{STORE} {{data}} chats")[0] == ExitCode.VALID
+
+
+@pytest.mark.soak
+def test_a_server_may_exit_while_its_primary_is_down(tmp_path):
+    (tmp_path / "loop.sh").write_text(f'while :; do {STORE} "$@"; sleep 0.2; done')
+    options = "--nodes=2", "--nemesis=kill@n1", "--time-limit=15"
+    code, text = run(tmp_path, "sh loop.sh {data} {node}", *options)
+    assert code == ExitCode.VALID and moody_store.NO_PRIMARY in text, text
+
+
 def test_a_logged_panic_is_a_doubt_until_it_is_accepted(tmp_path):
     code, text = run(tmp_path, server := f"{STORE} {{data}} panics")
     (doubt,) = load_run(tmp_path / "runs/latest").ending.doubts

@@ -185,7 +185,8 @@ def test_exits_of_other_systems(
 
 
 @pytest.mark.parametrize(
-    ("line", "code"), [("panic: nil map", ExitCode.VIOLATION), ("bye", ExitCode.UNKNOWN)]
+    ("line", "code"),
+    [("panic: nil map\ngoroutine 1 [running]:", ExitCode.VIOLATION), ("bye", ExitCode.UNKNOWN)],
 )
 def test_a_supervisor_restarts_a_server_at_once(
     line: str, code: ExitCode, tmp_path: Path, monkeypatch: pytest.MonkeyPatch

@@ -1,21 +1,26 @@
 """Each defect of a store is one finding, with a tested cause and an id that never changes."""
 
 import asyncio
+from dataclasses import replace
 from pathlib import Path
+from unittest.mock import AsyncMock
 
 import pytest
 
 from harness.core.results.defects import Harm, id_of
+from harness.core.util.interruptible import STOP_POLL_S
 from harness.core.verdict import ExitCode, gravest
 from harness.optional.crashes import cases, runner
+from harness.optional.crashes.examination import Examination
 from harness.optional.crashes.search import Search
 from harness.optional.crashes.suspects import suspected_syncs
 from harness.optional.crashes.timeline import READ, START, WRITE, Life
 from harness.runs.deadline import Deadline
-from harness.runs.execute import run_quietly, with_known_syncs
+from harness.runs.execute import going_on, run_quietly, with_known_syncs
 from harness.runs.plan.options import spec_from
 from harness.runs.plan.prepare import prepare, prepare_again
 from harness.runs.triage.steps import triage
+from harness.suite_results.accepted import NOTHING, Accepted, Entry, entries_for
 from tests.programs import flawed_log
 
 pytestmark = pytest.mark.netns
@@ -42,14 +47,15 @@ def search(tmp_path, monkeypatch):
     monkeypatch.setattr("harness.optional.crashes.steps.SHORTEST_WAIT_S", 30)
     monkeypatch.setattr("harness.optional.crashes.search.repetition", lambda *_: ())
 
-    def run(*defects, errors=None, seed=1, stop=None, syncs=()):
+    def run(*defects, errors=None, seed=1, stop=None, syncs=(), accepted=NOTHING):
         monkeypatch.setattr(cases, "ERRORS", errors or {})
         file = tmp_path / "store.py"
         file.write_text(f"DEFECTS = {defects!r}\n{Path(flawed_log.__file__).read_text()}")
         options = {"embedded": str(file), "workload": "set", "nemesis": "crash:every"}
         options |= {"time-limit": 900, "operation-timeout": 30, "seed": seed, "settled": True}
         prepared = with_known_syncs(prepare(spec_from(options)), syncs)
-        return triage(run_quietly(prepared, tmp_path / "runs", stop=stop))
+        prepared = replace(going_on(prepared, accepted), on_load=stop and stop.on_load)
+        return triage(run_quietly(prepared, tmp_path / "runs", stop=stop), accepted)
 
     return run
 
@@ -67,8 +73,9 @@ def test_a_loss_at_each_restart_is_traced_to_the_answer(search):
     assert_found(search("writes late"), "writes late")
 
 
-def test_a_violation_counts_although_the_budget_ends_during_its_examination(search, monkeypatch):
+def test_a_violation_that_was_stopped_in_its_examination_can_be_accepted(search, monkeypatch):
     stop = Deadline()
+    diagnose = Search._diagnose
 
     async def examine_for_ever(*_, **__):
         monkeypatch.setattr(stop, "is_over", lambda: True)
@@ -78,6 +85,29 @@ def test_a_violation_counts_although_the_budget_ends_during_its_examination(sear
     ending = search("writes late", stop=stop).ending
     assert ending.exit_code is ExitCode.VIOLATION
     assert [defect.is_tested for defect in ending.defects] == [False]
+
+    monkeypatch.setattr(Search, "_diagnose", diagnose)
+    (guess,) = ending.defects
+    accepted = Accepted((*entries_for("store", guess, [guess], "known"),))
+    (tested,) = search("writes late", accepted=accepted).ending.defects
+    assert tested.is_tested
+    assert (tested.id, tested.accepted) == (guess.id, "known")
+
+
+def test_no_limit_of_time_changes_the_id_of_an_accepted_finding(search, monkeypatch):
+    stop = Deadline()
+    diagnose = Search._diagnose
+
+    async def after_all_limits(self, *arguments, **options):
+        monkeypatch.setattr(stop, "is_over", lambda: True)
+        await asyncio.sleep(2 * STOP_POLL_S)
+        return await diagnose(self, *arguments, **options)
+
+    monkeypatch.setattr(Search, "_diagnose", after_all_limits)
+    entry = Entry(id_of("store", FINDINGS["writes late"][0]), reason="known")
+    record = search("writes late", stop=stop, accepted=Accepted((entry,)))
+    assert_found(record, "writes late")
+    assert record.ending.is_accepted
 
 
 @pytest.mark.soak  # A sync by any other program on the machine saves the data.
@@ -118,8 +148,8 @@ def test_two_defects_are_two_findings(search, defects):
 
 
 @pytest.mark.soak
-def test_a_known_sync_keeps_its_id_without_time_for_an_examination(search, monkeypatch):
-    monkeypatch.setattr(Search, "_is_overdue", lambda _: True)
+def test_a_known_sync_keeps_its_id_if_the_examination_finds_nothing(search, monkeypatch):
+    monkeypatch.setattr(Examination, "diagnose", AsyncMock(return_value=None))
     defect = "no sync of the copy"
     assert {one.is_tested for one in search(defect).ending.defects} == {False}
     assert_found(search(defect, syncs=[FINDINGS[defect][0]]), defect)

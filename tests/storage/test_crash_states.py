@@ -5,6 +5,7 @@ import sys
 import tarfile
 from dataclasses import replace
 from io import BytesIO
+from unittest.mock import AsyncMock
 
 import pytest
 
@@ -16,6 +17,7 @@ from harness.core.results.crash_findings import CRASH_STATES, START_FILE
 from harness.core.values import thaw
 from harness.core.verdict import ExitCode
 from harness.optional.crashes import cases, description, runner
+from harness.optional.crashes.examination import Examination
 from harness.optional.crashes.servers import SLOW_SYNC_NS
 from harness.optional.crashes.timeline import BESIDE, FILL, READ, START, STOP, WRITE
 from harness.runs.execute import run_quietly
@@ -154,6 +156,14 @@ class Store:
         os.write(self.other, b"x")
         self.pages.seek(self.pages.find(bytes(1), 0))
         self.pages.write(json.dumps([key, element]).encode() + b"\\n")
+"""
+REPORTING = """
+def start(self, node, start=Store.__init__):
+    if pathlib.Path(node.data, "new").exists():
+        print("a.c:4:9: runtime error: index -1 out of bounds", flush=True)
+    start(self, node)
+
+Store.__init__ = start
 """
 ROTATING = """
 def add(self, key, element, add=Store.add, calls=[]):
@@ -393,10 +403,17 @@ def test_two_missing_syncs_in_a_row_are_both_tested(search):
 
 @pytest.mark.usefixtures("staging")
 def test_a_guess_names_all_folders_that_have_lost_changes(search, monkeypatch):
-    monkeypatch.setattr(runner.Search, "_is_overdue", lambda _: True)
+    monkeypatch.setattr(Examination, "diagnose", AsyncMock(return_value=None))
     record = search("none", settled=True)
     assert causes(record) == ["perhaps a missing sync of the folder locks"]
     assert "changes of the folder locks and the data folder." in record.crash.advice[0]
+
+
+def test_a_report_counts_although_the_library_survives_each_state(search, monkeypatch):
+    monkeypatch.setattr(f"{__name__}.LIBRARY", LIBRARY + REPORTING)
+    record = search("none", settled=True)
+    assert record.ending.exit_code is ExitCode.VIOLATION
+    assert "a.c:4:9: runtime error: index -1" in record.ending.sentence
 
 
 @pytest.mark.soak
@@ -520,10 +537,9 @@ def test_a_failed_sync_states_that_its_pages_are_dropped(search, monkeypatch):
 
 
 @pytest.mark.soak
-def test_an_overdue_search_blames_no_needless_error(search, monkeypatch):
+def test_a_search_blames_no_needless_error(search, monkeypatch):
     monkeypatch.setattr(f"{__name__}.LIBRARY", LIBRARY + NEEDING_A_SHUTDOWN)
     monkeypatch.setattr(runner, "recorded_lives", lambda *_: [(WRITE, STOP), (START, READ)])
-    monkeypatch.setattr("harness.optional.crashes.search.Search._is_overdue", lambda _: True)
     found = causes(search("none", {"write": ("full", "io-error")}, settled=True))
     assert found and not any("a failed" in cause or "error" in cause for cause in found)
 

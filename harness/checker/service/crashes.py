@@ -7,10 +7,11 @@ from dataclasses import replace
 
 from harness.analysis.crash_log import quoted, telling_line
 from harness.analysis.exits import CRASH, EXPECTED, UNEXPLAINED, Exited, exit_words, kind_of_exit
+from harness.analysis.service import is_served_by
 from harness.core import findings
 from harness.core.effects import Effect
 from harness.core.protocols import Evidence, Limits
-from harness.core.service_events import Recovery, ServerExit, events_of, last_of
+from harness.core.service_events import Ended, Recovery, ServerExit, events_of, last_of
 from harness.core.values import Value, freeze
 from harness.core.verdict import CRASHES, REMARK, Anomaly, CheckResult, Doubt, Sign, Verdict
 
@@ -41,6 +42,10 @@ class CrashCheck:
                 f"{_first(followed)}, after {followed[0].follows} had disturbed another service. "
                 "It was started again, as a supervisor would do."
             )
+        elif waiting := [one for one in by_kind[EXPECTED] if one.setting.misses_peer]:
+            figures[REMARK] = (
+                f"{_first(waiting)}, while a fault kept another server from it. It returned."
+            )
         doubts = _doubts(by_kind[UNEXPLAINED], crashes, last_of(evidence.events, Recovery))
         if crashes:
             anomalies = tuple(map(_anomaly, crashes[:SHOWN]))
@@ -54,7 +59,7 @@ class CrashCheck:
 
 
 def exits_of(evidence: Evidence) -> list[ServerExit]:
-    """The exits of a run, with the effects that their faults have recorded at their end."""
+    """The exits of a run, with what only its end shows: the effects of faults, and returns."""
     faults = {fault.id: fault for fault in evidence.faults}
 
     def only_refuses_writes(name: str, node: str) -> bool:
@@ -63,9 +68,21 @@ def exits_of(evidence: Evidence) -> list[ServerExit]:
         effects = {span.kind for span in fault.spans(node=node)} if fault else set()
         return Effect.DISK_FAILING in effects and effects.isdisjoint(_CHANGE_DATA)
 
+    recovery = last_of(evidence.events, Recovery)
+
+    def has_returned(ended: Ended) -> bool:
+        if recovery and not recovery.error and ended.at_ns < recovery.until_ns:
+            return True
+        calls = reversed(evidence.history.operations)
+        return any(is_served_by(call, ended.node) and call.start > ended.at_ns for call in calls)
+
     def completed(one: ServerExit) -> ServerExit:
         is_mild = all(only_refuses_writes(name, one.ended.node) for name in one.hit_by)
-        setting = replace(one.setting, only_refused_writes=bool(one.hit_by) and is_mild)
+        setting = replace(
+            one.setting,
+            only_refused_writes=bool(one.hit_by) and is_mild,
+            misses_peer=one.setting.misses_peer and has_returned(one.ended),
+        )
         return replace(one, setting=setting)
 
     latest = {one.number: one for one in events_of(evidence.events, ServerExit)}

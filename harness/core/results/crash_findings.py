@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable
-from dataclasses import dataclass, fields
+from dataclasses import dataclass, field, fields
 from typing import Any
 
 from harness.core.operations import Complete, Invoke
@@ -56,6 +56,7 @@ class Diagnosis:
         is_of_new_node: whether the server did not serve, but had never acknowledged a write.
         added_syncs: those that simulate the fix in a live run (:class:`harness.core.plan.Plan`).
         former_key: for a missing sync of a folder, the operation that needs it.
+        guesses: the keys that it would have had if its test had been cut short.
     """
 
     title: str
@@ -67,6 +68,7 @@ class Diagnosis:
     is_of_new_node: bool = False
     added_syncs: tuple[str, ...] = ()
     former_key: str = ""
+    guesses: tuple[str, ...] = field(default=(), compare=False)
 
     @property
     def label(self) -> str:
@@ -103,8 +105,8 @@ def listed_findings(results: Iterable[CheckResult]) -> list[ListedFinding]:
 
 
 def _diagnosis(stored: dict[str, Any]) -> Diagnosis:
-    known = {field.name: stored[field.name] for field in fields(Diagnosis) if field.name in stored}
-    for name in ("faults", "added_syncs"):
+    known = {one.name: stored[one.name] for one in fields(Diagnosis) if one.name in stored}
+    for name in ("faults", "added_syncs", "guesses"):
         known[name] = tuple(stored.get(name, ()))
     return Diagnosis(**known)
 

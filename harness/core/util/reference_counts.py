@@ -22,7 +22,10 @@ NO_WRITES = "only reads"
 NO_SAMPLES = "no samples"
 """The kind for nodes whose answers may get lost, so that the engine must not ask for the leader."""
 DEMANDED = "demanded"
-"""The kind for nodes that owe a write. The load must not end, because that would heal them."""
+"""The kind for nodes that owe a write, or on which the cause of a violation is being tested.
+
+The budget does not end such a run, because that would lose the result.
+"""
 MAY_EXIT = "may exit"
 """The kind for servers that have a reason to exit until the fault ends, such as a full disk.
 

@@ -14,6 +14,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field, replace
 
 from harness.analysis.exits import EXPECTED, Exited, exit_words, kind_of_exit
+from harness.analysis.service import is_served_by
 from harness.core.cluster import ExplainsExits, Supervised
 from harness.core.cluster.node_logs import log_size
 from harness.core.cluster.services import possible_jobs, service_names
@@ -21,7 +22,6 @@ from harness.core.effects import Effect
 from harness.core.errors import DiskFull, EnvironmentFailure
 from harness.core.faults import FaultRecord
 from harness.core.history.columns import FOREVER
-from harness.core.operations import Operation, Outcome
 from harness.core.protocols import StaysUp
 from harness.core.service_events import ServerExit, Setting, Shortage
 from harness.core.traits import NemesisTraits
@@ -46,6 +46,14 @@ _OF_A_CRASH = frozenset(
         Effect.RESTARTED,
         Effect.CONFINED,
     }
+)
+_OUT_OF_SERVICE = (
+    Effect.DOWN,
+    Effect.RESTARTED,
+    Effect.PAUSED,
+    Effect.INTERRUPTED,
+    Effect.SYNCS_HELD,
+    Effect.DISK_FAILING,
 )
 
 
@@ -98,9 +106,11 @@ class Exits:
         follows = "" if hit_by or exited.is_bug else self._disturbed_by(node)
         started_ns = started_ns or max((at_ns for at_ns, _ in self._of(node)), default=0)
         has_started = not started_ns or self.has_served(node, started_ns)
+        is_retried = restarted or isinstance(processes, Supervised) or not has_started
         setting = Setting(
             was_hit=bool(hit_by),
             lost_service=bool(follows),
+            misses_peer=is_retried and self._misses_peer(node),
             stays_up=isinstance(target, StaysUp) and target.stays_up,
             may_be_job=exit_code == 0 and node in possible_jobs(cluster),
             was_disturbed=self.injector.is_delayed
@@ -174,6 +184,21 @@ class Exits:
         is_beginning = bool(injector.started.keys() - injector.records.keys())
         return is_beginning or 2 * len(down - {node}) >= len(injector.cluster.nodes)
 
+    def _misses_peer(self, node: str) -> bool:
+        """Whether a fault keeps another server from this one, or that server is not back yet."""
+        if self.injector.claims.of(Effect.DOWN).of_others("") - {
+            node
+        }:  # A kill may have no record yet.
+            return True
+        for fault in ordinary_faults([*self.injector.records.values()]):
+            links = (link for span in fault.spans(Effect.CUT) for link in span.links)
+            peers = {end for link in links if node in link for end in link}
+            peers.update(fault.nodes_with(*_OUT_OF_SERVICE))
+            for peer in peers - {node}:
+                if self._is_recent(fault.id, LATE_EXIT_NS) or self._still_fails(peer, fault.id):
+                    return True
+        return False
+
     def _hit_by(self, node: str) -> tuple[str, ...]:
         """The faults that have given this server a reason to exit."""
         late_ns = 0 if self.exact else LATE_EXIT_NS
@@ -224,7 +249,7 @@ class Exits:
     def has_served(self, node: str, since_ns: int) -> bool:
         """Whether a node has answered a call that began after a time."""
         calls = reversed(self.injector.journal.operations)
-        return any(_serves(call, node) and call.start > since_ns for call in calls)
+        return any(is_served_by(call, node) and call.start > since_ns for call in calls)
 
     def _record_of(self, fault: str) -> FaultRecord | None:
         """A part such as ``U1.2`` may have only the record of its whole fault."""
@@ -242,7 +267,7 @@ class Exits:
         """When a server first exited without a reason, and then served no more. Else FOREVER."""
         times = (at_ns for at_ns, kind in self._of(node) if kind != EXPECTED)
         answers = (
-            call for call in reversed(self.injector.journal.operations) if _serves(call, node)
+            call for call in reversed(self.injector.journal.operations) if is_served_by(call, node)
         )
         served_ns = next((call.start for call in answers), 0)
         return next((at_ns for at_ns in times if at_ns >= served_ns), FOREVER)
@@ -251,7 +276,3 @@ class Exits:
         """The nodes whose latest exit had a harmless reason. An operator would restart them."""
         latest = {one.ended.node: kind for one, kind in zip(self.found, self._kinds, strict=True)}
         return {node for node, kind in latest.items() if kind == EXPECTED}
-
-
-def _serves(call: Operation, node: str) -> bool:
-    return call.node == node and call.outcome is Outcome.OK and not call.call.function.local

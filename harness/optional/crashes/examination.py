@@ -9,12 +9,13 @@ is still needed decides which repairs are tried:
 - A kill: earlier moments. The event after the last harmless one has opened a window. That is a file
   operation which must be atomic with later ones, or an answer that came too early.
 - A disk error: a crash in the place of the server's reaction.
+
+The number of trials is limited, but their time is not, because the cause gives a finding its id.
 """
 
 from __future__ import annotations
 
 from collections.abc import Collection
-from contextlib import suppress
 from dataclasses import replace
 from itertools import pairwise
 
@@ -32,7 +33,7 @@ from harness.optional.crashes import diagnoses
 from harness.optional.crashes.cases import LAST_LIFE, Case
 from harness.optional.crashes.causes import is_violation
 from harness.optional.crashes.diagnoses import Site
-from harness.optional.crashes.reduction import Overdue, Reduction
+from harness.optional.crashes.reduction import Reduction
 from harness.optional.crashes.timeline import END, START, WRITE, Life, Timeline
 
 NEAR = 4
@@ -50,10 +51,8 @@ class Examination(Reduction):
     async def diagnose(self, *, syncs: bool) -> Diagnosis | None:
         """The tested cause of :attr:`last`, which may change. None if no repair has helped."""
         self.syncs = syncs
-        with suppress(Overdue):
-            await self.reduce(syncs=syncs)
-            return await self._cause()
-        return None
+        await self.reduce(syncs=syncs)
+        return await self._cause()
 
     async def known_cause(self, known: Collection[str]) -> Diagnosis | None:
         """The missing sync among some ``known`` ones that removes the failure as it is.
@@ -242,11 +241,10 @@ class Examination(Reduction):
     async def _closing(self, depth: int, position: int) -> FileOperation | None:
         """The operation after which a kill is harmless again, if it comes soon."""
         crashed, after = self.last.lineage()[depth - 1 : depth + 1]
-        with suppress(Overdue):
-            for at in range(position, min(position + NEAR, len(crashed.files))):
-                later = replace(after.life, state=CrashState(at + 1), is_early=False)
-                if await self.passes(self.varied(depth, later)):
-                    return crashed.files[at]
+        for at in range(position, min(position + NEAR, len(crashed.files))):
+            later = replace(after.life, state=CrashState(at + 1), is_early=False)
+            if await self.passes(self.varied(depth, later)):
+                return crashed.files[at]
         return None
 
     async def _of_early_answer(self, crashed: Timeline, position: int) -> Diagnosis | None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from harness.analysis.detectors import excerpts
 from harness.core.capabilities.crash_states import KILL, CrashState, SavedLog
 from harness.core.errors import EnvironmentFailure
 from harness.core.verdict import Verdict
@@ -47,6 +48,9 @@ async def carry_out(servers: Servers, timeline: Timeline, *, patient: bool) -> S
     failure = timeline.failure
     if violation and not (failure and failure.result.verdict is Verdict.INVALID):
         timeline.failure = Failure(violation, is_certain=True)
+    if not timeline.failure:
+        for output in timeline.output:
+            servers.reports.update(excerpts(output.text))
     return await save_logs(servers, timeline)
 
 

@@ -18,10 +18,6 @@ MOST_MILDER = 12
 """How many milder states are tried in the place of one that has failed."""
 
 
-class Overdue(Exception):
-    """There is no time for further trials."""
-
-
 class Reduction:
     """A failure, and trials of its variations.
 
@@ -36,11 +32,10 @@ class Reduction:
         servers: Servers,
         last: Timeline,
         attempt: Callable[[Case, Timeline, bool], Awaitable[Timeline]],
-        is_overdue: Callable[[], bool],
     ) -> None:
         """``attempt`` gets a case, a timeline whose logs must stay, and whether to be patient."""
         self.servers, self.last = servers, last
-        self._attempt, self._is_overdue = attempt, is_overdue
+        self._attempt = attempt
 
     def varied(self, depth: int, life: Life, base: Timeline | None = None) -> Case:
         """The failure with another life at a depth of its lineage."""
@@ -48,14 +43,8 @@ class Reduction:
         later = (timeline.life for timeline in lineage[depth + 1 :])
         return Case(base or lineage[depth - 1], (life, *later))
 
-    async def trial(self, case: Case, *, is_needed: bool = False) -> Timeline:
-        """Carries out a case. A new kind of timeout is checked again, as it may be only slowness.
-
-        Raises:
-            Overdue: unless the trial ``is_needed``.
-        """
-        if self._is_overdue() and not is_needed:
-            raise Overdue
+    async def trial(self, case: Case) -> Timeline:
+        """Carries out a case. A new kind of timeout is checked again, in case of slowness."""
         result = await self._attempt(case, self.last, False)
         failure, known = result.failure, self.last.failure
         assert known
@@ -67,11 +56,11 @@ class Reduction:
     async def passes(self, case: Case) -> bool:
         return not (await self.trial(case)).failure
 
-    async def adopt(self, *cases: Case, is_needed: bool = False) -> bool:
+    async def adopt(self, *cases: Case) -> bool:
         """Continues with the first of these cases that fails. Returns whether there is one."""
         before, search = self.last, Search(self.last, [cases])
         while case := search.next():
-            if is_violation(result := await self.trial(case, is_needed=is_needed)):
+            if is_violation(result := await self.trial(case)):
                 self.last = search.failure = result
         return self.last is not before
 
@@ -82,9 +71,8 @@ class Reduction:
     async def reduce(self, *, syncs: bool) -> None:
         """Removes the error, weakens the crashes from the last on, and then omits the first."""
         for depth in self.depths(lambda timeline: timeline.life.error):
-            # A needless error would give the finding its name, so this trial is never too late.
             unharmed = replace(self.last.lineage()[depth].life, error=None)
-            if not await self.adopt(self.varied(depth, unharmed), is_needed=True):
+            if not await self.adopt(self.varied(depth, unharmed)):
                 await self.adopt(*self._instead_of_error(depth))
         for depth in reversed(self.depths(lambda timeline: timeline.life.state.kind != KILL)):
             if depth < len(lineage := self.last.lineage()):

@@ -9,6 +9,7 @@ from dataclasses import asdict, replace
 from itertools import accumulate
 from pathlib import Path
 
+from harness.analysis.detectors import REPORTS_FILE
 from harness.core.cluster.node_logs import save_times
 from harness.core.events import FaultChanged, LoadBegan, PhaseBegan
 from harness.core.points import LONE_STARTS
@@ -83,6 +84,9 @@ def store_search(
         )
     with folder.until_full():
         _write(runner, findings[0][0] if findings else runner.recording(), folder, done)
+        if tally.reports:
+            reports = "".join(tally.reports.values()).encode()
+            replace_file(folder.nodes / runner.run.plan.nodes[0] / REPORTS_FILE, reports)
     has_assertions = any(event.result.checker == ASSERTIONS for event in folder.measured)
     assertions = runner.search and runner.search.servers.assertions.result(done.origin_ns)
     if assertions and not has_assertions:

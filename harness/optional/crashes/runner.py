@@ -29,6 +29,7 @@ from harness.core.run import RunRecord
 from harness.core.units import SECOND
 from harness.core.util.alarm import Alarm
 from harness.core.util.interruptible import Interruptible
+from harness.core.util.reference_counts import DEMANDED
 from harness.core.util.rng import derive
 from harness.core.util.tasks import shielded
 from harness.core.verdict import Verdict
@@ -123,6 +124,8 @@ class Runner:
             self.search = search = self._search(servers, first)
             self.until = self.until or time.monotonic() + spec.time_limit_s
             load = Load(Injector(cluster, run.target, {}, journal), Pace(0, 1), asyncio.Event())
+            if run.has_accepted:
+                search.demands = load.injector.claims.of(DEMANDED)
             if run.on_load:
                 run.on_load(load)
             journal.phase("faults")
@@ -195,7 +198,8 @@ class Runner:
                 self.journal.note(f"Found: {cause}.")
             if tally.states and now_s >= due_s:
                 due_s = now_s + PROGRESS_S
-                self.journal.note(f"{tally.tried:,} of {tally.states:,} crash states")
+                testing = ". Testing the cause of a violation" if tally.all_unexamined else ""
+                self.journal.note(f"{tally.tried:,} of {tally.states:,} crash states{testing}")
 
     @asynccontextmanager
     async def _on_other_cores(self, is_useful: bool) -> AsyncIterator[None]:

@@ -11,7 +11,7 @@ from harness.core.capabilities.crash_states import KILL, NAMES, UNSYNCED, CrashS
 from harness.core.results.causes import NEVER_SYNCS
 from harness.core.results.crash_findings import Diagnosis
 from harness.core.results.outcome import MORE_TIME
-from harness.core.units import SECOND
+from harness.core.util.reference_counts import Claims
 from harness.core.util.rng import derive
 from harness.core.verdict import UNJUDGED, CheckResult, Verdict
 from harness.optional.crashes import spans
@@ -51,6 +51,7 @@ from harness.optional.crashes.timeline import (
     Timeline,
 )
 
+EXAMINATION = "examination"
 FEWEST_STARTS = 5
 """A suite gives up a search whose time limit allows fewer starts."""
 DATA_OUTSIDE = (
@@ -70,7 +71,9 @@ class Search:
         self.servers, self.recording = servers, [first]
         self._rng = derive(servers.run.plan.spec.seed, "crash states")
         self._queue = Queue(self._rng, servers.run.visits, share)
-        self.tally = Tally(points=self._queue.visits, remarks=servers.remarks)
+        self.tally = Tally(
+            points=self._queue.visits, remarks=servers.remarks, reports=servers.reports
+        )
         self._causes: dict[object, str] = {}
         """The cause of each signature that has failed."""
         self._examined = defaultdict[str, list[Case]](list)
@@ -80,6 +83,8 @@ class Search:
         self._repairs: dict[str, bool] = {}
         """The operations that lack a sync, each with whether only a new node has suffered."""
         self._syncs = True
+        self.demands: Claims[str] = Claims()
+        """Has the victim while a cause is tested. See :class:`harness.runs.deadline.Deadline`."""
 
     async def record(self, later: list[tuple[str, ...]], is_late: Callable[[], bool]) -> None:
         """Carries out the lives of the recording, and lists the cases of those that pass.
@@ -296,7 +301,7 @@ class Search:
         """
         findings, failed = self.tally.findings, self.tally.failed
         for other, cases in [*self._examined.items()]:
-            if not self.tally.may_include(label, other) or self._is_overdue():
+            if not self.tally.may_include(label, other):
                 continue
             repairs = dict(self._repairs)
             self._repairs.pop(findings[other].cause.repair, None)
@@ -320,6 +325,15 @@ class Search:
 
         If a patient life has no violation, returns its result if it has no verdict, or None.
         """
+        self.demands.take(EXAMINATION, (failed.node,))
+        try:
+            return await self._prove_and_diagnose(failed, can_restart=can_restart)
+        finally:
+            self.demands.release(EXAMINATION)
+
+    async def _prove_and_diagnose(
+        self, failed: Timeline, *, can_restart: bool
+    ) -> Diagnosis | CheckResult | None:
         assert failed.failure
         proof = failed if failed.failure.is_certain else None
         if not proof and (shown := symptom(failed.failure.result)) not in self._confirmed:
@@ -341,21 +355,23 @@ class Search:
         return {*self.servers.run.plan.added_syncs, *found}
 
     async def _known_cause(self, failed: Timeline) -> Diagnosis | None:
-        """Keeps a known defect from returning under another id, even if the time has run out."""
+        """Keeps a known missing sync from returning under another id."""
         if not (known := self._known_syncs):
             return None
-        examination = Examination(self.servers, failed, self._try, is_overdue=lambda: False)
+        examination = Examination(self.servers, failed, self._try)
         cause = await examination.known_cause(known)
         return cause and replace(cause, is_of_new_node=is_of_new_node(failed))
 
     async def _diagnose(
         self, failed: Timeline, fallback: Outline | None, *, can_restart: bool
     ) -> Diagnosis | CheckResult | None:
-        if can_restart and (found := await self._without_faults(failed)):
-            return await self._keep(found[0], found[1] or self._guess(found[0]))
+        first_guess = self._guess(failed).key
+        if can_restart and (found := await without_faults(self.servers, self.recording[0], failed)):
+            diagnosis = found[1] or self._guess(found[0])
+            return await self._keep(found[0], replace(diagnosis, guesses=(first_guess,)))
         if not failed.parent:
             return await self._keep(failed, self._guess(failed))
-        examination = Examination(self.servers, failed, self._try, self._is_overdue)
+        examination = Examination(self.servers, failed, self._try)
         tested, last = await examination.diagnose(syncs=self._syncs), examination.last
         assert last.failure
         if not tested and fallback and fallback.cause.is_tested:
@@ -364,7 +380,11 @@ class Search:
             return fallback.cause
         if tested and tested.repair and self._known_syncs.isdisjoint(tested.added_syncs):
             tested = await self._known_cause(last) or tested  # Several syncs may remove a failure.
-        diagnosis = replace(tested or self._guess(last), is_of_new_node=is_of_new_node(last))
+        diagnosis = replace(
+            tested or self._guess(last),
+            is_of_new_node=is_of_new_node(last),
+            guesses=(first_guess, self._guess(last).key),
+        )
         if not self.tally.is_new(diagnosis, last.failure.result):
             self._learn(diagnosis)
             return diagnosis
@@ -385,15 +405,6 @@ class Search:
 
     def _cause(self, last: Timeline) -> str:
         return cause_of(last, syncs=self._syncs)
-
-    async def _without_faults(self, last: Timeline) -> tuple[Timeline, Diagnosis | None] | None:
-        if self._is_overdue():
-            return None
-        return await without_faults(self.servers, self.recording[0], last)
-
-    def _is_overdue(self) -> bool:
-        """After twice the time limit, a failure is reported without further trials."""
-        return self.recording[0].now() > 2 * self.servers.run.plan.spec.time_limit_s * SECOND
 
     async def _keep(self, last: Timeline, diagnosis: Diagnosis) -> Diagnosis:
         self.tally.keep(await self._described(last, diagnosis))

@@ -47,6 +47,7 @@ class Servers:
         exits_s: how long the latest servers that started alone have taken to exit.
         with_ports: the nodes of a cluster whose servers listen on TCP ports.
         patience: that of the plan, until the servers have once used up that time.
+        reports: those of detectors in lives that have passed, whose logs are not stored.
         remarks: sentences about what the recording has not reached.
     """
 
@@ -75,6 +76,7 @@ class Servers:
         self.exits_s = deque[float](maxlen=9)
         self.with_ports: Collection[str] = ()
         self.remarks: list[str] = []
+        self.reports: dict[str, str] = {}
         self._fresh = fresh
         self._logged, self._trouble = dict.fromkeys(self.nodes, 0), DiskTrouble()
 

@@ -457,7 +457,8 @@ class Steps:
         is_crash = kind_of(exited, setting) == CRASH
         words = f"{node} {did} {exited.message}"
         if error and is_crash:
-            self._fail(findings.SERVER_CRASHED, f"{words} ({exited.signal})", node, exited)
+            signal = f" ({exited.signal})" if exited.signal else ""
+            self._fail(findings.SERVER_CRASHED, words + signal, node, exited)
         is_violation = is_crash or kind == findings.DOES_NOT_START_AGAIN
         self._end(kind if is_violation else "", words, node, exited)
 

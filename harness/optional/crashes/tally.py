@@ -29,6 +29,7 @@ class Tally:
         lone_starts: the visits of such cases to each point.
         rare: the points that only the catch-ups of a cluster have.
         remarks: sentences about what the recording has not reached.
+        reports: those that detectors have made in lives without a failure.
         unexamined: a confirmed violation whose cause is still being tested. If the search is
             stopped, it becomes a finding.
     """
@@ -47,6 +48,7 @@ class Tally:
     lone_starts: Counter[str] = field(default_factory=Counter)
     rare: set[str] = field(default_factory=set)
     remarks: list[str] = field(default_factory=list)
+    reports: dict[str, str] = field(default_factory=dict)
     unexamined: Outline | None = None
     unexamined_of_others: list[Outline] = field(default_factory=list)
 
@@ -71,6 +73,7 @@ class Tally:
         self.alone += other.alone
         self.lone_starts.update(other.lone_starts)
         self.rare |= other.rare
+        self.reports.update(other.reports)
         self.unexamined_of_others += other.all_unexamined
         self.undecided += other.undecided
         self.points.update(other.points)

@@ -27,10 +27,13 @@ def name_cause(record: RunRecord, context: Context) -> RunRecord:
         return record
     record = led_by_worst(record)
     diagnosis = own_diagnosis(record)
+    # The cause gives the id, so a limit of time would let the machine's load decide the exit code.
+    may_be_accepted = bool(record.plan and context.accepted.concerns(record.plan.spec))
     cause = record.ending.cause or record.extras.attempt(
         "likely cause",
         lambda: cause_of(record, worst[1], context, diagnosis),
         diagnosed(record, diagnosis) if diagnosis else None,
+        budgeted=not may_be_accepted,
     )
     return replace(record, ending=replace(record.ending, cause=without_secrets(cause, record)))
 

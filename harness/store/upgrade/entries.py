@@ -120,7 +120,7 @@ def _keys(found: Named) -> Iterator[str]:
     if seen.exit_message:
         yield exit_key(Sighting(_symptom_in_0_8(anomaly)).detail)
     if diagnosis:
-        yield from filter(None, (diagnosis.key, diagnosis.former_key))
+        yield from filter(None, (diagnosis.key, diagnosis.former_key, *diagnosis.guesses))
         return
     detail = seen.rule or _symptom_in_0_7(anomaly)
     yield guess_key(seen.cause or harm_name(seen.kind))

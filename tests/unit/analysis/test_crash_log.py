@@ -27,7 +27,10 @@ LATER = [f"line {number}" for number in range(50)]
     [
         (["ready", *TRACEBACK], 4),
         ([*TRACEBACK, "shutting down"], 3),
-        (["ready", "panic: runtime error", *LATER], 1),
+        (["ready", "panic: runtime error", "goroutine 1 [running]:", *LATER], 1),
+        (["panic: false", *LATER[:3], "the primary is down"], None),
+        (["panic: false", "panic: nil map", "goroutine 1 [running]:"], 1),
+        (["Assertion checks: 12 passed, 0 failed", "bye"], None),
         ([RUST, "index out of bounds"], 0),
         (['Exception in thread "main" java.lang.Error', "\tat A.main(A.java:3)"], 0),
         ([*TRACEBACK, *LATER[:5]], None),
@@ -97,9 +100,7 @@ def test_each_panic_is_named_once(tmp_path):
     found = [
         "10:01 thread 'a' panicked at src/a.rs:1:1",
         "10:01 thread 'a' panicked at src/a.rs:9:1",
-        "http: panic serving 10.0.0.1:5: nil map",
         "store: a.c:3: put: Assertion `size > 0' failed.",
-        "java.lang.AssertionError",
     ]
     harmless = ["started with --panic-on-error=false", "assertions are on", "the call failed"]
     log = tmp_path / "log.txt"

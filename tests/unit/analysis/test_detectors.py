@@ -2,9 +2,11 @@
 
 import pytest
 
-from harness.analysis.detectors import reports
+from harness.analysis.detectors import is_report, reports
 from harness.analysis.exits import CRASH, UNEXPLAINED, Exited, Setting, kind_of
+from harness.core.service_events import Ended, ServerExit
 from harness.runs.homes import tidy_homes
+from tests.unit.checker.service_evidence import judged
 
 RACE = """WARNING: DATA RACE
   /usr/lib/go/src/runtime/map.go:9 +0x0
@@ -40,6 +42,10 @@ TRIMMED = """WARNING: DATA RACE
             THREADS.replace(" a.c", " runtime/a.c"),
             "“WARNING: ThreadSanitizer: data race” at runtime/a.c:3",
         ),
+        (
+            "==7==ERROR: LeakSanitizer: detected memory leaks\n    #0 0x1 in f a.c:5\n",
+            "“ERROR: LeakSanitizer: detected memory leaks” at a.c:5",
+        ),
         (THREADS, "“WARNING: ThreadSanitizer: data race” at a.c:3"),
         (f"{OVERFLOW}: 7 + 1\n", f"“{OVERFLOW}”"),
         ("==7== Invalid read of size 4\n==7==  at 0x1: f (a.c:5)\n", "“Invalid read” at a.c:5"),
@@ -74,6 +80,28 @@ def test_a_report_that_ends_the_server_is_a_crash(text, code, kind):
         kind_of(Exited(text.splitlines(), code), Setting(was_disturbed=True, may_be_cut_off=True))
         == kind
     )
+
+
+@pytest.mark.parametrize("excuse", ["was_hit", "lost_service", "misses_peer"])
+@pytest.mark.parametrize(("text", "code"), [(RACE, 66), (OVERFLOW, 1), (INVALID + FIRST_ERROR, 9)])
+def test_no_fault_excuses_a_report(excuse, text, code):
+    ended = Ended("n1", 1, tuple(text.splitlines()), code)
+    results = judged([ServerExit(0, ended, Setting(**{excuse: True}))])
+    (anomaly,) = results["crashes"].anomalies
+    assert anomaly.detail == text.splitlines()[0]
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        "WARNING: HtmlSanitizer: no list of allowed tags is set",
+        "ERROR: AddressSanitizer: the street is missing",
+        "WARNING: DATA RACE detection is off",
+        "2025/01/02 10:00:01: runtime error: the script has failed",
+    ],
+)
+def test_ordinary_words_are_no_report(line):
+    assert not is_report(line)
 
 
 def test_the_quote_of_a_halted_server_is_the_report():

@@ -112,7 +112,7 @@ class TestCourse:
     @pytest.mark.parametrize(("has_it", "shown"), [(False, Shown.UNCLEAR), (True, Shown.PASSED)])
     def test_the_next_build_must_have_the_sanitizer_too(self, has_it, shown):
         then = failed(
-            findings.SERVER_CRASHED, detail="ERROR: AddressSanitizer: heap-use-after-free"
+            findings.SERVER_CRASHED, detail="==7==ERROR: AddressSanitizer: heap-use-after-free"
         )
         wanted = wanted_of(replace(then, setup=Setup(has_detector=True)))
         assert wanted.shown_in(replace(passed(), setup=Setup(has_detector=has_it))) is shown

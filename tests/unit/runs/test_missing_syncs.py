@@ -329,7 +329,7 @@ def test_a_sync_that_removes_an_earlier_one_takes_its_place(kind, also_helps, is
 
     old, new = unsynced(replace(WRITE, verb="truncate")), unsynced(WRITE)
     search = Search(Mock(**{"run.plan.spec.seed": 1, "run.visits": {}}), Mock(), (0, 1))
-    search._try, search._is_overdue = attempt, bool
+    search._try = attempt
     for cause, symptom in (old, kind), (new, EXIT.kind):
         search.tally.keep(outline(cause, symptom))
         search.tally.failed[cause.label] = 1
