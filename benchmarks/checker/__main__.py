@@ -2,14 +2,15 @@
 
     python -m benchmarks.checker --porcupine COMMAND --seed 7
     python -m benchmarks.checker --size 10000 --limit 1        # a quick pass
+    python -m benchmarks.checker --recorded runs/*/history.jsonl --porcupine COMMAND
 
 The seed draws a shape for each family, so a new seed gives histories that we have not tuned on.
 Each history is checked as it is, and with one wrong answer. All times are processor seconds.
 
-  API        `harness.check` on a history from `read_history`, with `explain=False` if it fails.
+  API        The verdict of `harness.check`, with its defaults, on a history from `read_history`.
              Transactions use `check_isolation`, which always explains. The fastest of up to five
              repetitions counts.
-  explained  The same for a failing history, with the default explanation.
+  explained  The same for a failing history, whose explanation and weaker levels are read too.
   command    The whole process `harness check FILE`.
 
 Each peer is a ready program:
@@ -36,14 +37,15 @@ import shutil
 import sys
 import tempfile
 from collections.abc import Sequence
-from itertools import product
+from itertools import chain, product
 from pathlib import Path
 
 from benchmarks.checker import table
 from benchmarks.checker.families import FAMILIES, Sample
 from benchmarks.checker.files import WRITERS
 from benchmarks.checker.measure import PEERS
-from benchmarks.checker.rows import SIZES, Setup, measure_rows
+from benchmarks.checker.rows import SIZES, Setup, measure_recordings, measure_rows
+from harness.core.errors import UsageError
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
@@ -54,17 +56,21 @@ def main(arguments: Sequence[str] | None = None) -> int:
         Sample(name, seed, size)
         for size, seed, name in product(options.size, options.seed, options.family)
     ]
+    if options.recorded:
+        samples = []
     rows = []
     print(table.head(programs), flush=True)
     with tempfile.TemporaryDirectory() as temporary:
         folder = options.keep or Path(temporary)
         folder.mkdir(parents=True, exist_ok=True)
         setup = Setup(folder, programs, options.limit, options.format, options.command)
-        for row in measure_rows(samples, setup):
+        recorded = measure_recordings(options.recorded, options.model, setup)
+        for row in chain(measure_rows(samples, setup), recorded):
             rows.append(row)
             print(table.line(row, programs), flush=True)
     shapes = {f"- {each.name} · seed {each.seed}: {each.describe()}": None for each in samples}
-    print("\nShapes:", *shapes, sep="\n")
+    if shapes:
+        print("\nShapes:", *shapes, sep="\n")
     for name in programs:
         print("", *table.summary(rows, name), sep="\n")
     errors = [error for row in rows for error in row.errors()]
@@ -88,6 +94,15 @@ def _parser() -> argparse.ArgumentParser:
     add("--family", nargs="+", choices=FAMILIES, default=FAMILIES, help="Default: all.")
     add("--size", nargs="+", type=int, default=SIZES, help="Operations. Default: 10000 100000.")
     add("--seed", nargs="+", type=int, default=[1], help="Default: 1.")
+    add(
+        "--recorded",
+        nargs="+",
+        type=Path,
+        default=[],
+        metavar="FILE",
+        help="Measure these histories of registers or mutexes, and generate none.",
+    )
+    add("--model", help="The model of the recorded histories. Default: the one that each names.")
     add("--limit", type=float, default=10, help="Seconds for a check. Default: 10.")
     add("--format", choices=WRITERS, default="edn", help="What the harness reads. Default: edn.")
     add("--no-command", dest="command", action="store_false", help="Measure only the API.")
@@ -98,4 +113,7 @@ def _parser() -> argparse.ArgumentParser:
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    try:
+        sys.exit(main())
+    except UsageError as error:
+        sys.exit(str(error))

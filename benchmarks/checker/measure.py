@@ -9,7 +9,7 @@ import subprocess
 import sys
 import time
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import NamedTuple
 
@@ -50,7 +50,10 @@ class Measured:
 
 
 def api(path: Path, model: str, limit_s: float, *, explain: bool) -> Measured:
-    """The shortest time from the loaded history to the result of the Python API."""
+    """The shortest time from the loaded history to the verdict of the API, with its defaults.
+
+    With ``explain``, the time includes the explanation, the weaker levels and the legal orders.
+    """
     from harness.checker import check_isolation
     from harness.store import read_history
 
@@ -64,7 +67,8 @@ def api(path: Path, model: str, limit_s: float, *, explain: bool) -> Measured:
         if model in TRANSACTIONS:
             verdict = check_isolation(history, STRICT_SERIALIZABLE, limits=limits).verdict
         else:
-            verdict = harness.check(history, model, limits=limits, explain=explain).verdict
+            result = harness.check(history, model, limits=limits)
+            verdict = (replace(result) if explain else result).verdict  # A copy needs all fields.
         runs.append(Measured(verdict, time.process_time() - began))
         if sum(run.seconds for run in runs) > _ENOUGH_S or verdict is Verdict.UNKNOWN:
             break
@@ -76,7 +80,7 @@ def command(path: Path, model: str, limit_s: float) -> Measured:
     options = ["--timeout", str(limit_s)]
     if model in TRANSACTIONS:
         options += ["--promise", STRICT_SERIALIZABLE]
-    if model in _AMBIGUOUS:
+    if model in _AMBIGUOUS or ":" in model:
         options += ["--model", model]
     run = _run([sys.executable, "-m", "harness", "check", str(path), *options])
     return Measured(_EXIT_CODES.get(run.code), run.seconds, run.peak_bytes)

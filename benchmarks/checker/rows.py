@@ -15,6 +15,7 @@ from benchmarks.checker import measure
 from benchmarks.checker.families import Sample
 from benchmarks.checker.files import SUFFIXES, WRITERS
 from benchmarks.checker.measure import PEERS, TRANSACTIONS, Measured
+from benchmarks.checker.recordings import Recording, recording, write_for_peers
 from harness.core.verdict import Verdict
 
 T = TypeVar("T")
@@ -50,11 +51,12 @@ class Setup:
 class Row:
     """The results for one history.
 
-    ``verdict`` is the API without an explanation, and ``explained`` is the API with its defaults.
-    They are the same measurement if the history passes, and for transactions.
+    ``verdict`` is the API with its defaults, and ``explained`` includes the explanation. They are
+    the same measurement if the history passes, and for transactions. For a recording, the verdict
+    of the API is the ``expected`` one.
     """
 
-    sample: Sample
+    sample: Sample | Recording
     expected: Verdict
     verdict: Measured
     explained: Measured
@@ -64,6 +66,8 @@ class Row:
     @property
     def name(self) -> str:
         sample = self.sample
+        if isinstance(sample, Recording):
+            return f"{Path(*sample.path.parts[-2:])} · {_VARIANTS.get(self.expected, 'undecided')}"
         return f"{sample.name} · seed {sample.seed} · {sample.size:,} · {_VARIANTS[self.expected]}"
 
     def errors(self) -> list[str]:
@@ -73,8 +77,11 @@ class Row:
         return [
             f"{self.name}: {checker} has {'a wrong verdict' if result.verdict else 'no result'}"
             for checker, result in results.items()
-            if result and result.verdict not in (self.expected, Verdict.UNKNOWN)
+            if result and self._is_wrong(result.verdict)
         ]
+
+    def _is_wrong(self, verdict: Verdict | None) -> bool:
+        return verdict is None or {verdict, self.expected} == {Verdict.VALID, Verdict.INVALID}
 
 
 def measure_rows(samples: Iterable[Sample], setup: Setup) -> Iterator[Row]:
@@ -86,18 +93,40 @@ def measure_rows(samples: Iterable[Sample], setup: Setup) -> Iterator[Row]:
         _in_new_process(partial(_write, sample, formats, setup))
         for expected in _VARIANTS:
             path_for = partial(setup.path, sample, expected)
-            ours = (path_for(setup.format), model, setup.limit_s)
-            verdict = explained = _api(*ours, explain=True)
-            if expected is Verdict.INVALID and model not in TRANSACTIONS:
-                verdict = _api(*ours, explain=False)
-            command = measure.command(*ours) if setup.command else None
+            ours = _measure_ours(path_for(setup.format), model, setup)
             theirs = {
                 name: peer.measure(
                     setup.programs[name], path_for(peer.format), model, setup.limit_s
                 )
                 for name, peer in peers.items()
             }
-            yield Row(sample, expected, verdict, explained, command, theirs)
+            yield Row(sample, expected, *ours, theirs)
+
+
+def measure_recordings(paths: Iterable[Path], model: str | None, setup: Setup) -> Iterator[Row]:
+    """Yields the row of each recorded history. ``model`` replaces those that the files name."""
+    for path in paths:
+        source = _in_new_process(partial(recording, path, model))
+        converted = setup.folder / "recording.jsonl"
+        _in_new_process(partial(write_for_peers, source, converted))
+        verdict, explained, command = _measure_ours(path, source.model, setup)
+        theirs = {
+            name: PEERS[name].measure(program, converted, source.peer_model, setup.limit_s)
+            for name, program in setup.programs.items()
+            if source.peer_model in PEERS[name].models
+        }
+        yield Row(source, verdict.verdict or Verdict.UNKNOWN, verdict, explained, command, theirs)
+
+
+def _measure_ours(
+    path: Path, model: str, setup: Setup
+) -> tuple[Measured, Measured, Measured | None]:
+    """The measurements of the verdict, the explanation and the command."""
+    verdict = explained = _api(path, model, setup.limit_s, explain=False)
+    if verdict.verdict is Verdict.INVALID and model not in TRANSACTIONS:
+        explained = _api(path, model, setup.limit_s, explain=True)
+    command = measure.command(path, model, setup.limit_s) if setup.command else None
+    return verdict, explained, command
 
 
 def _write(sample: Sample, formats: Iterable[str], setup: Setup) -> None:
