@@ -3,17 +3,19 @@
 from __future__ import annotations
 
 from array import array
-from collections.abc import Hashable, Sequence
+from collections.abc import Callable, Hashable, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
-from itertools import compress, pairwise
+from math import inf
+from typing import NamedTuple
 
 from harness.checker.model import Kind, Model, Shape, any_state
 from harness.checker.models.initial_states import own_work
 from harness.checker.search.antichain import fails_from_any_state
-from harness.checker.search.built_in import Posed, kinds_of, pose
+from harness.checker.search.built_in import Actions, actions_of, kinds_of, pose
 from harness.checker.search.engines import ENGINES, Engine, solve
+from harness.checker.search.first_try import FirstTry, is_promising
 from harness.checker.search.limits import Budget, LimitReached, in_turns
 from harness.checker.search.monitors import monitored
 from harness.checker.search.monitors.lists import growing_list, legal_lists
@@ -21,13 +23,15 @@ from harness.checker.search.orders import with_idle
 from harness.checker.search.problem import Problem, partition, to_problem
 from harness.checker.search.timeline import Solution, timeline
 from harness.checker.search.wgl import wgl
-from harness.columns.arrays import Numbers, in_order_of_appearance, numbers
+from harness.columns.arrays import Flags, Numbers, numbers, ranked
 from harness.columns.lazy import np
 from harness.columns.rows import Rows, as_columns
 from harness.core.history.columns import Columns, between, by_key, having
 from harness.core.operations import History, Operation
+from harness.core.protocols import Limits
 from harness.core.util.gc_control import gc_disabled
 from harness.core.util.record import record
+from harness.core.verdict import Verdict
 
 FEW = 40
 """Up to this number of Python objects, making columns of them takes longer than it saves."""
@@ -57,10 +61,32 @@ class Judged:
     for_any_initial: bool = False
 
 
+class Decision(NamedTuple):
+    """The verdict for a history, and a function that makes the verdict for each of its objects.
+
+    The function takes little time. If the history has a violation, it may leave out objects.
+    """
+
+    verdict: Verdict
+    judged: Callable[[], list[Judged]]
+
+
 def judge_all(
     history: History, model: Model, budget: Budget, engine: str, *, complete: bool = True
 ) -> list[Judged]:
-    """The verdict for each object of the history.
+    """The verdict for each object of the history. See :func:`decide`."""
+    return decide(history.operations, model, budget, engine, complete=complete).judged()
+
+
+def decide(
+    operations: Sequence[Operation],
+    model: Model,
+    budget: Budget,
+    engine: str,
+    *,
+    complete: bool = True,
+) -> Decision:
+    """Decides whether the operations of a history are linearizable.
 
     Unless ``complete``, the other objects may be left out as soon as one has a violation.
 
@@ -71,21 +97,16 @@ def judge_all(
     with gc_disabled():
         # Another initial state may still explain a violation.
         stops = not complete and model.initial_states is None
-        columns = _columns(history.operations, model, chosen)
-        if columns is not None and (posed := pose(columns, model)):
-            found = _together(columns, posed, model, budget, chosen, stops=stops)
-        else:
-            kinds = None if columns is None else kinds_of(columns, model)
-            parts = by_key(columns) if columns and kinds is not None else partition(history, model)
-            known = {}
-            if columns and kinds is not None and chosen is Engine.FASTEST:
-                known = _legal_lists(columns, kinds, [*parts.items()], model)
-            others = [it for it in parts.items() if it[0] not in known]
-            known |= {it.key: it for it in _in_turns(others, model, budget, chosen, stops=stops)}
-            found = [known[key] for key in parts if key in known]
-        if model.initial_states is None:
-            return found
-        return [_with_other_initial(it, model, budget, chosen) for it in found]
+        columns = _columns(operations, model, chosen)
+        decision = columns and _of_columns(columns, model, budget, chosen, stops=stops)
+        if not decision:
+            parts = [*partition(History(operations), model).items()]
+            decision = _decided(_in_turns(parts, model, budget, chosen, stops=stops))
+        if model.initial_states is None or decision.verdict is not Verdict.INVALID:
+            return decision
+        return _decided(
+            [_with_other_initial(it, model, budget, chosen) for it in decision.judged()]
+        )
 
 
 def judge(
@@ -97,10 +118,77 @@ def judge(
 ) -> Judged:
     """The verdict for one object."""
     columns = _columns(operations, model, engine)
-    if columns is not None and (posed := pose(columns, model)) and len(posed.effects.initial) == 1:
-        (found,) = _together(columns, posed, model, budget, engine, stops=False)
-        return replace(found, key=key, operations=operations)
+    actions = actions_of(columns, model) if columns else None
+    if columns and actions and len(columns.rows.distinct("key")) == 1:
+        decision = _of_actions(columns, actions, model, budget, engine, stops=False)
+        if decision:
+            return replace(decision.judged()[0], key=key, operations=operations)
     return _in_turns([(key, operations)], model, budget, engine, stops=False)[0]
+
+
+def _decided(judged: list[Judged]) -> Decision:
+    verdict = Verdict.UNKNOWN if any(it.limit for it in judged) else Verdict.VALID
+    return Decision(
+        Verdict.INVALID if any(it.culprit for it in judged) else verdict, lambda: judged
+    )
+
+
+def _joined(
+    columns: Columns, ordered: Callable[[], Rows], idle: Callable[[], Rows], others: list[Judged]
+) -> Decision:
+    """The decision if all keys except the ``others`` have legal orders, which ``ordered`` makes."""
+
+    def judged() -> list[Judged]:
+        with gc_disabled():
+            known, orders, idle_rows = {it.key: it for it in others}, ordered().by_key(), idle()
+            idle_of, nothing = idle_rows.by_key(), idle_rows[:0]
+            return [
+                known.get(key)
+                or Judged(key, some, _witness(orders.get(key, nothing), idle_of.get(key, nothing)))
+                for key, some in by_key(columns).items()
+            ]
+
+    return Decision(_decided(others).verdict, judged)
+
+
+def _of_columns(
+    columns: Columns, model: Model, budget: Budget, engine: Engine, *, stops: bool
+) -> Decision | None:
+    """The decision for a built-in model. None if it needs the Python objects."""
+    if actions := actions_of(columns, model):
+        return _of_actions(columns, actions, model, budget, engine, stops=stops)
+    kinds = kinds_of(columns, model)
+    if kinds is None:
+        return None
+    if model.monitor is growing_list and engine is Engine.FASTEST:
+        return _of_lists(columns, kinds, model, budget, stops=stops)
+    return _decided(_in_turns([*by_key(columns).items()], model, budget, engine, stops=stops))
+
+
+def _of_actions(
+    columns: Columns, actions: Actions, model: Model, budget: Budget, engine: Engine, *, stops: bool
+) -> Decision | None:
+    """The decision for registers or counters. None if they have no effects."""
+    try:
+        if engine is not Engine.FASTEST or model.builtin == "counter" or not is_promising(actions):
+            found = _together(columns, actions, model, budget, engine, stops=stops)
+            return None if found is None else _decided(found)
+        tried = FirstTry(actions, budget, stops=stops)
+    except LimitReached as limit:
+        return _decided([Judged(key, it, limit=limit.words) for key, it in by_key(columns).items()])
+    if refuted := tried.refuted:
+        return Decision(Verdict.INVALID, lambda: [_violated(columns, *columns.make(refuted))])
+    others: list[Judged] = []
+    if tried.open_keys:
+        left = actions.part(np.isin(columns.rows.column("key"), tried.open_keys))
+        others = _together(columns.view(left.rows), left, model, budget, engine, stops=stops) or []
+    if stops and any(it.culprit for it in others):
+        return _decided(others)
+    return _joined(columns, tried.order, actions.idle, others)
+
+
+def _violated(columns: Columns, culprit: Operation) -> Judged:
+    return Judged(culprit.call.key, having(columns, "key", [culprit.call.key]), culprit=culprit)
 
 
 def _columns(operations: Sequence[Operation], model: Model, engine: Engine) -> Columns | None:
@@ -114,9 +202,11 @@ def _columns(operations: Sequence[Operation], model: Model, engine: Engine) -> C
 
 
 def _together(
-    columns: Columns, posed: Posed, model: Model, budget: Budget, engine: Engine, *, stops: bool
-) -> list[Judged]:
-    """The verdicts for all keys of registers or counters."""
+    columns: Columns, actions: Actions, model: Model, budget: Budget, engine: Engine, *, stops: bool
+) -> list[Judged] | None:
+    """The verdicts for all keys of registers or counters. None if they have no effects."""
+    if (posed := pose(actions, model)) is None:
+        return None
     try:
         budget.check()
         solved = solve(posed.effects, budget, engine, stops=stops)
@@ -133,44 +223,41 @@ def _together(
 
     if stops and solved.culprits:
         place = solved.culprits[min(solved.culprits)]
-        (key,) = posed.rows[place : place + 1].by_key()
-        return [violated(key, having(columns, "key", [key]), place)]
-    parts, ordered, idle = by_key(columns), posed.rows[solved.order], posed.idle.by_key()
-    indexes = array("q", ordered.column("index").tobytes())
+        return [_violated(columns, *columns.make(posed.rows[place : place + 1]))]
+    parts, ordered, idle = by_key(columns), posed.rows[solved.order], actions.idle().by_key()
     bounds = np.searchsorted(posed.effects.owner[solved.order], np.arange(len(parts) + 1)).tolist()
     found = []
     for owner, (key, operations) in enumerate(parts.items()):
-        own = slice(bounds[owner], bounds[owner + 1])
         if owner in solved.culprits:
             found.append(violated(key, operations, solved.culprits[owner]))
         elif owner in solved.limits:
             found.append(Judged(key, operations, limit=solved.limits[owner].words))
-        elif key in idle:
-            found.append(Judged(key, operations, _witness(ordered[own], idle[key])))
         else:
-            found.append(Judged(key, operations, indexes[own]))
+            own = ordered[bounds[owner] : bounds[owner + 1]]
+            found.append(Judged(key, operations, _witness(own, idle.get(key, own[:0]))))
     return found
 
 
-def _legal_lists(
-    columns: Columns,
-    kinds: Numbers,
-    parts: Sequence[tuple[Hashable, Sequence[Operation]]],
-    model: Model,
-) -> dict[Hashable, Judged]:
-    """The verdicts for those keys of lists that pass their monitor. It checks all keys at once."""
-    if model.monitor is not growing_list or len(parts) == 1:
-        return {}
+def _of_lists(
+    columns: Columns, kinds: Numbers, model: Model, budget: Budget, *, stops: bool
+) -> Decision:
+    """The decision for lists. Their monitor first checks all keys at once."""
     is_kept = kinds > Kind.IDLE
-    keys, _ = in_order_of_appearance(columns.rows.column("key"))
+    keys, count = ranked(columns.rows.column("key"))
     rows, owner = columns.rows[is_kept], keys[is_kept]
-    is_legal, order = legal_lists(rows, owner, len(parts), model.init)
-    indexes = array("q", rows[order].column("index").tobytes())
-    bounds = pairwise(np.searchsorted(owner[order], np.arange(len(parts) + 1)).tolist())
-    return {
-        key: Judged(key, operations, indexes[first:last])
-        for (key, operations), (first, last) in compress(zip(parts, bounds, strict=True), is_legal)
-    }
+    is_wrong, is_unclear, order = legal_lists(rows, owner, count, model.init)
+
+    def judged(is_wanted: Flags, budget: Budget) -> list[Judged]:
+        parts = by_key(columns.view(columns.rows[is_wanted[keys]]))
+        return _in_turns([*parts.items()], model, budget, Engine.FASTEST, stops=stops)
+
+    if stops and is_wrong.any():  # The monitor finds the culprit in polynomial time.
+        return Decision(Verdict.INVALID, lambda: judged(is_wrong, Budget(Limits(time_s=inf))))
+    is_open = is_wrong | is_unclear
+    others = judged(is_open, budget) if is_open.any() else []
+    if stops and any(it.culprit for it in others):
+        return _decided(others)
+    return _joined(columns, lambda: rows[order], lambda: columns.rows[kinds == Kind.IDLE], others)
 
 
 def _in_turns(

@@ -6,17 +6,18 @@ import functools
 import time
 from collections.abc import Callable, Hashable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from typing import TYPE_CHECKING, Literal, TypeAlias, TypeVar, cast
+from typing import TYPE_CHECKING, Literal, NamedTuple, TypeAlias, TypeVar, cast
 
 from harness.checker.anomalies.losses import last_reads
 from harness.checker.anomalies.results import counted, in_key, listed
 from harness.checker.anomalies.writes import answered_reads, ending, losses
 from harness.checker.checks.stale_reads import delays
+from harness.checker.deferrable import Deferrable
 from harness.checker.explain.excerpt import first_replacement
 from harness.checker.explain.violation import Violation
 from harness.checker.model import Action, Model, State
 from harness.checker.models.registry import parse_model
-from harness.checker.objects import Judged, judge, judge_all, returned
+from harness.checker.objects import Judged, decide, judge, judge_all, returned
 from harness.checker.search.engines import ENGINES
 from harness.checker.search.limits import Budget
 from harness.core.errors import UsageError, unknown
@@ -79,7 +80,7 @@ LEAST_S = 0.5
 
 
 @dataclass(frozen=True, slots=True)
-class Linearizability(CheckResult):
+class Linearizability(Deferrable):
     """The result of :func:`check`: a verdict with its proof.
 
     Attributes:
@@ -136,6 +137,9 @@ def check(
     that respects real time. If there is none, the result's ``strength`` says which weaker
     consistency levels hold.
 
+    The function returns as soon as it has the ``verdict``. The other attributes of the result are
+    computed when you first read one, in the time that the ``limits`` have left.
+
     Args:
         history: the operations of all clients.
         model: a :class:`Model`, or its name with options (see :func:`parse_model`).
@@ -169,25 +173,83 @@ def check(
     began = time.perf_counter()
     if isinstance(model, str):
         model = parse_model(model)
-    limits = (limits or Limits()).from_now()
-    # A weaker promise needs time for a search of its own.
-    share = 1 if promise == LINEARIZABLE else 2
-    budget = Budget(limits.at_most(limits.time_s / share))
-    explain = explain or promise != LINEARIZABLE
-    judged = judge_all(history, model, budget, engine, complete=explain)
-    took = (time.perf_counter() - began) * 1e3
-    result = _result(history, model, judged, took, budget)
-    if promise == LINEARIZABLE and result.anomalies:
-        if not explain:
-            return replace(result, history=history, model=model)
-        if on_violation:
+    limits = limits or _USUAL_LIMITS
+    until = min(limits.until, began + limits.time_s)
+    if promise != LINEARIZABLE:
+        # A weaker promise needs time for a search of its own.
+        budget = Budget(limits.at_most(limits.time_s / 2))
+        judged = judge_all(history, model, budget, engine)
+        bare = _result(history, model, judged, (time.perf_counter() - began) * 1e3, budget)
+        wanted = _Wanted(promise, levels, orders, losses)
+        return _completed(bare, judged, history, model, replace(limits, until=until), wanted)
+    # Whoever passes a function expects that it is called now.
+    at_once = explain and (on_violation is not None or losses is not None)
+    budget = Budget(limits)
+    operations = history.operations
+    if isinstance(operations, list):  # The caller may change it before it reads the result.
+        operations = known_columns(operations) or tuple(operations)
+    decision = decide(operations, model, budget, engine, complete=at_once)
+    decided = time.perf_counter()
+
+    def in_full() -> Linearizability:
+        checked = replace(history, operations=operations)
+        left = replace(limits, until=time.perf_counter() + until - decided)
+        judged = decision.judged()
+        if decision.verdict is Verdict.INVALID and explain and not at_once:
+            judged = _with_all_keys(judged, checked, model, left, engine)
+        result = _result(checked, model, judged, (decided - began) * 1e3, budget)
+        if result.anomalies and explain and on_violation:
             on_violation(plain_result(result))
+        if explain or not result.anomalies:
+            wanted = _Wanted(promise, levels, orders, losses)
+            result = _completed(result, judged, checked, model, left, wanted)
+        return replace(result, history=history, model=model)
+
+    if at_once:
+        return in_full()
+    return Linearizability.deferred(in_full, checker=LINEARIZABLE, verdict=decision.verdict)
+
+
+_USUAL_LIMITS = Limits()
+
+
+class _Wanted(NamedTuple):
+    """The arguments of :func:`check` that say what its result has."""
+
+    promise: str
+    levels: When
+    orders: bool
+    losses: Callable[[Sequence[Value]], Sequence[Anomaly]] | None
+
+
+def _with_all_keys(
+    first: Sequence[Judged], history: History, model: Model, limits: Limits, engine: str
+) -> list[Judged]:
+    """The verdicts of all objects, after a search that has stopped at the first violation."""
+    if model.initial_states is not None:  # Such a search does not stop.
+        return [*first]
+    known = {it.key: it for it in first if it.culprit}
+    judged = judge_all(history, model, Budget(explaining(limits)), engine)
+    return [known.get(it.key, it) if it.limit else it for it in judged]
+
+
+def _completed(
+    result: Linearizability,
+    judged: Sequence[Judged],
+    history: History,
+    model: Model,
+    limits: Limits,
+    wanted: _Wanted,
+) -> Linearizability:
+    """Adds the explanations, the losses, the weaker levels and the legal orders to a result."""
+    promise, levels, orders, losses = wanted
+    began = time.perf_counter()
     limits = explaining(limits)
     extras = Extras(limits, len(history))
     if result.anomalies:
         explained = functools.partial(_explain, result, judged, history, model, extras)
         result = extras.attempt(_DESCRIPTION, explained, result)
-    anomalies, explain_ms = result.anomalies, round((time.perf_counter() - began) * 1e3 - took, 3)
+    anomalies, explain_ms = result.anomalies, round((time.perf_counter() - began) * 1e3, 3)
     # Each key without a legal order may have a loss, even if its search reached a limit.
     keys = [cast("Value", item.key) for item in judged if item.witness is None]
     if losses and keys and (lost := extras.attempt("list of losses", lambda: losses(keys), ())):

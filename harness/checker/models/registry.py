@@ -6,7 +6,7 @@ import json
 import re
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
-from functools import partial
+from functools import lru_cache, partial
 from typing import TYPE_CHECKING, Any
 
 from harness.checker.model import UNSEEN, Model, State
@@ -321,9 +321,13 @@ def parse_model(text: str) -> Model:
             package does not refer to a model.
     """
     name, _, rest = text.partition(":")
-    entry = MODELS.get(name)
-    if entry is None:
-        return _external(name, rest)
+    return _built_in(text) if name in MODELS else _external(name, rest)
+
+
+@lru_cache(maxsize=64)
+def _built_in(text: str) -> Model:
+    name, _, rest = text.partition(":")
+    entry = MODELS[name]
     given: dict[str, str] = {}
     for item in filter(None, _NEXT_OPTION.split(rest)):
         key, equals, value = item.partition("=")

@@ -42,8 +42,10 @@ def growing_list(history: Timeline) -> Decide | None:
     return None if lists.is_unclear[0] else decide
 
 
-def legal_lists(rows: Rows, owner: Numbers, count: int, initial: State) -> tuple[Flags, Numbers]:
-    """Which of ``count`` lists have a legal order that the monitor finds, and these orders.
+def legal_lists(
+    rows: Rows, owner: Numbers, count: int, initial: State
+) -> tuple[Flags, Flags, Numbers]:
+    """Which of ``count`` lists are wrong, which the monitor cannot decide, and the legal orders.
 
     ``owner`` has the list of each row. The order for list 0 comes first, and so on.
     """
@@ -51,7 +53,7 @@ def legal_lists(rows: Rows, owner: Numbers, count: int, initial: State) -> tuple
     calls, returns = positions(rows.column("start"), ends, owner)
     lists = _Lists(rows, owner, count, initial)
     is_wrong, order = lists.solve(Prefix(calls, np.where(ends == FOREVER, never, returns), never))
-    return ~(is_wrong | lists.is_unclear), order
+    return is_wrong & ~lists.is_unclear, lists.is_unclear, order
 
 
 class _Lists:
@@ -80,8 +82,9 @@ class _Lists:
 
         self.is_unclear = np.full(count, not isinstance(initial, tuple))
         self.is_unclear[owner[~is_read & ~is_append]] = True
-        texts = [at for at in np.flatnonzero(self.lengths[:-1] == 0).tolist() if answers[at]]
-        self.is_unclear[self.holders[texts]] = True
+        empty = np.flatnonzero(self.lengths[:-1] == 0).tolist()
+        no_lists = [at for at in empty if answers[at] not in (None, "", ())]
+        self.is_unclear[self.holders[no_lists]] = True
         elements, _ = grouped(owner[is_append], self.values)
         self.is_unclear[owner[is_append][np.bincount(elements)[elements] > 1]] = True
 
