@@ -36,7 +36,7 @@ class Setting:
         only_refused_writes: whether these faults have only made writes fail, and changed no data.
         lost_service: whether a fault has disturbed another service in the last 30 s, or 5 s if
             the server has replicas.
-        misses_peer: whether a fault has just kept another server from it, and it is started again
+        misses_peer: whether another server is starting or kept from it, and it is started again
             without an operator. The checks withdraw this if the server has never returned.
         stays_up: whether the target promises that its servers never exit.
         may_be_job: whether it may be a program that ends when its work is done.

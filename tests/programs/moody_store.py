@@ -83,8 +83,10 @@ def forward():
 
 
 def main(folder, mood):
-    if mood in ("n2", "n3"):
+    if mood == "n2":
         forward()
+    if mood == "n1":
+        time.sleep(1)  # The primary starts more slowly.
     try:
         serve(Path(folder), mood)
     except OSError:

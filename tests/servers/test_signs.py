@@ -56,7 +56,7 @@ def test_ordinary_words_in_a_log_pass(tmp_path):
 @pytest.mark.soak
 def test_a_server_may_exit_while_its_primary_is_down(tmp_path):
     (tmp_path / "loop.sh").write_text(f'while :; do {STORE} "$@"; sleep 0.2; done')
-    options = "--nodes=2", "--nemesis=kill@n1", "--time-limit=15"
+    options = "--nodes=2", "--nemesis=kill:all", "--time-limit=15"
     code, text = run(tmp_path, "sh loop.sh {data} {node}", *options)
     assert code == ExitCode.VALID and moody_store.NO_PRIMARY in text, text
 

@@ -43,9 +43,7 @@ class CrashCheck:
                 "It was started again, as a supervisor would do."
             )
         elif waiting := [one for one in by_kind[EXPECTED] if one.setting.misses_peer]:
-            figures[REMARK] = (
-                f"{_first(waiting)}, while a fault kept another server from it. It returned."
-            )
+            figures[REMARK] = f"{_first(waiting)}, while another server was away. It returned."
         doubts = _doubts(by_kind[UNEXPLAINED], crashes, last_of(evidence.events, Recovery))
         if crashes:
             anomalies = tuple(map(_anomaly, crashes[:SHOWN]))

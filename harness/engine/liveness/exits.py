@@ -92,11 +92,13 @@ class Exits:
         restarted: bool = False,
         exit_code: int | None = None,
         started_ns: int = 0,
+        in_set_up: bool = False,
     ) -> ServerExit:
         """Records an exit. The server's output begins at ``log_offset`` in the log of its node.
 
         ``restarted`` means that something other than the harness has already started a new server.
-        ``started_ns`` is when the server had started.
+        ``started_ns`` is when the server had started. ``in_set_up`` means that the exit came before
+        the load, when the other servers were still starting.
         """
         journal = self.injector.journal
         cluster, target = self.injector.cluster, self.injector.target
@@ -107,10 +109,11 @@ class Exits:
         started_ns = started_ns or max((at_ns for at_ns, _ in self._of(node)), default=0)
         has_started = not started_ns or self.has_served(node, started_ns)
         is_retried = restarted or isinstance(processes, Supervised) or not has_started
+        has_early_start = in_set_up and len(cluster.nodes) > 1
         setting = Setting(
             was_hit=bool(hit_by),
             lost_service=bool(follows),
-            misses_peer=is_retried and self._misses_peer(node),
+            misses_peer=is_retried and (has_early_start or self._misses_peer(node)),
             stays_up=isinstance(target, StaysUp) and target.stays_up,
             may_be_job=exit_code == 0 and node in possible_jobs(cluster),
             was_disturbed=self.injector.is_delayed

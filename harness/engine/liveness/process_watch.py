@@ -137,6 +137,7 @@ class ProcessWatch:
         state = await self._real.processes.state(node)
         if life is None or self._lives.get(node) is not life:
             return state  # The harness has ended the server, perhaps during this call.
+        in_set_up = not (life.seen_s or life.started_ns)
         now_s = life.seen_s = asyncio.get_running_loop().time()
         if state.state == "gone":
             del self._lives[node]
@@ -146,7 +147,7 @@ class ProcessWatch:
                 return replace(state, state="running", starts=state.starts + 1)
         elif len(state.inner_exits) > life.inner_exits:
             for code in state.inner_exits[life.inner_exits :]:
-                self._record_if_failed(node, life, code)
+                self._record_if_failed(node, life, code, in_set_up=in_set_up)
             life.inner_exits, life.pid = len(state.inner_exits), state.pid
         elif state.pid != life.pid:
             life.inner_exits, life.recorded = len(state.inner_exits), None
@@ -156,7 +157,9 @@ class ProcessWatch:
             life.pid, life.pid_since_s = state.pid, now_s
         return state
 
-    def _record_if_failed(self, node: str, life: _Life, exit_code: int | None) -> None:
+    def _record_if_failed(
+        self, node: str, life: _Life, exit_code: int | None, *, in_set_up: bool
+    ) -> None:
         """Looks at the end of a server whose script still runs, and may have stopped it."""
         life.recorded = None
         exited = Exited.at(self._real, node, life.log_offset, exit_code)
@@ -168,6 +171,7 @@ class ProcessWatch:
                 restarted=True,
                 exit_code=exit_code,
                 started_ns=life.started_ns,
+                in_set_up=in_set_up,
             )
             life.log_offset, life.started_ns = self._log_size(node), self._now()
 

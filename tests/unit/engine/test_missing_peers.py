@@ -28,7 +28,14 @@ def check(tmp_path):
     """Judges an exit of n2, some time after the end of a fault."""
 
     def judge(
-        span=PEER_DOWN, log=GIVES_UP, code=1, after_s=1, answers=(), end=RECOVERED, loop=True
+        span=PEER_DOWN,
+        log=GIVES_UP,
+        code=1,
+        after_s=1,
+        answers=(),
+        end=RECOVERED,
+        loop=True,
+        **more,
     ):
         (tmp_path / "log.txt").write_text(log)
         proof = Proof(True, "")
@@ -38,7 +45,7 @@ def check(tmp_path):
         injector.cluster = Mock(processes=None, nodes=NODES, home=lambda _: tmp_path)
         injector.aiming.spec.services = ()
         injector.journal = Mock(now=lambda: after_s * SECOND, operations=answers)
-        Exits(injector, exact=False).add("n2", exit_code=code, restarted=loop)
+        Exits(injector, exact=False).add("n2", exit_code=code, restarted=loop, **more)
         return judged([*published(injector), end], [fault], answers)["crashes"]
 
     return judge
@@ -53,8 +60,9 @@ def check(tmp_path):
         {"span": EffectSpan(Effect.CUT, links=(("n1", "n2"),))},
         {"log": "level=fatal msg=no primary"},
         {"after_s": 20},
+        {"after_s": 40, "in_set_up": True},
     ],
-    ids=["killed", "all killed", "paused", "cut off", "fatal", "the peer starts slowly"],
+    ids=["killed", "all killed", "paused", "cut off", "fatal", "the peer starts slowly", "set-up"],
 )
 def test_an_orderly_exit_passes_and_is_named(check, options):
     result = check(**options)
