@@ -73,7 +73,7 @@ class ClockFault:
         period_ms: the time between two of these jumps.
     """
 
-    who: Literal["one", "minority", "all"]
+    who: Literal["one", "minority", "majority", "all"]
     order: tuple[str, ...]
     offset_ms: int = 0
     offsets_ms: tuple[int, ...] = ()
@@ -405,6 +405,8 @@ class Clock(Family):
             return rng.choice((-1, 1)) * size
 
         who = rng.choice([who for who in ("one", "minority", "all") if count_of(who, count)])
+        if who == "all" and count > 1:  # The same skew on all nodes would not move them apart.
+            who = "majority" if count > 2 else "one"
         wanted: dict[str, Value] = {"who": who, "order": draft.order()}
         match draft.variant:
             case "skew":

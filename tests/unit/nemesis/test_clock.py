@@ -17,6 +17,7 @@ from harness.core.units import MILLISECOND, SECOND
 from harness.core.values import Record, Value
 from harness.nemesis.clock import Clock, ClockFault
 from harness.nemesis.readings import ProcessReadings, Reading, judge
+from harness.nemesis.selectors import count_of
 from tests.support.fakes import FakeClocks, FakeCluster, FakeTarget, context, run
 from tests.unit.nemesis.course import Course, course
 
@@ -402,6 +403,14 @@ def test_every_clock_has_its_own_offset() -> None:
         Clock().fault(FaultSpec("clock", {**SKEW, "offsets_ms": (1, 2)}))
     with pytest.raises(UsageError, match="Expected `int`"):
         Clock().fault(FaultSpec("clock", {**SKEW, "offsets_ms": ("1",)}))
+
+
+@pytest.mark.parametrize("variant", Clock.variants)
+@pytest.mark.parametrize("count", [2, 3, 4, 5])
+def test_each_fault_moves_the_nodes_apart(variant: str, count: int) -> None:
+    for step in Clock().plan(random.Random(1), ORDER[:count], 600 * SECOND, variant):
+        fault = cast(ClockFault, Clock().fault(step.fault))
+        assert count_of(fault.who, count) < count or len({*fault.skews.values()}) > 1
 
 
 def test_skews_are_only_planned_by_name() -> None:
