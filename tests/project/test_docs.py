@@ -35,6 +35,12 @@ def test_the_reference_of_the_python_api_is_up_to_date() -> None:
     assert PAGES["api.md"].read_text() == api_reference.page() + "\n", "Run `make docs`."
 
 
+@pytest.mark.parametrize("name", PAGES)
+def test_each_block_of_code_is_closed(name: str) -> None:
+    fences = re.findall(r"(?m)^ *```(.*)$", PAGES[name].read_text())
+    assert fences[1::2] == [""] * len(fences[::2])
+
+
 def test_the_site_lists_every_page() -> None:
     listed = re.findall(r"[\w/-]+\.md$", (ROOT / "mkdocs.yml").read_text(), re.MULTILINE)
     pages = (str(path.relative_to(ROOT / "docs")) for path in (ROOT / "docs").rglob("*.md"))
