@@ -91,7 +91,8 @@ def _of_failure(result: Confirmed) -> Iterator[str]:
     if runs.measured.tried and runs.is_interrupted:
         yield "These runs do not add to the rate, because they were interrupted."
     elif not (runs.is_unchanged or runs.tally.needed):
-        yield NO_RATE
+        if not result.is_warned:
+            yield NO_RATE
     elif runs.measured.tried:
         if needed := runs_needed(Rate.stored_in(load_run(runs.original.folder))):
             yield f"A fix will need {counted(needed, 'run')} without it."

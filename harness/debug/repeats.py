@@ -11,7 +11,6 @@ from dataclasses import replace
 from pathlib import Path
 
 from harness import reports
-from harness.core.plan import Plan
 from harness.core.results.reduction import Reduction
 from harness.core.results.setup import CALLS, REPLAYS, SEEDS, SHRUNK, SUITE, Repeats
 from harness.core.run import RunRecord
@@ -23,7 +22,7 @@ from harness.debug.wanted import Wanted, worst_violation
 from harness.reports import steps
 from harness.reports.words import clean, path_words
 from harness.runs.judge.descriptions import described
-from harness.runs.setup.tested_code import code_now
+from harness.runs.setup.tested_code import digest_now
 from harness.runs.triage.steps import triage
 from harness.store import load_run
 from harness.store.setup import save
@@ -104,11 +103,6 @@ def is_same_system(original: RunRecord, later: RunRecord) -> bool:
         return True
     code = later.setup.code or digest_now(later.plan)
     return original.setup.code == code and original.setup.matches(later.setup)
-
-
-def digest_now(plan: Plan) -> str:
-    """What a failed run with this plan would now store as the digest of its code."""
-    return "" if plan.simulated else code_now([plan.spec]).digest
 
 
 def _with(repeats: Repeats, way: str, rate: Rate) -> Repeats:

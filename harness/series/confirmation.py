@@ -28,7 +28,7 @@ from harness.debug.confirmation import (
 )
 from harness.debug.course import has_written
 from harness.debug.rate import Rate
-from harness.debug.repeats import add_replays, digest_now, is_same_system
+from harness.debug.repeats import add_replays, is_same_system
 from harness.debug.shrink.shrinking import stretched
 from harness.debug.shrink.smallest import copy_run
 from harness.debug.todays_plan import todays_plan
@@ -37,6 +37,7 @@ from harness.debug.wanted import Judged, Shown, Wanted, wanted_of
 from harness.reports.words import budget_words, counted
 from harness.runs.permission import confirm_run
 from harness.runs.plan.prepare import plan_of, prepare_again
+from harness.runs.setup.tested_code import digest_now
 from harness.runs.triage.steps import SERIES, triage
 from harness.series.crowding import Crowding
 from harness.series.driver import Budget
@@ -228,6 +229,8 @@ class Confirmed:
     runs: Repetitions
     failed: RunRecord | None
     notes: tuple[str, ...]
+    is_warned: bool = False
+    """Whether :data:`NO_RATE` was printed before the trials."""
 
 
 def confirm(
@@ -247,6 +250,7 @@ def confirm(
     accepted = _of_other_findings(original, accepted_for(plan.spec.config))
     rate = Rate.stored_in(original)
     tally = Tally(runs_needed(rate), original.repeats.rounds or 1)
+    is_warned = False
     if tally.needed:
         before = f"It failed in {rate.failed} of {counted(rate.tried, 'run')}"
         say(f"{before}, so a fix needs {counted(tally.needed, 'run')} without it.")
@@ -254,6 +258,7 @@ def confirm(
             say("Fewer may be enough after a further measurement without the fix.")
     elif has_changed or (original.setup and original.setup.code != digest_now(plan)):
         say(NO_RATE)
+        is_warned = True
     runs, failed = Repetitions(original, wanted, plan, tally, say, not has_changed), None
     if short_s := original.repeats.patience_s:  # The rate is that of runs which waited less.
         runs.plan, runs.patience_s = waiting(plan, short_s), plan.spec.recovery_timeout_s
@@ -264,7 +269,7 @@ def confirm(
             reports.write_if_possible(failed)
     if not runs.is_interrupted:
         add_replays(original, runs.measured)
-    return Confirmed(runs, failed, notes)
+    return Confirmed(runs, failed, notes, is_warned)
 
 
 def measure(

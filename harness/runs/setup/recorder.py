@@ -26,7 +26,7 @@ from harness.privacy.public import public
 from harness.privacy.redaction import REMEMBERED, Redactor
 from harness.runs.plan.user_files import learn_secrets, quoted_code
 from harness.runs.setup import packages
-from harness.runs.setup.tested_code import code_now
+from harness.runs.setup.tested_code import digest_now
 from harness.store.layout import LOG, NODES
 from harness.store.run import save_judgement
 from harness.store.setup import find_echoes, read_echoes, save
@@ -109,7 +109,7 @@ class SetupRecorder:
         modules = (name for it in self._files if it.part == CLIENT for name in it.imports)
         return replace(
             setup,
-            code="" if self._simulated else code_now([spec]).digest,
+            code=digest_now(self._plan),
             commands=tuple(map(redactor.text, commands)),
             packages=tuple(dict.fromkeys((*images, *packages.of_processes(self._processes)))),
             drivers=tuple(packages.of_modules(modules)),

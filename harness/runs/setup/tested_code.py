@@ -23,7 +23,7 @@ from pathlib import Path
 
 from harness.core.cluster.compose_paths import first_path
 from harness.core.errors import HarnessError
-from harness.core.plan import COMMANDS, REFERENCE, RunSpec
+from harness.core.plan import COMMANDS, REFERENCE, Plan, RunSpec
 from harness.core.programs import programs_of
 from harness.privacy.redaction import Redactor
 from harness.reports.words import clean, path_words
@@ -59,6 +59,11 @@ _system = attrgetter(
     "workload",
     "runtime",
 )
+
+
+def digest_now(plan: Plan) -> str:
+    """What a failed run with this plan would now store as the digest of its code."""
+    return "" if plan.simulated else code_now([plan.spec]).digest
 
 
 def code_now(specs: Iterable[RunSpec], config: Path | None = None) -> Code:
@@ -123,7 +128,7 @@ def _add_unnamed(
         file, path = compose_config.read(spec.compose), first_path(spec.compose)
         named += origins.paths_of(file, path.resolve().parent)
         for context in origins.contexts_of(file, path.resolve().parent):
-            lists.append((context, filter(origins.is_sent(context), files_in(context))))
+            lists.append((context, filter(origins.is_sent(context, named), files_in(context))))
         return {clean(f"the services of {path}"): digest_of(file["services"])}
     if system.servers is Servers.BUILT_IN:
         named += filter(None, map(programs.find, programs_of(system.target)))
