@@ -10,8 +10,10 @@ from itertools import permutations
 from pathlib import Path
 from typing import NamedTuple
 
+from harness.analysis.exits import Exited
 from harness.core.aims import NEEDS_DISKS
 from harness.core.capabilities.calls import CALLS, TrapsCalls
+from harness.core.capabilities.hidden_files import HidesFiles
 from harness.core.capabilities.power import AddsSyncs, tracker_of
 from harness.core.clients.client_watch import ClientWatch, Stuck
 from harness.core.cluster import Cluster, Provision, SeesConnections
@@ -206,11 +208,15 @@ async def start(
         NodeFailure: a server exited, or not all servers serve within ``limit_s``.
         UsageError: ``--localhost`` does not fit the servers.
     """
-    await launch_all(cluster, target, limit_s, note)
-    async with task_group() as group:
-        watch = group.create_task(_fail_if_server_exits(cluster, note))
-        await await_ready(cluster, target, limit_s, note)
-        watch.cancel()
+    try:
+        await launch_all(cluster, target, limit_s, note)
+        async with task_group() as group:
+            watch = group.create_task(_fail_if_server_exits(cluster, note))
+            await await_ready(cluster, target, limit_s, note)
+            watch.cancel()
+    except NodeFailure as failure:
+        _name_hidden_file(cluster, failure)
+        raise
     ports = await OpenPorts.of(cluster)
     if mistake := ports.mistake():  # Servers that cannot replicate would be blamed for it.
         raise UsageError(mistake)
@@ -223,6 +229,15 @@ async def start(
             have_met = await network.is_direct([*permutations(cluster.nodes, 2)])
             if not have_met and (advice := ports.advice()):
                 note(f"No connection between the nodes was seen yet, and {advice}")
+
+
+def _name_hidden_file(cluster: Cluster, failure: NodeFailure) -> None:
+    if not isinstance(cluster, HidesFiles):
+        return
+    node = (failure.nodes or cluster.nodes)[0]
+    if reason := cluster.why_hidden(Exited.at(cluster, node).lines):
+        first, newline, rest = str(failure).partition("\n")
+        failure.args = (f"{first.removesuffix('.')}. {reason}{newline}{rest}",)
 
 
 async def _fail_if_server_exits(cluster: Cluster, note: Callable[[str], None]) -> None:

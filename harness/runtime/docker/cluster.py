@@ -6,18 +6,19 @@ import asyncio
 import os
 import re
 import zlib
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
 from harness.agent.network import tcp_proxy
 from harness.core.cluster import Place, ServerSpec
 from harness.core.cluster.nodes import SHARED
 from harness.core.errors import EnvironmentFailure, UsageError
+from harness.core.programs import programs_of
 from harness.core.traits import TargetTraits
 from harness.core.util.tasks import together
 from harness.runtime import disks
 from harness.runtime.controls import AgentCluster, Processes, Resources, prepare_network
-from harness.runtime.docker import images, subnets
+from harness.runtime.docker import hidden_files, images, subnets
 from harness.runtime.docker.attached import HOMES
 from harness.runtime.docker.engine import ContainerSpec, EngineFailure
 from harness.runtime.docker.hostbase import PYTHON
@@ -53,14 +54,18 @@ class DockerCluster(AgentCluster):
 
     Empty if this host can reach the nodes' addresses.
     """
-    host_programs: bool
-    """Do nodes run this host's programs instead of the image's?"""
+    folders: tuple[str, ...]
+    """The folders of this host that nodes see. Empty if they run the programs of their image."""
     runtime: str = "docker"
 
     def place(self, node: str) -> Place:
-        if self.host_programs:
+        if self.folders:
             return Place(node, self.addresses, str(interpreter()), HARNESS, HOME, shared=_SHARED)
         return Place(node, self.addresses, PYTHON, images.CODE, HOME, shared=_SHARED)
+
+    def why_hidden(self, lines: Sequence[str]) -> str:
+        programs = [program.name for program in programs_of(self.request.target)]
+        return hidden_files.why_hidden(programs, lines, self.folders) if self.folders else ""
 
     def address(self, node: str, port: int) -> tuple[str, int]:
         if node in self.published:
@@ -147,7 +152,7 @@ class NodeProvisioner(Provisioner):
             ),
             resources=Resources(agent, groups.owner_name()),
             published=self.published,
-            host_programs=bool(self.folders),
+            folders=self.folders,
             client_network=await self.enter_clients({it: [at[0]] for it, at in self.inits.items()}),
         )
 

@@ -20,6 +20,7 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from ipaddress import ip_network
 from itertools import chain, islice, zip_longest
+from pathlib import PurePath
 from typing import IO, TYPE_CHECKING, Any
 
 from harness.core.capabilities.power import OtherFile
@@ -147,11 +148,22 @@ class EngineInfo:
     rootless: bool
 
 
-def matcher_of(patterns: list[str]) -> Callable[[Any], bool]:
+def matcher_of(patterns: list[str]) -> Callable[[PurePath], bool]:
     """Says whether a relative path fits the patterns of a ``.dockerignore``."""
-    from docker.utils.build import PatternMatcher
+    from docker.utils.build import Pattern
+    from docker.utils.fnmatch import fnmatchcase
 
-    return PatternMatcher(patterns).matches
+    # The SDK's own matcher ignores case, and tries only one of the parent folders.
+    rules = [rule for rule in map(Pattern, patterns) if rule.dirs]
+
+    def is_ignored(path: PurePath) -> bool:
+        names = [name.as_posix() for name in (path, *path.parents[:-1])]
+        for rule in reversed(rules):
+            if any(fnmatchcase(name, rule.cleaned_pattern) for name in names):
+                return not rule.exclusion
+        return False
+
+    return is_ignored
 
 
 class Engine:

@@ -34,13 +34,18 @@ def contexts_of(file: File, folder: Path) -> list[Path]:
     return [folder / name for name in dict.fromkeys(names)]
 
 
-def is_sent(context: Path) -> Callable[[Path], bool]:
-    """Says whether a build gets a file of its context, by ``.dockerignore``."""
+def is_sent(context: Path, named: Sequence[Path] = ()) -> Callable[[Path], bool]:
+    """Says whether a build may get a file of its context. ``named`` includes the Dockerfiles.
+
+    Their own lists replace ``.dockerignore``, but not with each builder. So all files count then.
+    """
+    if any(Path(f"{path}.dockerignore").exists() for path in (context / "Dockerfile", *named)):
+        return lambda _: True
     lines: list[str] = []
     with suppress(OSError):
         lines = (context / ".dockerignore").read_text("utf-8", "replace").splitlines()
     is_ignored = matcher_of([line.strip() for line in lines if not line.startswith("#")])
-    return lambda path: not is_ignored(str(path.relative_to(context)))
+    return lambda path: not is_ignored(path.relative_to(context))
 
 
 def ready_made_images(file: File) -> list[str]:
