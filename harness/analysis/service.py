@@ -25,6 +25,9 @@ READ, WRITE = "read", "write"
 LEAST_CALLS = 3
 """Fewer calls do not show that a node has stopped serving."""
 
+BY_CHANCE = 1e-6
+"""Conflicts explain a series of failures if its probability is higher than this."""
+
 FIRST_CALLS, STEADY_SHARE = 30, 0.9
 """A node that serves a smaller share of its first calls may have only some of the keys."""
 
@@ -43,6 +46,15 @@ def is_served_by(call: Operation, node: str) -> bool:
 def kind_of(call: Call) -> str | None:
     """:data:`READ`, :data:`WRITE`, or None if a failure of the call says nothing about service."""
     return READ if only_reads(call) else WRITE if call.function.shows_writes else None
+
+
+def name_of(call: Call) -> str:
+    """The name of a kind of call, as a verdict shows it."""
+    if call.f == TXN:
+        return "read-only transaction" if only_reads(call) else "transaction"
+    if call.f == "write" and call.value is None:
+        return "delete"
+    return call.function.method or call.f
 
 
 def called_node(operation: Operation) -> str:

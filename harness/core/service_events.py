@@ -142,7 +142,7 @@ class Probe:
     """Calls after the final reads, which are not in the history.
 
     Attributes:
-        kind: ``read``, ``write``, or the name of an operator's method.
+        kind: ``read``, ``write``, or the name of another kind of call or of an operator's method.
         errors: the last error at each node. Empty if the calls were served in the end.
         key: that of the calls, if they had to work for a certain one.
         is_request: whether ``kind`` is an operator's method.

@@ -17,10 +17,12 @@ from harness.core.util.tasks import task_group
 from harness.core.verdict import FRESH_READS
 from harness.engine.clients.backlog import BacklogWatch
 from harness.engine.clients.fresh_clients import FreshClients
+from harness.engine.clients.queues import Queues
 from harness.engine.clients.routes import Route
 from harness.engine.clients.scripts import Scripted
 from harness.engine.clients.worker import Pace, Pacing, ReadAfterWrite, Worker
 from harness.engine.faults.extra_calls import ExtraCalls, Probes
+from harness.engine.faults.first_reads import FirstReads
 from harness.engine.faults.injection import Injector
 from harness.engine.faults.requested_faults import RequestedFaults
 from harness.engine.journal import Journal
@@ -49,8 +51,9 @@ async def run_load(
     injector: Injector,
     fresh: FreshClients,
     watch: Watch | None,
-) -> None:
-    """Returns when the clients have ended, and all faults are undone."""
+    queues: Queues,
+) -> bool:
+    """Waits until the clients have ended, and all faults are undone. True if that was early."""
     journal = injector.journal
     spec, nodes, workload = run.plan.spec, run.plan.clients, run.workload
     in_step = (traits := WorkloadTraits.of(workload)).in_step
@@ -87,6 +90,7 @@ async def run_load(
             route=Route(node, run.plan.called_nodes) if run.style.routes else None,
             only_reads=(lambda _: False) if is_scripted else injector.only_reads,
             is_avoided=injector.is_avoided,
+            queues=queues if run.style.routes and not is_scripted else None,
             filling_s=0 if is_scripted else spec.filling_s,
         )
         for thread, node in enumerate(nodes)
@@ -94,7 +98,8 @@ async def run_load(
     async with AsyncExitStack() as stack, task_group() as group:
         extra = ExtraCalls(() if is_scripted else workers)
         if probes:
-            extra = Probes(workers, group, injector.records, stack)
+            first_reads = FirstReads(workers[0], group) if run.style.probes else None
+            extra = Probes(workers, group, injector.records, stack, first_reads)
         faults = injector.run(run.plan.schedule, spec, extra, repair, adapts=run.plan.adapts)
         tasks = [group.create_task(faults, name="nemesis")]
         for worker in workers:
@@ -113,6 +118,7 @@ async def run_load(
             await asyncio.wait(tasks)
             for task in watching:
                 task.cancel()
+    return load.stop.is_set()
 
 
 async def _stop_on_finding(watch: Watch, run: PreparedRun, load: Load) -> None:

@@ -9,12 +9,13 @@ from dataclasses import replace
 from functools import partial
 
 from harness.analysis.keys import Keys
+from harness.analysis.kinds import kinds
 from harness.analysis.lasting_delays import delay_doubt
 from harness.analysis.service import WRITE, Service, services
 from harness.core.capabilities.power import has_unused_disks
 from harness.core.cluster import Cluster
 from harness.core.cluster.services import tested_disks
-from harness.core.faults import FaultRecord
+from harness.core.faults import Effect, FaultRecord
 from harness.core.history.payloads import LARGE
 from harness.core.protocols import (
     HasLeader,
@@ -22,8 +23,10 @@ from harness.core.protocols import (
 )
 from harness.core.service_events import Damage, Measured, Recovery
 from harness.core.simulation import ReportsExits
+from harness.core.units import SECOND
 from harness.core.util.reference_counts import MAY_EXIT_LATER, NO_SAMPLES
 from harness.engine.clients.fresh_clients import FreshClients
+from harness.engine.clients.queues import Queues
 from harness.engine.faults.data_reach import data_reach
 from harness.engine.faults.injection import Injector
 from harness.engine.final_reads.phase import read_all
@@ -31,6 +34,7 @@ from harness.engine.lasting_delays import LastingDelays
 from harness.engine.liveness.earlier_wait import earlier_wait_s, time_left_s
 from harness.engine.liveness.exits import Exits
 from harness.engine.liveness.key_writes import KeyWrites
+from harness.engine.liveness.kind_probes import KindProbes
 from harness.engine.liveness.overload import MachineWatch
 from harness.engine.liveness.probes import Prober
 from harness.engine.liveness.process_watch import ProcessWatch
@@ -45,6 +49,9 @@ from harness.engine.load import Watch, run_load
 from harness.engine.set_up import SetUp
 
 SAMPLE_PERIOD_S = 0.5
+LOADING_NS = 3 * SECOND
+"""A violation can stop the load just after a restart. The final reads then wait for this time, so
+that data which is still being loaded does not count as lost for good."""
 
 
 class Phases:
@@ -56,6 +63,8 @@ class Phases:
         self._machine, self._delays = MachineWatch(), LastingDelays(ready.run, fresh.cluster)
         self._during_load = AsyncExitStack()
         self._processes: ProcessWatch | None = None
+        self._queues = Queues(ready.run.plan.spec.operation_timeout_s, fresh.journal.note)
+        self._was_stopped = False
         self.unused_disks = False
 
     @asynccontextmanager
@@ -121,7 +130,9 @@ class Phases:
     async def load(self, watch: Watch | None) -> None:
         """Runs the clients and the faults."""
         try:
-            await run_load(self._run, self._cluster, self._injector, self._fresh, watch)
+            self._was_stopped = await run_load(
+                self._run, self._cluster, self._injector, self._fresh, watch, self._queues
+            )
         finally:
             self._journal.abandon("the run ended before the answer")
         await self._during_load.aclose()
@@ -163,6 +174,10 @@ class Phases:
     async def read(self, recovery: Recovery) -> None:
         """Makes the final reads."""
         is_stuck = bool(recovery.error) and not recovery.obstacle
+        if self._was_stopped and self._run.style.probes:
+            downs = (span for fault in self._faults.values() for span in fault.spans(Effect.DOWN))
+            due_ns = max((span.end_ns + LOADING_NS for span in downs if span.end_ns), default=0)
+            await asyncio.sleep(max(0, due_ns - self._journal.now()) / SECOND)
         await read_all(self._run, self._fresh, is_stuck=is_stuck)
 
     async def probe(self, recovery: Recovery) -> None:
@@ -170,7 +185,7 @@ class Phases:
         run, plan, operations = self._run, self._run.plan, self._journal.operations
         if recovery.error:
             return
-        prober = Prober(self._fresh, self._injector, run.workload, plan, recovery)
+        prober = Prober(self._fresh, self._injector, run.workload, plan, recovery, self._queues)
         if run.style.checks_service:
             for service in await run.style.compute(services, operations):
                 if not await prober.are_served(service):
@@ -178,8 +193,13 @@ class Phases:
             keys = partial(Keys, operations, has_large_values=plan.spec.dataset == LARGE)
             if not await KeyWrites(prober, await run.style.compute(keys)).are_served():
                 return
-        # Without time for a recovery, nothing is owed.
-        if plan.repeats_requests and plan.longest_recovery_s:
+        if not plan.longest_recovery_s:
+            return  # Without time for a recovery, nothing more is owed.
+        if run.style.checks_service:
+            called = await run.style.compute(kinds, operations, [*self._faults.values()])
+            if not await KindProbes(prober, called).are_served():
+                return
+        if plan.repeats_requests:
             for request in self._injector.requests.values():
                 if request.has_failed_since:
                     await repeat_request(prober, request, prober.calls(Service(WRITE, operations)))

@@ -10,6 +10,7 @@ from harness.analysis.lasting_delays import delay_doubt, unless_delayed
 from harness.analysis.overload import OVERLOADED, Starvation
 from harness.analysis.service import (
     AFTERMATH_NS,
+    BY_CHANCE,
     PAUSE_NS,
     Outage,
     Service,
@@ -45,8 +46,6 @@ from harness.core.walks import ordinary_faults
 
 NOTABLE_NS = SECOND
 """The verdict does not mention a shorter outage, unless it exceeds the limit."""
-BY_CHANCE = 1e-6
-"""Conflicts explain a series of aborts if its probability is higher than this."""
 
 
 class OutageCheck:

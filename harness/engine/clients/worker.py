@@ -25,6 +25,7 @@ from harness.core.traits import ClientTraits, WorkloadTraits
 from harness.core.util.tasks import task_group
 from harness.core.util.timers import TimeLimit, Timer
 from harness.core.values import Value
+from harness.engine.clients.queues import Queues
 from harness.engine.clients.routes import Route
 from harness.engine.journal import Journal
 
@@ -73,6 +74,9 @@ PAIR_EVERY = 4
 
 GRACE_S = 1.0
 """If a client has not ended a call this long after the call's timeout, the engine ends it."""
+
+NOT_SENT = Completion(Outcome.FAIL, error="not sent")
+"""What a workload learns about a call that no client has made."""
 
 
 class Pacing(Protocol):
@@ -257,6 +261,8 @@ class Worker:
     """Whether clients must not call a node for now."""
     filling_s: float = 0.0
     """Until this time, the thread makes the workload's filling calls without a pause."""
+    queues: Queues | None = None
+    first_process: int = 0
     _last_read: Call | None = None
     _used_s: float = 0.0
     """The last slot, if a read of a changed key replaced its call."""
@@ -309,10 +315,16 @@ class Worker:
             if self._extra_calls is not None:
                 successor = self._extra_calls.create_task(self._run(is_over, stopped))
 
+        def has_ended() -> bool:
+            return stopped() or not self.is_running or is_over(self.journal.now() / 1e9)
+
         patience = Timer(continue_in_new_task)
         try:
             while successor is None and (due := await self._next(is_over, stopped)):
                 node, call = due
+                if self.queues and not await self.queues.await_room(node, call, has_ended):
+                    self.workload.ended(call, NOT_SENT)
+                    break
                 session = self._sessions.get(node)
                 if session is None or session.busy:
                     session = self._sessions[node] = _Session(self.new_process())
@@ -391,7 +403,7 @@ class Worker:
     def new_process(self) -> int:
         """A number that no process has had."""
         self._processes += 1
-        return self.thread + (self._processes - 1) * self.stride
+        return self.first_process + self.thread + (self._processes - 1) * self.stride
 
     async def _call(self, session: _Session, node: str, call: Call) -> None:
         try:
@@ -417,7 +429,24 @@ class Worker:
     async def guest(self, node: str) -> AsyncIterator[Callable[[Call], Awaitable[Completion]]]:
         """An additional client at a node, as a function that makes and records one call."""
         async with aclosing(_Session(self.new_process())) as session:
-            yield partial(self._send, session, node)
+            yield partial(self._send_extra, session, node)
+
+    async def _send_extra(self, session: _Session, node: str, call: Call) -> Completion:
+        if not self._is_full(node, call):
+            return await self._send(session, node, call)
+        self.workload.ended(call, NOT_SENT)
+        await asyncio.sleep(FAILURE_PAUSE_S)
+        return NOT_SENT
+
+    def _is_full(self, node: str, call: Call) -> bool:
+        """Additional calls are meant for a certain moment, so they are left out and never wait."""
+        return self.queues is not None and self.queues.is_full(node, call)
+
+    async def _perform(
+        self, client: Client, process: int, node: str, call: Call, limit: TimeLimit | None = None
+    ) -> Completion:
+        making = perform(self.journal, client, process, node, call, self.timeout_s, limit)
+        return await (self.queues.counted(node, call, making) if self.queues else making)
 
     def _client(self, session: _Session, node: str) -> Client:
         if session.client is None:
@@ -428,9 +457,7 @@ class Worker:
         client = self._client(session, node)
         # Other timers could change the order of events in stored simulations.
         limit = session.limit if self.route else None
-        done = await perform(
-            self.journal, client, session.process, node, call, self.timeout_s, limit
-        )
+        done = await self._perform(client, session.process, node, call, limit)
         self.workload.ended(call, done)
         read_by = call.function.read_by
         if self.pairs and done.outcome is Outcome.OK and read_by in self.workload.functions:
@@ -448,7 +475,8 @@ class Worker:
         call: Call | None = first
         try:
             while call is not None:
-                done = await perform(self.journal, client, process, node, call, self.timeout_s)
+                is_full = self._is_full(node, call)
+                done = NOT_SENT if is_full else await self._perform(client, process, node, call)
                 self.workload.ended(call, done)
                 calls -= 1
                 continues = calls > 0 and done.outcome is Outcome.OK

@@ -14,6 +14,7 @@ from harness.core.observations import OwnCalls
 from harness.core.operations import Call, Outcome
 from harness.core.traits import WorkloadTraits
 from harness.engine.clients.worker import Worker
+from harness.engine.faults.first_reads import FirstReads
 from harness.engine.faults.last_writes import LastWrites
 from harness.engine.faults.steady_clients import DRAWS, SteadyClients, has_free_writes, read_after
 
@@ -50,6 +51,9 @@ class ExtraCalls:
     def overtake(self, values: Collection[str]) -> None:
         """See :attr:`Observations.overtake`."""
 
+    def server_starting(self, node: str, may_call: Callable[[], bool]) -> None:
+        """Is called just before a fault starts a server. Clients use it through ``node``."""
+
     def fault_begun(self, fault: FaultRecord) -> None:
         """Is called when a fault has begun."""
 
@@ -68,6 +72,11 @@ class Probes(ExtraCalls):
     records: Mapping[str, FaultRecord]
     stack: AsyncExitStack
     """Closes the clients that stay connected."""
+    first_reads: FirstReads | None = None
+
+    def server_starting(self, node: str, may_call: Callable[[], bool]) -> None:
+        if self.first_reads:
+            self.first_reads.starting(node, may_call)
 
     def own_calls(self, entry: Callable[[str], str]) -> OwnCalls:
         return SteadyClients(self._writer(), self.tasks, self.stack, entry)

@@ -253,6 +253,16 @@ class Injector:
     def _entry(self, node: str) -> str:
         return self._seen.called_for([node])[0]
 
+    def _server_starting(self, node: str) -> None:
+        entry = self._entry(node)
+
+        def may_call() -> bool:
+            # A fault with parts stops only the usual clients, and makes such reads itself.
+            claims = self.claims.of(NO_NEW_CALLS).by_fault
+            return not any(entry in claims[fault] for fault in claims.keys() - self.wholes)
+
+        self._extra.server_starting(entry, may_call)
+
     def _burst(self, node: str, clients: int, calls: int = 1) -> None:
         self._extra.burst(self._entry(node), clients, calls)
 
@@ -370,7 +380,7 @@ class Injector:
     ) -> AsyncIterator[_Active]:
         """Keeps a fault in force during the block. Then checks its effect, and undoes it."""
         log, kind = EffectLog(self.journal.now), step.fault.kind
-        cluster = Recorder(self.cluster, log).cluster
+        cluster = Recorder(self.cluster, log, self._server_starting).cluster
         context = FaultContext(
             cluster,
             self.target,

@@ -41,8 +41,12 @@ ENDS = {
 class Recorder:
     """Writes to ``log`` what one fault does through the attribute ``cluster``."""
 
-    def __init__(self, cluster: Cluster, log: EffectLog) -> None:
+    def __init__(
+        self, cluster: Cluster, log: EffectLog, on_start: Callable[[str], None] = lambda _: None
+    ) -> None:
+        """``on_start`` gets each node just before the fault starts its server."""
         self._log = log
+        self._on_start = on_start
         self._cuts: dict[str, list[Link]] = {}
         parts = ["processes", "network", *["disks"] * isinstance(cluster, HasDisks)]
         parts += ["clocks"] * hasattr(cluster, "clocks")
@@ -59,6 +63,8 @@ class Recorder:
         at_ns = self._log.now()
         for kind in ENDS.get(name, ()):
             self._log.end(kind, (node,))
+        if name in ("start", "change_version"):
+            self._on_start(node)
         result = await act(node, *more, **named)
         self._log.spans += [EffectSpan(it, (node,), (), at_ns) for it in BEGINS.get(name, ())]
         if name == "power_off" and (disks := tracker_of(self.cluster)):

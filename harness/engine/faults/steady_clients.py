@@ -20,7 +20,7 @@ from harness.core.history.steps import changed_keys, only_reads, read_of
 from harness.core.operations import Call, Completion, Outcome, function, is_answer
 from harness.core.traits import WorkloadTraits
 from harness.core.util.tasks import start_unless_ending
-from harness.engine.clients.worker import Worker
+from harness.engine.clients.worker import NOT_SENT, Worker
 
 STEADY_CLIENTS, MOST_CLIENTS = 32, 256
 """How many clients of a node stay connected, and how many it has at most.
@@ -195,4 +195,4 @@ class SteadyClients:
             if call.function.changes and not (only_reads(call) or call.function.session):
                 yield call
             else:
-                workload.ended(call, Completion(Outcome.FAIL, error="not sent"))
+                workload.ended(call, NOT_SENT)

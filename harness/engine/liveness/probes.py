@@ -16,15 +16,17 @@ from itertools import cycle
 from harness.analysis.crash_log import quoted
 from harness.analysis.service import LEAST_CALLS, Service
 from harness.core.cluster.services import called_nodes
-from harness.core.operations import PLAIN_READS, Call, Completion, Outcome
+from harness.core.operations import PLAIN_READS, Call, Completion, Operation, Outcome
 from harness.core.plan import Plan
 from harness.core.protocols import Workload
 from harness.core.service_events import Probe, Recovery
 from harness.core.units import SECOND
 from harness.core.values import Value
 from harness.engine.clients.fresh_clients import Clients, FreshClients, at_any
+from harness.engine.clients.queues import Queues
 from harness.engine.clients.scripts import Scripted
 from harness.engine.clients.stalls import Scope
+from harness.engine.clients.worker import NOT_SENT
 from harness.engine.faults.injection import Injector
 from harness.engine.liveness.earlier_wait import time_left_s
 from harness.engine.liveness.recovery import disturbance
@@ -43,6 +45,7 @@ class Prober:
     workload: Workload
     plan: Plan
     recovery: Recovery
+    queues: Queues
 
     def until_ns(self) -> float:
         """Until when a call that fails now is repeated. The time has run since the load."""
@@ -58,9 +61,13 @@ class Prober:
         key: Value = None,
         *,
         is_request: bool = False,
+        obstacle: str = "",
     ) -> None:
         """Publishes calls that have kept failing."""
-        journal, obstacle = self.injector.journal, await disturbance(self.injector.cluster)
+        journal, obstacle = (
+            self.injector.journal,
+            await disturbance(self.injector.cluster) or obstacle,
+        )
         journal.publish(Probe(kind, since_ns, journal.now(), errors, key, is_request, obstacle))
 
     async def are_served(self, service: Service) -> bool:
@@ -133,15 +140,17 @@ class Prober:
                 yield call
             else:
                 skipped += 1
-                self.workload.ended(call, Completion(Outcome.FAIL, error="not sent"))
+                self.workload.ended(call, NOT_SENT)
 
     async def ask(self, node: str, call: Call, clients: Clients | None = None) -> Completion:
         """Makes one of the workload's :meth:`calls` with a new client."""
-        done = await self.fresh.send(clients or self.fresh.usual, node, call)
+        await self.queues.await_room(node, call)
+        making = self.fresh.send(clients or self.fresh.usual, node, call)
+        done = await self.queues.counted(node, call, making)
         self.workload.ended(call, done)
         return done
 
 
-def error_of(done: Completion) -> str:
+def error_of(done: Completion | Operation) -> str:
     """The error of a call as a verdict quotes it."""
     return quoted((done.error or "no answer").partition("\n")[0])

@@ -11,7 +11,7 @@ from harness.analysis.service import AFTERMATH_NS, WRITE, Service
 from harness.core.clients.client_watch import Stuck
 from harness.core.faults import FaultRecord
 from harness.core.history.columns import FOREVER
-from harness.core.operations import Call, Completion, Outcome, function
+from harness.core.operations import Call, Outcome, function
 from harness.core.plan import Plan
 from harness.engine.clients.fresh_clients import (
     POLL_S,
@@ -23,7 +23,7 @@ from harness.engine.clients.fresh_clients import (
 )
 from harness.engine.clients.scripts import Scripted
 from harness.engine.clients.stalls import Scope
-from harness.engine.clients.worker import GRACE_S, Worker
+from harness.engine.clients.worker import GRACE_S, NOT_SENT, Worker
 
 DRAWS = 50
 """How many calls are drawn from the workload to find a write."""
@@ -126,7 +126,7 @@ class StallWatch:
             is_telling = call.function.blind or not has_blind
             if scope.has(call, node) and is_telling and not call.function.session:
                 return call
-            workload.ended(call, Completion(Outcome.FAIL, error="not sent"))
+            workload.ended(call, NOT_SENT)
         return None
 
     async def _ends(self, scope: Scope) -> bool:

@@ -42,6 +42,7 @@ from harness.core.results.outcome import MORE_TIME
 from harness.core.run import Adequacy, RunRecord
 from harness.core.transactions import TXN
 from harness.runs.judge import transaction_adequacy
+from harness.runs.judge.load_gaps import unanswered_kinds
 
 MAX_INEFFECTIVE_SHARE = 0.1
 """If a larger share of the faults has no effect, the run is inconclusive.
@@ -116,6 +117,7 @@ def _about_history(record: RunRecord, figures: dict[str, int]) -> Iterator[str]:
         yield unseen
     elif figures["ok"] < spec.min_operations:
         yield f"{few(figures['ok'])} succeeded, fewer than {spec.min_operations:,}"
+    yield from unanswered_kinds(record)
     if figures["unread_keys"]:  # If the cluster had recovered, ``liveness`` has a doubt about them.
         yield Adequacy(figures=figures).unread
 

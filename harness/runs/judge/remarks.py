@@ -24,6 +24,7 @@ from harness.core.verdict import AT_LEAST_ONCE, REMARK, CheckResult, Verdict, gr
 from harness.core.walks import tallies_of
 from harness.reports.words import counted
 from harness.runs.judge.copies import copies_remark
+from harness.runs.judge.load_gaps import low_rate, unchecked_kinds
 from harness.runs.judge.lost_files import lost_files
 from harness.runs.judge.quorums import quorum_remarks
 
@@ -41,6 +42,8 @@ def remarks(record: RunRecord, results: Sequence[CheckResult]) -> tuple[str, ...
         found += _commonest_failure(record)
     elif record.plan and record.plan.spec.client + record.plan.spec.embedded:
         found += _early_exception(record)
+    found += unchecked_kinds(record)
+    found += low_rate(record)
     found += _documented_weakness(record, results)
     found += repeated_delivery(results)
     found += quorum_remarks(record, results)
