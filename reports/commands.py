@@ -48,7 +48,8 @@ def commands_for(record: RunRecord, *, has_cause: bool) -> tuple[Command, ...]:
     plan = record.plan
     how = record.ending
     new = findings.first_new(one for one in how.defects if one is how.own or not how.focus)
-    new = new or findings.first_new(doubt_as_finding(one) for one in how.doubts if one.id)
+    signs = (one for one in how.doubts if one.id and not one.is_question)
+    new = new or findings.first_new(map(doubt_as_finding, signs))
     if plan and not record.check_options and new:
         command = findings.accept_command(new, findings.out_of(record.folder))
         found["accept"] = Command(

@@ -25,15 +25,17 @@ from math import inf
 
 from harness.core.capabilities.marks import STORING, SeenMarks, Sighting, label_of
 from harness.core.cluster.services import Service
-from harness.core.copies import DISKS, Copies, Copy, WriteCopies
+from harness.core.copies import DISKS, POWER_LOSS, Copies, Copy, WriteCopies
 from harness.core.faults import Effect, EffectSpan, FaultRecord
-from harness.core.operations import Operation, Outcome
+from harness.core.operations import Operation, Outcome, written
+from harness.core.values import Value
 
 NOISE = 0.1
 """An encoding with less than this share of the best one's marks has matched by chance."""
 SPLIT = 0.02
 """Up to this share of the writes may lack a copy because the header of a block has split it."""
 NOT_FOUND = "the values were not in the files by then. They may be compressed, or written later"
+HIDDEN = "a write survived a power loss that removed all its visible copies, so others are encoded"
 
 
 def copies_on_disks(
@@ -46,6 +48,7 @@ def copies_on_disks(
     """The copies of the acknowledged writes among operations in the order of their calls."""
     if seen.refusal or not seen.disks:
         return Copies(DISKS, (), {}, unseen=seen.refusal or "the disks did not answer")
+    operations = [*operations]
     stores = [operation for operation in operations if operation.call.f in STORING]
     nodes = _store_nodes(seen, services)
     marked = [*_marked(seen, stores, nodes, origin_ns)]
@@ -57,20 +60,49 @@ def copies_on_disks(
     ]
     found.sort(key=lambda write: write.acknowledged_ns)
     visible = _without_hidden([write for write in found if write.written], nodes)
-    if len(visible) < NOISE * len(found):
+    are_hidden = _has_survivor(visible, operations, nodes, faults)
+    if are_hidden or len(visible) < NOISE * len(found):
         visible = []
+    unseen = HIDDEN if are_hidden else NOT_FOUND
     counted = {write.operation.index: write for write in visible}
     return Copies(
         DISKS,
         nodes,
         counted,
         uncounted=sum(store.outcome is Outcome.OK for store in stores) - len(counted),
-        unseen=NOT_FOUND if found and not counted else "",
+        are_hidden=are_hidden,
+        unseen=unseen if found and not counted else "",
         doubtful={one.operation.index: one for one in found if one.operation.index not in counted},
         unanswered={
             store.index: copies for store, copies in marked if store.outcome is Outcome.INFO
         },
     )
+
+
+def _has_survivor(
+    writes: Sequence[WriteCopies],
+    operations: Sequence[Operation],
+    nodes: Sequence[str],
+    faults: Sequence[FaultRecord],
+) -> bool:
+    """Whether a value was read after a power loss of all nodes had removed each copy of it."""
+    blackouts = [fault for fault in faults if fault.kept_stopped.issuperset(nodes)]
+    gone_ns: dict[tuple[Value, Value], int] = {}
+    for write in writes if blackouts else ():
+        if write.is_short and all(copy.removed_by == POWER_LOSS for copy in write.copies):
+            at_ns = max(copy.removed_ns or 0 for copy in write.copies)
+            if any(one.asked_ns <= at_ns <= (one.healing_ns or 0) for one in blackouts):
+                gone_ns[write.operation.call.key, written(write.operation)] = at_ns
+    if not gone_ns:
+        return False
+    calls = Counter((one.call.key, written(one)) for one in operations if one.call.f in STORING)
+    for read in operations:
+        if read.outcome is Outcome.OK and read.call.function.reads:
+            for value in read.result if isinstance(read.result, tuple) else (read.result,):
+                pair = read.call.key, value
+                if calls[pair] == 1 and read.start > gone_ns.get(pair, inf):
+                    return True
+    return False
 
 
 def _without_hidden(writes: list[WriteCopies], nodes: Sequence[str]) -> list[WriteCopies]:

@@ -7,10 +7,11 @@ from __future__ import annotations
 
 from collections.abc import Collection, Sequence, Set
 from dataclasses import dataclass, replace
-from itertools import pairwise
+from itertools import pairwise, permutations
 
 from harness.core.cluster import Link
 from harness.core.faults import Effect, FaultRecord
+from harness.core.promises import MAJORITY, Promises
 
 
 def cut_off(faults: Sequence[FaultRecord], nodes: Collection[str], node: str) -> bool:
@@ -67,6 +68,17 @@ def spared_majority(fault: FaultRecord, nodes: Collection[str]) -> frozenset[str
     lacking = {*nodes} if stopped - {*nodes} else {node for node, to in cut if to not in nodes}
     sides = (connected(cut, running, node) for node in running if node not in lacking)
     return next((it for it in sides if len(nodes) / 2 < len(it) < len(nodes)), frozenset())
+
+
+def owing_majority(
+    fault: FaultRecord, nodes: Collection[str], promises: Promises
+) -> frozenset[str]:
+    """The :func:`spared_majority`, if it is fully connected, and has promised to take writes."""
+    spared = spared_majority(fault, nodes)
+    lacks_one = len(spared) == len(fault.voters(nodes)) - 1
+    is_promised = promises.failover == MAJORITY or (promises.owes_failover and lacks_one)
+    is_connected = cut_links([fault]).isdisjoint(permutations(spared, 2))
+    return spared if is_promised and is_connected else frozenset()
 
 
 def cut_links(faults: Sequence[FaultRecord]) -> set[Link]:

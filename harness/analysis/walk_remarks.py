@@ -1,8 +1,7 @@
 """What a run and a suite say about a walk's majorities, although it is no violation.
 
 The walks of a suite share what a system has shown that it can do. A walk without this knowledge
-still takes each node of a healed cluster away at its start and its end. The others must then take a
-write if they did before.
+takes each node of a healed cluster away at its start and its end.
 
 Before the system is blamed for not serving, the firewall replaces the held messages, and clients in
 a new process try a write.
@@ -21,21 +20,6 @@ SLOW_ELECTION_NS = SECOND // 2
 """A time-out for faster elections would be too short for a busy machine."""
 SLOW_FAILOVER_NS = 5 * SECOND
 DOMINANT_SHARE = 0.25
-
-
-def missing_failover(tally: Tally) -> str:
-    """A clause about the nodes that the others could not do without. Empty if there are none."""
-    if not tally.needed:
-        return ""
-    without = " or ".join(tally.needed)
-    return f"without {without}, the other nodes took no write within {show_ms(tally.patience_ns)}"
-
-
-def excused_majorities(tally: Tally) -> str:
-    """A clause that says why the walk has not judged a silent majority. Empty if it has."""
-    if not tally.excuse or tally.needed:  # That the cluster did not fail over says more.
-        return ""
-    return f"only the majorities of a healed cluster had to serve, because {tally.excuse}"
 
 
 def broken_method(name: str, error: str) -> str:

@@ -55,7 +55,6 @@ GROUPS = {
     "Faults": (
         "intensity",
         "settled",
-        "copies",
         "trusted",
         "actions",
         "rejoin",
@@ -74,6 +73,9 @@ GROUPS = {
         *("txn_reads", "txn_pause_ms"),
     ),
     "Verdict": (
+        "failover",
+        "copies",
+        "after_disk_error",
         *("keep_going", "recovery_timeout_s", "max_outage_s"),
         *("min_operations", "min_ok_during", "min_ok_after"),
     ),

@@ -9,6 +9,8 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping, Sequence
 from typing import NamedTuple
 
+from harness.core.promises import OFF, Promises
+
 CHECKLIST = "checklist"
 OF_SERVERS = ASSERTION, ALARM = "assertion", "alarm"
 """The kinds of further counts: a server's own goals, and the reports of its sanitizers."""
@@ -27,9 +29,8 @@ CIRCLE, LAGGARD, STORM = "circle-of-majorities", "two-majorities-missed", "storm
 ABSENT_REMOVED, LEADER_REMOVED = "absent-node-removed", "leader-removed"
 TWO_CHANGES, DISK_WAIT = "two-changes-overlap", "disk-wait"
 
-NO_FAILOVER, NEEDS_ALL = "no-failover", "needs-all-nodes"
-"""Counts of walks that have waited for the whole ``--recovery-timeout``."""
-NO_FILES = "power-losses-without-files"
+NO_FILES = "power-losses-on-unused-folders"
+"""Counts the power losses that were only kills, because the data folders were unused."""
 COUNTED_WRITES, SHORT_WRITES = "counted-writes", "writes-without-majority"
 SURVIVED_SHORT = "power-losses-at-short-writes"
 """Counts the runs that lost nothing in a power loss at a write with too few copies."""
@@ -53,8 +54,6 @@ class Row(NamedTuple):
         needs: the ways that the walk must be allowed, and the questions that the client must
             answer: ``leader`` and ``members``. ``a|b`` means one of the two.
         least_nodes: the smallest cluster in which it is possible.
-        waived_by: a count that shows that the system cannot get there.
-        waiver: says so.
     """
 
     words: str
@@ -64,26 +63,17 @@ class Row(NamedTuple):
     usual: int = 1
     needs: tuple[str, ...] = ()
     least_nodes: int = 3
-    waived_by: str = ""
-    waiver: str = ""
 
 
 _AT_POINT, _CHANGE = ("kill", "stall"), "remove|replace"
 
 ROWS: Mapping[str, Row] = {
-    FAILOVER: Row(
-        "A majority without the leader took a write",
-        usual=8,
-        waived_by=NO_FAILOVER,
-        waiver="the cluster did not fail over",
-    ),
+    FAILOVER: Row("A majority without the leader took a write", usual=8),
     ALL_LOSE_POWER: Row(
         "All nodes lost their power just after a write",
         "returns.all_lose_power",
         weight=2,
         needs=("power",),
-        waived_by=NO_FILES,
-        waiver="the data folders were unused, so they were only killed",
     ),
     ALL_KILLED: Row(
         "All nodes were killed just after a write",
@@ -96,11 +86,9 @@ ROWS: Mapping[str, Row] = {
         "returns.plain",
         weight=2,
         usual=20,
-        waived_by=NEEDS_ALL,
-        waiver="no write succeeded without a node",
     ),
     WITHOUT_EACH: Row("The cluster took a write without each node in turn"),
-    CIRCLE: Row("Bare majorities took over from each other, so each one had to serve"),
+    CIRCLE: Row("Bare majorities took over from each other in turn"),
     HOP: Row(
         "A bare majority followed another one, and took a write",
         "hops.plain",
@@ -254,6 +242,11 @@ def needed_rows(allowed: Sequence[str]) -> list[str]:
     return [name for name in allowed if name in (FAILOVER, crash, RETURN)]
 
 
-def is_settled(name: str, counts: Mapping[str, int]) -> bool:
-    """Whether a row was reached, or is known to be out of the system's reach."""
-    return bool(counts.get(name) or counts.get(ROWS[name].waived_by))
+def promised_rows(allowed: Sequence[str], promises: Promises) -> list[str]:
+    """The allowed rows without those that would need more than the system promises."""
+    unpromised = {
+        FAILOVER: not promises.owes_failover,
+        RETURN: promises.failover == OFF,
+        ALL_LOSE_POWER: not promises.copies,
+    }
+    return [name for name in allowed if not unpromised.get(name)]

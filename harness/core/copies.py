@@ -90,6 +90,7 @@ class Copies:
         unseen: why no copies could be seen, as a clause. ``writes`` is then empty.
         doubtful: what little was seen of uncounted writes. It can still explain a loss.
         unanswered: the copies of the writes with an unknown outcome, which a read may still show.
+        are_hidden: whether a write has outlived all its visible copies, so that others must exist.
     """
 
     source: str
@@ -99,6 +100,7 @@ class Copies:
     unseen: str = ""
     doubtful: Mapping[int, WriteCopies] = field(default_factory=dict)
     unanswered: Mapping[int, tuple[Copy, ...]] = field(default_factory=dict)
+    are_hidden: bool = False
 
     @property
     def short(self) -> list[WriteCopies]:

@@ -56,8 +56,6 @@ AIM, VOTERS = "aimed_at", "quorum_of"
 SPARES_DATA = "spares_data"
 """A key in :attr:`FaultRecord.resolved`, if the fault is aimed only at services without data."""
 
-WAITED_IN_VAIN = "no_failover_ms"
-"""The key for the time after which a fault no longer waited for a failover."""
 PART_OF = "part_of"
 """A key in :attr:`FaultRecord.resolved`: the id of the fault that has injected this one."""
 

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Protocol
 
 from harness.core.operations import OR_PEER, Invoke, Operation, is_answer
 from harness.core.points import Points
+from harness.core.promises import Promises
 
 if TYPE_CHECKING:
     from asyncio import Future  # It loads slowly, and checking a file does not need it.
@@ -77,7 +78,7 @@ class Observations:
             changed keys at each of the nodes. It does not wait.
         failovers_s: how long each observed failover took.
         election_s: the longest time for which a round has waited for an election.
-        fails_over: False if the run has waited for a failover in vain.
+        fails_over: False if the system has no failover, or the run has waited for one in vain.
         open: the calls that have not ended, by their index.
         write: lets an additional client write at a node, so that later writes cannot hide the loss
             of this one. It does not wait.
@@ -91,6 +92,8 @@ class Observations:
         repairs: a sentence for each try to repair a server that did not start. It grows.
         last_refusal: the error of the latest request that a fault has made in vain.
         longest_recovery_s: how long servers that run may take before they are blamed.
+        has_stated_limit: whether the user has set this time, so that no wait may exceed it.
+        promises: what the system owes.
     """
 
     operations: Sequence[Operation] = ()
@@ -114,6 +117,8 @@ class Observations:
     repairs: Sequence[str] = field(default=(), kw_only=True)
     last_refusal: str = field(default="", kw_only=True)
     longest_recovery_s: float = field(default=0.0, kw_only=True)
+    has_stated_limit: bool = field(default=False, kw_only=True)
+    promises: Promises = field(default=Promises(), kw_only=True)
 
     def called_for(self, nodes: Collection[str]) -> list[str]:
         """The nodes that clients call in order to use these nodes."""

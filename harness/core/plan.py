@@ -15,6 +15,7 @@ from harness.core.history.payloads import FILLING_SHARE, LARGE, SMALL
 from harness.core.isolation import ASKABLE, ISOLATION_LEVELS, level_words
 from harness.core.nemeses.names import is_lasting
 from harness.core.operations import Call
+from harness.core.promises import AUTO, MAJORITY, NEEDS_RESTART, OFF, ON, SERVES, STANDBY, Promises
 from harness.core.verdict import LINEARIZABLE, OBJECT_PROMISES
 
 REFERENCE = "raft"
@@ -355,8 +356,8 @@ class RunSpec:
     recovery_timeout_s: float = _field(
         30.0,
         "--recovery-timeout",
-        "How long the cluster may take to serve again after the last fault, in seconds. Without "
-        "this option, servers that still run get four times the default.",
+        "How long a failover or the recovery after a fault may take, in seconds. Without this "
+        "option, a lack of service is a violation only after four times the default.",
     )
     max_outage_s: float = _field(
         10.0,
@@ -420,12 +421,28 @@ class RunSpec:
         "--settled",
         "Protect what the servers wrote before the load from power losses.",
     )
+    failover: str = _field(
+        AUTO,
+        "--failover",
+        "Which nodes must take writes without the others: any connected 'majority', with "
+        "'standby' only the rest of a healthy cluster, or none. 'auto' means 'majority' if the "
+        "promise is linearizable.",
+        choices=(AUTO, MAJORITY, STANDBY, OFF),
+    )
     copies: str = _field(
-        "auto",
+        AUTO,
         "--copies",
-        "Count on how many disks each write is when it is acknowledged. Clients then get values "
-        "of nine or ten digits. 'auto' counts in runs with disk or power faults.",
-        choices=("auto", "on", "off"),
+        "Whether a majority must sync each write before its acknowledgement. To count the copies, "
+        "clients get values of nine or ten digits. 'auto' requires them if the promise is "
+        "linearizable, and counts in runs with disk or power faults.",
+        choices=(AUTO, ON, OFF),
+    )
+    after_disk_error: str = _field(
+        AUTO,
+        "--after-disk-error",
+        "What a server does that keeps running after a disk error. With 'auto', the verdict asks "
+        "if it needed a restart.",
+        choices=(AUTO, SERVES, NEEDS_RESTART),
     )
     keep_going: bool = _field(False, "--keep-going", "Continue after a violation is found.")
     seed: int = _field(
@@ -588,6 +605,7 @@ class Plan:
         checkers: the names of the checks. Checks that need data which this target does not provide
             are left out.
         promise: what the target promises, if the harness knows it.
+        promises: what the system owes besides its consistency level.
         adapts: whether faults wait for the system's failovers, so that they may last longer and
             begin later than planned.
         simulated: whether the runtime simulates the nodes and the time.
@@ -619,6 +637,7 @@ class Plan:
     added_syncs: tuple[str, ...] = field(default=(), kw_only=True, repr=False)
     patience: int = field(default=1, kw_only=True, repr=False)
     repeats_requests: bool = field(default=False, kw_only=True, repr=False)
+    promises: Promises = field(default=Promises(), kw_only=True, repr=False)
 
     def __post_init__(self) -> None:
         if self.runtime == "sim":  # Plans of older versions have only the runtime's name.

@@ -32,6 +32,7 @@ from harness.core.findings import Finding
 from harness.core.nemeses.names import FaultName
 from harness.core.nemeses.values import FaultValue
 from harness.core.operations import Call, Completion, Function, Operation
+from harness.core.promises import AUTO
 from harness.core.protocols import Containers, Target
 from harness.core.results.outline import Launch
 from harness.core.results.settings import Settings
@@ -201,6 +202,12 @@ class TargetTraits(_Traits):
     """Gives the command that starts a node in another version of the server."""
     client_settings: Callable[[Cluster], Awaitable[Settings]] | None = None
     """Asks the client or the system for settings. The caller handles time-outs and exceptions."""
+    failover = AUTO
+    """The value of ``--failover`` for the target's own servers, unless the user sets it."""
+    copies = AUTO
+    """Likewise for ``--copies``. It does not switch the count on."""
+    after_disk_error = AUTO
+    """Likewise for ``--after-disk-error``."""
     key_mark = ""
     """The digits that the run adds to each key. The harness sets this."""
 

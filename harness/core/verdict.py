@@ -143,6 +143,9 @@ class Anomaly:
 class Sign(StrEnum):
     """The kinds of doubts. Ids contain the values, so they must never change."""
 
+    NO_FAILOVER = "no failover in time"
+    NO_TAKEOVER = "a majority did not take over"
+    NEEDS_RESTART = "a node needed a restart after a disk error"
     UNREAD_KEY = "a key cannot be read"
     REFUSED_KEY = "a key takes no write"
     NO_WRITE = "no write succeeded"
@@ -165,6 +168,8 @@ class Doubt:
         detail: what tells it from other doubts of its kind, such as a server's message.
         id: the same for other seeds. The triage sets it.
         accepted: the user's reason, if the doubt is accepted.
+        is_question: whether the system has not shown what it owes, so that the user must state
+            what it promises.
     """
 
     kind: Sign
@@ -176,6 +181,7 @@ class Doubt:
     detail: str = ""
     id: str = ""
     accepted: str = ""
+    is_question: bool = False
 
     def __str__(self) -> str:
         return f"{self.sentence} {self.next_step}".rstrip()

@@ -39,7 +39,7 @@ LESSONS = "walk_lessons"
 
 It lacks a suite's earlier runs, and the steps that were skipped. The digest leaves the figure out.
 """
-_LESSONS = "learnt", "has_passed_circle", "excuse", "broken_methods", "misses"
+_LESSONS = "learnt", "has_passed_circle", "late_failovers", "broken_methods", "misses"
 UNMET = "unmet"
 """A figure of a walk that has ended at an :class:`Unmet` demand."""
 ORDERS = "orders"
@@ -110,8 +110,8 @@ class Tally:
         crash_points: its crashes at each point that it has seen.
         power_losses: the time of each, and the row at which its episode aimed.
         learnt: counts for the later walks of a suite, such as the time spent on each row.
-        has_passed_circle: whether each connected majority had to serve in the end.
-        excuse: why a majority did not have to serve between two heals. Empty if it had to.
+        has_passed_circle: whether bare majorities have taken over from each other in turn.
+        late_failovers: the absent node, the start and the end of each one that was owed sooner.
         broken_methods: the last error of each operator's method that has never worked.
         misses: the planned number of each step that has missed an aim, and a clause about this.
     """
@@ -130,7 +130,7 @@ class Tally:
     power_losses: list[tuple[int, str]] = field(default_factory=list)
     learnt: dict[str, int] = field(default_factory=dict)
     has_passed_circle: bool = False
-    excuse: str = ""
+    late_failovers: list[tuple[str, int, int]] = field(default_factory=list)
     broken_methods: dict[str, str] = field(default_factory=dict)
     misses: list[tuple[int, str]] = field(default_factory=list)
 
@@ -143,7 +143,7 @@ class Tally:
 
 @dataclass(frozen=True, slots=True)
 class Unmet:
-    """Something that the system had done before, and did not do from one time until another.
+    """Something that the system owed, and did not do from one time until another.
 
     Attributes:
         words: what did not happen, as a clause.
@@ -153,6 +153,7 @@ class Unmet:
         doubt: a clause that says why the system may not be to blame.
         remedy: a sentence about a restart that the walk has tried before its heal.
         kind: the id of the finding, if this is no lack of service.
+        question: the :class:`~harness.core.verdict.Sign`, if this may be the system's design.
     """
 
     since_ns: int
@@ -164,6 +165,7 @@ class Unmet:
     doubt: str = ""
     remedy: str = ""
     kind: str = ""
+    question: str = ""
 
 
 def unmet_of(faults: Iterable[FaultRecord]) -> Unmet | None:

@@ -100,6 +100,7 @@ class Phases:
             visits=run.visits,
             is_delayed=bool(delay_doubt(run.plan) or run.plan.lasting.client_trip_ms),
             patience=run.plan.patience,
+            promises=run.plan.promises,
         )
 
     def _observers(self, repairs: Repairs | None) -> list[asyncio.Task[None]]:

@@ -119,7 +119,8 @@ def run_suite(
 
     Call :func:`confirm_all` first. Returns VALID, or another code if the suite ended early. A full
     disk ends it too, but only sets ``log.full_disk``. With ``fail_fast``, the first finding that is
-    not accepted ends it with VIOLATION.
+    not accepted ends it with VIOLATION. If the suite chooses its runs, a question about the
+    system's design ends it with UNKNOWN.
     """
     scratch = log.out / UNDER_WAY
     shutil.rmtree(scratch, ignore_errors=True)  # left by a suite that was killed
@@ -132,7 +133,7 @@ def run_suite(
         return spec.runtime not in simulators
 
     def run(specs: Sequence[RunSpec], part: Budget) -> bool:
-        """Returns whether a finding has ended the suite."""
+        """Returns whether a finding or a question has ended the suite."""
 
         def fits(spec: RunSpec) -> bool:
             is_late = is_real(spec) and log.duration_s(spec) > part.left_s()
@@ -169,7 +170,7 @@ def run_suite(
         most = None if scheduler or is_real(specs[0]) else jobs or cores()
         return run_series(
             runs,
-            lambda run: learn(run) and fail_fast,
+            lambda run: (learn(run) and fail_fast) or bool(explorer and log.has_question),
             executor,
             part,
             show=lambda pending: log.show(pending[:most]),
@@ -188,7 +189,7 @@ def run_suite(
         turns = (first, len(first) / len(every)), (second, 1), (second and first, 1)
         for specs, share in turns:
             if specs and not log.full_disk and run(specs, budget.part(share)):
-                return ExitCode.VIOLATION
+                return ExitCode.UNKNOWN if explorer and log.has_question else ExitCode.VIOLATION
         has_used_budget = not log.full_disk
     except KeyboardInterrupt:
         return ExitCode.INTERRUPTED

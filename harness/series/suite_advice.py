@@ -56,6 +56,8 @@ def obstacle(found: Suite, out: Path, how: ExitCode, full_disk: str, budget_s: f
         return advice + (", or repeat the command with --resume." if found.combinations else ".")
     if how is ExitCode.VIOLATION:
         return "--fail-fast ended the suite. To continue, repeat the command with --resume."
+    if how is ExitCode.UNKNOWN:
+        return "The suite ended at this question. Answer it in harness.toml, and start it again."
     if how is ExitCode.INTERRUPTED:
         return "Interrupted. To continue, repeat the command with --resume."
     return ""

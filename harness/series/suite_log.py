@@ -19,7 +19,7 @@ from harness.core.plan import RunSpec
 from harness.core.results.defects import Defect
 from harness.core.results.extras import FULL_DISK
 from harness.core.results.outcome import RunOutcome
-from harness.core.verdict import ExitCode, Sign, worst_exit
+from harness.core.verdict import Doubt, ExitCode, Sign, worst_exit
 from harness.core.walks import load_s
 from harness.privacy.public import public, redactor_for
 from harness.reports.exports.suites import label, title
@@ -67,6 +67,7 @@ class SuiteLog:
         accepted: the user's accepted findings.
         code: VALID, or the exit code of a run that has ruled out further runs.
         syncs: the missing syncs that were found, by system. Later runs simulate their fixes.
+        has_question: whether a run has asked about a design that further runs would meet too.
         stuck: the systems that have stopped serving. Later runs wait for them only the usual time.
     """
 
@@ -84,6 +85,7 @@ class SuiteLog:
     visits: dict[object, Counter[str]] = field(default_factory=dict)
     syncs: dict[str, frozenset[str]] = field(default_factory=dict)
     stuck: list[str] = field(default_factory=list)
+    has_question: bool = False
     _short: list[tuple[int, RunSummary]] = field(default_factory=list)
     """The runs whose only doubt is a write with too few copies, with their combinations."""
     _full_disk: str = ""
@@ -93,6 +95,7 @@ class SuiteLog:
     """The findings of each system, by their gist."""
     _shown: set[str] = field(default_factory=set)
     """The ids of the accepted findings that have shown."""
+    _asked: set[Sign] = field(default_factory=set)
     _extra_s: list[float] = field(default_factory=list)
     _words: Counter[str] = field(default_factory=Counter)
     _failures: list[str] = field(init=False)
@@ -187,8 +190,18 @@ class SuiteLog:
         if run.doubt and run.doubt.kind is Sign.FEW_COPIES and run.otherwise is not None:
             self._short.append((number, run))
         self._settle_copies()
+        if run.doubt and run.doubt.is_question and run.exit_code is ExitCode.UNKNOWN:
+            self._ask(run.doubt, run)
         self.progress.step(outcomes(self._words), f"{outcome(run.word):<6}  {label(combination)}")
         return bool(new)
+
+    def _ask(self, doubt: Doubt, run: RunSummary) -> None:
+        """The other questions leave most steps possible, so the suite can still find violations."""
+        if doubt.kind in (Sign.NO_FAILOVER, Sign.FEW_COPIES):
+            self.has_question = True
+        elif doubt.kind not in self._asked:
+            self._asked.add(doubt.kind)
+            self.say(str(doubt), run)
 
     def add_listed(self, run: RunSummary) -> bool:
         """Like :meth:`add`, for a run of a combination that the user has listed."""
@@ -206,8 +219,8 @@ class SuiteLog:
     def _settle_copies(self) -> None:
         """If a power loss at a write with too few copies has lost nothing, the count is wrong."""
         for number, run in [*self._short]:
-            scope = scope_of(replace(run.spec, nemeses=(COPY_SEARCH,)))
-            if self.visits.get(scope, Counter())[SURVIVED_SHORT]:
+            specs = (replace(run.spec, nemeses=faults) for faults in ((), (COPY_SEARCH,)))
+            if any(self.visits.get(scope_of(one), Counter())[SURVIVED_SHORT] for one in specs):
                 assert run.otherwise is not None
                 word = RunOutcome.of(run.otherwise).word
                 self.results.settle(number, run.spec.seed, word)

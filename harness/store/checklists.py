@@ -6,6 +6,7 @@ import sqlite3
 from collections.abc import Sequence
 
 from harness.core.checklist import ALARM, ASSERTION, CHECKLIST, ROWS
+from harness.store.upgrade.checklists import unwaived
 from harness.suite_results.checklist import Checklist
 
 CHECKLISTS = """
@@ -33,5 +34,5 @@ def checklist(db: sqlite3.Connection, suite: int) -> Checklist:
     counts, assertions, alarms = (
         dict(db.execute(query, (suite, kind))) for kind in (CHECKLIST, ASSERTION, ALARM)
     )
-    known = tuple(row for row in allowed.split() if row in ROWS)
+    known = unwaived((row for row in allowed.split() if row in ROWS), counts)
     return Checklist(counts, known, assertions, alarms, needed_budget_s)

@@ -1,12 +1,8 @@
 """How far a suite has got with its checklist, and what each run adds to it.
 
-The needed rows have these exceptions:
-
-- A majority without the leader need not take a write if the cluster did not fail over within
-  ``--recovery-timeout``.
-- Without the harness's disks, a kill of all nodes stands for their power loss.
-- A follower that refuses reads has served if it was part of a bare majority that took a write. It
-  need not miss writes if the cluster takes no write without all its nodes.
+- Without the harness's disks, or without a promise of synced copies, a kill of all nodes stands
+  for their power loss.
+- A follower that refuses reads has served if it was part of a bare majority that took a write.
 """
 
 from __future__ import annotations
@@ -20,7 +16,7 @@ from harness.core.modes import COPY_PROOF, mode_of_run
 from harness.core.results.crash_findings import CRASH_STATES
 from harness.core.run import RunRecord
 from harness.core.verdict import REPAIRS, ExitCode
-from harness.core.walks import Tally, tallies_of, unmet_of
+from harness.core.walks import Tally, tallies_of
 
 WITH_OVERWRITES = " with overwrites"
 """After the id of a row, it counts only the runs that overwrite and delete keys."""
@@ -48,7 +44,12 @@ class Checklist:
     def lacking(self) -> list[str]:
         """The needed rows that no run has reached."""
         needed = rows.needed_rows(self.allowed)
-        return [row for row in needed if not rows.is_settled(row, self.counts)]
+        return [row for row in needed if not self.counts.get(row)]
+
+    @property
+    def lacks_files(self) -> bool:
+        """Whether the needed power loss was only a kill, which more time would not change."""
+        return rows.ALL_LOSE_POWER in self.lacking and bool(self.counts.get(rows.NO_FILES))
 
 
 def counts_of(record: RunRecord, failed_ns: int | None, *, overwrites: bool) -> Counter[str]:
@@ -59,7 +60,7 @@ def counts_of(record: RunRecord, failed_ns: int | None, *, overwrites: bool) -> 
     assert record.plan
     counts = learnt_in(record)
     for tally in tallies_of(record.faults):
-        counts.update(_of_walk(tally, failed_ns, is_stuck=bool(unmet_of(record.faults))))
+        counts.update(_of_walk(tally, failed_ns))
     for result in record.results if mode_of_run(record) is COPY_PROOF else ():
         if result.checker == CRASH_STATES and isinstance(tried := result.figures["tried"], int):
             counts[rows.ALL_LOSE_POWER] += tried
@@ -69,13 +70,18 @@ def counts_of(record: RunRecord, failed_ns: int | None, *, overwrites: bool) -> 
     if record.unused_disks:
         counts[rows.NO_FILES] = counts.pop(rows.ALL_LOSE_POWER, 0)
         counts[rows.ALL_KILLED] += counts[rows.NO_FILES]
+    elif not record.plan.promises.copies:
+        counts[rows.ALL_KILLED] += counts[rows.ALL_LOSE_POWER]
+    if record.plan.counts_copies and record.copies and record.copies.are_hidden:
+        counts[rows.SURVIVED_SHORT] = 1
     if overwrites:
         counts.update({row + WITH_OVERWRITES: counts[row] for row in rows.ROWS})
-    if record.plan.counts_copies and len(record.plan.nodes) > 1 and (copies := record.copies):
+    is_counted = record.plan.counts_copies and record.plan.promises.copies
+    if is_counted and len(record.plan.nodes) > 1 and (copies := record.copies):
         counts[rows.COUNTED_WRITES] = len(copies.writes)
         counts[rows.SHORT_WRITES] = len(copies.short)
         if mode_of_run(record) is COPY_PROOF and record.ending.exit_code is ExitCode.VALID:
-            counts[rows.SURVIVED_SHORT] = int(bool(copies.short))
+            counts[rows.SURVIVED_SHORT] |= bool(copies.short)
         counts[rows.UNSEEN_COPIES] = int(bool(copies.unseen))
     return +counts
 
@@ -88,12 +94,9 @@ def learnt_in(record: RunRecord) -> Counter[str]:
     return counts
 
 
-def _of_walk(tally: Tally, failed_ns: int | None, *, is_stuck: bool) -> Counter[str]:
+def _of_walk(tally: Tally, failed_ns: int | None) -> Counter[str]:
     counts = Counter(tally.reached)
     counts[rows.CIRCLE] = int(tally.has_passed_circle)
-    if tally.needed and not is_stuck:
-        counts[rows.NO_FAILOVER] = 1
-        counts[rows.NEEDS_ALL] = int(not tally.failover_ns)
     if earlier := [row for at_ns, row in tally.power_losses if at_ns <= (failed_ns or 0)]:
         counts[rows.FAILED_IN + earlier[-1]] = 1
     return counts

@@ -12,7 +12,7 @@ docs/glossary.md explains the words that users see. The code also has these:
 - A *row* is one event of the checklist. An *episode* is the steps for one row, and then a heal.
 - A *storm* is an episode in which faults overlap. Each *actor* causes one kind of them.
 - The *circle* is a series of hops that tests the system's *abilities*: whether each bare majority
-  can take over from another. Only then may the walk *demand* a write from any such majority.
+  can take over from another. Only then is an unmet *demand* for a write no open question.
 - A demand is *owed* if a stored step has insisted on it, so that its repetitions insist too.
 - A *laggard* is a follower that stays away for several hops.
 - A *star* is a hop in which only one node can win the election.
@@ -53,7 +53,7 @@ the power again, except in the row that has failed.
 - ``episodes``: draws the steps.
 - ``steps``: one class for each kind of step. A hop has a ``delivery`` of its messages.
 - ``walker``: the state that the steps share, with the ``links`` and the waits of ``conditions``.
-- ``demands``: insists on writes and requests, if the system has shown the ``abilities``.
+- ``demands``: insists on writes and requests. ``abilities`` has what the system has shown.
 - ``voters``: insists on the changes of the members that the ``roster`` remembers.
 - ``storm``: keeps the faults that end in the background.
 - ``traps``: stall a server at a file operation, for one of the ``harms``.

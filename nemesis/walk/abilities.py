@@ -1,7 +1,7 @@
-"""What a system has shown that it can do. Only this may be demanded of it.
+"""What a system has shown that it can do. If it has not shown what it owes, the verdict asks.
 
-A store may rightly refuse a connected majority. So it must first pass three kinds of tests, in
-which one bare majority takes over from another. *The circle* is a series of hops with all of them.
+A store may refuse a connected majority by design. So it is blamed only after three kinds of tests,
+in which one bare majority takes over from another. *The circle* is a series of hops with all these.
 
 | test | the stores that fail it |
 |---|---|
@@ -100,7 +100,7 @@ class Abilities:
         return max((self.learnt[_FAILED + test] for test in self._open_tests), default=0)
 
     def can_serve(self, nodes: Collection[str]) -> bool:
-        """Whether these nodes must serve alone, whatever has happened before."""
+        """Whether these nodes have shown that they serve alone, whatever has happened before."""
         sizes = range(majority(len(self.nodes)), len(nodes) + 1)
         groups = (group for size in sizes for group in combinations(nodes, size))
         return self.has_passed_circle and any(self.learnt[self._write(one)] for one in groups)

@@ -2,6 +2,7 @@
 
 A demand that is not met within ``--recovery-timeout`` ends the walk. Nothing heals during the wait.
 The check ``liveness`` then gives the verdict, because it also sees whether the heal helps.
+If the system has neither stated nor shown that it can meet the demand, the verdict is a question.
 """
 
 from __future__ import annotations
@@ -14,9 +15,11 @@ from dataclasses import replace
 from harness.analysis.crash_log import quoted
 from harness.analysis.service import called_node
 from harness.core.operators import operator_of
+from harness.core.promises import AUTO, MAJORITY
 from harness.core.protocols.nemeses import WritesAfresh
 from harness.core.units import SECOND
 from harness.core.util.reference_counts import DEMANDED
+from harness.core.verdict import Sign
 from harness.core.walks import Unmet
 from harness.nemesis.admin.rejoin import changed_nodes
 from harness.nemesis.faults import in_state
@@ -45,13 +48,23 @@ def owes_write(walker: Walker, nodes: Sequence[str]) -> bool:
     is_harmed = not {*nodes}.isdisjoint((*walker.stopped, *walker.waiting, walker.emptied))
     if is_harmed or 2 * len(voters) <= len(walker.order) or not walker.parts.recovery_s:
         return False
-    return WRITE in walker.owed or walker.abilities.can_serve(voters)
+    return WRITE in walker.owed or walker.promises.failover == MAJORITY
+
+
+def is_able(walker: Walker, nodes: Sequence[str]) -> bool:
+    """Whether a silence of these nodes cannot be the system's design."""
+    if WRITE in walker.owed:
+        return True
+    if not walker.promises.is_failover_implied and walker.spared == {*walker.order}:
+        return True
+    return walker.abilities.can_serve({*nodes} - {*changed_nodes(walker.context)})
 
 
 async def await_write(walker: Walker, nodes: Sequence[str], way: str = "", first: str = "") -> str:
     """Requires a write if it is owed, and otherwise only waits for it. Returns its node, if any."""
     if owes_write(walker, nodes):
-        return await require_write(walker, nodes, way, first)
+        question = "" if is_able(walker, nodes) else Sign.NO_TAKEOVER
+        return await require_write(walker, nodes, way, first, question=question)
     if not {*nodes}.isdisjoint(walker.waiting):  # They may serve only after a later step.
         return await walker.conditions.await_write(nodes, first, walker.now() + walker.catch_up_ns)
     return await try_write(walker, nodes, way, first, walker.parts.recovery_s)
@@ -94,14 +107,25 @@ def demanding(walker: Walker, nodes: Sequence[str]) -> Iterator[None]:
 
 
 async def require_write(
-    walker: Walker, nodes: Sequence[str], way: str, first: str = "", *, reason: str = ""
+    walker: Walker,
+    nodes: Sequence[str],
+    way: str,
+    first: str = "",
+    *,
+    reason: str = "",
+    question: str = "",
 ) -> str:
     """Like :func:`try_write`, but ends the walk if the nodes stay silent.
 
-    ``reason`` says why the write is owed, if the cluster was healed just before.
+    ``reason`` says why the write is owed, if the cluster was healed just before. With a
+    ``question``, the silence may be the system's design, which more patience would not change.
     """
     since_ns, seen = walker.now(), walker.context.seen
-    limit_s = max(walker.longest_s, PATIENCE * max(walker.waits_s, default=0))
+    limit_s = walker.longest_s
+    if question or (walker.failing in nodes and walker.promises.after_disk_error == AUTO):
+        limit_s = walker.parts.recovery_s
+    if not seen.has_stated_limit:
+        limit_s = max(limit_s, PATIENCE * max(walker.waits_s, default=0))
     with demanding(walker, nodes):
         writer = await try_write(walker, nodes, way, first, limit_s)
     if exited := not writer and walker.conditions.exited:  # The checks after the load judge this.
@@ -123,7 +147,7 @@ async def require_write(
         _of_others(walker, nodes),
         claims,
         f"The last error was “{quoted(errors[0])}”." if errors else "",
-        reason or f"They had served alone {_BEFORE}.",
+        reason or _precedent(walker, nodes),
     ]
     waited_s = (walker.now() - since_ns) / SECOND
     is_alone = not nodes[1:]
@@ -136,9 +160,14 @@ async def require_write(
         nodes=[*nodes],
         was_healed=bool(reason),
         doubt=doubt,
+        question=question,
     )
     end_walk(walker, WRITE, unmet)
     return ""
+
+
+def _precedent(walker: Walker, nodes: Sequence[str]) -> str:
+    return f"They had served alone {_BEFORE}." if walker.abilities.can_serve(nodes) else ""
 
 
 async def try_restart(walker: Walker) -> None:
@@ -148,13 +177,16 @@ async def try_restart(walker: Walker) -> None:
         return
     await walker.stop([node], KILL)
     await walker.wake([node])
-    until_ns = walker.now() + round(walker.parts.recovery_s * SECOND)
+    rest_s = walker.longest_s - (unmet.until_ns - unmet.since_ns) / SECOND
+    until_ns = walker.now() + round(max(walker.parts.recovery_s, rest_s) * SECOND)
     with demanding(walker, unmet.nodes):
         has_served = await walker.conditions.await_write(unmet.nodes, "", until_ns)
     if has_served or not walker.parts.is_stopped():
         result = f"A restart of {node} {'repaired' if has_served else 'did not repair'} it."
         facts = f"{unmet.facts} {node} had got a disk error, but its disk worked again."
-        walker.unmet = replace(unmet, facts=facts, remedy=result)
+        is_open = has_served and walker.promises.after_disk_error == AUTO
+        question = Sign.NEEDS_RESTART if is_open else unmet.question
+        walker.unmet = replace(unmet, facts=facts, remedy=result, question=question)
 
 
 def _of_others(walker: Walker, nodes: Sequence[str]) -> str:
@@ -252,5 +284,6 @@ def _last_error(walker: Walker) -> str:
 
 def end_walk(walker: Walker, demand: str, unmet: Unmet) -> None:
     """Ends the walk at a demand, on which its repetitions will insist too."""
-    walker.owed.add(demand)
+    if not unmet.question:
+        walker.owed.add(demand)
     walker.unmet, walker.obstacle = unmet, unmet.words

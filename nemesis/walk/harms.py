@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from harness.core import checklist as rows
 from harness.core.cluster import DiskTrouble
 from harness.core.faults import Proof
+from harness.core.promises import NEEDS_RESTART
 from harness.core.protocols import FaultContext, Resolved
 from harness.core.units import MILLISECOND
 from harness.core.util.reference_counts import MAY_EXIT
@@ -62,6 +63,9 @@ async def _fail(walker: Walker, trap: Trap, for_ms: int) -> None:
         walker.evidence.note(rows.DISK_ERROR, trap.node)
     else:
         walker.say(f"The step had no effect, because {trap.node} did not use its disk.")
+    if walker.promises.after_disk_error == NEEDS_RESTART:
+        await walker.wake([trap.node])
+        await walker.stop([trap.node], KILL)
 
 
 async def _let_wait(walker: Walker, trap: Trap) -> None:

@@ -82,7 +82,7 @@ class Walker:
         episode: the row of the checklist at which the current steps aim.
         waits_s, catch_ups_ns: how long each majority took to serve, and each node to return.
         tries, failures: for each means, how often it was used, and why it had no effect.
-        owed: the demands that the current step makes even if the system has not shown its ability.
+        owed: the demands for which the current step blames, even without a proof of the ability.
         unmet: the demand that has ended the walk.
         obstacle: why the walk cannot continue. The checks after the load judge it.
     """
@@ -96,6 +96,7 @@ class Walker:
         seed: int,
     ) -> None:
         self.context, self.parts, self.now = context, parts, context.seen.now
+        self.promises = context.seen.promises
         logged = order if context.seen.sets_pace else ()
         self.files = Files(context.cluster, logged)
         self.conditions = Conditions(context, self.files, parts.is_stopped)

@@ -7,6 +7,7 @@ from dataclasses import asdict, dataclass
 
 from harness.core import checklist as rows
 from harness.core.modes import COPY_PROOF, mode_of
+from harness.core.promises import OFF, setting
 from harness.reports.words import budget_words, clean, count, counted
 from harness.suite_results.campaign import Suite
 from harness.suite_results.checklist import WITH_OVERWRITES
@@ -16,18 +17,17 @@ MOST_ALARMS = 10
 
 @dataclass(frozen=True, slots=True)
 class Line:
-    """A row with its counts. ``waived`` says why the system cannot reach it."""
+    """A row with its counts."""
 
     id: str
     situation: str
     count: int
     with_overwrites: int | None = None
     needed: bool = False
-    waived: str = ""
 
     @property
     def is_lacking(self) -> bool:
-        return self.needed and not (self.count or self.waived)
+        return self.needed and not self.count
 
     @property
     def mark(self) -> str:
@@ -35,8 +35,7 @@ class Line:
 
     @property
     def words(self) -> str:
-        remark = self.waived or ("needed to pass" if self.needed else "")
-        return f"{self.situation} ({remark})" if remark else self.situation
+        return f"{self.situation} (needed to pass)" if self.needed else self.situation
 
 
 def lines(suite: Suite) -> list[Line]:
@@ -50,7 +49,6 @@ def lines(suite: Suite) -> list[Line]:
             counts[name],
             counts[name + WITH_OVERWRITES],
             name in needed,
-            row.waiver if counts[row.waived_by] and not counts[name] else "",
         )
         for name, row in rows.ROWS.items()
         if name in checklist.allowed or counts[name]
@@ -127,14 +125,21 @@ def shortfall(suite: Suite) -> str:
     checklist = suite.checklist
     if checklist.lacking:
         names = ", ".join(f"“{rows.ROWS[row].words}”" for row in checklist.lacking)
-        return f"no conclusive run has reached {names}"
+        words = f"no conclusive run has reached {names}"
+        if checklist.lacks_files:
+            words += (
+                ". The data folders were unused, so the nodes were only killed. Let the servers "
+                f"keep their files there, or write {setting('copies', OFF)} under [run] in "
+                "harness.toml"
+            )
+        return words
     return ""
 
 
 def budget_advice(suite: Suite) -> str:
     """A sentence with the budget for the needed rows. Empty if time is not known to help."""
     checklist = suite.checklist
-    if not (checklist.lacking and checklist.needed_budget_s):
+    if checklist.lacks_files or not (checklist.lacking and checklist.needed_budget_s):
         return ""
     return f"The budget was too short. Raise --budget to {budget_words(checklist.needed_budget_s)}"
 

@@ -430,9 +430,7 @@ def to_junit(suite: Suite, failing: Collection[str], out: Path) -> str:
         case = add_case(root, "harness.checklist", line.id, 0.0)
         if not line.count:
             tag = "error" if line.is_lacking and not has_violation(suite) else "skipped"
-            ET.SubElement(
-                case, tag, type=RunOutcome.INCONCLUSIVE.word, message=line.waived or "not reached"
-            )
+            ET.SubElement(case, tag, type=RunOutcome.INCONCLUSIVE.word, message="not reached")
         ET.SubElement(case, "system-out").text = f"{line.words}: {count(line.count)}"
     if remarks := [*absent(suite), *checklist_remarks(suite)]:
         ET.SubElement(root, "system-out").text = "\n".join([*remarks, ""])

@@ -234,7 +234,7 @@ class Summary:
             yield from self._wrapped(f"  {self.obstacle}")
         page = self.out / "index.html"
         rows = [("Report", clean(path_words(page)))] if page.is_file() else []
-        deciding = self._violations or suites.doubts(suite)
+        deciding = self._violations or ([] if self.obstacle else suites.doubts(suite))
         if deciding and (command := suites.accept_command(deciding[0], self.out)):
             rows.insert(0, (findings.accept_label(len(deciding)), command))
         yield from columns([*rows, *self._next_step()])

@@ -17,6 +17,7 @@ from harness.core.errors import UsageError
 from harness.core.history.steps import steps_of
 from harness.core.operations import ANSWERED, Call, Completion, Outcome
 from harness.core.operators import asked_among
+from harness.core.promises import MAJORITY, ON, SERVES
 from harness.core.protocols import Client, NodeStatus, TargetOptions
 from harness.core.simulation import Host, SimulatedServer
 from harness.core.transactions import TXN
@@ -90,6 +91,9 @@ class RaftTarget(OperatorRequests):
     name = "raft"
     functions = FUNCTIONS | {TXN}
     promise = "linearizable reads and writes, and that no acknowledged write is lost"
+    failover = MAJORITY
+    copies = ON
+    after_disk_error = SERVES
     needs_majority = True
     stays_up = True
     gives_positions = True

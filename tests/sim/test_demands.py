@@ -10,7 +10,7 @@ import pytest
 from harness.core import checklist as rows
 from harness.core import findings
 from harness.core.service_events import Overload, Recovery
-from harness.core.verdict import ExitCode, Verdict, gravest
+from harness.core.verdict import ExitCode, Sign, Verdict, gravest
 from harness.core.walks import story_of, tallies_of, unmet_of
 from harness.debug.walk_plans import steps_in
 from harness.engine.faults.parts import InjectedParts
@@ -64,8 +64,13 @@ class TestStuckMajority:
         last_steps = steps_in(plan_of(record), "WK1")[-2:]
         assert gravest(walked(tmp_path, last_steps).results)[1].kind == findings.NO_SERVICE
 
-    def test_it_is_not_judged_before_the_store_has_shown_its_ability(self, tmp_path):
-        record = walked(tmp_path, [*CIRCLE[:4], Heal(), *STALEMATE])
+    def test_it_is_a_question_before_the_store_has_shown_its_ability(self, tmp_path):
+        record = walks.walked(tmp_path, [*CIRCLE[:4], Heal(), *STALEMATE], rate=30)
+        assert record.ending.exit_code is ExitCode.UNKNOWN, record.ending.sentence
+        assert [doubt.kind for doubt in record.ending.doubts] == [Sign.NO_TAKEOVER]
+
+    def test_a_store_with_a_standby_owes_nothing_between_two_heals(self, tmp_path):
+        record = walked(tmp_path, [*CIRCLE, *STALEMATE], failover="standby")
         assert record.ending.exit_code is ExitCode.VALID, record.ending.sentence
         assert "did not serve" in story_of(record.faults)[-2].words
 
@@ -73,7 +78,7 @@ class TestStuckMajority:
         visits = counts_of(walked(tmp_path, CIRCLE), None, overwrites=False)
         assert visits[rows.CIRCLE]
         run = prepare_again(walks.with_steps(walks.planned(**OPTIONS), STALEMATE))
-        assert unmet_of(run_quietly(replace(run, visits=visits), tmp_path).faults)
+        assert not unmet_of(run_quietly(replace(run, visits=visits), tmp_path).faults).question
 
     def test_its_time_begins_again_after_a_repair(self, tmp_path):
         plain = walked(tmp_path, [*CIRCLE, *STALEMATE])
@@ -192,7 +197,7 @@ def test_a_walk_passes_the_circle_with_and_without_the_name_of_the_leader(
 ):
     monkeypatch.setattr("harness.core.protocols.FaultContext.led", is_led)
     (tally,) = tallies_of(walked(tmp_path, nemesis="walk:network").faults)
-    assert tally.has_passed_circle and not tally.excuse
+    assert tally.has_passed_circle
 
 
 def test_a_request_may_be_refused_for_a_while(tmp_path, monkeypatch):

@@ -11,7 +11,7 @@ from harness import reports
 from harness.core.events import Noted, RunEvent
 from harness.core.operations import Outcome
 from harness.core.units import SECOND
-from harness.engine.faults.failovers import FAILOVER, HOLD_NS, WAITED_IN_VAIN
+from harness.engine.faults.failovers import FAILOVER, HOLD_NS
 from harness.runs.execute import run_quietly
 from harness.runs.plan.options import spec_from
 from harness.runs.plan.prepare import plan_of, prepare, prepare_again
@@ -109,8 +109,6 @@ def test_a_system_without_a_failover_is_waited_for_only_once(tmp_path):
     first, *others = plan_of(record).schedule
     assert first.duration_ns == pytest.approx(5 * SECOND, rel=0.05)
     assert others and all(it.duration_ns < 4.1 * SECOND for it in others)
-    waited = [fault.resolved.get(WAITED_IN_VAIN) for fault in record.faults]
-    assert waited == [pytest.approx(5000, rel=0.05), *[None] * len(others)]
 
 
 def test_a_given_recovery_timeout_outlasts_the_time_limit(tmp_path):

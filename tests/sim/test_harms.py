@@ -71,6 +71,18 @@ def test_a_server_that_keeps_running_must_serve(tmp_path, monkeypatch, forever, 
     assert f"A restart of {node} {result} it." in record.ending.sentence
 
 
+@pytest.mark.parametrize(
+    ("answer", "code"),
+    [("auto", ExitCode.UNKNOWN), ("needs-restart", ExitCode.VALID), ("serves", ExitCode.VIOLATION)],
+)
+def test_the_user_says_whether_a_restart_may_be_needed(tmp_path, monkeypatch, answer, code):
+    hang_after_errors(monkeypatch, forever=False)
+    monkeypatch.delattr("harness.target.adapters.raft.RaftTarget.after_disk_error")
+    record = walked(tmp_path, [*CIRCLE, ERROR, hop(0, 1, limit_ms=500)], after_disk_error=answer)
+    assert record.ending.exit_code is code, record.ending.sentence
+    assert ('after-disk-error = "needs-restart"' in record.ending.sentence) == (answer == "auto")
+
+
 def test_a_drawn_error_is_followed_by_a_demand_before_any_restart(tmp_path, monkeypatch):
     hang_after_errors(monkeypatch, forever=False)
     monkeypatch.setattr(agenda.Agenda, "due", lambda *_: rows.DISK_ERROR)

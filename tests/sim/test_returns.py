@@ -94,7 +94,7 @@ def test_a_slow_failover_is_awaited(tmp_path):
 
 def test_a_later_hop_shows_that_a_node_was_not_needed(tmp_path):
     steps = [Without(nodes=(0,), way="hold"), hop(1, 2, limit_ms=20_000)]
-    slow = {"election_timeout": "4000,5000", "recovery_timeout": 2}
+    slow = {"election_timeout": "4000,5000", "recovery_timeout": 2, "failover": "off"}
     assert tallies_of(walked(tmp_path, steps[:1], **slow).faults)[0].needed
     assert not tallies_of(walked(tmp_path, steps, **slow).faults)[0].needed
 

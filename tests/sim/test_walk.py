@@ -42,9 +42,8 @@ from harness.nemesis.walk.ways import WAYS
 from harness.runs.execute import run_quietly
 from harness.runs.plan.prepare import plan_of, prepare_again
 from harness.target.adapters.raft import RaftTarget
-from harness.target.raft.core import Raft
 from tests.support import walks
-from tests.support.walks import hop, with_steps
+from tests.support.walks import allow_elections_until, hop, with_steps
 
 # Most of a run's time goes into its calls.
 planned, walked = partial(walks.planned, rate=30), partial(walks.walked, rate=30)
@@ -331,22 +330,6 @@ def test_an_answer_that_is_lost_does_no_harm(tmp_path):
     assert seen_by_clients(tmp_path, "read-joins-round", steps) is ExitCode.VALID
 
 
-def allow_elections_until(monkeypatch, term):
-    campaign = Raft._campaign
-
-    def limited(raft, *, transfer):
-        if raft.term < term:
-            campaign(raft, transfer=transfer)
-        else:
-            raft.leader = None  # Otherwise it would forward each write to a follower without end.
-            raft._wait_for_election()
-
-    monkeypatch.setattr(Raft, "_campaign", limited)
-    monkeypatch.setattr(
-        Raft, "_check_quorum", lambda raft: setattr(raft, "_quorum_due_ms", 1 << 60)
-    )
-
-
 WITHOUT_EACH = [Without(nodes=(place,), way="hold") for place in (2, 1, 0)]
 
 
@@ -397,13 +380,6 @@ def test_a_stalled_cluster_is_not_awaited_twice(tmp_path, monkeypatch):
     late = replace(parts(record)[0], ended_ns=tally.stalled_ns + 1)
     assert earlier_wait_s(record.faults, Starvation(), anomaly.at_ns)
     assert not earlier_wait_s([*record.faults, late], Starvation(), anomaly.at_ns)
-
-
-def test_a_cluster_that_never_fails_over_passes_with_a_remark(tmp_path, monkeypatch):
-    allow_elections_until(monkeypatch, 1)
-    record = walked(tmp_path, WITHOUT_EACH * 2, recovery_timeout=2)
-    assert record.ending.exit_code is ExitCode.VALID, record.ending.sentence
-    assert "did not fail over" in record.ending.sentence
 
 
 @pytest.mark.parametrize(("timeouts", "advises"), [("100,300", False), ("1000,1400", True)])

@@ -8,6 +8,7 @@ from harness.runs.execute import run_quietly
 from harness.runs.plan.options import spec_from
 from harness.runs.plan.prepare import prepare, prepare_again
 from harness.store.upgrade.walks import todays_walk
+from harness.target.raft.core import Raft
 
 
 def hop(*nodes, **more):
@@ -45,3 +46,19 @@ def walked(out, steps=None, **options):
     """Makes a run, and returns its record."""
     plan = planned(**options)
     return run_quietly(prepare_again(plan if steps is None else with_steps(plan, steps)), out)
+
+
+def allow_elections_until(monkeypatch, term):
+    campaign = Raft._campaign
+
+    def limited(raft, *, transfer):
+        if raft.term < term:
+            campaign(raft, transfer=transfer)
+        else:
+            raft.leader = None  # Otherwise it would forward each write to a follower without end.
+            raft._wait_for_election()
+
+    monkeypatch.setattr(Raft, "_campaign", limited)
+    monkeypatch.setattr(
+        Raft, "_check_quorum", lambda raft: setattr(raft, "_quorum_due_ms", 1 << 60)
+    )

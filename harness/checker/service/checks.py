@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from harness.checker.service.copies import CopyCheck
+from harness.checker.service.copies import CopyCheck, owes_copies
 from harness.checker.service.crashes import CrashCheck, exits_of
 from harness.checker.service.detectors import DetectorCheck
 from harness.checker.service.liveness import LivenessCheck
@@ -32,6 +32,7 @@ def service_results(evidence: Evidence) -> list[CheckResult]:
     if plan is None:
         return []
     exits = exits_of(evidence)
+    copies = None if plan.searches_crashes else evidence.copies  # A search has its own doubt.
     # After a shortage has ended a server, a lack of service is not the system's fault.
     has_recovery = last_of(events, Recovery) and not any(one.setting.shortage for one in exits)
     has_data = {
@@ -40,7 +41,7 @@ def service_results(evidence: Evidence) -> list[CheckResult]:
         RepairCheck.name: events_of(events, Repair),
         OutageCheck.name: has_recovery and not plan.simulated,
         DetectorCheck.name: not plan.simulated,
-        CopyCheck.name: evidence.copies and evidence.copies.writes and not plan.searches_crashes,
+        CopyCheck.name: copies and copies.writes and owes_copies(plan, copies),
     }
     results = [check.check(evidence, Limits()) for check in CHECKS if has_data[check.name]]
     # Most servers run without a detector, so a pass of this check would promise too much.

@@ -11,6 +11,7 @@ from harness.checker.anomalies.results import counted, in_key, listed
 from harness.core.copies import Copies
 from harness.core.modes import COPY_SEARCH, mode_of
 from harness.core.plan import Plan
+from harness.core.promises import OFF, ON, by_design
 from harness.core.protocols import Evidence, Limits
 from harness.core.units import show_ms
 from harness.core.verdict import CheckResult, Doubt, Sign, Verdict
@@ -29,8 +30,13 @@ class CopyCheck:
         if not copies.short:
             reason = f"{counted(len(copies.writes), 'write')} had enough synced copies"
             return CheckResult(self.name, Verdict.VALID, reason)
-        doubt = _doubt(copies, plan)
+        doubt = few_copies(copies, plan)
         return CheckResult(self.name, Verdict.UNKNOWN, shortage(copies), doubts=(doubt,))
+
+
+def owes_copies(plan: Plan, copies: Copies) -> bool:
+    """Two nodes owe them only if this is stated, because their majority is all of them."""
+    return plan.promises.copies and (len(copies.nodes) != 2 or plan.spec.copies == ON)
 
 
 def shortage(copies: Copies) -> str:
@@ -46,7 +52,8 @@ def shortage(copies: Copies) -> str:
     return words
 
 
-def _doubt(copies: Copies, plan: Plan) -> Doubt:
+def few_copies(copies: Copies, plan: Plan) -> Doubt:
+    """The doubt about the first write with too few copies."""
     write = copies.short[0]
     call, holders = write.operation, sorted(write.durable)
     synced = f"only {listed(holders)}" if holders else "no node"
@@ -54,9 +61,18 @@ def _doubt(copies: Copies, plan: Plan) -> Doubt:
         f"{call.words()}{in_key(call.call.key)} was acknowledged {show_ms(write.acknowledged_ns)} "
         f"into the run, when {synced} had synced it. In all, {shortage(copies)}."
     )
-    is_cluster = mode_of(replace(plan.spec, nemeses=(COPY_SEARCH,))).restores_disks
-    next_step = (
-        f"To prove a loss, run again with --nemesis {COPY_SEARCH if is_cluster else 'unsynced'}. "
-        "If your system does not promise such copies, pass --copies off."
+    next_step = f"Does the system keep fewer copies by design? {by_design('copies', OFF)}"
+    if plan.searches_crashes:
+        sentence += " After a power loss, a majority without such a write did not return it."
+    else:
+        can_search = mode_of(replace(plan.spec, nemeses=(COPY_SEARCH,))).restores_disks
+        fault = COPY_SEARCH if can_search else "power:all"
+        next_step += f" Otherwise run again with --nemesis {fault}, which tests such a write."
+    return Doubt(
+        Sign.FEW_COPIES,
+        f"The {sentence}",
+        next_step,
+        call.call.key,
+        call.index,
+        is_question=plan.searches_crashes and 2 * len(copies.short) > len(copies.writes),
     )
-    return Doubt(Sign.FEW_COPIES, f"The {sentence}", next_step, call.call.key, call.index)

@@ -14,10 +14,12 @@ from harness.analysis.lasting_delays import delay_doubt, unless_delayed
 from harness.analysis.overload import OVERLOADED, OVERLOADED_MS, UNFINISHED_NS, unjudged
 from harness.checker.service.crashes import exits_of
 from harness.checker.service.excuses import Excuses
+from harness.checker.service.questions import is_violation, other_design, question
 from harness.checker.service.unserved import with_unserved
 from harness.core import findings
 from harness.core.faults import PART_OF, FaultRecord
 from harness.core.history.columns import FOREVER, of_form
+from harness.core.plan import Plan
 from harness.core.protocols import Evidence, Limits
 from harness.core.service_events import ClientSigns, FinalReadsEnded, Recovery, last_of
 from harness.core.units import MILLISECOND, SECOND, show_ms
@@ -29,9 +31,10 @@ from harness.core.verdict import (
     UNJUDGED,
     Anomaly,
     CheckResult,
+    Sign,
     Verdict,
 )
-from harness.core.walks import Unmet, long_name, ordinary_faults, unmet_of
+from harness.core.walks import Unmet, long_name, ordinary_faults, tallies_of, unmet_of
 
 IN_A_LOOP = (
     "The server ran again after a restart. If it exits on purpose and expects a supervisor, "
@@ -53,7 +56,8 @@ class LivenessCheck:
             result = _not_ready(evidence, recovery, excuses)
         else:
             result = with_unserved(_ready(evidence, recovery), evidence, recovery, excuses)
-        if (unmet := unmet_of(evidence.faults)) and UNJUDGED not in result.figures:
+        unmet = unmet_of(evidence.faults) or _late_failover(evidence, excuses)
+        if unmet and UNJUDGED not in result.figures:
             result = _with_unmet_demand(result, unmet, evidence, excuses)
         result = excuses.unless_damaged(result)
         figures = {**result.figures, **_of_overload(evidence, excuses)}
@@ -139,6 +143,17 @@ def _unfinished(faults: list[FaultRecord]) -> str:
     return f"{long_name(first)} ({first.healed.words}){more}"
 
 
+def _late_failover(evidence: Evidence, excuses: Excuses) -> Unmet | None:
+    """The first one of a walk, except where only clients in a new process were served."""
+    for tally in tallies_of(evidence.faults):
+        for node, since_ns, until_ns in tally.late_failovers:
+            if not any(since_ns <= at_ns <= until_ns for at_ns in excuses.clients.taken_over_ns):
+                took = show_ms(until_ns - since_ns)
+                words = f"Without {node}, the other nodes took their first write only after {took}"
+                return Unmet(since_ns, until_ns, words, "", question=Sign.NO_FAILOVER)
+    return None
+
+
 def _with_unmet_demand(
     healed: CheckResult, unmet: Unmet, evidence: Evidence, excuses: Excuses
 ) -> CheckResult:
@@ -153,13 +168,33 @@ def _with_unmet_demand(
     if unmet.nodes:
         heal = f"A heal {'repaired' if has_recovered else 'did not repair'} it."
         sentences.append(unmet.remedy or heal)
-        sentences.append("If the cluster may need longer, raise --recovery-timeout.")
-    kind = findings.NO_PROGRESS_AFTER_THE_HEAL if unmet.was_healed else findings.NO_SERVICE
-    anomaly = Anomaly(unmet.kind or kind, " ".join(sentences), at_ns=unmet.until_ns)
+    sentence = " ".join(filter(None, sentences))
+    sign = Sign(unmet.question) if unmet.question and not unmet.kind else None
+    if sign and not is_violation(sign, evidence.plan):
+        return _with_question(healed, sign, sentence, unmet, evidence.plan)
+    if sign and unmet.nodes:
+        sentence = f"{sentence} {other_design(sign, evidence.plan)}".rstrip()
+    if sign or unmet.nodes:
+        sentence += " If the cluster may need longer, raise --recovery-timeout."
+    is_in_fault = sign or not unmet.was_healed
+    kind = findings.NO_SERVICE if is_in_fault else findings.NO_PROGRESS_AFTER_THE_HEAL
+    anomaly = Anomaly(unmet.kind or kind, sentence, at_ns=unmet.until_ns)
     broken = replace(healed, verdict=Verdict.INVALID, reason=unmet.words, anomalies=(anomaly,))
     is_promised = "max_outage_s" in evidence.plan.spec.given
     judged = unless_delayed(broken, delay_doubt(evidence.plan, is_promised=is_promised))
     return judged if judged.anomalies or has_recovered else healed
+
+
+def _with_question(
+    healed: CheckResult, sign: Sign, sentence: str, unmet: Unmet, plan: Plan
+) -> CheckResult:
+    """A cluster that does not even recover has a violation, which says more."""
+    if healed.anomalies:
+        return healed
+    if excuse := delay_doubt(plan, is_promised="max_outage_s" in plan.spec.given):
+        return unjudged(healed, f"{unmet.words}, but {excuse}")
+    doubts = (question(sign, sentence, plan, has_served=not unmet.nodes), *healed.doubts)
+    return replace(healed, verdict=Verdict.UNKNOWN, reason=unmet.words, doubts=doubts)
 
 
 def _excuse_of(unmet: Unmet, evidence: Evidence, excuses: Excuses) -> str:

@@ -21,8 +21,9 @@ from harness.analysis.service import (
 from harness.checker.anomalies.results import capitalized
 from harness.checker.service.crashes import exits_of
 from harness.checker.service.excuses import Excuses
+from harness.checker.service.failovers import with_failovers
 from harness.core import findings
-from harness.core.faults import WAITED_IN_VAIN, FaultRecord
+from harness.core.faults import FaultRecord
 from harness.core.history.columns import FOREVER
 from harness.core.operations import OR_PEER, Operation, Outcome
 from harness.core.plan import Plan
@@ -52,7 +53,7 @@ class OutageCheck:
     """Judges the outages of a load on real nodes."""
 
     name = OUTAGES
-    description = "Without a fault, reads and writes never stop for longer than the limit."
+    description = "Reads and writes never stop for longer than the limits."
 
     def check(self, evidence: Evidence, limits: Limits) -> CheckResult:  # noqa: ARG002
         """Runs the check on a run that has waited for its recovery."""
@@ -68,6 +69,7 @@ class OutageCheck:
         )
         result = outages.result(services(operations))
         result = outages.with_waits(result, operations, (recovery.since_ns, recovery.until_ns))
+        result = with_failovers(result, evidence, excuses, outages.exit_ns)
         result = excuses.unless_damaged(result, plan.spec.max_outage_s)
         is_promised = "max_outage_s" in plan.spec.given
         return unless_delayed(result, delay_doubt(plan, is_promised=is_promised))
@@ -132,10 +134,7 @@ class Outages:
     def with_waits(
         self, result: CheckResult, operations: Sequence[Operation], recovery_ns: tuple[int, int]
     ) -> CheckResult:
-        """Names a longer outage after the load, and a failover that a fault did not see.
-
-        Neither changes the verdict, because ``liveness`` judges the recovery.
-        """
+        """Names a longer outage after the load. The check ``liveness`` judges it."""
         timeout_ns = round(self.plan.spec.operation_timeout_s * SECOND)
         since, until = longest_wait(operations, recovery_ns, timeout_ns)
         remark, longest_ms = result.figures.get(REMARK, ""), result.figures.get("longest_ms")
@@ -147,17 +146,7 @@ class Outages:
                 f"{show_ms(until - since)}, from {show_ms(since)} into the run. "
                 "It ended after the load."
             )
-        words = " ".join((str(remark), *self._missed_failovers())).strip()
-        return replace(result, figures={**result.figures, REMARK: words}) if words else result
-
-    def _missed_failovers(self) -> Iterator[str]:
-        for fault in self.faults:
-            if isinstance(waited_ms := fault.resolved.get(WAITED_IN_VAIN), int):
-                yield (
-                    f"The harness gave up waiting for a failover after "
-                    f"{show_ms(waited_ms * MILLISECOND)} of {fault.kind} {fault.id}. "
-                    "If the system needs longer, pass --recovery-timeout with that time."
-                )
+        return replace(result, figures={**result.figures, REMARK: remark}) if remark else result
 
     def _calm_parts(self, outage: Outage) -> Iterator[tuple[int, int, bool]]:
         """The parts of an outage without a fault, and whether each one follows a fault."""

@@ -58,7 +58,7 @@ class StoredFormat:
 
 
 STORED = {
-    "plan.json": StoredFormat(4),
+    "plan.json": StoredFormat(5),
     "meta.json": StoredFormat(),
     "history.jsonl": StoredFormat(),
     "faults.jsonl": StoredFormat(),

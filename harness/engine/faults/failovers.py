@@ -14,9 +14,9 @@ from collections.abc import Awaitable, Callable, Collection, Coroutine, Iterable
 from dataclasses import dataclass, replace
 from typing import Any
 
-from harness.analysis.reachability import spared_majority
+from harness.analysis.reachability import owing_majority, spared_majority
 from harness.core.aims import takes_turns
-from harness.core.faults import WAITED_IN_VAIN, FaultRecord, FaultSpec, FaultStep
+from harness.core.faults import FaultRecord, FaultSpec, FaultStep
 from harness.core.nemeses.names import parse_fault
 from harness.core.nemeses.periods import periods_of, shifted
 from harness.core.observations import Observations, is_acknowledged
@@ -25,6 +25,7 @@ from harness.core.plan import Plan, RunSpec
 from harness.core.points import STEPS
 from harness.core.units import MILLISECOND, SECOND, show_ms
 from harness.core.walks import AS_CHOSEN, ROUNDS, STORY
+from harness.engine.faults.parts import WriteAfresh, no_fresh_clients
 from harness.engine.journal import Journal
 
 POLL_S = 0.05
@@ -37,7 +38,9 @@ RECOVERED_NS = SECOND // 2
 INNER_S = 10.0
 """How long a fault waits for the end of the faults that are planned within it."""
 OPTIONAL_S = 20
-"""How long ``all`` waits for a failover by default. After a longer cut, TCP recovers slowly."""
+"""How long ``all`` waits for a failover that is not owed. After a long cut, TCP recovers slowly."""
+PROBES = 10
+"""How often each node of a silent majority gets a further write, because clients may be waiting."""
 TAIL_NS = SECOND
 """How long the load continues after the last fault."""
 
@@ -116,8 +119,9 @@ class AdaptiveSchedule:
         inject: injects a fault at its time, and returns when the fault is undone.
         pause: sleeps for some seconds. It returns True at once if the run was stopped.
         repair: is called between two periods, when no fault is in force.
-        patience_ns: the longest wait. It becomes 0 if the system does not even recover when the
-            faults are undone.
+        write_afresh: lets clients in a new process try, before a majority is blamed.
+        patience_ns: the longest wait, except for a failover that is owed. It becomes 0 if the
+            system does not even recover when the faults are undone.
         end_ns: the end of the load. A wait without success moves it back.
     """
 
@@ -127,9 +131,11 @@ class AdaptiveSchedule:
     pause: Callable[[float], Awaitable[bool]]
     seen: Observations
     repair: Callable[[], Awaitable[None]] | None = None
+    write_afresh: WriteAfresh = no_fresh_clients
     patience_ns: int = 0
     end_ns: int = 0
     _failover_ns: int = 0
+    _owed_ns: int = 0
     _seen: bool = False
 
     async def run(
@@ -147,6 +153,7 @@ class AdaptiveSchedule:
         default_s = min(spec.recovery_timeout_s, spec.time_limit_s)
         self.patience_ns = round((spec.recovery_timeout_s if is_given else default_s) * SECOND)
         self._failover_ns = self.patience_ns
+        self._owed_ns = round(spec.recovery_timeout_s * SECOND)
         if spec.optional and not is_given:
             self._failover_ns = OPTIONAL_S * SECOND
         load_ns = round(spec.time_limit_s * SECOND)
@@ -217,11 +224,8 @@ class AdaptiveSchedule:
         async def hold(fault: FaultRecord) -> FaultRecord:
             began_ns = self.journal.now()
             await self._until(began_ns + alone_ns)
-            figures, was_expected = {}, self.seen.fails_over
+            figures = {}
             served_ns = await self._failover(fault, first.duration_ns)
-            if was_expected and not self.seen.fails_over:
-                waited_ns = self.journal.now() - (fault.began_ns or 0)
-                figures[WAITED_IN_VAIN] = waited_ns // MILLISECOND
             begin_others()
             await self._until(self.journal.now() + first.duration_ns - alone_ns)
             if served_ns is not None:
@@ -255,7 +259,8 @@ class AdaptiveSchedule:
             or (planned_ns < SHORT_NS and self._seen)
         ):
             return None
-        at_ns = await self._write(spared, fault.began_ns, f"during {fault.id}")
+        is_owed = bool(owing_majority(fault, self.nodes, self.seen.promises) and self.patience_ns)
+        at_ns = await self._write(spared, fault.began_ns, f"during {fault.id}", is_owed=is_owed)
         if at_ns is not None and at_ns - fault.began_ns > SHORT_NS and not self._seen:
             self.journal.note(f"The failover took {show_ms(at_ns - fault.began_ns)}.")
         if at_ns is not None:
@@ -264,22 +269,34 @@ class AdaptiveSchedule:
                 self.seen.failovers_s.append((at_ns - fault.began_ns) / SECOND)
         return at_ns
 
-    async def _write(self, nodes: Collection[str], since_ns: int, when: str) -> int | None:
+    async def _write(
+        self, nodes: Collection[str], since_ns: int, when: str, *, is_owed: bool = False
+    ) -> int | None:
         """Waits until one of the nodes acknowledges a write that began after ``since_ns``.
 
-        A wait without success is the last one of its kind.
+        A wait without success is the last one of its kind. The check ``outages`` judges it.
         """
-        began_ns = self.journal.now()
+        began_ns = probed_ns = self.journal.now()
         is_failover = len(nodes) < len(self.nodes)
         limit_ns = min(self.patience_ns, self._failover_ns) if is_failover else self.patience_ns
-        done = 0
+        if is_owed:
+            limit_ns = self._owed_ns
+        entries, done = self.seen.called_for(nodes), 0
         while True:
             operations = self.journal.operations[done:]
-            for at_ns in _acknowledged(operations, self.seen.called_for(nodes), since_ns):
+            for at_ns in _acknowledged(operations, entries, since_ns):
                 return at_ns
             done += len(operations)
             if self.journal.now() >= since_ns + limit_ns or await self.pause(POLL_S):
                 break
+            if is_owed and self.journal.now() >= probed_ns + limit_ns // PROBES:
+                probed_ns = self.journal.now()
+                for node in entries:
+                    self.seen.write(node)
+        if is_owed and not await self.pause(0):
+            await self.write_afresh(entries)
+            for at_ns in _acknowledged(self.journal.operations[done:], entries, since_ns):
+                return at_ns
         if self.patience_ns and not await self.pause(0):
             self.journal.note(
                 f"{' '.join(sorted(nodes))} acknowledged no write for {show_ms(limit_ns)} "

@@ -32,6 +32,7 @@ from harness.core.faults import (
 )
 from harness.core.observations import Observations
 from harness.core.plan import RunSpec
+from harness.core.promises import OFF, Promises
 from harness.core.protocols import (
     Fault,
     FaultContext,
@@ -108,7 +109,7 @@ class Injector:
         has_load: False in a script. Idle links then do not show which nodes talk to each other.
         is_delayed: whether lasting delays may exceed the time-outs of the system or its client.
         repairs: see :attr:`Observations.repairs`.
-        patience: see :attr:`Plan.patience <harness.core.plan.Plan>`.
+        patience, promises: see :class:`~harness.core.plan.Plan`.
         requests: those that have worked, by their method.
     """
 
@@ -129,6 +130,7 @@ class Injector:
     is_delayed: bool = field(default=False, kw_only=True)
     repairs: list[str] = field(default_factory=list, init=False)
     patience: int = field(default=1, kw_only=True)
+    promises: Promises = field(default=Promises(), kw_only=True)
     requests: dict[str, Request] = field(default_factory=dict, init=False)
     _begun: bool = False
     claims: ReferenceCounts = field(default_factory=ReferenceCounts)
@@ -189,6 +191,8 @@ class Injector:
             leave_keys=extra.leave_keys,
             overtake=extra.overtake,
             repairs=self.repairs,
+            promises=self.promises,
+            fails_over=self.promises.failover != OFF,
         )
         self._seen.points.visits.update(self.visits)
         if spec is not None:
@@ -196,6 +200,7 @@ class Injector:
             called = spec.called_nodes
             self._seen.entries = dict.fromkeys({*spec.node_names} - {*called}, called)
             self._seen.longest_recovery_s = self.patience * spec.recovery_timeout_s
+            self._seen.has_stated_limit = spec.promised_recovery_s is not None
             self._time.recovery_ns = self._seen.longest_recovery_s * SECOND
             if not adapts:
                 # A plan that was shrunk or written by hand may have faults after its load.
@@ -213,7 +218,13 @@ class Injector:
                             group.create_task(self._in_turn(step), name=step.id)
             else:
                 adaptive = AdaptiveSchedule(
-                    journal, self.cluster.nodes, self._in_turn, self._pause, self._seen, repair
+                    journal,
+                    self.cluster.nodes,
+                    self._in_turn,
+                    self._pause,
+                    self._seen,
+                    repair,
+                    write_afresh=self.write_afresh,
                 )
                 await adaptive.run(schedule, spec, self.aiming.is_useful)
             if self._left_out:

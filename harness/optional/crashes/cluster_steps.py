@@ -151,6 +151,15 @@ class ClusterSteps(Steps):
         return [node for node in self.servers.nodes if node not in self.running]
 
     @property
+    def _service_s(self) -> float:
+        """No server is blamed while others are away, so patience would only cost time."""
+        if not self.away:
+            return self.wait_s
+        if self.servers.run.plan.promises.owes_failover:
+            return min(self.wait_s, self.spec.recovery_timeout_s)
+        return self.short_wait_s
+
+    @property
     def _must_skip_reads(self) -> bool:
         """With a weaker promise, data that only an absent node has would look lost."""
         return bool(self.away) and (self.may_lag or self.catches_up)

@@ -21,10 +21,12 @@ from pathlib import Path
 from typing import cast
 
 from harness.analysis.copies import copies_on_disks
+from harness.checker.service.copies import few_copies, owes_copies
 from harness.core.capabilities.crash_states import KILL, UNSYNCED, CrashState, FileOperation
 from harness.core.capabilities.marks import DiskMarks, SeenMarks, Sighting
 from harness.core.copies import DISKS, POWER_LOSS, Copies, WriteCopies
 from harness.core.findings import Severity, finding
+from harness.core.operations import Outcome
 from harness.core.results import causes
 from harness.core.results.crash_findings import Diagnosis
 from harness.core.run import RunRecord
@@ -36,6 +38,7 @@ from harness.optional.crashes.causes import guess, has_severity, has_wrong_data
 from harness.optional.crashes.cluster_search import NO_RETURN
 from harness.optional.crashes.description import change_words
 from harness.optional.crashes.diagnoses import KILLS, POWER
+from harness.optional.crashes.fault_records import CRASH
 from harness.optional.crashes.lives import save_logs
 from harness.optional.crashes.search import NO_CHANGES, Search
 from harness.optional.crashes.servers import Servers
@@ -118,12 +121,30 @@ class CopySearch(Search):
                 self.tally.tried += 1
                 if last.failure:
                     await self._explain(suspect, last)
-            if self.tally.findings or self.tally.obstacle or is_over():
+                elif self._lacks_majority(suspect, last):
+                    self.tally.few_copies = few_copies(self._copies, self._run.plan)
+            if self.tally.findings or self.tally.obstacle or self.tally.few_copies or is_over():
                 break
         tally = self.tally
-        if not (tally.is_complete or tally.findings or tally.obstacle):
+        if not (tally.is_complete or tally.findings or tally.obstacle or tally.few_copies):
             tally.remarks.append("To try further suspected writes, raise --time-limit.")
         tally.states = tally.tried + len(tally.undecided)
+
+    def _lacks_majority(self, suspect: Round, life: Timeline) -> bool:
+        """Whether a write had too few copies, and only the return of all nodes has shown it."""
+        write = self._copies.writes.get(suspect.write.index)
+        if not (write and write.is_short and owes_copies(self._run.plan, self._copies)):
+            return False
+        absences = (one for one in life.faults if one.kind != CRASH)
+        absences = (one for one in absences if one.asked_ns >= life.began_ns)
+        returned_ns = min((one.healing_ns or 0 for one in absences), default=0)
+        return not any(
+            read.call.key == suspect.write.call.key
+            and read.outcome is Outcome.OK
+            and life.began_ns <= read.start
+            and (read.end or 0) < returned_ns
+            for read in life.operations
+        )
 
     async def _survives_restart(self) -> bool:
         """Keeps a finding if the cluster does not even come back with all its files."""

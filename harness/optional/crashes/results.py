@@ -190,7 +190,7 @@ def _summary(
         **({UNJUDGED: doubt} if doubt else {}),
         REMARK: " ".join(remarks),
     }
-    doubts = _doubts(tally.doubtful)
+    doubts = _doubts(tally.doubtful) + ((tally.few_copies,) if tally.few_copies else ())
     verdict = Verdict.UNKNOWN if doubt or doubts else Verdict.VALID
     verdict = Verdict.INVALID if tally.findings else verdict
     description = "After any crash, the server starts, serves, and has all that it acknowledged."

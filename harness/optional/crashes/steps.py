@@ -109,6 +109,11 @@ class Steps:
             self.wait_s *= servers.patience
         self.lines: dict[str, list[str]] = {node: [] for node in servers.nodes}
 
+    @property
+    def _service_s(self) -> float:
+        """How long the running servers may take to serve."""
+        return self.wait_s
+
     async def run(self) -> None:
         timeline, planned = self.timeline, self.timeline.life.steps
         try:
@@ -323,7 +328,7 @@ class Steps:
                 self.running = [*self.running[1:], node]
             failures += 1
             has_asked_all = draw > TURN and failures >= len(self.running)
-            is_late = insists and has_asked_all and self._since_s(began_ns) > self.wait_s
+            is_late = insists and has_asked_all and self._since_s(began_ns) > self._service_s
             if is_late or await self._gone():
                 await self._unserved("write", done.error)
             if self.timeline.life.error or not insists:
@@ -367,7 +372,7 @@ class Steps:
             ).run()
             if not (errors := self._errors_of_reads()):
                 break
-            if timeline.life.error or self._step_s() > self.wait_s or await self._gone():
+            if timeline.life.error or self._step_s() > self._service_s or await self._gone():
                 # An application's query may fail by design.
                 await self._unserved("read", errors[0], is_proof=not self.application)
             await asyncio.sleep(FAILURE_PAUSE_S + self._step_s() / 2)

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field, replace
 
 from harness.core.results.causes import NEVER_SYNCS
 from harness.core.results.crash_findings import Diagnosis
-from harness.core.verdict import UNJUDGED, CheckResult
+from harness.core.verdict import UNJUDGED, CheckResult, Doubt
 from harness.optional.crashes.causes import severity
 from harness.optional.crashes.description import Outline
 from harness.optional.crashes.diagnoses import unfinished
@@ -24,6 +24,7 @@ class Tally:
         undecided: the results of the cases without a verdict.
         failed: the number of failed cases by the label of their cause.
         obstacle: why no state could be tried.
+        few_copies: the doubt about a write that a majority without it has not returned.
         only_kills: whether the search has given up power losses.
         alone: the tried cases in which a node of a cluster started without its peers.
         lone_starts: the visits of such cases to each point.
@@ -43,6 +44,7 @@ class Tally:
     failed: Counter[str] = field(default_factory=Counter)
     findings: dict[str, Outline] = field(default_factory=dict)
     obstacle: str = ""
+    few_copies: Doubt | None = None
     only_kills: bool = False
     alone: int = 0
     lone_starts: Counter[str] = field(default_factory=Counter)
@@ -69,6 +71,7 @@ class Tally:
     def add(self, other: Tally) -> None:
         self.states, self.tried = self.states + other.states, self.tried + other.tried
         self.errors, self.skipped = self.errors + other.errors, self.skipped + other.skipped
+        self.few_copies = self.few_copies or other.few_copies
         self.only_kills |= other.only_kills
         self.alone += other.alone
         self.lone_starts.update(other.lone_starts)

@@ -9,7 +9,6 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Collection, Sequence
 
-from harness.analysis.needed_followers import lag_words
 from harness.core.history.steps import only_reads
 from harness.core.operations import is_answer
 from harness.core.operators import COMPACT, leader_of
@@ -80,7 +79,8 @@ class Tour(ClusterSteps):
                     )
                     await self._take(JOIN)
                 await self._take(READ)
-        if self.servers.needs_all and self._majority < len(self.servers.nodes):
+        is_owed = self.servers.run.plan.promises.owes_failover
+        if is_owed and self.servers.needs_all and self._majority < len(self.servers.nodes):
             await self._compare_followers()
 
     async def _compare_followers(self) -> None:
@@ -90,7 +90,7 @@ class Tour(ClusterSteps):
         needed = nodes
         for limit_s in (min(GLANCE_S, self.wait_s), self.wait_s):
             needed = [node for node in needed if not await self._serves_without(node, limit_s)]
-            doubt = lag_words(needed, {*nodes} - {*needed}, are_followers=bool(leader))
+            doubt = _lag_words(needed, {*nodes} - {*needed}, are_followers=bool(leader))
             if not doubt:
                 return
         self._end("", doubt)
@@ -215,3 +215,19 @@ class Tour(ClusterSteps):
     async def _write_a_few(self) -> None:
         for _ in range(FEW):
             await self._take(WRITE)
+
+
+def _lag_words(needed: Collection[str], spare: Collection[str], *, are_followers: bool) -> str:
+    """The doubt about a cluster that serves without each ``spare`` node, but needs the others.
+
+    Empty if it needs all nodes, or only one that may be its primary.
+    """
+    if not spare or len(needed) < (1 if are_followers else 2):
+        return ""
+    suspects = " or ".join(sorted(spare))
+    return (
+        f"{suspects} may never have caught up, or the cluster is slow to notice a missing node. It "
+        f"took writes without {suspects}, but none without {' or '.join(sorted(needed))}. Read the "
+        f"log of {suspects}, or wait longer with --recovery-timeout. If the nodes have fixed "
+        "roles, pass --failover off"
+    )

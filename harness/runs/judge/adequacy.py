@@ -19,7 +19,6 @@ from itertools import permutations, zip_longest
 
 from harness.analysis.keys import final_reads, unread
 from harness.analysis.lasting_delays import delay_doubt
-from harness.analysis.needed_followers import lag_doubt
 from harness.analysis.reachability import cut_links
 from harness.checker.anomalies.losses import successful
 from harness.checker.anomalies.results import counted
@@ -98,7 +97,6 @@ def adequacy(record: RunRecord) -> Adequacy:
         return Adequacy((), figures)
     reasons = (
         *_about_history(record, figures),
-        *filter(None, [lag_doubt(record)]),
         *_about_faults(record, figures),
         *_about_services(record),
     )

@@ -20,7 +20,7 @@ def copies_remark(record: RunRecord, *, broken: bool) -> str:
         return ""
     if copies.short:  # Without a search, this is a doubt.
         words = f"{capitalized(shortage(copies))}. No power loss has proven a loss."
-        return words if plan.searches_crashes else ""
+        return words if plan.searches_crashes and plan.promises.copies else ""
     words = _majority(copies)
     if copies.uncounted:
         words += f" {counted(copies.uncounted, 'further write')} could not be counted."

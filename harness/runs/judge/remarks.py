@@ -10,7 +10,7 @@ from math import inf
 
 from harness.analysis.quorum_watch import watch_words
 from harness.analysis.replicas import difference_words, final_differences
-from harness.analysis.walk_remarks import broken_method, excused_majorities, slow_elections
+from harness.analysis.walk_remarks import broken_method, slow_elections
 from harness.checker.checks.queues import QueueCheck
 from harness.core import findings, optional
 from harness.core.application import INVARIANTS, MODEL
@@ -50,7 +50,7 @@ def remarks(record: RunRecord, results: Sequence[CheckResult]) -> tuple[str, ...
     found += [simulated_fix(record.plan)] if record.plan else []
     for tally in tallies_of(record.faults) if not anomalies else ():
         clauses = [*starmap(broken_method, tally.broken_methods.items())]
-        clauses += excused_majorities(tally), slow_elections(tally)
+        clauses.append(slow_elections(tally))
         found += (f"In the walk, {words}." for words in clauses if words)
     watched = watch_words(record.faults, broken=bool(anomalies))
     count = copies_remark(record, broken=bool(anomalies))

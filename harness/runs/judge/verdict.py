@@ -15,7 +15,6 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from harness.analysis.replicas import SETTLED_NS, copies, difference_words, differences
-from harness.analysis.walk_remarks import missing_failover
 from harness.checker.anomalies.results import capitalized, counted
 from harness.checker.checks.queues import HIDDEN, hidden_words
 from harness.checker.explain.headline import headline, restarted_all
@@ -42,7 +41,7 @@ from harness.core.verdict import (
     worst,
     worst_exit,
 )
-from harness.core.walks import as_ordinary, story_of, tallies_of, tried_situations
+from harness.core.walks import as_ordinary, story_of, tried_situations
 from harness.runs.judge.adequacy import (
     adequacy,
     nothing_compared,
@@ -154,8 +153,6 @@ def _passed(name: str, record: RunRecord, results: Sequence[CheckResult], found:
     words = _tested(name, record, found)
     if situations := tried_situations(record.faults):
         words += f" The walk tried {counted(situations, 'situation')}."
-    for missing in filter(None, map(missing_failover, tallies_of(record.faults))):
-        words += f" The cluster did not fail over: {missing}."
     for kind, visits in visits_of(record.ordinary_faults).items():
         words += f" The faults hit {len(+visits):,} of {counted(len(visits), kind)}."
     hidden = (result.figures.get(HIDDEN) for result in results)

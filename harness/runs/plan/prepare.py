@@ -39,6 +39,7 @@ from harness.runs.plan.lasting import plan_lasting
 from harness.runs.plan.misspellings import warn_of_misspellings
 from harness.runs.plan.plugins import variant_of
 from harness.runs.plan.process_count import process_count
+from harness.runs.plan.promises import promises_of
 from harness.runs.plan.rehearsal import Rehearsal
 from harness.runs.plan.requirements import program_versions
 from harness.runs.plan.schedule import make_nemeses, make_schedule
@@ -307,6 +308,7 @@ def _plan(
         searches_crashes=searches,
         patience=spec.patience,
         repeats_requests=True,
+        promises=promises_of(system, spec),
     )
     every = {**make_nemeses(spec.lasting), **nemeses}
     return replace(plan, counts_copies=counts_copies(system, plan, workload, every))

@@ -15,7 +15,7 @@ from dataclasses import dataclass, replace
 from math import floor, inf
 from typing import cast
 
-from harness.core.checklist import ROWS, allowed_rows
+from harness.core.checklist import ROWS, allowed_rows, promised_rows
 from harness.core.modes import COPY_SEARCH, mode_of
 from harness.core.nemeses.names import BUILT_IN, parse_fault
 from harness.core.plan import FLAGS, RunSpec
@@ -28,6 +28,7 @@ from harness.runs.plan import plugins
 from harness.runs.plan.all_faults import can_damage, suits_services
 from harness.runs.plan.durations import shortest_load_s
 from harness.runs.plan.prepare import prepare, with_nemeses
+from harness.runs.plan.promises import promises_of
 from harness.runs.plan.schedule import can_plan
 from harness.runs.plan.workload import filling_share
 from harness.series.choice import swarm
@@ -113,6 +114,7 @@ class Explorer:
         self._cut_copies_s: float | None = None
         usual = self._load(self._adapted(ALL))
         self.usual = _combination(self._with_faults(self._adapted(ALL), usual) or usual)
+        self._owes_copies = promises_of(space.system, self.usual.spec).copies
         self.rows = self._allowed_rows() if space.walks else []
         self._progress = Progress(self.rows)
 
@@ -123,7 +125,8 @@ class Explorer:
         ways = {*cast(tuple[str, ...], run.plan.schedule[0].fault.params["ways"])}
         if any(service.trusted for service in self._space.services):
             ways.difference_update(NEED_DISKS)
-        return allowed_rows(ways | questions_of(run.target), max(self._space.sizes))
+        allowed = allowed_rows(ways | questions_of(run.target), max(self._space.sizes))
+        return promised_rows(allowed, run.plan.promises)
 
     @property
     def needed_budget_s(self) -> float:
@@ -158,7 +161,7 @@ class Explorer:
             group = self._due(groups)
             groups.remove(group)
             scenarios = [self._adapted(scenario) for scenario in self._groups[group].scenarios]
-            if COPIES in scenarios and not self._has_time_for_copies(left_s):
+            if COPIES in scenarios and not self._can_search_copies(left_s):
                 scenarios = [FOR_COPIES]
             if self._owes_restart():
                 scenarios.insert(0, RESTART_ALL)
@@ -172,17 +175,22 @@ class Explorer:
 
     def aim_at_copies(self, spec: RunSpec) -> Choice | None:
         """A run that cuts the power at a write with too few copies, on the cluster of ``spec``."""
-        load = replace(self._load(COPIES), nodes=spec.nodes, workload=spec.workload)
-        if not (self.chooses_faults and self._is_possible(COPY_SEARCH, load)):
+        can_search = mode_of(replace(spec, nemeses=(COPY_SEARCH,))).restores_disks
+        scenario = COPIES if can_search else FOR_COPIES
+        fault = str(scenario.faults)
+        load = replace(self._load(scenario), nodes=spec.nodes, workload=spec.workload)
+        if not (self.chooses_faults and self._is_possible(fault, load)):
             return None
         group = next(iter(self._groups))
-        return Choice(group, COPIES.name, _combination(replace(load, nemeses=(COPY_SEARCH,))))
+        return Choice(group, scenario.name, _combination(replace(load, nemeses=(fault,))))
 
     def _awaits_result(self) -> bool:
         is_very_slow = self._pace.start(self._space.sizes[0]).seconds >= VERY_SLOW_S
         return is_very_slow and bool(self._progress.running) and not self._progress.ended
 
-    def _has_time_for_copies(self, left_s: float) -> bool:
+    def _can_search_copies(self, left_s: float) -> bool:
+        if not self._owes_copies:
+            return False
         nodes = self._space.size_for(COPIES.nodes)
         return self._cut_copies_s is None and self._pace.has_time(COPIES.mode, nodes, left_s)
 
@@ -328,8 +336,11 @@ class Explorer:
         return spec
 
     def _counts_with(self, fault: str, spec: RunSpec) -> bool:
-        is_possible = bool(fault) and self._is_possible(fault, spec)
-        return is_possible and prepare(replace(spec, nemeses=(fault,))).plan.counts_copies
+        """A count that is switched on is a promise, so the system must already owe the copies."""
+        if not (fault and self._is_possible(fault, spec)):
+            return False
+        plan = prepare(replace(spec, nemeses=(fault,))).plan
+        return plan.counts_copies and plan.promises.copies
 
     def _load(self, scenario: Scenario) -> RunSpec:
         """The next run of a scenario, without its faults."""

@@ -10,8 +10,6 @@ from typing import Any
 
 from harness.analysis.walk_remarks import (
     broken_method,
-    excused_majorities,
-    missing_failover,
     slow_elections,
 )
 from harness.core.checklist import FAILED_IN, LEARNT, ROWS
@@ -31,8 +29,6 @@ from harness.series.choice.retirement import Retirement, faults_of
 from harness.series.choice.search_space import SearchSpace
 from harness.suite_results.accepted import Entry
 from harness.suite_results.turns import Turn
-
-SILENCE = "the service of each majority"
 
 
 class Feedback:
@@ -163,10 +159,7 @@ class Feedback:
                 self.broken_methods[name.removeprefix(LEARNT + WORKED)] = ""
         if turn.exit_code is not ExitCode.VALID:
             return
-        for subject, remark in ("failover", missing_failover), ("more hops", slow_elections):
-            self._of_walks[subject] = self._of_walks.get(subject) or remark(tally)
-        if self._of_walks.get(SILENCE) != "":  # One walk that judged is enough.
-            self._of_walks[SILENCE] = excused_majorities(tally)
+        self._of_walks["more hops"] = self._of_walks.get("more hops") or slow_elections(tally)
 
     def _learn_violation(self, turn: Turn, level: str) -> None:
         spec = turn.spec

@@ -85,10 +85,6 @@ class Episodes:
                 yield from self._episode(agenda, row)
         if has_closing:
             yield from self._without_each()
-        if walker.abilities.failed_circles:
-            walker.tally.excuse = "a bare majority did not take over from another one"
-        elif not walker.abilities.has_passed_circle:
-            walker.tally.excuse = "too few majorities took over from each other"
 
     def _opening(self) -> Generator[Step, None, int]:
         """Takes each node away once. Returns how long this takes.
@@ -124,7 +120,7 @@ class Episodes:
             yield from self._heal()
 
     def _circle_ns(self) -> float:
-        """Without the circle, little is demanded. But it must leave time for the episodes.
+        """Without the circle, a silent majority is only a doubt. But episodes need time too.
 
         Only the walk in which it costs least, on three nodes without restarts, always finishes it.
         """

@@ -22,7 +22,8 @@ class FailedTransfer(NodeStep, frozen=True, kw_only=True, tag="failed transfer")
 
     def is_possible(self, walker: Walker) -> bool:
         """Without automatic failover, a system may wait for its operator after this step."""
-        fails_over = bool(self.owed) or walker.spared == {*walker.order}
+        has_shown = walker.promises.owes_failover and walker.spared == {*walker.order}
+        fails_over = bool(self.owed) or has_shown
         is_follower = walker.leader not in ("", self.node(walker))
         return walker.is_healed and fails_over and is_follower and walker.parts.recovery_s > 0
 

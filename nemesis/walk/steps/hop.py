@@ -12,18 +12,17 @@ from harness.core.cluster import Link
 from harness.core.observations import is_acknowledged
 from harness.core.points import NEEDED
 from harness.core.units import MILLISECOND, SECOND
+from harness.core.verdict import Sign
 from harness.nemesis.admin.rejoin import changed_nodes
 from harness.nemesis.network.shapes import across, between
 from harness.nemesis.selectors import majority
-from harness.nemesis.walk.abilities import REFUSALS
 from harness.nemesis.walk.conditions import ASK_S, MOMENT_S, WAITING_S
 from harness.nemesis.walk.delivery import Delivery
 from harness.nemesis.walk.demands import (
-    FIRST_SHARE,
     WRITE,
+    is_able,
     owes_write,
     require_write,
-    try_write,
 )
 from harness.nemesis.walk.harms import harm, may_harm
 from harness.nemesis.walk.links import ANSWER_NS, OPEN
@@ -333,19 +332,15 @@ class _Hopping:
     async def _insist(self) -> str:
         """Stays with nodes that have used up the hop's time, if they owe a write.
 
-        A test of the system's abilities gets more time too. Returns the writer, if there is one.
+        Returns the writer, if there is one.
         """
         hop, walker, nodes = self._hop, self._walker, self._nodes
-        is_owed = owes_write(walker, nodes)
-        is_test = self._tests and walker.abilities.failed_circles < REFUSALS
-        if hop.port or walker.is_over or not (is_owed or is_test):
+        if hop.port or walker.is_over or not owes_write(walker, nodes):
             return ""
         walker.leader = ""
         await self._gates.order(dict.fromkeys(self._links.inner, OPEN))
-        if not is_owed:
-            return await try_write(
-                walker, nodes, hop.way, "", FIRST_SHARE * walker.parts.recovery_s
-            )
+        if not is_able(walker, nodes):
+            return await require_write(walker, nodes, hop.way, question=Sign.NO_TAKEOVER)
         walker.owed.add(WRITE)
         return await require_write(walker, nodes, hop.way)
 

@@ -7,9 +7,18 @@ from collections.abc import Iterator, Sequence
 from typing import Self
 
 from harness.core import checklist as rows
+from harness.core.promises import OFF, STANDBY
 from harness.core.units import SECOND
+from harness.core.verdict import Sign
 from harness.nemesis.walk.conditions import MANY_WRITES
-from harness.nemesis.walk.demands import FIRST_SHARE, PATIENCE, owes_write, require_write, try_write
+from harness.nemesis.walk.demands import (
+    FIRST_SHARE,
+    PATIENCE,
+    is_able,
+    owes_write,
+    require_write,
+    try_write,
+)
 from harness.nemesis.walk.steps.base import NodeStep, Step
 from harness.nemesis.walk.walker import NO_WRITE, Walker, listed
 
@@ -73,19 +82,27 @@ class Without(NodeStep, frozen=True, kw_only=True, tag="without"):
         return walker.is_healed
 
     async def take(self, walker: Walker) -> None:
-        node, tally, recovery_s = self.node(walker), walker.tally, walker.parts.recovery_s
-        if owes_write(walker, walker.others(node)):
-            has_served = await serves_without(walker, node, self.way, None)
-        elif RESTED in self.owed or _has_served_without(walker, node):
-            has_served = await self._with_second_try(walker, node)
-        else:
-            has_served = await serves_without(walker, node, self.way, recovery_s)
+        node, tally = self.node(walker), walker.tally
+        has_served = await self._serves_without(walker, node)
         walker.expect(has_served, NO_WRITE)
         await walker.heal()
         if has_served:
             _spare(walker, node)
         elif not walker.is_over:
             tally.needed = sorted({*tally.needed, node})
+
+    async def _serves_without(self, walker: Walker, node: str) -> bool:
+        promises, others, recovery_s = walker.promises, walker.others(node), walker.parts.recovery_s
+        if owes_write(walker, others) and is_able(walker, others):
+            return await serves_without(walker, node, self.way, None)
+        if RESTED in self.owed:
+            return await self._with_second_try(walker, node)
+        if not (promises.owes_failover and recovery_s):
+            share = FIRST_SHARE if promises.failover == OFF else 1
+            return await serves_without(walker, node, self.way, share * recovery_s)
+        if promises.failover == STANDBY or _has_served_without(walker, node):
+            return await self._with_second_try(walker, node)
+        return await serves_without(walker, node, self.way, None, Sign.NO_FAILOVER)
 
     async def _with_second_try(self, walker: Walker, node: str) -> bool:
         """The healed cluster rests in between, because a standby may still have to catch up."""
@@ -98,7 +115,7 @@ class Without(NodeStep, frozen=True, kw_only=True, tag="without"):
             return False
         await asyncio.sleep(first_s)
         if not (RESTED in self.owed or _has_served_without(walker, node)):
-            return await serves_without(walker, node, self.way, walker.parts.recovery_s)
+            return await serves_without(walker, node, self.way, None, Sign.NO_FAILOVER)
         has_served = await serves_without(walker, node, self.way, None)
         if walker.unmet:
             walker.owed = {RESTED}
@@ -117,7 +134,9 @@ def _spare(walker: Walker, node: str) -> None:
         evidence.reached.setdefault(rows.FAILOVER, 1)
 
 
-async def serves_without(walker: Walker, node: str, way: str, limit_s: float | None) -> bool:
+async def serves_without(
+    walker: Walker, node: str, way: str, limit_s: float | None, question: str = ""
+) -> bool:
     """Separates a node from the others, and waits for a write. Without a limit, it is required."""
     others, led, since_ns = walker.others(node), walker.leader, walker.now()
     name = walker.called(node)
@@ -125,8 +144,10 @@ async def serves_without(walker: Walker, node: str, way: str, limit_s: float | N
     walker.conditions.overwrites = False  # A refused cas is an answer, but no write.
     await walker.leave_out(node, way, is_thorough=node not in walker.spared)
     if limit_s is None:
-        reason = "The cluster had just been healed, and they had served without it before."
-        has_served = bool(await require_write(walker, others, way, led, reason=reason))
+        before = "" if question else ", and they had served without it before"
+        reason = f"The cluster had been healthy until then{before}."
+        writer = await require_write(walker, others, way, led, reason=reason, question=question)
+        has_served = bool(writer)
     else:
         has_served = bool(await try_write(walker, others, way, led, limit_s))
     waited_ns = walker.now() - since_ns
@@ -134,6 +155,10 @@ async def serves_without(walker: Walker, node: str, way: str, limit_s: float | N
         walker.waits_s.append(waited_ns / SECOND)
         walker.tally.failover_ns = max(walker.tally.failover_ns, waited_ns)
         walker.note_write(others, led)
+        # The time begins again when the firewall takes over from the gates.
+        allowed_s = (1 + FIRST_SHARE) * walker.parts.recovery_s
+        if walker.promises.owes_failover and waited_ns > allowed_s * SECOND > 0:
+            walker.tally.late_failovers.append((node, since_ns, since_ns + waited_ns))
     result = "took a write" if has_served else f"took no write within {waited_ns / SECOND:.1f} s"
     walker.say(f"{name} was taken away, and the others {result}.")
     return has_served

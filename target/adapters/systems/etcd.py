@@ -17,6 +17,7 @@ from harness.core.history.watches import REQUEST_PROGRESS, WATCH
 from harness.core.operations import Call, Outcome
 from harness.core.operators import asked_among
 from harness.core.programs import Program
+from harness.core.promises import MAJORITY, ON, SERVES
 from harness.core.protocols import Client, NodeStatus, TargetOptions
 from harness.core.transactions import TXN
 from harness.target.adapters.custom.command_line import (
@@ -53,6 +54,9 @@ class EtcdTarget:
         "linearizable writes, complete and ordered watches, and linearizable reads unless "
         "serializable ones are requested"
     )
+    failover = MAJORITY
+    copies = ON
+    after_disk_error = SERVES
     programs: tuple[Program, ...] = (Program("etcd", "etcd-server"),)
     gives_positions = True
     takes_flags = True

@@ -27,6 +27,7 @@ from urllib.parse import urlencode
 from harness.core.cluster import Cluster, Place, ServerSpec
 from harness.core.errors import Failed, NodeFailure
 from harness.core.programs import Program
+from harness.core.promises import MAJORITY, ON, SERVES
 from harness.core.protocols import ExternalContainers, TargetOptions
 from harness.target.adapters.custom.client_node import Node
 from harness.target.adapters.custom.target import CustomTarget
@@ -184,6 +185,9 @@ class Nacos(CustomTarget):
 
     name = "nacos"
     promise = "that acknowledged writes are kept, and can be read at every node"
+    failover = MAJORITY
+    copies = ON
+    after_disk_error = SERVES
     choices: Mapping[str, tuple[str, ...]] = {"reads": ("any", "leader")}
     programs = (RNACOS,)
     takes_flags = False

@@ -20,6 +20,7 @@ from uuid import uuid4
 from harness.core.cluster import Cluster, Place
 from harness.core.errors import Failed
 from harness.core.programs import Program
+from harness.core.promises import OFF, SERVES, STANDBY
 from harness.core.protocols import TargetOptions
 from harness.target.adapters.custom.client_node import Node
 from harness.target.adapters.custom.target import CustomTarget
@@ -362,6 +363,10 @@ class Nats(CustomTarget):
     name = "nats"
     caller: type[Bucket] = Quorum
     promise = "linearizable writes, and that no acknowledged write is lost"
+    # Of five nodes, a majority may have only one of the three replicas.
+    failover = STANDBY
+    copies = OFF
+    after_disk_error = SERVES
     choices: Mapping[str, tuple[str, ...]] = {
         "reads": ("quorum", "leader", "direct"),
         "sync": ("always", "default"),

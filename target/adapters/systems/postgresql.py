@@ -10,6 +10,7 @@ from typing import Any
 from harness.core.cluster import Place
 from harness.core.errors import Failed
 from harness.core.programs import Program
+from harness.core.promises import OFF, SERVES, STANDBY
 from harness.core.protocols import TargetOptions
 from harness.target.adapters.custom.client_node import Node
 from harness.target.adapters.custom.target import CustomTarget
@@ -122,6 +123,9 @@ class PostgreSQL(CustomTarget):
 
     name = "postgresql"
     promise = "linearizable operations at the primary, if replication is synchronous"
+    failover = STANDBY
+    copies = OFF
+    after_disk_error = SERVES
     choices: Mapping[str, tuple[str, ...]] = {"replication": ("synchronous", "asynchronous")}
     caller = Table
     programs = (

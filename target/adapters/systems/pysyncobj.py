@@ -10,6 +10,7 @@ from typing import Any
 from harness.core.cluster import Place, ServerSpec
 from harness.core.errors import Failed
 from harness.core.programs import Program, kept
+from harness.core.promises import MAJORITY, ON, SERVES
 from harness.core.protocols import TargetOptions
 from harness.target.adapters.custom.client_node import Node
 from harness.target.adapters.custom.target import CustomTarget
@@ -75,6 +76,9 @@ class PySyncObj(CustomTarget):
 
     name = "pysyncobj"
     promise = "linearizable writes, and reads that go through the log"
+    failover = MAJORITY
+    copies = ON
+    after_disk_error = SERVES
     choices: Mapping[str, tuple[str, ...]] = {
         "reads": ("log", "local"),
         "journal": ("yes", "no"),

@@ -9,6 +9,7 @@ from typing import Any
 from harness.core.cluster import Place
 from harness.core.errors import Failed
 from harness.core.programs import Program
+from harness.core.promises import OFF, SERVES, STANDBY
 from harness.target.adapters.custom.client_node import Node
 from harness.target.adapters.custom.target import CustomTarget
 
@@ -97,6 +98,9 @@ class Redis(CustomTarget):
 
     name = "redis"
     promise = "linearizable operations at the master, as long as no replica takes over"
+    failover = STANDBY
+    copies = OFF
+    after_disk_error = SERVES
     caller = Store
     programs = (Program("redis-server", "redis-server"),)
     library = "redis"

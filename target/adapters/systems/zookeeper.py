@@ -12,6 +12,7 @@ from typing import Any
 from harness.core.cluster import Place
 from harness.core.errors import Failed
 from harness.core.programs import Program
+from harness.core.promises import MAJORITY, ON, SERVES
 from harness.core.protocols import TargetOptions
 from harness.target.adapters.custom.client_node import Node
 from harness.target.adapters.custom.target import CustomTarget
@@ -254,6 +255,9 @@ class ZooKeeper(CustomTarget):
 
     name = "zookeeper"
     promise = "linearizable writes, and linearizable reads if a write precedes each read"
+    failover = MAJORITY
+    copies = ON
+    after_disk_error = SERVES
     choices: Mapping[str, tuple[str, ...]] = {
         "reads": ("quorum", "sync", "plain"),
         "tick": ("500", "2000"),

@@ -1,4 +1,4 @@
-"""What a verdict says about a slow recovery, a missed failover, and a cluster that stays down."""
+"""What a verdict says about a slow recovery and a cluster that stays down."""
 
 from __future__ import annotations
 
@@ -11,7 +11,6 @@ from harness.checker.service.excuses import Excuses
 from harness.checker.service.outages import Outages
 from harness.core import findings
 from harness.core.effects import Effect, EffectSpan
-from harness.core.faults import WAITED_IN_VAIN
 from harness.core.units import SECOND
 from harness.core.verdict import OUTAGES, REMARK, Anomaly, CheckResult, Verdict
 from tests.unit.checker.make import FAIL, OK, fault, operation, record
@@ -22,12 +21,12 @@ def read(second, outcome=OK):
     return operation("read", None, second * SECOND, second * SECOND + 1, outcome)
 
 
-def remark(reads, ready_s, faults=()):
+def remark(reads, ready_s):
     """The load ends after 20 s, and had an outage of 15 s."""
     of_load = CheckResult(
         OUTAGES, Verdict.VALID, "", figures={"longest_ms": 15_000, REMARK: "15 s"}
     )
-    outages = Outages(record(()).plan, faults, Excuses.of(evidence()))
+    outages = Outages(record(()).plan, (), Excuses.of(evidence()))
     result = outages.with_waits(of_load, [read(19), *reads], (20 * SECOND, ready_s * SECOND))
     return result.figures[REMARK]
 
@@ -43,12 +42,6 @@ def remark(reads, ready_s, faults=()):
 )
 def test_the_longest_outage_may_end_after_the_load(reads, ready_s, longest):
     assert longest in remark(reads, ready_s)
-
-
-def test_a_missed_failover_is_named():
-    faults = [fault("P1", resolved={WAITED_IN_VAIN: 20_000}), fault("P2")]
-    words = remark([read(21)], 20, faults)
-    assert "20 s of partition P1" in words and "P2" not in words
 
 
 @pytest.mark.parametrize("written_ns", [50, 250])

@@ -11,12 +11,15 @@ from harness.agent.disk.marks import MARKS
 from harness.analysis.copies import NOT_FOUND, copies_on_disks
 from harness.checker.causes.choice import Basis, Row, choose
 from harness.checker.causes.likely import likely_cause
+from harness.checker.service.checks import service_results
 from harness.checker.service.copies import CopyCheck
 from harness.core import findings
 from harness.core.capabilities.marks import MARKS_FILE, DiskMarks, SeenMarks, Sighting, label_of
 from harness.core.copies import POWER_LOSS
+from harness.core.effects import Effect, EffectSpan
 from harness.core.operations import Call, History, Operation, Outcome
 from harness.core.plan import Plan, RunSpec
+from harness.core.promises import Promises
 from harness.core.protocols import Evidence, Limits
 from harness.core.results import causes
 from harness.core.results.outcome import RunOutcome
@@ -32,6 +35,7 @@ from harness.runs.plan.prepare import prepare
 from harness.store.copies import StoredCopies, save_marks
 from harness.store.load import load_run
 from harness.store.upgrade import entries
+from tests.unit.checker.make import fault
 
 NODES = "n1", "n2", "n3"
 ADDS = [Operation(n, n, Call("add", "k", n), Outcome.OK, 0, 10) for n in range(20)]
@@ -85,6 +89,38 @@ def test_a_single_write_with_too_few_copies_is_a_doubt(tmp_path) -> None:
 def test_one_hidden_or_accidental_copy_is_not_counted(first) -> None:
     copies = copies_on_disks(marks_of(first), ADDS, 0)
     assert (len(copies.writes), copies.uncounted, copies.short) == (19, 1, [])
+
+
+@pytest.mark.parametrize(
+    ("down", "read_ns", "is_settled"),
+    [(NODES, 90, True), (NODES[:2], 90, False), (NODES, 20, False)],
+)
+def test_a_write_that_outlives_its_visible_copies_settles_the_doubt(down, read_ns, is_settled):
+    stopped = EffectSpan(Effect.DOWN, down, (), 40, 60)
+    power = replace(fault("W1", 40, 60), asked_ns=40, healing_ns=60, effects=(stopped,))
+    seen = marks_of((UNSYNCED,) * 3, (UNSYNCED,) * 3)
+    copies = copies_on_disks(seen, [*ADDS, replace(READ, start=read_ns)], 0, [power])
+    assert copies.are_hidden is is_settled
+    assert len(copies.short) == (0 if is_settled else len(ADDS))
+
+
+@pytest.mark.parametrize(
+    ("nodes", "stated", "is_promised", "is_owed"),
+    [
+        (1, "auto", True, True),
+        (2, "auto", True, False),
+        (2, "on", True, True),
+        (3, "auto", True, True),
+        (3, "auto", False, False),
+    ],
+)
+def test_too_few_copies_are_a_doubt_only_if_they_are_owed(nodes, stated, is_promised, is_owed):
+    seen = marks_of((UNSYNCED,) * 3, (UNSYNCED,) * 3)
+    seen = replace(seen, disks={node: seen.disks[node] for node in NODES[:nodes]})
+    spec = RunSpec(nodes=nodes, copies=stated)
+    plan = Plan(spec, "netns", NODES[:nodes], (), promises=Promises(copies=is_promised))
+    evidence = Evidence(History(tuple(ADDS)), plan=plan, copies=copies_on_disks(seen, ADDS, 0))
+    assert any(result.doubts for result in service_results(evidence)) is is_owed
 
 
 def test_a_damaged_file_only_hides_the_copies(tmp_path) -> None:

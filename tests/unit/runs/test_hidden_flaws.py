@@ -5,19 +5,16 @@ from dataclasses import replace
 
 import pytest
 
-from harness.analysis.needed_followers import lag_doubt
 from harness.core.aims import EACH
 from harness.core.capabilities.power import LostFiles
 from harness.core.cluster.services import Service
 from harness.core.effects import EffectSpan
-from harness.core.faults import PART_OF, Effect, FaultRecord, FaultSpec, FaultStep
+from harness.core.faults import PART_OF, Effect, FaultSpec, FaultStep
 from harness.core.plan import Plan, RunSpec
-from harness.core.run import RoleSpan
-from harness.core.units import SECOND
 from harness.core.verdict import IDLE, REMARK, UNJUDGED
 from harness.engine.faults.data_reach import Use, judged
 from harness.engine.faults.requested_faults import ENOUGH_PARTS, RequestedFaults
-from tests.unit.checker.make import INFO, OK, fault, operation, record
+from tests.unit.checker.make import fault
 
 NODES = ("n1", "n2", "n3")
 
@@ -63,30 +60,6 @@ def test_a_walk_that_never_stops_all_nodes_counts_after_many_steps():
     records = {record.id: record for record in (fault("F0", 1, None), *parts)}
     requested = RequestedFaults(planned("walk", ""), records, {"F0"})
     assert requested.had_begun(ENOUGH_PARTS) and not requested.had_begun(ENOUGH_PARTS - 1)
-
-
-@pytest.mark.parametrize(
-    ("needed", "leader", "length_s", "is_doubted"),
-    [
-        ("n1 n2", "n1", 15, True),
-        ("n1 n2", "", 15, True),
-        ("n2", "n1", 15, True),
-        ("n1 n2", "n1", 5, False),
-        ("n1", "n1", 15, False),
-        ("n1", "", 15, False),
-        ("n1 n2 n3", "n1", 15, False),
-    ],
-)
-def test_a_cluster_that_needs_only_some_followers_is_doubted(needed, leader, length_s, is_doubted):
-    faults, writes = list[FaultRecord](), []
-    for number, node in enumerate(NODES, 1):
-        since = 20 * number * SECOND
-        faults.append(kill(node, (node,), since, since + length_s * SECOND))
-        writes.append(operation("write", 1, since + 1, since + 2, INFO if node in needed else OK))
-    roles = (RoleSpan(leader, "leader", 1, 0, 99 * SECOND),) if leader else ()
-    doubt = lag_doubt(replace(record(writes, faults), roles=roles))
-    assert doubt.startswith("n3 may never have caught up") if is_doubted else not doubt
-    assert ("--recovery-timeout" in doubt) is is_doubted
 
 
 STORE, API = Service("kv", NODES, talks_to=NODES), Service("api", ("api",))

@@ -192,7 +192,7 @@ def suite(client, tmp_path, monkeypatch, capsys):
     now = [0.0]
     monkeypatch.setattr("time.time", lambda: now[0])
 
-    def run(outcome, *more, diskless=False, budget_s=600, reaches=usual_rows):
+    def run(outcome, *more, diskless=False, budget_s=600, reaches=usual_rows, sign=None):
         specs, began = [], now[0]
 
         def job(_, spec):
@@ -208,7 +208,10 @@ def suite(client, tmp_path, monkeypatch, capsys):
                 ran["faults"] = ()
             ran["points"] = {CHECKLIST: reaches(spec)} if code in (0, 1) else {}
             if code == 3:
-                doubt = with_id(Doubt(Sign.FEW_COPIES, "A write.", "Prove it."), spec)
+                doubt = Doubt(
+                    sign or Sign.FEW_COPIES, "A write.", "Prove it.", is_question=bool(sign)
+                )
+                doubt = with_id(doubt, spec)
                 ran = {"doubt": doubt, "otherwise": ExitCode.VALID, "faults": ("kill",)}
             wall_s = spec.time_limit_s + 20
             return RunSummary(spec, word, code, "Why.", wall_s=wall_s, **ran, **failed)
@@ -354,10 +357,25 @@ def test_a_suite_passes_only_with_each_needed_row_and_keeps_the_others(suite, ro
     assert suite(lambda _: 0, "--resume", budget_s=50, reaches=lambda _: {row: 1})[0] == 0
 
 
-def test_a_cluster_without_failover_can_pass(suite):
-    reaches = without(rows.FAILOVER, **{rows.NO_FAILOVER: 1})
-    code, _, text = suite(lambda _: 0, budget_s=50, reaches=reaches)
-    assert code == 0 and "did not fail over" in text
+@pytest.mark.parametrize(
+    ("row", "statement"),
+    [
+        (rows.FAILOVER, "--failover=off"),
+        (rows.FAILOVER, "--promise=eventual"),
+        (rows.RETURN, "--failover=off"),
+        (rows.ALL_LOSE_POWER, "--copies=off"),
+    ],
+)
+def test_a_row_is_not_needed_if_the_system_does_not_promise_it(suite, row, statement):
+    assert suite(lambda _: 0, statement, budget_s=50, reaches=without(row))[0] == 0
+
+
+@pytest.mark.parametrize(("sign", "ends"), [(Sign.NO_FAILOVER, True), (Sign.NEEDS_RESTART, False)])
+def test_a_question_ends_a_suite_if_each_walk_would_ask_it(suite, sign, ends):
+    code, specs, text = suite(lambda it: 3 * (it.seed == 1), "--seed=1", budget_s=120, sign=sign)
+    assert code == 3 and "Prove it." in text
+    assert (len(specs) == 1) is ends
+    assert ("harness accept" not in text) is ends
 
 
 @pytest.mark.parametrize(("survives", "code"), [(1, 0), (0, 3)])

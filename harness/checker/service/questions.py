@@ -1,0 +1,51 @@
+"""Turns a majority that took no write into a violation, or into a question about the design."""
+
+from __future__ import annotations
+
+from harness.core.plan import Plan
+from harness.core.promises import NEEDS_RESTART, OFF, SERVES, STANDBY, by_design, setting
+from harness.core.verdict import Doubt, Sign
+
+_ANSWERS = {
+    Sign.NO_FAILOVER: ("Does the system have no failover by design?", "failover", OFF),
+    Sign.NO_TAKEOVER: (
+        "Can only some majorities take over by design, as with a witness or a chosen standby?",
+        "failover",
+        STANDBY,
+    ),
+    Sign.NEEDS_RESTART: (
+        "Does a node need a restart after a disk error by design?",
+        "after-disk-error",
+        NEEDS_RESTART,
+    ),
+}
+
+
+def is_violation(sign: Sign, plan: Plan) -> bool:
+    """Whether the user has set the limit that the majority has missed."""
+    return sign is not Sign.NEEDS_RESTART and plan.spec.promised_recovery_s is not None
+
+
+def other_design(sign: Sign, plan: Plan) -> str:
+    """Two sentences for a system that was never meant to do this. Empty if it states that it is."""
+    if sign is not Sign.NEEDS_RESTART and not plan.promises.is_failover_implied:
+        return ""
+    question, key, value = _ANSWERS[sign]
+    return f"{question} {by_design(key, value)}"
+
+
+def question(sign: Sign, sentence: str, plan: Plan, *, has_served: bool = False) -> Doubt:
+    """The doubt with all its answers. ``has_served`` means that the write only came late."""
+    answers = [] if has_served else [other_design(sign, plan)]
+    if sign is Sign.NEEDS_RESTART:
+        strict = setting("after-disk-error", SERVES)
+    else:
+        limit_s = plan.spec.recovery_timeout_s
+        strict = setting("recovery-timeout", limit_s)
+        longer_s = plan.spec.patience * limit_s
+        if any(answers):
+            answers.append(f"If it is only slow, write {setting('recovery-timeout', longer_s)}.")
+        else:
+            answers.append(f"May it be so slow? {by_design('recovery-timeout', longer_s)}")
+    answers.append(f"Otherwise write {strict}, which makes this a violation.")
+    return Doubt(sign, sentence, " ".join(filter(None, answers)), is_question=True)
