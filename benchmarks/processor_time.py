@@ -2,6 +2,9 @@
 
 It samples /proc. What a process takes after its last sample shows when its parent waits for it. A
 process that lives only between two samples counts as its parent, even if it is a server.
+
+Containers do not descend from the command. So with Docker, all containers that start later count,
+and so does the time that Docker itself takes meanwhile.
 """
 
 from __future__ import annotations
@@ -12,14 +15,16 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
+from math import inf
 from pathlib import Path
 from typing import NamedTuple
 
 RUNS, DISKS, AGENTS, SERVERS = "runs", "disks", "agents", "servers"
 HARNESS = RUNS, DISKS, AGENTS
-PARTS = *HARNESS, SERVERS
+DOCKER = "Docker"
 TICKS_PER_S = os.sysconf("SC_CLK_TCK")
 _TOOL = re.compile(rb"([^\0]*/)?(nft|tc|ip6?tables[-a-z]*)\0")
+_OF_DOCKER = re.compile(rb"([^\0]*/)?(dockerd|containerd|containerd-shim[-\w]*|runc)\0")
 
 
 class Sample(NamedTuple):
@@ -62,7 +67,9 @@ def _part_of(command: bytes, part_of_parent: str) -> str:
         return DISKS
     if b"harness.agent" in command:
         return AGENTS
-    if part_of_parent != AGENTS or _TOOL.match(command):
+    if _OF_DOCKER.match(command):
+        return DOCKER
+    if part_of_parent not in (AGENTS, DOCKER) or _TOOL.match(command):
         return part_of_parent
     return SERVERS
 
@@ -84,8 +91,28 @@ class Account:
     """The processor time of the process ``root`` and its descendants, for each part."""
 
     root: int
-    seconds: dict[str, float] = field(default_factory=lambda: dict.fromkeys(PARTS, 0.0))
+    has_containers: bool = False
+    seconds: dict[str, float] = field(init=False)
     _living: dict[int, _Process] = field(default_factory=dict)
+    _root_started: float = inf
+
+    def __post_init__(self) -> None:
+        parts = [*HARNESS, SERVERS, DOCKER] if self.has_containers else [*HARNESS, SERVERS]
+        self.seconds = dict.fromkeys(parts, 0.0)
+
+    def _new(self, sample: Sample, parent: _Process | None) -> _Process | None:
+        """The state of a process before its first sample. None if it does not count."""
+        if sample.pid == self.root:
+            self._root_started = sample.started
+        unused = sample._replace(own_s=0, reaped_s=0)
+        is_older = sample.started < self._root_started
+        if self.has_containers and _OF_DOCKER.match(sample.command):
+            if not is_older:
+                return _Process(unused, DOCKER)
+            return None if b"containerd-shim" in sample.command else _Process(sample, DOCKER)
+        if sample.pid == self.root:
+            return _Process(unused, RUNS)
+        return _Process(unused, parent.part) if parent and not is_older else None
 
     def add(self, machine: Iterable[Sample]) -> None:
         """Takes the samples of one moment."""
@@ -94,10 +121,9 @@ class Account:
         for sample in sorted(machine, key=lambda sample: (sample.started, sample.pid)):
             process, parent = before.get(sample.pid), self._living.get(sample.parent)
             if process is None or process.sample.started != sample.started:
-                if not (parent or sample.pid == self.root):
-                    continue
-                unused = sample._replace(own_s=0, reaped_s=0)
-                process = _Process(unused, parent.part if parent else RUNS)
+                process = self._new(sample, parent)
+            if process is None:
+                continue
             if parent and sample.command:  # A process that exits has no command.
                 process.part = _part_of(sample.command, parent.part)
             self.seconds[process.part] += sample.own_s - process.sample.own_s

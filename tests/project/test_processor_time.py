@@ -56,6 +56,18 @@ def test_a_new_process_with_an_old_id_adds_its_time() -> None:
     assert seconds == {"runs": 3, "disks": 0, "agents": 2, "servers": 8}
 
 
+def test_new_containers_and_the_work_of_docker_count() -> None:
+    daemon = Sample(2, 1, 5, own_s=50, reaped_s=9, command=b"/usr/sbin/dockerd\0")
+    shim = Sample(30, 1, 100, own_s=1, reaped_s=0, command=b"/bin/containerd-shim-runc-v2\0")
+    old_shim = shim._replace(pid=3, started=6)
+    old_server = SERVER._replace(pid=4, parent=old_shim.pid, started=7)
+    inside = [process._replace(parent=shim.pid) for process in (AGENT._replace(pid=31), SERVER)]
+    account = Account(SUITE.pid, has_containers=True)
+    account.add([daemon, old_shim, old_server, SUITE])
+    account.add([daemon._replace(own_s=54), old_shim, old_server, SUITE, shim, *inside])
+    assert account.seconds == {"runs": 3, "disks": 0, "agents": 2, "servers": 7, "Docker": 5}
+
+
 @pytest.mark.linux
 def test_a_sample_has_the_time_that_the_process_itself_reads() -> None:
     before = os.times()
