@@ -17,24 +17,31 @@ SERVES, NEEDS_RESTART = "serves", "needs-restart"
 
 @dataclass(frozen=True, slots=True)
 class Promises:
-    """The values of three options, as they apply to a run. The defaults are those of old plans.
+    """The values of options, as they apply to a run. The defaults are those of old plans.
 
     Attributes:
         failover: ``auto`` remains if nothing is stated or implied.
         is_failover_implied: whether only ``--promise`` says that there is a failover.
         copies: whether a write must be synced on a majority before its acknowledgement.
         after_disk_error: with ``auto``, the node must serve, but the harness asks before it blames.
+        failover_s: ``--recovery-timeout`` as it was planned. A slow start prolongs recoveries, but
+            not failovers, because the same long time-out may cause both.
     """
 
     failover: str = AUTO
     is_failover_implied: bool = False
     copies: bool = True
     after_disk_error: str = SERVES
+    failover_s: float = 0.0
 
     @property
     def owes_failover(self) -> bool:
         """Whether a healthy cluster must take writes without any one node."""
         return self.failover in (MAJORITY, STANDBY)
+
+    def failover_limit_s(self, recovery_s: float) -> float:
+        """How long a failover may take. Trials may have less time for a recovery than their run."""
+        return min(self.failover_s, recovery_s)
 
 
 def setting(key: str, value: str | float) -> str:

@@ -122,7 +122,9 @@ async def require_write(
     """
     since_ns, seen = walker.now(), walker.context.seen
     limit_s = walker.longest_s
-    if question or (walker.failing in nodes and walker.promises.after_disk_error == AUTO):
+    if question == Sign.NO_FAILOVER:
+        limit_s = walker.failover_limit_s
+    elif question or (walker.failing in nodes and walker.promises.after_disk_error == AUTO):
         limit_s = walker.parts.recovery_s
     if not seen.has_stated_limit:
         limit_s = max(limit_s, PATIENCE * max(walker.waits_s, default=0))

@@ -211,6 +211,11 @@ class Walker:
         return max(self.parts.recovery_s, self.context.seen.longest_recovery_s)
 
     @property
+    def failover_limit_s(self) -> float:
+        """How long the others may take to serve when a node of a healed cluster is taken away."""
+        return self.promises.failover_limit_s(self.parts.recovery_s)
+
+    @property
     def is_over(self) -> bool:
         return bool(self.obstacle) or self.parts.is_stopped()
 

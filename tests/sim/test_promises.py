@@ -48,7 +48,7 @@ def test_only_the_options_decide_what_is_owed(options, failover, copies):
 
 def test_a_target_states_its_promises_unless_the_user_does():
     weak = SIMULATED | {"promise": "eventual"}
-    assert prepare(spec_from(weak)).plan.promises == Promises("majority", False, True, "serves")
+    assert prepare(spec_from(weak)).plan.promises == Promises("majority", False, True, "serves", 30)
     assert not prepare(spec_from(weak | {"failover": "off"})).plan.promises.owes_failover
 
 
@@ -120,6 +120,14 @@ class TestPlainRuns:
     def test_a_failover_within_the_limit_passes(self, tmp_path):
         evidence = self.evidence(tmp_path, election_timeout="2000,2200", recovery_timeout=3)
         assert OutageCheck().check(evidence, Limits()).verdict is Verdict.VALID
+
+    def test_a_slow_start_does_not_prolong_the_failover(self, tmp_path, monkeypatch):
+        allow_elections_until(monkeypatch, 1)
+        evidence = self.evidence(tmp_path, rate=10)
+        spec = replace(evidence.plan.spec, recovery_timeout_s=60)
+        after_start = replace(evidence, plan=replace(evidence.plan, spec=spec))
+        (doubt,) = OutageCheck().check(after_start, Limits()).doubts
+        assert "within 30 s" in doubt.sentence
 
     @pytest.mark.parametrize(("failover", "signs"), [("auto", [Sign.NO_FAILOVER]), ("off", [])])
     def test_a_short_run_still_waits_and_asks(self, tmp_path, monkeypatch, failover, signs):

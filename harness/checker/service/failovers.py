@@ -69,7 +69,7 @@ def with_failovers(
 
 def _silences(evidence: Evidence, plan: Plan, excuses: Excuses, exit_ns: int) -> Iterator[Silence]:
     """A walk makes its own demands."""
-    limit_ns = round(plan.spec.recovery_timeout_s * SECOND)
+    limit_ns = round(plan.promises.failover_limit_s(plan.spec.recovery_timeout_s) * SECOND)
     for fault in evidence.faults:
         nodes = owing_majority(fault, plan.nodes, plan.promises)
         if not (nodes and limit_ns and fault.took_effect.holds) or PART_OF in fault.resolved:

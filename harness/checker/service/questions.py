@@ -41,6 +41,8 @@ def question(sign: Sign, sentence: str, plan: Plan, *, has_served: bool = False)
         strict = setting("after-disk-error", SERVES)
     else:
         limit_s = plan.spec.recovery_timeout_s
+        if sign is Sign.NO_FAILOVER:
+            limit_s = plan.promises.failover_limit_s(limit_s)
         strict = setting("recovery-timeout", limit_s)
         longer_s = plan.spec.patience * limit_s
         if any(answers):

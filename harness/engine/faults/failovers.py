@@ -153,7 +153,7 @@ class AdaptiveSchedule:
         default_s = min(spec.recovery_timeout_s, spec.time_limit_s)
         self.patience_ns = round((spec.recovery_timeout_s if is_given else default_s) * SECOND)
         self._failover_ns = self.patience_ns
-        self._owed_ns = round(spec.recovery_timeout_s * SECOND)
+        self._owed_ns = round(self.seen.promises.failover_limit_s(spec.recovery_timeout_s) * SECOND)
         if spec.optional and not is_given:
             self._failover_ns = OPTIONAL_S * SECOND
         load_ns = round(spec.time_limit_s * SECOND)

@@ -156,7 +156,7 @@ async def serves_without(
         walker.tally.failover_ns = max(walker.tally.failover_ns, waited_ns)
         walker.note_write(others, led)
         # The time begins again when the firewall takes over from the gates.
-        allowed_s = (1 + FIRST_SHARE) * walker.parts.recovery_s
+        allowed_s = FIRST_SHARE * walker.parts.recovery_s + walker.failover_limit_s
         if walker.promises.owes_failover and waited_ns > allowed_s * SECOND > 0:
             walker.tally.late_failovers.append((node, since_ns, since_ns + waited_ns))
     result = "took a write" if has_served else f"took no write within {waited_ns / SECOND:.1f} s"
