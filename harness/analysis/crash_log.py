@@ -13,7 +13,7 @@ from contextlib import suppress
 from itertools import islice
 from pathlib import Path
 
-from harness.analysis.log_entries import Level, Sign, has, level_of, parse, rank
+from harness.analysis.log_entries import Level, Sign, has, level_of, names_panic, parse, rank
 from harness.analysis.panics import GO_REACH, STACK_REACH, is_panic, is_panic_at_exit
 
 NEAR = 30
@@ -34,6 +34,8 @@ _ANNOUNCES = re.compile(
     r"\bpanicked at \S+:\s*$|terminate called after throwing .*'\s*$|=== ASSERTION FAILED ===\s*$"
 )
 """Rust, C++ and Redis print the message on the next line."""
+_SETTING = re.compile(r"(panic|error) ?[:=] ?\S*$", re.IGNORECASE)
+"""A name with a single value."""
 _BY_DESIGN = re.compile(
     r"\b(lost|loss of|no|without) (the |its |a |our )?(quorum|majority|lease|leadership)\b"
     r"|\b(quorum|lease|leadership|leader ?election|session) (\w+ )?(lost|expired)\b"
@@ -82,6 +84,10 @@ def exit_line(lines: Sequence[str]) -> int:
     for place in backwards[1 : NEAR + 1]:
         # Libraries for command lines print their help after any error.
         if lines[place + 1].lower().startswith("usage") and has(Sign.ERROR, lines[place]):
+            return place
+    for place in backwards[:NEAR]:
+        # Without a stack, it proves no crash. But it is the best reason, and has given ids.
+        if names_panic(lines[place]) and not _SETTING.search(lines[place]):
             return place
     if (fatal := fatal_line(lines[-NEAR:])) is not None:
         return max(0, len(lines) - NEAR) + fatal

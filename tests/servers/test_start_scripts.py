@@ -46,6 +46,7 @@ async def watched(runtime, folder, script, target=None):
     async with kind().provision(request) as cluster:
         injector = Mock(cluster=cluster, target=None, started={}, claims=ReferenceCounts())
         injector.aiming.spec.services, injector.journal = (), Mock(now=lambda: 0, operations=[])
+        injector.records = {}
         exits = Exits(injector, exact=False)
         processes = ProcessWatch(cluster, exits).cluster.processes
         command = "sh", "-c", script, "sh", cluster.place("n1").python, "-Sc", SERVER

@@ -189,9 +189,8 @@ class Exits:
 
     def _misses_peer(self, node: str) -> bool:
         """Whether a fault keeps another server from this one, or that server is not back yet."""
-        if self.injector.claims.of(Effect.DOWN).of_others("") - {
-            node
-        }:  # A kill may have no record yet.
+        held_down = self.injector.claims.of(Effect.DOWN).of_others("")
+        if held_down - {node}:  # A kill may have no record yet.
             return True
         for fault in ordinary_faults([*self.injector.records.values()]):
             links = (link for span in fault.spans(Effect.CUT) for link in span.links)

@@ -66,7 +66,19 @@ def test_the_report_of_each_runtime_is_found(tmp_path, monkeypatch, report):
 @pytest.mark.parametrize("line", ORDINARY)
 def test_ordinary_words_are_no_panic_and_no_crash(tmp_path, line):
     assert not found(tmp_path, f"{line}\nserving\n")
-    assert not Exited([line, "serving", "the primary is down"], 1).has_crashed
+    exited = Exited([line, "serving", "the primary is down"], 1)
+    assert not exited.has_crashed
+
+
+@pytest.mark.parametrize("setting", ["panic: false", "config.go:12] panic: false", "PANIC=0"])
+def test_a_setting_is_not_the_reason_of_an_exit(setting):
+    exited = Exited([setting, "serving", "the primary is down"], 1)
+    assert (exited.line, exited.is_orderly) == ("the primary is down", True)
+
+
+def test_a_panic_without_a_stack_is_still_the_reason_of_an_exit():
+    exited = Exited(["panic: the log has a gap", "shutting down"], 1)
+    assert (exited.line, exited.has_crashed) == ("panic: the log has a gap", False)
 
 
 def test_a_setting_does_not_get_the_stack_of_a_later_panic(tmp_path):
