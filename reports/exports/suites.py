@@ -242,6 +242,11 @@ def evidence(failure: Failure) -> list[str]:
     return [*filter(None, (reduction.evidence(small), reduction.observed(small)))] if small else []
 
 
+def headline(failure: Failure) -> str:
+    """The sentence of a failure's first run. A doubt stays whole, because of its next step."""
+    return clean(failure.first.sentence) if failure.doubt else shorten(failure.first.sentence)
+
+
 def outside(failure: Failure) -> str:
     """Why a failure counts although the user's file has it. Empty for other failures."""
     return next((findings.status(one) for one in failure.shown if one.outside), "")
@@ -300,7 +305,7 @@ def report_of(example: Example, out: Path, name: str = REPORT_FILE) -> str:
 
 
 def _details(failure: Failure, suite: Suite, out: Path) -> Iterator[str]:
-    texts = [shorten(failure.first.sentence), *failure.first.evidence]
+    texts = [headline(failure), *failure.first.evidence]
     texts += [*steps(failure), cause(failure), *evidence(failure)]
     yield from (f"  {text}" for text in texts if text)
     rows = [*facts(failure, suite), ("bisect", bisect_command(failure, out))]

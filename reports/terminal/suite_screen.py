@@ -26,7 +26,6 @@ from harness.reports.words import (
     joined,
     outcome_style,
     path_words,
-    shorten,
 )
 from harness.suite_results.campaign import Combination, Failure, Suite
 
@@ -176,7 +175,7 @@ class Summary:
 
     def _failure(self, failure: Failure, detail: Detail) -> Iterator[str]:
         head = f"{outcome_style(failure.word)[0]} {failure.system}  {suites.title(failure)}"
-        sentence, cause = shorten(failure.first.sentence), suites.cause(failure)
+        sentence, cause = suites.headline(failure), suites.cause(failure)
         if detail > Detail.CAUSE:
             yield ""
             head += f"  ({suites.status(failure)})" if suites.is_failure(failure) else ""
@@ -205,7 +204,7 @@ class Summary:
 
     def _small_run(self, failure: Failure, detail: Detail) -> Iterator[str]:
         """The page has the symptoms and the faults of the original runs."""
-        for text in (shorten(failure.first.sentence), *failure.first.evidence):
+        for text in (suites.headline(failure), *failure.first.evidence):
             yield from self._wrapped(f"  {text}")
         lines = suites.steps(failure, facts=detail > Detail.CAUSE)
         if failure.reduction and len(failure.reduction.steps) > MOST_STEPS:

@@ -209,7 +209,7 @@ def suite(client, tmp_path, monkeypatch, capsys):
             ran["points"] = {CHECKLIST: reaches(spec)} if code in (0, 1) else {}
             if code == 3:
                 doubt = Doubt(
-                    sign or Sign.FEW_COPIES, "A write.", "Prove it.", is_question=bool(sign)
+                    sign or Sign.FEW_COPIES, "A write. " * 50, "Prove it.", is_question=bool(sign)
                 )
                 doubt = with_id(doubt, spec)
                 ran = {"doubt": doubt, "otherwise": ExitCode.VALID, "faults": ("kill",)}
