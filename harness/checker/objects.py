@@ -119,10 +119,10 @@ def judge(
     """The verdict for one object."""
     columns = _columns(operations, model, engine)
     actions = actions_of(columns, model) if columns else None
-    if columns and actions and len(columns.rows.distinct("key")) == 1:
-        decision = _of_actions(columns, actions, model, budget, engine, stops=False)
-        if decision:
-            return replace(decision.judged()[0], key=key, operations=operations)
+    # Most callers expect a violation, so a first try would only cost time.
+    found = columns and actions and _together(columns, actions, model, budget, engine, stops=False)
+    if found and len(found) == 1:
+        return replace(found[0], key=key, operations=operations)
     return _in_turns([(key, operations)], model, budget, engine, stops=False)[0]
 
 

@@ -175,7 +175,7 @@ def test_long_reads_of_a_set_are_compared_completely(last: Value, verdict: Verdi
 @pytest.mark.parametrize(
     ("name", "steps"),
     [
-        (FIFO, [("enqueue", None, None)]),
+        (FIFO, [("enqueue", 1, None), ("enqueue", 1, None)]),
         (BAG, [("enqueue", 1, None), ("enqueue", True, None)]),
         (LIST, [("append", 1, None), ("append", 1, None)]),
         (LIST, [("append", "a", None), ("read", None, "a")]),

@@ -21,7 +21,7 @@ from harness.checker.checks.stale_reads import delays
 from harness.checker.explain.phrases import tells_state
 from harness.checker.models.registry import ANY, loss_checks
 from harness.core import findings
-from harness.core.history.columns import by_key
+from harness.core.history.columns import between, by_key
 from harness.core.operations import PLAIN_READS, History, Operation, Outcome
 from harness.core.protocols import Evidence, Limits
 from harness.core.values import Value
@@ -31,7 +31,7 @@ COUNTING_S = 5.0
 """The time limit for counting losses if the verdict does not depend on them, in seconds."""
 
 PAUSE = 10
-"""A pause is long if it takes this many times as long as everything before it."""
+"""A pause is long if it takes this many times as long as all earlier calls on its key."""
 
 _AT_EVERY_LEVEL = KINDS - {findings.MISSING}
 
@@ -177,24 +177,32 @@ def _with_final_reads(operations: Sequence[Operation]) -> tuple[Sequence[Operati
     """
     changes = [it for it in operations if not _observes(it)]
     last = max((it.end or it.start for it in changes), default=-1)
-    for one, two in pairwise(it for it in operations if it.start > last):
-        if two.start - one.start > PAUSE * (one.start - operations[0].start):
-            last = one.start
-    reads = by_key([it for it in operations if it.start > last and it.outcome is Outcome.OK])
+    since = {key: _after_pauses(some, last) for key, some in by_key(operations).items()}
+    late = [it for it in operations if it.start > since[it.call.key]]
+    reads = by_key([it for it in late if it.outcome is Outcome.OK])
     final = proven = {key for key, some in reads.items() if len({it.process for it in some}) > 1}
     changed = {it.call.key for it in changes if it.outcome is Outcome.OK}
     registers = all(it.call.f in WRITES for it in changes)
     if changed <= reads.keys() and (len(changed) >= READ_BACK or not registers):
         final = changed | final
-        if not any(_observes(it) and it.start <= last for it in operations):
+        if not any(_observes(it) and it.start <= since[it.call.key] for it in operations):
             # The test reads only to find lost data, as Jepsen's test of sets does.
             proven = final
     operations = [
-        as_final(it) if it.start > last and it.call.key in final else it for it in operations
+        as_final(it) if it.start > since[it.call.key] and it.call.key in final else it
+        for it in operations
     ]
     if nodes := {it.node for it in operations} - {None}:
         proven = _asked_everywhere(operations, nodes)
     return operations, proven
+
+
+def _after_pauses(operations: Sequence[Operation], last: int) -> int:
+    """The time ``last``, or the last later call of a key that a long pause follows."""
+    for one, two in pairwise(between(operations, "start", low=last + 1)):
+        if two.start - one.start > PAUSE * (one.start - operations[0].start):
+            last = one.start
+    return last
 
 
 def _usual_delays(operations: Sequence[Operation]) -> set[Value]:

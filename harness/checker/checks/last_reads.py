@@ -5,7 +5,9 @@ old data. So a write that all of them lack is lost only if a slow replica is no 
 
 The write is lost if they have a later append, or if two clients read at all nodes after all
 changes, when the replicas have had time to catch up. If a slow replica can explain them, the
-verdict is INCONCLUSIVE. A single stale read passes, unless the test reads all keys at its end.
+verdict is INCONCLUSIVE. One client's stale read passes if it is just the end of a load with stale
+reads. Keys without stale reads are no part of this load, so their number does not matter. A single
+old read of a register also passes, unless the test reads several keys at its end.
 
 A transaction without an answer has committed if a read shows one of its writes. If the last reads
 lack another one, the verdict is INCONCLUSIVE.
@@ -13,8 +15,8 @@ lack another one, the verdict is INCONCLUSIVE.
 
 from __future__ import annotations
 
-from collections import Counter, defaultdict
-from collections.abc import Iterator, Sequence
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from itertools import takewhile
 from math import inf
@@ -26,19 +28,15 @@ from harness.checker.checks.isolation import check_isolation
 from harness.checker.transactions.analysis import Violation
 from harness.checker.transactions.behind import behind_at_end
 from harness.checker.transactions.explain import Proof
+from harness.checker.transactions.freshness import first_witnesses, lagging_keys
 from harness.checker.transactions.minimize import Part
-from harness.checker.transactions.steps import WRITES, checked, list_of, steps_of, with_steps
-from harness.checker.transactions.table import transactions_of
+from harness.checker.transactions.steps import WRITES, list_of, steps_of, with_steps
+from harness.checker.transactions.table import Transactions, transactions_of
+from harness.columns.arrays import Numbers, numbers
+from harness.columns.lazy import np
 from harness.core import findings
-from harness.core.history.columns import (
-    SHORT,
-    between,
-    keys_changed_by,
-    latest,
-    of_form,
-    samples,
-)
-from harness.core.history.steps import READING, as_steps, only_reads
+from harness.core.history.columns import Columns, samples
+from harness.core.history.steps import READING, as_steps
 from harness.core.isolation import STRICT_SERIALIZABLE, level_words
 from harness.core.operations import History, Operation, Outcome
 from harness.core.protocols import Evidence, Limits
@@ -72,10 +70,11 @@ class RecordedIsolationCheck:
             return result
         with gc_disabled():
             lists = model == LIST_APPEND
+            table = transactions_of(history.operations, LIST_APPEND if lists else None)
             gaps = []
             if not any(op.final for op in samples(history.operations)):
-                gaps = _gaps(history, lists=lists)
-            gaps = gaps or _half_visible(history, lists=lists)
+                gaps = _gaps(history, _Commits(table, {}))
+            gaps = gaps or _half_visible(history, table)
         if lost := [it for it in gaps if it.proven]:
             shown = lost[0].anomaly(lists=lists)
             count = counted(len(lost), str(findings.finding(shown.kind)))
@@ -170,41 +169,56 @@ class _Key:
             yield others[-1], False
 
 
-def _gaps(history: History, *, lists: bool) -> list[_Gap]:
-    keys = _suspects(history.operations, lists=lists)
-    return [*_Ending(history, lists=lists).gaps(keys)] if keys else []
+class _Commits:
+    """The table of a history. Each ``proven`` writer counts as committed when its reader ended."""
+
+    def __init__(self, table: Transactions, proven: Mapping[int, int]) -> None:
+        writers, readers = numbers(proven), numbers(proven.values())
+        end, acknowledged = table.calls.end.copy(), table.calls.acknowledged.copy()
+        end[writers], acknowledged[writers] = end[readers], True
+        self.table = replace(table, calls=table.calls._replace(end=end, acknowledged=acknowledged))
+        self._proven = proven
+
+    def operations(self, places: Numbers) -> Iterator[Operation]:
+        """Some of the transactions."""
+        every = self.table.operations
+        some: Iterable[Operation] = map(every.__getitem__, places.tolist())
+        if isinstance(every, Columns):
+            some = every.view(every.rows[places])
+        for place, it in zip(places.tolist(), some, strict=True):
+            if place in self._proven:
+                done = replace(it, outcome=Outcome.OK, end=every[self._proven[place]].end)
+                yield with_steps(done, (step for step in steps_of(it) if step[0] in WRITES))
+            else:
+                yield it
+
+    def last_commit(self) -> int:
+        """The end of the last commit that has a write."""
+        table = self.table
+        owners = table.owner[table.is_write & table.calls.acknowledged[table.owner]]
+        (last,) = self.operations(owners[[table.calls.end[owners].argmax()]])
+        return last.end or 0
 
 
-def _half_visible(history: History, *, lists: bool) -> list[_Gap]:
-    """The gaps in unanswered transactions that were seen. Only the newest reads count."""
-    if not history.outcomes()[2]:
-        return []
-    older = of_form(history.operations[:-SHORT], lambda op: lists and op.outcome is Outcome.INFO)
-    operations = [*checked((*older, *history.operations[-SHORT:]))]
-    writes = Counter(step[1:] for op in operations for step in steps_of(op) if step[0] in WRITES)
-    seen: dict[tuple[Value, Value], int] = {}
-    for reader in reversed(successful(operations)):
-        for f, key, answer in steps_of(reader):
-            if f == READ and answer is not None:
-                values = list_of(answer) if lists else [answer]
-                seen.update(((key, value), reader.end or 0) for value in values)
-    proven = set()
-    for place, writer in enumerate(operations):
-        if writer.outcome is Outcome.INFO:
-            steps = [step for step in steps_of(writer) if step[0] in WRITES]
-            ends = [seen.get(step[1:], 0) for step in steps if writes[step[1:]] == 1]
-            if end := min((end for end in ends if end > writer.start), default=0):
-                operations[place] = with_steps(replace(writer, outcome=Outcome.OK, end=end), steps)
-                proven.add(writer.index)
-    gaps = _gaps(replace(history, operations=operations), lists=lists) if proven else []
-    return [gap._replace(proven=False) for gap in gaps if gap.write[0].index in proven]
+def _gaps(history: History, commits: _Commits) -> list[_Gap]:
+    keys = _suspects(commits)
+    return [*_Ending(history, commits, keys).gaps(keys.values())] if keys else []
 
 
-def _suspects(operations: Sequence[Operation], *, lists: bool) -> Sequence[_Key]:
+def _half_visible(history: History, table: Transactions) -> list[_Gap]:
+    """The gaps in unanswered transactions that were seen."""
+    proven = first_witnesses(table)
+    gaps = _gaps(history, _Commits(table, proven)) if proven else []
+    events = {*table.calls.event[numbers(proven)].tolist()}
+    return [gap._replace(proven=False) for gap in gaps if gap.write[0].index in events]
+
+
+def _suspects(commits: _Commits) -> Mapping[Value, _Key]:
     """The keys whose very last read lacks an earlier commit."""
-    wanted, operations = behind_at_end(transactions_of(operations, LIST_APPEND if lists else None))
+    wanted, places = behind_at_end(commits.table)
+    lists = commits.table.lists is not None
     keys: dict[Value, _Key] = defaultdict(_Key)
-    for it in operations:
+    for it in commits.operations(places):
         for step in steps_of(it) if it.outcome is not Outcome.FAIL and it.call.f == TXN else ():
             if step[1] not in wanted:
                 continue
@@ -212,27 +226,37 @@ def _suspects(operations: Sequence[Operation], *, lists: bool) -> Sequence[_Key]
                 keys[step[1]].writes.append((it, step))
             elif step[0] == READ and it.outcome is Outcome.OK:
                 keys[step[1]].reads.append((it, step))
-    found = (it.until_last_read() if lists else it for it in keys.values())
-    return [it for it in found if it.last() and any(it.lacking(it.reads[-1:], lists=lists))]
+    found = ((name, it.until_last_read() if lists else it) for name, it in keys.items())
+    return {
+        name: it for name, it in found if it.last() and any(it.lacking(it.reads[-1:], lists=lists))
+    }
 
 
 class _Ending:
-    """The end of a history of transactions."""
+    """The end of a history of transactions. Its *load* is that of the keys with stale reads."""
 
-    def __init__(self, history: History, *, lists: bool) -> None:
-        self._history, self._lists = history, lists
-        done = successful(history.operations)
-        commits = of_form(done, lambda it: not only_reads(it.call))
-        self._quiet = max(it.end or 0 for it in latest(commits, "end"))
-        readers = of_form(done, lambda it: any(step[0] == READ for step in steps_of(it)))
-        final = between(readers, "start", low=self._quiet + 1)
-        self._has_load = len(readers) - len(final) >= LOAD_READS
-        self._nodes = {it.node for it in samples(readers)} - {None}
-        changed = keys_changed_by(commits)
-        read = {key for it in final for _, key, _ in steps_of(it)}
-        self._read_back = changed <= read and (lists or len(changed) >= READ_BACK)
+    def __init__(self, history: History, commits: _Commits, suspects: Iterable[Value]) -> None:
+        table, calls = commits.table, commits.table.calls
+        self._history, self._lists = history, table.lists is not None
+        done = successful(samples(history.operations))
+        self._nodes = {it.node for it in done if any(step[0] == READ for step in steps_of(it))}
+        self._nodes.discard(None)
+        is_lagging = lagging_keys(table)
+        is_lagging[[table.key_numbers[it] for it in suspects]] = True
+        load = is_lagging[table.key]
+        self._quiet = commits.last_commit()
+        self._began = table.operations[int(table.owner[load].min())].start
+        is_commit = load & table.is_write & calls.acknowledged[table.owner]
+        is_late = calls.start[table.owner] > calls.end[table.owner[is_commit]].max()
+        reads = load & ~table.is_write
+        self._has_load = len(np.unique(table.owner[reads & ~is_late])) >= LOAD_READS
+        is_final = ~table.is_write & (calls.start[table.owner] > self._quiet)
+        read_at_end = np.intersect1d(table.key[is_final], table.key[table.is_write])
+        self._read_back = len(np.unique(table.key[reads & is_late])) == is_lagging.sum() and (
+            self._lists or len(read_at_end) >= READ_BACK
+        )
 
-    def gaps(self, keys: Sequence[_Key]) -> Iterator[_Gap]:
+    def gaps(self, keys: Iterable[_Key]) -> Iterator[_Gap]:
         """The writes that are lost, or may be."""
         for key in keys:
             last = key.last()
@@ -245,7 +269,8 @@ class _Ending:
         for write, overtaken in key.lacking(last, lists=self._lists):
             old = self._is_old(write[0], last[-1][0], overtaken=overtaken)
             several = len(clients[old]) > 1
-            if overtaken or several or self._read_back or (old and self._has_load):
+            is_unusual = old and (self._lists or self._has_load)
+            if overtaken or several or self._read_back or is_unusual:
                 settled = everywhere and self._has_caught_up(write[0], last[-1][0])
                 yield _Gap(write, last[-1], old and (overtaken or settled))
 
@@ -268,7 +293,7 @@ class _Ending:
     def _is_old(self, writer: Operation, reader: Operation, *, overtaken: bool) -> bool:
         """Whether a read came too long after a commit to be just the end of a load."""
         age = reader.start - (writer.end or 0)
-        half = (reader.start - self._history.operations[0].start) // 2
+        half = (reader.start - self._began) // 2
         return not self._has_load or age > (
             min(SECOND, half) if overtaken and self._history.timed else half
         )

@@ -21,11 +21,15 @@ from harness.core.operations import PLAIN_READS, Operation, Outcome
 def delays(operations: Sequence[Operation]) -> Mapping[int, int]:
     """The index of each stale read → for how long its value had been replaced, in nanoseconds.
 
-    ``operations`` are those of one key. The result is empty if this is not a register.
+    ``operations`` are those of one key. The result is empty if this is not a register, or if a
+    time or a position needs more than 64 bits.
     """
     if not all(it.call.f in PLAIN_READS | WRITES for it in samples(operations)):
         return {}
-    rows = as_columns(operations).rows
+    try:
+        rows = as_columns(operations).rows
+    except OverflowError:
+        return {}
     writes = rows[rows.labelled(lambda it: it.f in WRITES and it.outcome is not Outcome.FAIL)]
     reads = rows[rows.labelled(lambda it: it.f in PLAIN_READS and it.outcome is Outcome.OK)]
     written = np.where(writes.labelled(lambda it: it.f == "delete"), NIL, writes.column("written"))

@@ -40,6 +40,9 @@ the possible states. If an object has more than ``MANY`` operations, each limit 
 ``QUICK_S``, because a search seldom finds more in a long history.
 """
 
+SPARE_STEPS, STEPS_PER_OPERATION = 5_000, 10
+"""The search steps for each of these parts. Few need a fifth, and more seldom help the others."""
+
 MOST_SHRUNK, MOST_SHOWN = 100_000, 1_000
 """With more operations than these before and after shrinking, there is no counterexample."""
 
@@ -98,7 +101,9 @@ class Violation:
         """
 
         def budget(seconds: float) -> Budget:
-            return Budget(limits.at_most(seconds if len(operations) <= MANY else QUICK_S))
+            made = Budget(limits.at_most(seconds if len(operations) <= MANY else QUICK_S))
+            made.last_step = SPARE_STEPS + STEPS_PER_OPERATION * len(operations)
+            return made
 
         operations, culprit, model, near = self.operations, self.culprit, self.model, self._near
         digest = self._digest(budget(SHRINK_S))

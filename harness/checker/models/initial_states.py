@@ -34,7 +34,7 @@ from typing import NamedTuple, TypeAlias, cast
 
 from harness.checker.model import UNSEEN, Action, Kind, Model, Shape, State
 from harness.checker.models.registers import UNKNOWN_REGISTERS
-from harness.core.history.columns import between, distinct, having, of_form, unlisted
+from harness.core.history.columns import distinct, having, of_form
 from harness.core.operations import Operation, Outcome
 from harness.core.values import Value
 
@@ -313,8 +313,4 @@ def common_elements(operations: Sequence[Operation], model: Model) -> Iterator[S
         added = distinct(having(adds, "written", common), "written")
         if len(added) < len(common):
             yield common - {it.call.value for it in added}
-        # The second candidate takes long to try. It is of no use if it is the work of the
-        # additions, and a read has missed an earlier one.
-        missed = unlisted(between(adds, "end", high=reads[-1].start - 1), reads[-1:])
-        if len(operations) <= _FIRST or not (missed and own_work(operations, model)(common)):
-            yield common
+        yield common

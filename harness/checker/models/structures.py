@@ -39,6 +39,7 @@ from harness.checker.models.registers import (
 from harness.checker.search.monitors.lists import growing_list
 from harness.checker.search.monitors.queues import bag, fifo
 from harness.checker.search.monitors.sets import growing_set
+from harness.core.errors import UsageError
 from harness.core.history.columns import distinct, having, of_form, unmatched
 from harness.core.operations import MISMATCH, PLAIN_READS, Operation, Outcome
 from harness.core.values import Value, freeze, show
@@ -405,6 +406,9 @@ def first_counts(operations: Sequence[Operation], model: Model) -> Iterator[Stat
             yield state
 
 
+_NIL_ELEMENT = "a queue cannot hold nil, because a dequeue of nil means that it was empty"
+
+
 def fifo_queue(name: str) -> Model:
     """A queue for each key: ``enqueue`` adds an element, ``dequeue`` removes the oldest one.
 
@@ -415,6 +419,7 @@ def fifo_queue(name: str) -> Model:
         init=(),
         step=_fifo_step,
         functions=frozenset({"enqueue", "dequeue"}),
+        action=_queue_action,
         shape=_queue_shape,
         describe=_show_list,
         traffic=_queue_traffic,
@@ -422,6 +427,13 @@ def fifo_queue(name: str) -> Model:
         monitor=fifo,
     )
     return built_in(model, "fifo-queue")
+
+
+def _queue_action(operation: Operation) -> Action | None:
+    action = action_of(operation)
+    if action is not None and action.f == "enqueue" and action.value is None:
+        raise ValueError(_NIL_ELEMENT)
+    return action
 
 
 def _fifo_step(state: State, action: Action) -> State | Refused:
@@ -456,6 +468,8 @@ def unordered_queue(name: str, initial: Sequence[Value] = ()) -> Model:
 
     A dequeue that returned nil found the queue empty.
     """
+    if None in initial:
+        raise UsageError(f"model {name}: {_NIL_ELEMENT}")
     model = replace(
         fifo_queue(name),
         init=tuple(sorted(initial, key=repr)),

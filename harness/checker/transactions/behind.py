@@ -2,19 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
+from collections.abc import Collection
 
 from harness.checker.transactions.joins import Index, padded
 from harness.checker.transactions.table import Answers, Transactions
 from harness.columns.arrays import LOWEST, Flags, Numbers
 from harness.columns.lazy import np
-from harness.core.history.columns import FOREVER, Columns
-from harness.core.operations import Operation
+from harness.core.history.columns import FOREVER
 from harness.core.transactions import CLOSED_PREDICATE
 from harness.core.values import Value
 
 
-def behind_at_end(table: Transactions) -> tuple[Collection[Value], Sequence[Operation]]:
+def behind_at_end(table: Transactions) -> tuple[Collection[Value], Numbers]:
     """The keys whose very last read may lack an earlier commit, and the transactions on them."""
     last_read = _highest(table, ~table.is_write, np.arange(len(table.key)), -1)
     is_commit = table.is_write & table.calls.acknowledged[table.owner]
@@ -27,11 +26,8 @@ def behind_at_end(table: Transactions) -> tuple[Collection[Value], Sequence[Oper
         is_behind = np.ones(len(last_read), bool)
     else:
         is_behind = is_settled & _lacks_value(table, last_read, is_commit)
-    places, operations = np.unique(table.owner[is_behind[table.key]]), table.operations
     keys = {*table.codes.decode(table.key_codes[is_behind])}
-    if isinstance(operations, Columns):
-        return keys, operations.view(operations.rows[places])
-    return keys, [operations[it] for it in places.tolist()]
+    return keys, np.unique(table.owner[is_behind[table.key]])
 
 
 def _highest(table: Transactions, steps: Flags, values: Numbers, none: int = LOWEST) -> Numbers:

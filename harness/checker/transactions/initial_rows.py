@@ -16,17 +16,16 @@ from harness.checker.transactions.joins import Index, padded
 from harness.checker.transactions.projection import written
 from harness.checker.transactions.steps import checked, list_of, rows_of, steps_of, with_steps
 from harness.checker.transactions.table import transactions_of
+from harness.columns.codes import NIL
 from harness.core.findings import GARBAGE_READ
 from harness.core.history.columns import FOREVER, between, samples
 from harness.core.history.steps import changed_keys
 from harness.core.operations import Call, History, Operation, Outcome
-from harness.core.transactions import INIT, READ, SELECT, WRITE
+from harness.core.transactions import INIT, LIST_APPEND, READ, SELECT, WRITE
 from harness.core.values import Value, show
 from harness.core.verdict import CheckResult
 
 _NAMED = 3
-_NEAR = 1000
-"""This number of transactions before a wrong read usually show that its key began empty."""
 
 
 class Assumed(NamedTuple):
@@ -48,9 +47,9 @@ def initial_rows(history: History, result: CheckResult, *, lists: bool) -> Assum
         return None
     nothing = (None, ()) if lists else (None,)
     empty = any(answer in nothing for _, answer in _reads(samples(history.operations)))
-    if empty and not _may_be_initial(history, result, nothing):
+    if empty and not _may_be_initial(history, result, lists=lists):
         return None
-    if not (GARBAGE_READ in result.figures if lists else _reads_too_early(history)):
+    if not (GARBAGE_READ in result.figures if lists else reads_too_early(history)):
         return None
     transactions = [*checked(history.operations)]
     rows = _beginnings(transactions) if lists else _values(transactions, empty=empty)
@@ -75,21 +74,28 @@ def _reads(transactions: Sequence[Operation]) -> Iterator[tuple[Value, Value]]:
         yield from rows_of(value) if name == SELECT else [(key, value)] * (name == READ)
 
 
-def _reads_too_early(history: History) -> bool:
-    """Whether a read returned a value before any write of it had begun."""
+def reads_too_early(history: History) -> bool:
+    """Whether a read returned a value other than nil before any write of it had begun.
+
+    Raises:
+        UsageError: an operation is not a transaction.
+    """
     table = transactions_of(history.operations)
-    writes, reads = table.is_write, ~table.is_write
+    writes, reads = table.is_write, ~table.is_write & (table.value != NIL)
     first = Index(table.key[writes], table.value[writes]).find(table.key[reads], table.value[reads])
     began = padded(table.calls.start[table.owner[writes]], FOREVER)[first]
     return bool((table.calls.end[table.owner[reads]] < began).any())
 
 
-def _may_be_initial(history: History, result: CheckResult, nothing: Sequence[Value]) -> bool:
-    """Whether a value was read but never written, and its key was not empty shortly before."""
+def _may_be_initial(history: History, result: CheckResult, *, lists: bool) -> bool:
+    """Whether a value was read but never written, and its key was not empty before."""
     for anomaly in result.anomalies:
         if anomaly.kind == GARBAGE_READ:
-            near = between(history.operations, "start", high=anomaly.at_ns or 0)[-_NEAR:]
-            return {(anomaly.key, it) for it in nothing}.isdisjoint(_reads(near))
+            before = between(history.operations, "start", high=anomaly.at_ns or 0)
+            table = transactions_of(before, LIST_APPEND if lists else None)
+            is_empty = table.value == NIL if table.lists is None else table.lists.length == 0
+            is_own = table.key == table.key_numbers.get(anomaly.key, -1)
+            return not (is_own & is_empty & ~table.is_write).any()
     return GARBAGE_READ in result.figures
 
 

@@ -23,11 +23,19 @@ from harness.checker.models.guess import Guess, guess
 from harness.checker.models.registry import MODELS, parse_model
 from harness.core.errors import UsageError
 from harness.core.history import logs
-from harness.core.history.columns import SHORT, having, of_form, samples
-from harness.core.history.steps import READING, as_steps, steps_of
+from harness.core.history.columns import FOREVER, having, of_form, samples
+from harness.core.history.steps import as_steps, steps_of
 from harness.core.history.watches import LISTEN, REQUEST_PROGRESS, WATCH
 from harness.core.isolation import BETWEEN, ISOLATION_LEVELS, OTHER_NAMES, STRICT_SERIALIZABLE
-from harness.core.operations import Call, History, Operation, Outcome, register, written
+from harness.core.operations import (
+    PLAIN_READS,
+    Call,
+    History,
+    Operation,
+    Outcome,
+    register,
+    written,
+)
 from harness.core.protocols import Checker, Evidence
 from harness.core.results.outcome import RunOutcome
 from harness.core.run import Adequacy, Ending
@@ -54,8 +62,6 @@ from harness.runs.judge.run_checks import Choices, Judged, judged_history, run_t
 
 HINT_S = 2.0
 """The time limit for finding out whether another initial state explains a violation."""
-EARLY = 1000
-"""This is tried only if one of this number of first operations has read an unwritten value."""
 _LOG_FUNCTIONS = logs.REQUIRED | logs.OPTIONAL
 _POLLS = (logs.POLL, logs.CONSUME)
 _WATCHING = frozenset({WATCH.name, LISTEN.name, REQUEST_PROGRESS.name})
@@ -125,16 +131,17 @@ def _with_initial_hint(judged: Judged, recorded: Recorded, choices: Choices) -> 
         return judged
     if record.history.sessions_only or record.history.completions_only:
         return judged  # The search would ignore the order of each client.
-    if not record.results[0].anomalies or not _reads_unwritten(record.history):
+    anomalies = record.results[0].anomalies
+    if not anomalies or not _reads_unwritten(record.history, anomalies[0].key):
         return judged
     model += f"{',' if ':' in model else ':'}initial=any"
     promise = choices.promise if choices.promise in OBJECT_PROMISES else None
-    limits = explaining(choices.limits).at_most(HINT_S)
+    limits = explaining(choices.limits).at_most(HINT_S + 2 * judged.check_ms / 1000)
     wider = replace(choices, model=model, promise=promise, limits=limits, verdict_only=True)
     operations = recorded.history.operations
-    of_key = having(operations, "key", [record.results[0].anomalies[0].key])
+    of_key = having(operations, "key", [anomalies[0].key])
     with suppress(UsageError):
-        if len(operations) > max(SHORT, 2 * len(of_key)):  # One key is checked much faster.
+        if len(operations) > 2 * len(of_key) > 0:  # One key is checked much faster.
             part = replace(recorded, history=replace(recorded.history, operations=of_key))
             if _judge_object(judged.path, part, wider).outcome is RunOutcome.BROKEN:
                 return judged
@@ -146,20 +153,24 @@ def _with_initial_hint(judged: Judged, recorded: Recorded, choices: Choices) -> 
     return judged
 
 
-def _reads_unwritten(history: History) -> bool:
-    known: set[tuple[Value, Value]] = set()
-    began = {  # A transaction may read the write of one that was called later.
-        (key, value): op.start
-        for op in reversed(history.operations[: 2 * EARLY])
-        for f, key, value in steps_of(op.call)
-        if f not in READING
-    }
-    for op in history.operations[:EARLY]:
-        known.add((op.call.key, written(op)))
-        steps = as_steps(op.result) if op.call.f == TXN else [(op.call.f, op.call.key, op.result)]
-        new = ((key, it) for _, key, it in steps if it is not None and (key, it) not in known)
-        if any(it not in began or began[it] > (op.end or 0) for it in new):
+def _reads_unwritten(history: History, key: Value) -> bool:
+    """Whether a transaction, or one of the first reads of a key, got what no call had written."""
+    if TXN in history.called():
+        from harness.checker.transactions.initial_rows import reads_too_early  # Few files need it.
+
+        with suppress(UsageError):
+            return reads_too_early(history)
+        return True
+    operations = having(history.operations, "key", [key])
+    known, until = set[Value](), FOREVER
+    for op in operations:
+        if op.start > until:
+            break
+        known.add(written(op))
+        if op.result is not None and op.result not in known:
             return True
+        if op.result is not None and op.call.f in PLAIN_READS:
+            until = min(until, op.end or until)
     return False
 
 

@@ -13,7 +13,7 @@ from collections.abc import Callable, Sequence
 from typing import TypeAlias
 
 from harness.checker.models.registry import MODELS
-from harness.core.history.columns import SHORT, samples
+from harness.core.history.columns import samples
 from harness.core.operations import MISMATCH, History, Outcome
 from harness.core.results.outcome import RunOutcome
 from harness.histories.reasons import Reason, reason_of
@@ -41,8 +41,7 @@ def with_unclear_refusals(judged: Judged, check: Check) -> Judged:
     unclear = [error for error in errors if error is not None and _is_unclear(error, history)]
     outcome = check(_counting(model, unclear)) if unclear else RunOutcome.PASSED
     if outcome is RunOutcome.PASSED:
-        # Most of Jepsen's histories have such calls, and a long one should not take twice as long.
-        is_worth_trying = None in errors and "failed_cas=" not in model and len(history) <= SHORT
+        is_worth_trying = None in errors and "failed_cas=" not in model
         return _with_silent_refusals(judged, model, check) if is_worth_trying else judged
     if outcome is not RunOutcome.BROKEN:
         return judged.warned(f"refusals of cas with the error {_named(unclear)} are not judged")

@@ -60,7 +60,7 @@ def judge_transactions(
         return as_one_object(choices)
     level = level_of_transactions(promise)
     if model == LIST_APPEND:
-        require_lists(samples(history.operations))
+        require_lists(history.operations)
 
     searched_model = given if given in (None, WITH_OLD_DATA) else "multi-register"
 

@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 
 from harness.checker import check, parse_model
 from harness.checker.checks.stale_reads import delays
-from harness.core.operations import FIRST_FINAL, History, Outcome
+from harness.core.operations import FIRST_FINAL, Call, History, Operation, Outcome
 from tests.oracles.fuzz_checker import linearizable
 from tests.oracles.fuzz_levels import random_results
 from tests.support.properties import ONLY_VIOLATIONS
@@ -84,3 +84,12 @@ def test_reads_that_prove_nothing_are_not_stale() -> None:
     reads = [operation("read", value, at, at + 1, index=at) for value, at in ((1, 30), (None, 40))]
     result = check(History([*WRITES, *reads]), "register:read_nil=any")
     assert (result.anomalies[0].culprit, result.figures.get("stale_read")) == (30, None)
+
+
+def test_a_position_beyond_64_bits_leaves_the_description():
+    steps = ("write", 1, None), ("write", 2, None), ("read", None, 1)
+    operations = [
+        Operation(at, 0, Call(f, "x", value), Outcome.OK, 2 * at, 2 * at + 1, got, position=2**70)
+        for at, (f, value, got) in enumerate(steps)
+    ]
+    assert check(History(operations), "register").anomalies[0].kind == "stale read"

@@ -18,7 +18,9 @@ from tests.oracles.random_transactions import random_history
 from tests.unit.checker.steps import step
 
 SI, RC, SERIAL = "snapshot-isolation", "read-committed", "serializable"
-LOAD = "; ".join(f"y+{it} z:null" for it in range(12))
+LOAD = "y+1; " + "; ".join(f"z+{it} y:null" for it in range(12)) + "; y:[1]; y+2"
+"""A load with stale reads."""
+UNRELATED = "; ".join(f"u+{it} v:null" for it in range(12))
 
 
 def events(lines):
@@ -61,6 +63,8 @@ def ending(request, tmp_path, monkeypatch):
         ("x+1; x:[1]; x:null; x:null", SI, 4, "lack 1"),
         ("x+1; x+2; x:[1]", SI, 4, "lack 2, which event 2 committed"),
         (f"{LOAD}; x+1; x:null", SI, 0, "stale read"),
+        (f"{UNRELATED}; x+1; x:null", SI, 4, "is behind"),
+        ("?x+1 y+1; x:[1]; y:null", SI, 4, "y lack 1"),
         ("x+1; x:null; x:null; x:[1]", SI, 0, "stale read"),
         ("y+1; y:null; ?x+1; !x+2; x:null; x:null y:[1]", SI, 0, "stale read"),
         ("y=1; y:null; ?x=1; x=2; x:1; x:1 y:1", SI, 0, "stale read"),

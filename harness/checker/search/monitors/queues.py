@@ -45,7 +45,7 @@ _NONE = -1
 
 
 def fifo(history: Timeline) -> Decide | None:
-    """The monitor for FIFO queues. None if an element is enqueued twice, or is nil."""
+    """The monitor for FIFO queues. None if an element is enqueued twice."""
     queue = _Queue(history, in_order=True)
     return None if queue.is_ambiguous or len(queue.initial) else queue.decide
 
@@ -78,8 +78,7 @@ class _Queue:
         values, self.results = rows.column("written")[self.puts], results[self.takes]
         self.enqueued = place_in(values, self.results)
         """The enqueued element with the result of each of ``takes``."""
-        # An element nil could not be told from an empty queue.
-        self.is_ambiguous = NIL in values or None in initial or ranked(values)[1] < len(values)
+        self.is_ambiguous = ranked(values)[1] < len(values)
 
     def decide(self, last: int) -> Numbers | None:
         prefix = self.prefixes.before(last)

@@ -1,0 +1,58 @@
+"""Finds the keys with stale reads, and the unanswered transactions that a read has shown."""
+
+from __future__ import annotations
+
+from harness.checker.transactions.joins import Index, padded
+from harness.checker.transactions.table import Answers, Transactions
+from harness.columns.arrays import Flags, Numbers, grouped, highest_before, ranked
+from harness.columns.lazy import np
+from harness.core.history.columns import FOREVER
+
+
+def lagging_keys(table: Transactions) -> Flags:
+    """For each key, whether a read lacks a commit that had ended before the read began."""
+    times, count = ranked(np.append(table.calls.start, table.calls.end))
+    start, end = (it[table.owner] for it in np.split(times, 2))
+    commits, reads = table.is_write & table.calls.acknowledged[table.owner], ~table.is_write
+    if table.lists is not None:
+        brought, seen = _places(table, table.lists), table.lists.length - 1
+    else:
+        sources = Index(table.key[table.is_write], table.value[table.is_write])
+        brought, seen = start, padded(end[table.is_write])[sources.find(table.key, table.value)]
+    # Each key gets a range of its own, so that one pass serves all of them.
+    own = table.key * (max(count, int(brought.max(initial=0))) + 2)
+    due = highest_before((own + end)[commits], (own + brought)[commits], (own + start)[reads])
+    is_stale = due > (own + seen)[reads]
+    return np.bincount(table.key[reads][is_stale], minlength=len(table.key_codes)) > 0
+
+
+def first_witnesses(table: Transactions) -> dict[int, int]:
+    """Each unanswered transaction whose write was read → the first reader to return.
+
+    A value that was written twice shows nothing.
+    """
+    calls, reads = table.calls, np.flatnonzero(~table.is_write)
+    writes = np.flatnonzero(table.is_write)
+    values, _ = grouped(table.key[writes], table.value[writes])
+    is_unanswered = calls.end[table.owner[writes]] == FOREVER
+    writes = writes[is_unanswered & (np.bincount(values)[values] == 1)]
+    keys = table.key[writes]
+    if table.lists is None:
+        first = Index(table.key[reads], table.value[reads]).find(keys, table.value[writes])
+    else:
+        reads = reads[table.lists.stored[reads] == table.key[reads]]
+        size = len(table.lists.value) + 1
+        longest = np.maximum.accumulate(table.key[reads] * size + table.lists.length[reads])
+        first = longest.searchsorted(keys * size + _places(table, table.lists)[writes], "right")
+    steps = padded(reads)[first]
+    is_seen = (steps >= 0) & (table.key[steps] == keys)
+    writers, readers = table.owner[writes[is_seen]], table.owner[steps[is_seen]]
+    order = np.argsort(-calls.end[readers])
+    order = order[calls.end[readers[order]] > calls.start[writers[order]]]
+    return dict(zip(writers[order].tolist(), readers[order].tolist(), strict=True))
+
+
+def _places(table: Transactions, lists: Answers) -> Numbers:
+    """The place of each appended element in its key's longest answer. Beyond all, if none."""
+    found = Index(lists.of, lists.value).find(table.key, table.value)
+    return padded(lists.place, len(lists.value))[found]
