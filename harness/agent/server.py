@@ -505,6 +505,16 @@ class Agent:
             requests.send(token.encode())
         self._clients = ClientNetwork(None if init is None else open_container(init)[0], requests)
 
+    def _do_forward(self, hub: str, ports: list[tuple[int, str, int]]) -> None:
+        """Lets ``ports`` [[number, node, port], …] of the clients' 127.0.0.1 lead to nodes.
+
+        ``hub`` is the clients' address. Only with ``cluster``.
+        """
+        if self._bridge is None:
+            raise Refused("only an agent that was started with 'cluster' has its own network")
+        ends = {number: (self._machine(node).address, port) for number, node, port in ports}
+        localhost.forward(self._link_controls().tool, hub, ends)
+
     def _do_names(self, names: dict[str, list[str]]) -> None:
         """Sets the names that clients resolve. Only these addresses can be reached."""
         if self._clients is None:

@@ -127,6 +127,7 @@ def provision_for(run: PreparedRun, folder: Path, run_id: str) -> Provision:
         shaper=plan.spec.shaper,
         fixed_homes=plan.searches_crashes,
         localhost=plan.spec.localhost_ports,
+        has_only_clients=True,
     )
 
 

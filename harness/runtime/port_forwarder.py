@@ -3,7 +3,9 @@
 A forwarded port accepts connections only while a server listens on the node's port. Otherwise this
 host refuses them, as the node would, so the client knows that nothing was sent.
 
-The port has the same number in the clients' network, so its address works in every thread.
+The port has the same number in the clients' network, so its address works in every thread. There
+the kernel may translate the address instead, because a relay in Python costs more than the calls of
+a lean server.
 """
 
 from __future__ import annotations
@@ -22,12 +24,14 @@ from typing import TypeAlias
 from harness.agent.network import tcp_proxy
 from harness.core.errors import EnvironmentFailure
 from harness.runtime.client_network import ClientNetwork
-from harness.runtime.transport import Requests
+from harness.runtime.transport import RequestFailed, Requests
 
 LOOPBACK = "127.0.0.1"
 CONNECT_S = 30.0
 CALM_S = 0.1
 """How often the ports are checked while all are served, unless a connection fails."""
+IDLE_S = 0.5
+"""How often they are checked while only the kernel forwards connections."""
 
 Connect: TypeAlias = Callable[[str, int, float], Awaitable[tcp_proxy.Streams]]
 """Opens a connection to (node, port) within a number of seconds."""
@@ -40,10 +44,20 @@ class PortForwarder:
     """Forwards ports of nodes. A port is forwarded after :meth:`address` was called for it."""
 
     poll_s = 0.02
+    may_translate = True
 
-    def __init__(self, agent: Requests, taken: Collection[int] = ()) -> None:
-        """``taken`` are ports that already lead to a node in the clients' network."""
+    def __init__(self, agent: Requests, taken: Collection[int] = (), hub: str = "") -> None:
+        """``taken`` are ports that already lead to a node in the clients' network.
+
+        With the clients' address ``hub``, the kernel forwards their connections if it can. A port
+        of this host may then open a little later than clients are served.
+        """
         self._agent, self._taken = agent, taken
+        self._hub = hub if self.may_translate else ""
+        self._translated: set[tuple[str, int]] = set()
+        self._opened: set[tuple[str, int]] = set()
+        """The ports that have been open at some time."""
+        self._has_relayed = False
         self._lock = threading.Lock()
         self._sockets: dict[tuple[str, int], list[socket.socket]] = {}
         """(node, port) → a socket on this host, and perhaps one in the clients' network."""
@@ -61,8 +75,9 @@ class PortForwarder:
         with self._lock:
             if (node, port) not in self._sockets:
                 # A socket that is bound but does not listen reserves the port and refuses clients.
-                self._sockets[node, port] = self._on_host.submit(self._reserve, 0).result()
-                self._numbers[node, port] = self._sockets[node, port][0].getsockname()[1]
+                reserved = self._on_host.submit(self._reserve, 0).result()
+                self._numbers[node, port] = reserved[0].getsockname()[1]
+                self._sockets[node, port] = reserved
                 self._wake()
             return LOOPBACK, self._numbers[node, port]
 
@@ -111,10 +126,28 @@ class PortForwarder:
             needed.clear()
             await self.update()
             await asyncio.sleep(self.poll_s)
-            if len(self._servers) == len(self._sockets):
+            is_idle = self._is_idle()
+            if is_idle or len(self._servers) == len(self._sockets):
                 with suppress(TimeoutError):
-                    async with asyncio.timeout(CALM_S):
+                    async with asyncio.timeout(IDLE_S if is_idle else CALM_S):
                         await needed.wait()
+
+    def _is_idle(self) -> bool:
+        """Whether the ports of this host have had their chance, and no program has used them."""
+        return not self._has_relayed and len(self._translated & self._opened) == len(self._sockets)
+
+    async def _translate(self, wanted: Collection[tuple[str, int]]) -> None:
+        """Lets the kernel forward these ports in the clients' network."""
+        new = [key for key in wanted if key not in self._translated]
+        if not (new and self._hub and self._clients):
+            return
+        ports = [(self._numbers[key], *key) for key in new]
+        try:
+            await self._agent.request("forward", hub=self._hub, ports=ports)
+        except RequestFailed:  # The kernel lacks NAT.
+            self._hub = ""
+        else:
+            self._translated.update(new)
 
     async def update(self) -> None:
         """Opens the ports on which a server listens now, and closes the others."""
@@ -122,6 +155,7 @@ class PortForwarder:
             if not self._sockets or self._connect is None:
                 return
             wanted = list(self._sockets)
+            await self._translate(wanted)
             served = await self._served(wanted)
             for key in wanted:
                 if key in served and key not in self._servers:
@@ -136,12 +170,14 @@ class PortForwarder:
 
     async def _open(self, key: tuple[str, int], connect: Connect) -> None:
         async def connected() -> tcp_proxy.Streams:
+            self._has_relayed = True
             try:
                 return await connect(*key, CONNECT_S)
             except OSError:
                 self._wake()
                 raise
 
+        self._opened.add(key)
         servers = self._servers[key] = []
         for bound in self._sockets[key]:
             servers.append(await forward(bound, connected))

@@ -15,12 +15,16 @@ import struct
 import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 
 import pytest
 
 import harness
-from harness.core.cluster import CLIENTS
+from harness import manual
+from harness.agent.network import tcp_proxy
+from harness.core.cluster import CLIENTS, Provision
 from harness.runtime import socket_redirect
+from harness.runtime.transport import Agent
 from tests.cli.commands import RUNTIMES, need
 from tests.conftest import unavailable
 from tests.programs.redirected_store import SCRIPT, Store, get
@@ -118,6 +122,38 @@ def test_clients_reach_every_node_and_nothing_else(runtime):
         assert (await network.dropped())[CLIENTS, "n1"] > 0
 
     in_cluster(story, runtime)
+
+
+@pytest.mark.netns
+@pytest.mark.parametrize(
+    ("firewall", "has_nat"), [("nft", True), ("iptables", True), ("auto", False)]
+)
+def test_the_kernel_forwards_the_connections_of_clients(firewall, has_nat, monkeypatch):
+    relayed = []
+    relay, request = tcp_proxy.relay, Agent.request
+
+    async def without_nat(agent, op, *arguments, **fields):
+        return await request(agent, "unknown" if op == "forward" else op, *arguments, **fields)
+
+    monkeypatch.setattr(tcp_proxy, "relay", lambda *ends: relayed.append(1) or relay(*ends))
+    monkeypatch.setattr(manual, "Provision", partial(Provision, has_only_clients=True))
+    if not has_nat:
+        monkeypatch.setattr(Agent, "request", without_nat)
+
+    async def story(cluster):
+        client = cluster.client("n1")
+        address = await client.call(lambda node: node.address(8000))
+        forwarder = cluster._cluster.forwarder
+        await forwarder.update()
+        assert await client.call(lambda _: get(address)) == "n1"
+        assert bool(relayed) != has_nat
+        assert await asyncio.to_thread(get, address) == "n1"
+        assert relayed
+        await cluster.kill("n1")
+        assert await client.call(lambda _: connect_in_c(*address)) == errno.ECONNREFUSED
+        assert connect_in_c(*address) == errno.ECONNREFUSED
+
+    in_cluster(story, nodes=1, firewall=firewall)
 
 
 def without_seccomp():

@@ -10,6 +10,8 @@ So faults see ordinary packets, and servers see peers on their own machine. The 
 because servers that use UDP know their peers by it. Rules without connection tracking would be
 simpler, but new kernels refuse them in user namespaces.
 
+In the same way, the ports of :mod:`harness.runtime.port_forwarder` lead from clients to nodes.
+
 Every rule and setting belongs to a network namespace that the agent has created.
 """
 
@@ -31,6 +33,8 @@ from harness.agent.tools import Command, ToolFailed
 LOOPBACK = "127.0.0.1"
 _SEGMENT_BYTES = 1460
 """The data in a TCP segment that fits the links."""
+_CLOSED_S = 61
+"""How long a closed connection stays in the kernel's limited table. Its server waits for 60 s."""
 _HOOKS = {"prerouting": "dnat", "output": "dnat", "input": "snat", "postrouting": "snat"}
 
 # Constants of linux/rtnetlink.h.
@@ -55,10 +59,9 @@ def share(tool: Tool, hub: str, ports: Mapping[Machine, Sequence[int]]) -> None:
     """
     owners = {port: machine.address for machine, own in ports.items() for port in own}
     namespaces = {hub: None, **{machine.address: machine.netns for machine in ports}}
-    write = _for_nft if isinstance(tool, Nft) else _for_iptables
     try:
         tools.run_all(
-            Command(tool.load_command, write([*_rules(address, owners)]), netns)
+            _command(tool, [*_rules(address, owners)], ("tcp", "udp"), netns)
             for address, netns in namespaces.items()
         )
     except ToolFailed as error:
@@ -67,12 +70,44 @@ def share(tool: Tool, hub: str, ports: Mapping[Machine, Sequence[int]]) -> None:
         with linux.in_netns(netns):
             _set("ipv4/conf/all/route_localnet", "1")
             _set("ipv4/ip_local_reserved_ports", ",".join(map(str, owners)))
-            # Faults deliver segments late, and these must be translated, too.
-            _set("netfilter/nf_conntrack_tcp_be_liberal", "1")
+            _translate_late_segments()
             _limit_segments()
-    # The bridge need not track the connections between nodes.
+    _spare_the_bridge()
+
+
+def forward(tool: Tool, hub: str, ports: Mapping[int, tuple[str, int]]) -> None:
+    """Makes TCP ports of the clients' 127.0.0.1 lead to an address and a port of a node.
+
+    Raises:
+        ToolFailed, OSError: the kernel refused.
+    """
+    _set("ipv4/conf/all/route_localnet", "1")
+    _spare_the_bridge()
+    rules = []
+    for number, (host, port) in ports.items():
+        rules.append(_Rule("output", LOOPBACK, number, f"{host}:{port}"))
+        rules.append(_Rule("postrouting", host, port, hub))
+    tools.run(_command(tool, rules, ("tcp",)))
+    _translate_late_segments()
+    _set("netfilter/nf_conntrack_tcp_timeout_time_wait", str(_CLOSED_S))
+
+
+def _translate_late_segments() -> None:
+    """Faults deliver segments late. The setting exists only after the first rule."""
+    _set("netfilter/nf_conntrack_tcp_be_liberal", "1")
+
+
+def _spare_the_bridge() -> None:
+    """The bridge need not track the connections between nodes."""
     with suppress(FileNotFoundError):
         _set("bridge/bridge-nf-call-iptables", "0")
+
+
+def _command(
+    tool: Tool, rules: Sequence[_Rule], protocols: Sequence[str], netns: int | None = None
+) -> Command:
+    write = _for_nft if isinstance(tool, Nft) else _for_iptables
+    return Command(tool.load_command, write(rules, protocols), netns)
 
 
 def _rules(own: str, owners: Mapping[int, str]) -> Iterator[_Rule]:
@@ -88,7 +123,7 @@ def _rules(own: str, owners: Mapping[int, str]) -> Iterator[_Rule]:
             yield _Rule("postrouting", owner, port, own)
 
 
-def _for_nft(rules: Sequence[_Rule]) -> str:
+def _for_nft(rules: Sequence[_Rule], protocols: Sequence[str]) -> str:
     table = "ip quorum_localhost"
     lines = [f"add table {table}"]
     for hook, action in _HOOKS.items():
@@ -97,17 +132,17 @@ def _for_nft(rules: Sequence[_Rule]) -> str:
     lines += [
         f"add rule {table} {hook} ip daddr {host} {protocol} dport {port} {_HOOKS[hook]} to {new}"
         for hook, host, port, new in rules
-        for protocol in ("tcp", "udp")
+        for protocol in protocols
     ]
     return "\n".join([*lines, ""])
 
 
-def _for_iptables(rules: Sequence[_Rule]) -> str:
+def _for_iptables(rules: Sequence[_Rule], protocols: Sequence[str]) -> str:
     targets = {"dnat": "DNAT --to-destination", "snat": "SNAT --to-source"}
     lines = [
         f"-A {hook.upper()} -d {host} -p {protocol} --dport {port} -j {targets[_HOOKS[hook]]} {new}"
         for hook, host, port, new in rules
-        for protocol in ("tcp", "udp")
+        for protocol in protocols
     ]
     return "\n".join(["*nat", *lines, "COMMIT", ""])
 

@@ -58,6 +58,7 @@ class Provision:
         capabilities: what the run's faults need, such as ``partition``. None means anything.
         fixed_homes: whether the servers must see the same paths in every run.
         localhost: the ports of 127.0.0.1 that must lead to each node.
+        has_only_clients: whether no test calls the nodes beside the harness's clients.
     """
 
     run_id: str
@@ -72,6 +73,7 @@ class Provision:
     fixed_homes: bool = False
     localhost: Localhost = field(default_factory=Localhost)
     shaper: str = "auto"
+    has_only_clients: bool = False
 
 
 class Cluster(Protocol):

@@ -201,6 +201,7 @@ def main() -> None:
     """Does what all runs have in common, and then conducts a run."""
     bring_up(Netlink(socket.NETLINK_ROUTE), "lo")
     PortForwarder.poll_s = 0.1  # Otherwise its polls would cost more than a light load.
+    PortForwarder.may_translate = False  # The guest would have to load the modules for NAT.
     NetnsRuntime().missing()  # This loads the kernel's modules.
     for kind in ("nemeses", "workloads", "checkers"):
         for name in plugins.found(kind):

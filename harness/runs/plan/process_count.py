@@ -3,9 +3,6 @@
 For a SQL server, the harness starts up to four processes automatically if ``--rate`` is 0 or above
 1,000. It does not do so with plug-ins or application workloads. The workloads ``lock`` and
 ``lease`` need all clients in one process.
-
-With ``--runtime netns``, connections to ``node.address(PORT)`` pass through a port forwarder in the
-harness's process. It is faster to connect directly to ``node.host``, as ``--sql`` does.
 """
 
 from __future__ import annotations

@@ -233,7 +233,8 @@ async def _build(
         variables = environment.inherited(node) | {"HOME": short[node]} if inherits else {}
         await agent.request("spawn", node=node, argv=spec.argv, env={**variables, **spec.env})
 
-    forwarder = PortForwarder(agent, [port for own in ports.values() for port in own])
+    taken = [port for own in ports.values() for port in own]
+    forwarder = PortForwarder(agent, taken, built["hub"] if request.has_only_clients else "")
     return NetnsCluster(
         agent=agent,
         request=request,
