@@ -1,7 +1,8 @@
 """A client for PostgreSQL. It needs psycopg (pip install 'psycopg[binary]').
 
     export PATH="$(harness get conda:postgresql@18)/bin:$PATH"
-    harness run --nodes 3 --nemesis partition,kill --client examples/postgresql/client.py \
+    harness run --nodes 3 --failover off --nemesis partition,kill \
+        --client examples/postgresql/client.py \
         --server 'sh examples/postgresql/postgresql.sh {address} {nodes:{address}}'
 """
 
