@@ -50,7 +50,7 @@ def test_a_walk_finds_a_node_that_answers_before_it_has_its_data(tmp_path):
     )
     done = harness(
         *("run", f"--server={server}", f"--client={file}", "--runtime=netns", "--nodes=3"),
-        *("--nemesis=walk", "--time-limit=60", "--seed=1"),
+        *("--nemesis=walk", "--time-limit=20", "--seed=1"),
         cwd=tmp_path,
     )
     assert done.returncode == ExitCode.VIOLATION, done.stdout

@@ -6,6 +6,7 @@ They are not in the history.
 
 from __future__ import annotations
 
+import asyncio
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
@@ -25,7 +26,7 @@ from harness.engine.clients.scripts import Scripted
 from harness.engine.clients.stalls import Scope
 from harness.engine.clients.worker import Pace, Worker
 from harness.engine.journal import Journal
-from harness.engine.liveness.probes import Prober, error_of
+from harness.engine.liveness.probes import PAUSE_S, Prober, error_of
 
 FIRST_PROCESS, PROCESSES_OF_A_ROUND = 4 * FIRST_FINAL, FIRST_FINAL // 100
 ROUND_S = 3.0
@@ -130,6 +131,7 @@ class KindProbes:
         while owed:
             await self._round(owed, prober.fresh.usual)
             owed = [one for one in owed if one.is_suspicious]
+            await asyncio.sleep(PAUSE_S if owed else 0)  # A workload may have run out of calls.
             if not owed or now() < until_ns:
                 continue
             worst = max(owed, key=lambda one: one.is_proven)
