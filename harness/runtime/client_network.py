@@ -25,7 +25,7 @@ from contextlib import ExitStack, asynccontextmanager, suppress
 from dataclasses import dataclass, field
 
 from harness.agent import linux
-from harness.agent.network.client_network import request_socket
+from harness.agent.network.socket_requests import request_socket
 from harness.core.cluster import Provision
 from harness.core.errors import EnvironmentFailure
 from harness.core.protocols import HasDrivers

@@ -23,7 +23,7 @@ import socket
 import struct
 from contextlib import suppress
 
-from harness.agent.network.client_network import request_socket
+from harness.agent.network.socket_requests import request_socket
 
 _MACHINES = {"x86_64": (0xC000003E, 41, 317), "aarch64": (0xC00000B7, 198, 277)}
 """Processor → its AUDIT_ARCH, and the numbers of the system calls socket and seccomp."""

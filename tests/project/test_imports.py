@@ -105,6 +105,15 @@ def test_the_live_check_starts_without_the_engine() -> None:
     assert {"asyncio", "harness.engine", "harness.store"}.isdisjoint(loaded)
 
 
+@pytest.mark.linux
+@pytest.mark.parametrize(
+    "module", ["runtime.socket_redirect", "agent.network.delayer", "agent.disk.fuse"]
+)
+def test_the_helpers_of_a_run_start_without_asyncio(module: str) -> None:
+    code = f"import sys, harness.{module}; print(*sys.modules)"
+    assert "asyncio" not in subprocess.check_output([sys.executable, "-c", code], text=True).split()
+
+
 def test_type_checkers_see_the_optional_names_that_runs_get() -> None:
     tree = ast.parse(Path(optional.__file__).read_text())
     declared = {

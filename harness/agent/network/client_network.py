@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import asyncio
 import errno
-import os
 import socket
 import struct
 import threading
@@ -20,11 +19,7 @@ from ipaddress import ip_address
 from harness.agent import linux
 from harness.agent.netlink import APPEND, CREATE, Netlink, attribute, nested, uint32
 from harness.agent.network import dns
-
-REQUEST = struct.Struct("=iii")
-"""A request for a socket: its family, type and protocol."""
-ANSWER = struct.Struct("=i")
-"""The answer: an errno, or 0 together with the socket."""
+from harness.agent.network.socket_requests import serve_sockets
 
 # Constants of linux/rtnetlink.h, linux/fib_rules.h, linux/if_link.h, linux/ip.h and linux/in.h.
 _RTM_SETLINK, _RTM_NEWROUTE, _RTM_NEWRULE = 19, 24, 32
@@ -54,7 +49,7 @@ class ClientNetwork:
             self._dns = socket.socket(socket.AF_INET, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK)
             self._refuse_everything()
             # The thread stays in this namespace. It answers while the agent waits for a tool.
-            threading.Thread(target=_create_sockets, args=(channel,), daemon=True).start()
+            threading.Thread(target=serve_sockets, args=(channel,), daemon=True).start()
         self._dns.setsockopt(socket.SOL_IP, _IP_PKTINFO, 1)
         self._dns.bind(("", 53))
         asyncio.get_running_loop().add_reader(self._dns, self._answer_query)
@@ -111,48 +106,3 @@ class ClientNetwork:
                 # The answer must come from the address to which the query was sent.
                 source = bytes(4) + info[8:12] + bytes(4)
                 self._dns.sendmsg([answer], [(level, kind, source)], 0, sender)
-
-
-def _create_sockets(channel: socket.socket) -> None:
-    """Serves requests for sockets until the channel is closed.
-
-    Each request comes with a socket for its answer, so several processes can share the channel.
-    """
-    while True:
-        request, descriptors, _, _ = socket.recv_fds(channel, REQUEST.size, 1)
-        if not descriptors:
-            return
-        with socket.socket(fileno=descriptors[0]) as caller, suppress(ConnectionError):
-            try:
-                family, kind, protocol = REQUEST.unpack(request)
-                created = linux.new_socket(family, kind, protocol)
-            except OSError as error:
-                caller.send(ANSWER.pack(error.errno))
-                continue
-            try:
-                socket.send_fds(caller, [ANSWER.pack(0)], [created])
-            finally:
-                os.close(created)
-
-
-def request_socket(channel: socket.socket, family: int, kind: int, protocol: int = 0) -> int:
-    """Asks the agent for a socket of the clients' network. Returns its file descriptor.
-
-    Raises:
-        ConnectionError: the agent has ended.
-        OSError: the kernel refused.
-    """
-    ours, theirs = socket.socketpair()
-    with ours:
-        ours.setblocking(True)  # whatever default time-out a client has set
-        with theirs:
-            theirs.setblocking(True)
-            socket.send_fds(channel, [REQUEST.pack(family, kind, protocol)], [theirs.fileno()])
-        answer, descriptors, _, _ = socket.recv_fds(ours, ANSWER.size, 1)
-    if not answer:
-        raise ConnectionResetError(errno.ECONNRESET, "the agent has ended")
-    if not descriptors:
-        number = ANSWER.unpack(answer)[0] or errno.EMFILE
-        raise OSError(number, os.strerror(number))
-    os.set_inheritable(descriptors[0], False)
-    return descriptors[0]

@@ -47,7 +47,7 @@ from harness.agent.network.calls import Calls
 from harness.agent.network.gates import Gate
 from harness.agent.network.nfqueue import Packet, addresses, packets, passing, verdict
 from harness.agent.network.packet_corruption import ip_header, with_checksum, with_flipped_bit
-from harness.agent.network.probes import UNUSED_PORT, probed_port
+from harness.agent.network.probe_format import UNUSED_PORT, probed_port
 from harness.agent.network.rules import QUEUE
 from harness.agent.network.segments import segment_of
 

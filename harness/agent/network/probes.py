@@ -12,23 +12,11 @@ from ipaddress import IPv6Network
 
 from harness.agent.linux import in_netns
 from harness.agent.machines import Link, Machine, ipv6_addresses, node_of, ports_of
+from harness.agent.network.probe_format import MAX_BYTES, PORT_END, PORT_MARK, probed_port
 
 _IP_FREEBIND = 15
 _REMEMBERED = 4096
 """How many arrivals are kept. A datagram may arrive before the request that waits for it."""
-MAX_BYTES = 64
-PORT_MARK = b"quorum-port:"
-"""A probe of a port begins with this and the port in two bytes, where a filter of tc finds them."""
-_PORT_END = len(PORT_MARK) + 2
-UNUSED_PORT = 1
-"""The harness connects to this port to measure the delay of clients."""
-
-
-def probed_port(datagram: bytes) -> int | None:
-    """The port whose packets a probe stands for. None if the datagram is no such probe."""
-    if not datagram.startswith(PORT_MARK):
-        return None
-    return int.from_bytes(datagram[len(PORT_MARK) : _PORT_END], "big")
 
 
 class Probes:
@@ -126,7 +114,7 @@ class Probes:
         with suppress(OSError, ValueError):
             data, sender = receiver.recvfrom(MAX_BYTES)
             now = time.monotonic_ns()
-            port = data[:_PORT_END] if probed_port(data) else b""
+            port = data[:PORT_END] if probed_port(data) else b""
             kind, digits = data.removeprefix(port).split(b" ")
             number = int(digits)
             if kind == b"echo":

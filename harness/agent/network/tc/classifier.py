@@ -13,7 +13,7 @@ from ipaddress import ip_address
 from itertools import accumulate
 
 from harness.agent.machines import CLIENTS, ports_of
-from harness.agent.network.probes import MAX_BYTES, PORT_MARK, UNUSED_PORT
+from harness.agent.network.probe_format import MAX_BYTES, PORT_MARK, UNUSED_PORT
 from harness.agent.network.rules import NEIGHBOUR_DISCOVERY
 from harness.agent.network.ruleset import Senders
 from harness.agent.network.tc.lanes import Flow
