@@ -7,7 +7,7 @@ import socket
 import struct
 from collections.abc import Callable, Collection, Iterable, Iterator
 from contextlib import closing, suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from io import FileIO
 from ipaddress import IPv6Interface, ip_address
 from pathlib import Path
@@ -108,6 +108,7 @@ class Machine:
         find: finds the server's processes, if the node's network has other processes, too.
         shared: whether only the sockets of these processes are the server's.
         enclosure: the container, if the agent also sees the processes of the host.
+        last_pids: the processes that the last search of the host has found in the container.
     """
 
     node: str
@@ -120,6 +121,7 @@ class Machine:
     find: Callable[[], list[Process]] | None = None
     shared: bool = False
     enclosure: Enclosure | None = None
+    last_pids: list[int] = field(default_factory=list, compare=False)
 
 
 @dataclass(frozen=True)
@@ -168,7 +170,8 @@ def node_processes(machine: Machine) -> list[Process]:
     """The living processes in the node's network namespace and its enclosure, the oldest first.
 
     Only root can leave a network namespace. So a process is found even if it has changed its parent
-    or its session.
+    or its session. A search of the host is slow, so it is left out if the known processes are all
+    that a container has.
     """
     here, enclosure = os.fstat(machine.netns), machine.enclosure
 
@@ -176,23 +179,41 @@ def node_processes(machine: Machine) -> list[Process]:
         is_in_network = os.path.samestat(os.stat(f"{folder}/ns/net"), here)  # noqa: PTH116
         return is_in_network and (enclosure is None or enclosure.has(folder))
 
-    return _scan(is_inside, zombies=False)
+    if (count := _count_in_container(machine)) and count == len(machine.last_pids):
+        known = _scan(is_inside, machine.last_pids, zombies=False)
+        if len(known) == count:
+            return known
+    found = _scan(is_inside, _all_pids(), zombies=False)
+    machine.last_pids[:] = [process.pid for process in found]
+    return found
+
+
+def _count_in_container(machine: Machine) -> int:
+    """The number of processes in the /proc of a container that the harness has started, or 0."""
+    if machine.init and machine.enclosure and machine.enclosure.pid_namespace:
+        with suppress(OSError):
+            return len(_all_pids(f"/proc/{machine.init}/root/proc"))
+    return 0
+
+
+def _all_pids(proc: str = "/proc") -> list[int]:
+    return [int(name) for name in os.listdir(proc) if name.isdigit()]  # noqa: PTH208 (it is slow)
 
 
 def find_processes(
     chosen: Callable[[Path], bool] = lambda _: True, *, zombies: bool = False
 ) -> list[Process]:
     """The living processes, the oldest first. ``chosen`` gets the folder of each one in /proc."""
-    return _scan(lambda folder: chosen(Path(folder)), zombies=zombies)
+    return _scan(lambda folder: chosen(Path(folder)), _all_pids(), zombies=zombies)
 
 
-def _scan(chosen: Callable[[str], bool], *, zombies: bool) -> list[Process]:
+def _scan(chosen: Callable[[str], bool], pids: Iterable[int], *, zombies: bool) -> list[Process]:
     found = []
-    for entry in os.scandir("/proc"):
+    for pid in pids:
         # A process may end in the meantime, or belong to the kernel.
         with suppress(OSError):
-            if entry.name.isdigit() and chosen(entry.path):
-                found.append(_read(int(entry.name)))
+            if chosen(f"/proc/{pid}"):
+                found.append(_read(pid))
     living = (it for it in found if zombies or it.state not in "ZX")
     return sorted(living, key=lambda process: (process.started, process.pid))
 

@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 import socket
+import subprocess
+from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
 
 from harness.agent import machines
+from harness.agent.enclosures import Enclosure
 from harness.agent.machines import remove_content
 
 
@@ -42,3 +45,33 @@ def test_only_listening_ports_are_found(protocol, monkeypatch):
         ports = machines.listening_ports()
         assert server.getsockname()[1] in ports
         assert client.getsockname()[1] not in ports
+
+
+def test_the_host_is_searched_only_if_the_processes_of_a_container_change(monkeypatch):
+    members, searches = [], []
+
+    def all_pids(proc="/proc"):
+        searches.extend([proc] if proc == "/proc" else [])
+        return [member.pid for member in members]
+
+    def start():
+        members.append(stack.enter_context(subprocess.Popen(["cat"], stdin=subprocess.PIPE)))
+
+    def searches_after_two_looks():
+        for _ in range(2):
+            found = machines.node_processes(node)
+            assert {process.pid for process in found} == {member.pid for member in members}
+        return len(searches)
+
+    monkeypatch.setattr(machines, "_all_pids", all_pids)
+    with ExitStack() as stack:
+        netns = stack.enter_context(Path("/proc/self/ns/net").open("rb")).fileno()
+        enclosure = Enclosure(Path("/proc/self/ns/pid").stat().st_ino, frozenset())
+        start()
+        node = machines.Machine("n1", "", netns, Path(), members[0].pid, enclosure=enclosure)
+        assert searches_after_two_looks() == 1
+        start()
+        assert searches_after_two_looks() == 2
+        members.pop().communicate()
+        start()  # The number of processes is the same as before.
+        assert searches_after_two_looks() == 3
