@@ -189,17 +189,13 @@ class FirstTry:
             if before and kinds[last] == WRITE:
                 return ((before, time, own, tos[own]), time, last, state), taken
             return None
-        at = self._ats[own]
-        try:
-            source = tos.index(at, own + 1, min(own + _REACH, self._spares))
-        except ValueError:
-            return None
-        if kinds[own] == READ_OTHER or self._starts[source] > now or source in taken:
-            return None
-        if kinds[source] == CAS and self._ats[source] != trail[3]:
-            return None
-        trail = (trail, now, source, at)
-        return (trail, now, own, tos[own]) if kinds[own] == CAS else trail, (*taken, source)
+        for source in self._sources(own, own):
+            if source >= self._spares:
+                break
+            if source not in taken and (kinds[source] == WRITE or self._ats[source] == trail[3]):
+                trail = (trail, now, source, tos[source])
+                return (trail, now, own, tos[own]) if kinds[own] == CAS else trail, (*taken, source)
+        return None
 
     def _ways(self, own: int, trail: _Trail, taken: _Changes) -> Iterator[_Way]:
         """The ways in which a returning operation can take effect, the shortest first."""
@@ -253,8 +249,9 @@ class FirstTry:
         """The changes that are open at a return, and whose state allows an operation."""
         tos, starts, now = self._tos, self._starts, self._ends[returning]
         at, near = self._ats[needing], min(returning + _REACH, self._spares)
-        called = bisect_right(starts, now, self._spares, self._last)
-        for first, last in (returning + 1, near), (self._spares, called):
+        for first, last in (returning + 1, near), (self._spares, self._last):
+            if first == self._spares:  # The unanswered changes are in order of call.
+                last = bisect_right(starts, now, first, last)
             if self._kinds[needing] == READ_OTHER:
                 changes = (it for it in range(first, last) if starts[it] <= now)
                 yield from (it for it in changes if tos[it] not in (at, ABSENT))

@@ -11,15 +11,16 @@ later stages do not wait for them.
 
 from __future__ import annotations
 
-from functools import cache, cached_property
-from itertools import pairwise
+from collections.abc import Collection
+from functools import cached_property
+from itertools import accumulate, chain, pairwise
 from typing import TypeAlias
 
 from harness.checker.search.monitors.prefixes import Prefixes
 from harness.checker.search.monitors.stages import in_stages
 from harness.checker.search.timeline import Decide, Timeline
 from harness.columns.arrays import Numbers, first_of_each, numbers, place_in, ranked, sorted_places
-from harness.columns.codes import Codes, compared
+from harness.columns.codes import compared
 from harness.columns.lazy import np
 from harness.core.values import Value
 
@@ -44,13 +45,14 @@ class _Set:
         is_first: whether an addition is the first one of its element.
         contents: the initial elements, and then the different results of the reads.
         results: the place of each read's result in ``contents``.
+        added: for two places in ``contents``, the codes of the elements that the second one adds.
     """
 
     def __init__(self, history: Timeline) -> None:
         self.prefixes = Prefixes(history)
         rows, initial = self.prefixes.rows, history.model.init
         assert isinstance(initial, frozenset)
-        codes = rows.table.codes
+        self.codes = codes = rows.table.codes
         is_add = rows.labelled(lambda it: it.f == "add")
         self.adds, self.reads = np.flatnonzero(is_add), np.flatnonzero(~is_add)
         self.values = rows.column("written")[is_add]
@@ -62,7 +64,7 @@ class _Set:
         self.has_only_lists = all(isinstance(it, tuple | None) for it in answers)
         contents = self.contents = [it if isinstance(it, tuple) else () for it in answers]
         self.lengths = numbers(map(len, contents))
-        self.added = cache(lambda small, large: _added(contents[small], contents[large], codes))
+        self.added: dict[tuple[int, int], Numbers] = {}
 
     @cached_property
     def sizes(self) -> Numbers:
@@ -97,24 +99,34 @@ class _Set:
 
     def _chain(self, seen: Numbers, sizes: Numbers) -> dict[int, Numbers] | None:
         """What each of some contents adds to the one before it. None if they form no chain."""
-        found = {0: self.initial}
-        for small, large in pairwise([0, *seen[sorted_places(sizes[seen])].tolist()]):
-            if (new := self.added(small, large)) is None:
-                return None
-            found[large] = new
-        return found
+        pairs = [*pairwise([0, *seen[sorted_places(sizes[seen])].tolist()])]
+        missing = {}
+        for small, large in (it for it in pairs if it not in self.added):
+            if (new := _added(self.contents[small], self.contents[large])) is None:
+                break
+            missing[small, large] = new
+        # One call for all elements is much faster than one for each read.
+        codes = compared(self.codes.encode([*chain.from_iterable(missing.values())]))
+        bounds = pairwise(accumulate(map(len, missing.values()), initial=0))
+        self.added.update(zip(missing, (codes[first:last] for first, last in bounds), strict=True))
+        if not all(it in self.added for it in pairs):
+            return None
+        return {0: self.initial} | {pair[1]: self.added[pair] for pair in pairs}
 
 
-def _added(small: Items, large: Items, codes: Codes) -> Numbers | None:
-    """The codes of the elements that ``large`` adds to ``small``. None if it is no superset.
+def _added(small: Items, large: Items) -> Collection[Value] | None:
+    """The elements that ``large`` adds to ``small``. None if it is no superset.
 
     An element that ``large`` lists twice may be among them although it is not new.
     """
     shared = max(len(small) - _TAIL, 0)
-    for since in (shared, 0) if shared and small[:shared] == large[:shared] else (0,):
+    is_shared = small[:shared] == large[:shared]
+    if is_shared and small[shared:] == large[shared : len(small)]:
+        return large[len(small) :]
+    for since in (shared, 0) if shared and is_shared else (0,):
         old, members = small[since:], set(large[since:])
         size = len(members)
         members.difference_update(old)
         if size - len(members) == len(old) or size - len(members) == len(set(old)):
-            return compared(codes.encode([*members]))
+            return members
     return None
