@@ -14,6 +14,7 @@ from random import Random
 from tempfile import TemporaryDirectory
 from typing import Any
 
+from benchmarks.checker.measure import decoding
 from harness.core.history import logs
 from harness.core.operations import FIRST_FINAL, Call, Complete, Completion, Invoke, Outcome
 from harness.core.protocols import WorkloadOptions
@@ -77,7 +78,8 @@ def write_history(path: Path, operations: int, *, lossy: bool) -> None:
 
 def main() -> None:
     """Prints a table."""
-    print("| operations | history | exit code | CPU s | peak MB |\n|---|---|---|---|---|")
+    print("| operations | history | exit code | CPU s | peak MB | ÷ json |")
+    print("|---" * 6 + "|")
     for size in [*map(int, sys.argv[1:])] or (250_000, 500_000, 1_000_000):
         for lossy in (False, True):
             with TemporaryDirectory() as folder:
@@ -86,9 +88,11 @@ def main() -> None:
                 quiet = [(os.POSIX_SPAWN_OPEN, 1, os.devnull, os.O_WRONLY, 0)]
                 child = os.posix_spawn(command[0], command, os.environ, file_actions=quiet)
                 _, status, used = os.wait4(child, 0)
+                decoding_s = decoding(path)
             kind, code = "1 % lost" if lossy else "correct", os.waitstatus_to_exitcode(status)
             seconds, megabytes = used.ru_utime + used.ru_stime, used.ru_maxrss * 1024 // 10**6
-            print(f"| {size:,} | {kind} | {code} | {seconds:.1f} | {megabytes:,} |", flush=True)
+            figures = f"{seconds:.1f} | {megabytes:,} | {seconds / decoding_s:.1f}"
+            print(f"| {size:,} | {kind} | {code} | {figures} |", flush=True)
 
 
 if __name__ == "__main__":

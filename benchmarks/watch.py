@@ -15,6 +15,8 @@ from pathlib import Path
 from random import Random
 from tempfile import TemporaryDirectory
 
+from benchmarks.checker.measure import decoding
+
 CLIENTS = 10
 CASES = (
     ("watch", "watch", 50, 0.0),
@@ -75,8 +77,10 @@ def main() -> None:
     with TemporaryDirectory() as folder:
         for name, f, life, lost in CASES:
             for size in [*map(int, sys.argv[1:])] or (250_000, 1_000_000):
-                code, seconds, megabytes = measure(Path(folder, "h.jsonl"), size, f, life, lost)
-                print(f"{name:32} {size:>10,} {seconds:5.1f} CPU s {megabytes:5} MB", flush=True)
+                path = Path(folder, "h.jsonl")
+                code, seconds, megabytes = measure(path, size, f, life, lost)
+                figures = f"{seconds:5.1f} CPU s {megabytes:5} MB {seconds / decoding(path):4.1f}"
+                print(f"{name:32} {size:>10,} {figures} × json", flush=True)
                 if code != bool(lost):
                     sys.exit(f"Wrong exit code: {code}")
 

@@ -12,6 +12,7 @@ Each history is checked as it is, and with one wrong answer. All times are proce
              repetitions counts.
   explained  The same for a failing history, whose explanation and weaker levels are read too.
   command    The whole process `harness check FILE`.
+  json       Decoding each line of the same file with `json`, unless the format is edn.
 
 Each peer is a ready program:
 

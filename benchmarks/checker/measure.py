@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import gc
+import json
 import os
 import shlex
 import subprocess
@@ -84,6 +85,15 @@ def command(path: Path, model: str, limit_s: float) -> Measured:
         options += ["--model", model]
     run = _run([sys.executable, "-m", "harness", "check", str(path), *options])
     return Measured(_EXIT_CODES.get(run.code), run.seconds, run.peak_bytes)
+
+
+def decoding(path: Path) -> float:
+    """The time that ``json`` needs for the lines of a file, as a measure of the machine's speed."""
+    began = time.process_time()
+    with path.open() as lines:
+        for line in lines:
+            json.loads(line)
+    return time.process_time() - began
 
 
 def _porcupine(program: str, path: Path, model: str, limit_s: float) -> Measured:

@@ -6,9 +6,10 @@ from collections import defaultdict
 from dataclasses import dataclass, replace
 from itertools import count
 from pathlib import Path
+from typing import cast
 
 from benchmarks.checker.files import WRITERS
-from harness.checker import parse_model
+from harness.checker import Action, parse_model
 from harness.core.errors import UsageError
 from harness.core.operations import MISMATCH, Call, History, Operation, Outcome
 from harness.core.values import Value
@@ -16,7 +17,8 @@ from harness.store import read_history
 
 _PEER_MODELS = {"register": "cas-register", "mutex": "mutex"}
 """For each family of built-in models whose recordings can be converted, the model of the peers."""
-_NIL = -1
+_INITIAL = -1
+"""The number of the value that the registers of the peers have at first."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,20 +46,21 @@ def recording(path: Path, model: str | None) -> Recording:
 def write_for_peers(source: Recording, path: Path) -> None:
     """Writes the operations that prove something as JSON, with numbers for keys and values."""
     model = parse_model(source.model)
-    numbers = defaultdict[Value, int](count().__next__, {None: _NIL})
+    numbers = defaultdict[Value, int](count().__next__, {cast("Value", model.init): _INITIAL})
 
-    def numbered(operation: Operation) -> Operation:
-        call = operation.call
-        value: Value = numbers[call.value]
-        if call.f == "cas" and isinstance(call.value, tuple):
-            value = tuple(numbers[it] for it in call.value)
+    def numbered(operation: Operation, action: Action) -> Operation:
+        value: Value = numbers[action.value]
+        if action.f == "cas" and isinstance(action.value, tuple):
+            value = tuple(numbers[it] for it in action.value)
         return replace(
             operation,
             process=operation.index,  # The peers match answers to calls by their processes.
-            call=Call(call.f, numbers[call.key], value),
-            result=numbers[operation.result] if call.f == "read" else None,
+            call=Call(action.f, numbers[operation.call.key], value),
+            outcome=action.outcome,
+            result=numbers[action.result] if action.f == "read" else None,
             error=MISMATCH if operation.outcome is Outcome.FAIL else None,
         )
 
     operations = read_history(source.path).history.operations
-    WRITERS["json"](History([numbered(it) for it in operations if model.action(it)]), path)
+    kept = [numbered(it, action) for it in operations if (action := model.action(it))]
+    WRITERS["json"](History(kept), path)

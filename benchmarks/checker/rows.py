@@ -53,7 +53,7 @@ class Row:
 
     ``verdict`` is the API with its defaults, and ``explained`` includes the explanation. They are
     the same measurement if the history passes, and for transactions. For a recording, the verdict
-    of the API is the ``expected`` one.
+    of the API is the ``expected`` one. ``decoding_s`` is the time of ``json`` for the same file.
     """
 
     sample: Sample | Recording
@@ -62,6 +62,7 @@ class Row:
     explained: Measured
     command: Measured | None
     peers: Mapping[str, Measured]
+    decoding_s: float | None = None
 
     @property
     def name(self) -> str:
@@ -100,7 +101,9 @@ def measure_rows(samples: Iterable[Sample], setup: Setup) -> Iterator[Row]:
                 )
                 for name, peer in peers.items()
             }
-            yield Row(sample, expected, *ours, theirs)
+            is_json = setup.command and setup.format != "edn"
+            decoding_s = measure.decoding(path_for(setup.format)) if is_json else None
+            yield Row(sample, expected, *ours, theirs, decoding_s)
 
 
 def measure_recordings(paths: Iterable[Path], model: str | None, setup: Setup) -> Iterator[Row]:

@@ -8,7 +8,7 @@ from statistics import median
 from benchmarks.checker.measure import PEERS, Measured
 from benchmarks.checker.rows import Row
 
-_HEADS = ("history", "API s", "explained s", "command s", "command MB")
+_HEADS = ("history", "API s", "explained s", "command s", "command MB", "command ÷ json")
 
 
 def head(peers: Iterable[str]) -> str:
@@ -22,6 +22,9 @@ def line(row: Row, peers: Iterable[str]) -> str:
     explained = None if row.explained is row.verdict else row.explained
     cells = [row.name, _seconds(row.verdict), _seconds(explained), _seconds(row.command)]
     cells.append(f"{row.command.peak_bytes / 1e6:,.0f}" if row.command else "")
+    cells.append(
+        f"{row.command.seconds / row.decoding_s:.1f}" if row.command and row.decoding_s else ""
+    )
     for name in peers:
         theirs = row.peers.get(name)
         cells.append(_seconds(theirs))

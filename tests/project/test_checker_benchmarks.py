@@ -13,6 +13,7 @@ from benchmarks.checker.__main__ import main
 from benchmarks.checker.families import FAMILIES, Sample
 from benchmarks.checker.files import SUFFIXES, WRITERS
 from benchmarks.checker.measure import PORCUPINE, Measured
+from benchmarks.checker.recordings import recording, write_for_peers
 from benchmarks.checker.rows import Row
 from harness.core.operations import History
 from harness.core.verdict import Verdict
@@ -83,3 +84,19 @@ def test_a_folder_is_not_a_peer(tmp_path: Path, capsys: pytest.CaptureFixture[st
     with pytest.raises(SystemExit):
         main(["--porcupine", str(tmp_path)])
     assert "is not a program" in capsys.readouterr().err
+
+
+def test_a_peer_gets_a_recording_with_the_same_verdict(tmp_path: Path) -> None:
+    recorded, converted = tmp_path / "history.jsonl", tmp_path / "converted.jsonl"
+    verdicts = []
+    for history in small("keys").histories():
+        named = [
+            replace(it, call=replace(it.call, key=f"k{it.call.key}")) for it in history.operations
+        ]
+        WRITERS["own"](History(named), recorded)
+        write_for_peers(recording(recorded, "cas-register"), converted)
+        assert {type(it.call.key) for it in read_history(converted).history.operations} == {int}
+        verdicts.append(
+            measure.api(converted, "cas-register:initial=-1", 60, explain=False).verdict
+        )
+    assert verdicts == [Verdict.VALID, Verdict.INVALID]
