@@ -7,7 +7,6 @@ programs reduce each other's budgets. While the reserve is free, only the kernel
 from __future__ import annotations
 
 import asyncio
-import itertools
 import os
 import re
 from collections.abc import Callable, Collection, Iterable, Iterator
@@ -17,8 +16,10 @@ from pathlib import Path
 from typing import NamedTuple
 
 POLL_S = 0.2
-MARKING_POLLS = 10
-"""How many polls pass between two searches for new processes."""
+MARKING_S = 2.0
+"""The time between two searches for new processes, and the longest time between two polls."""
+FASTEST_GROWTH = 10 << 30
+"""Bytes per second. Polls are rare while even such a server could not reach the reserve."""
 RESERVE_SHARE, LARGEST_RESERVE = 0.1, 2 << 30
 _OF_PROCESS = ("RssAnon", "VmSwap", "VmPTE")
 _OF_GROUP = {
@@ -88,10 +89,11 @@ async def guard(budget: Budget, find: Callable[[], Collection[int]]) -> None:
     Raises:
         OverBudget: they use too much. The caller must stop them.
     """
-    memory = Memory()
-    for poll in itertools.count():
-        if poll % MARKING_POLLS == 0:
+    memory, unmarked_s = Memory(), MARKING_S
+    while True:
+        if unmarked_s >= MARKING_S:
             expose(find())
+            unmarked_s = 0.0
         free = memory.free()
         if free < budget.reserve and (used := used_by(find(), budget.foreign)) > budget.granted:
             raise OverBudget(
@@ -99,7 +101,9 @@ async def guard(budget: Budget, find: Callable[[], Collection[int]]) -> None:
                 f"{used >> 20:,} MiB of memory, and only {free >> 20:,} MiB were left. Look for a "
                 "server that grows without end, use fewer nodes or jobs, or free some memory."
             )
-        await asyncio.sleep(POLL_S)
+        pause_s = max(POLL_S, min((free - budget.reserve) / FASTEST_GROWTH, MARKING_S - unmarked_s))
+        unmarked_s += pause_s
+        await asyncio.sleep(pause_s)
 
 
 def expose(pids: Iterable[int]) -> None:

@@ -30,7 +30,7 @@ LOOPBACK = "127.0.0.1"
 CONNECT_S = 30.0
 CALM_S = 0.1
 """How often the ports are checked while all are served, unless a connection fails."""
-IDLE_S = 0.5
+IDLE_S = 2.0
 """How often they are checked while only the kernel forwards connections."""
 
 Connect: TypeAlias = Callable[[str, int, float], Awaitable[tcp_proxy.Streams]]

@@ -6,7 +6,6 @@ made the disk of this node fail.
 
 from __future__ import annotations
 
-import asyncio
 import json
 import math
 import time
@@ -28,6 +27,7 @@ from harness.core.server_assertions import (
     UNREACHABLE,
     VARIABLE,
 )
+from harness.core.util.file_changes import FileWatch
 from harness.core.values import Value, freeze
 from harness.core.verdict import IDLE, REMARK, UNJUDGED, Anomaly, CheckResult, Verdict
 from harness.engine.assertions.gaps import Gap, complaint_in, figures_of
@@ -93,24 +93,23 @@ class Assertions:
                 self._nodes[node].file.empty()
             return {VARIABLE: f"{cluster.place(node).home}/{ASSERTIONS_FILE}"}
 
-        timer: asyncio.TimerHandle
-
-        def poll() -> None:
-            nonlocal timer
-            timer = asyncio.get_running_loop().call_later(POLL_S, poll)
-            for node in self._nodes:
+        def read_next() -> bool:
+            """Returns whether more may be left."""
+            unread = [node for node, own in self._nodes.items() if own.file.unread_bytes]
+            for node in unread:
                 self._read(node)
+            return bool(unread)
 
         for node in cluster.nodes:
             self._nodes[node] = _Node(ReportFile(cluster.home(node) / ASSERTIONS_FILE))
             self._gaps[node] = self._nodes[node].file.gaps
             self._logs[node] = cluster.home(node) / "log.txt"
         processes.before_start = before_start
-        timer = asyncio.get_running_loop().call_later(POLL_S, poll)
+        watch = FileWatch(map(cluster.home, cluster.nodes), read_next, POLL_S)
         try:
             yield
         finally:
-            timer.cancel()
+            watch.close()
             for node in [*self._nodes]:
                 self._read_all(node)
                 ended = self._nodes.pop(node)

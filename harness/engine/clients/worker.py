@@ -360,6 +360,9 @@ class Worker:
             if due_s - now_s > NAP_S:
                 await asyncio.sleep(NAP_S)
                 continue
+            if self.route and self.is_avoided(self.node):  # It need not wake up for its slot, too.
+                pause_s = await self._pause(pause_s)
+                continue
             call: Call | None = None
             if self.route and due_s <= now_s:
                 if not self._has_waited:  # Other tasks need a turn, even if clients never wait.
@@ -371,8 +374,7 @@ class Worker:
                 self._used_s = due_s + 1e-6
             is_idle = self.only_reads(self.node)
             if self.is_avoided(self.node) or (is_idle and self._last_read is None):
-                await asyncio.sleep(pause_s)
-                pause_s = min(NAP_S, 1.3 * pause_s) if self.route else pause_s
+                pause_s = await self._pause(pause_s)
                 continue
             call = call or (self._last_read if is_idle else self.workload.next(self.thread))
             if call is None:
@@ -384,6 +386,11 @@ class Worker:
                 self.burst(node, extra)
             return node, call
         return None
+
+    async def _pause(self, pause_s: float) -> float:
+        """Returns the length of the next pause."""
+        await asyncio.sleep(pause_s)
+        return min(NAP_S, 1.3 * pause_s) if self.route else pause_s
 
     def _is_taken(self, node: str) -> bool:
         return self.is_avoided(node) or (node in self._sessions and self._sessions[node].busy)

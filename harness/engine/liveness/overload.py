@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import asyncio
+import itertools
 import os
 import re
 from collections import deque
 from contextlib import suppress
+from io import FileIO
 from pathlib import Path
 
 from harness.analysis.overload import Starvation
@@ -22,6 +24,8 @@ BLOCKED_SHARE = 0.8
 TASKS_PER_CORE = 8
 KILL_TICKS = 12
 """An exit may be noticed this many ticks after the kernel has killed the server or its child."""
+TICKS_PER_COUNT = 4
+"""The kills are counted only at every such tick, because the kernel's table is long."""
 
 
 class MachineWatch:
@@ -29,14 +33,15 @@ class MachineWatch:
 
     def __init__(self) -> None:
         self._periods: list[Overload] = []
-        self._kills = deque[int](maxlen=KILL_TICKS)
+        self._kills = deque[int](maxlen=KILL_TICKS // TICKS_PER_COUNT + 1)
         self.starvation = Starvation(self._periods)
 
     async def run(self, journal: Journal) -> None:
         """Measures until it is cancelled."""
         since, blocked_before = journal.now(), blocked_ns()
-        while True:
-            self._kills.append(_memory_kills())
+        for tick in itertools.count():
+            if tick % TICKS_PER_COUNT == 0:
+                self._kills.append(_memory_kills())
             await asyncio.sleep(TICK_NS / SECOND)
             now, blocked = journal.now(), blocked_ns()
             if (
@@ -72,6 +77,7 @@ def _runnable_tasks() -> int:
 
 def _word(path: str, place: int) -> str:
     try:
-        return Path(path).read_text().split()[place]
+        with FileIO(path) as file:  # A run asks often, and pathlib is slow.
+            return file.readall().decode().split()[place]
     except (OSError, IndexError):
         return "0"

@@ -26,6 +26,7 @@ from harness.core.cluster.views import view_of
 from harness.core.errors import HarnessError
 from harness.core.events import RunEvent, StepTaken, Subscriber
 from harness.core.service_events import ServerExit
+from harness.core.util.file_changes import FileWatch
 from harness.core.util.tasks import shielded
 from harness.engine.liveness.exits import Exits
 from harness.engine.liveness.repairs import Repairs
@@ -216,7 +217,6 @@ def timing_logs(homes: Sequence[Path]) -> Iterator[Subscriber]:
     The subscriber also looks at the end of each step of a walk, so that lines stay in their step.
     """
     times: dict[Path, dict[int, int]] = {home / "log.txt": {} for home in homes}
-    timer: asyncio.TimerHandle
 
     def note_sizes() -> None:
         for log, sizes in times.items():
@@ -226,16 +226,11 @@ def timing_logs(homes: Sequence[Path]) -> Iterator[Subscriber]:
         if isinstance(event, StepTaken):
             note_sizes()
 
-    def look() -> None:
-        nonlocal timer
-        note_sizes()
-        timer = asyncio.get_running_loop().call_later(LOG_POLL_S, look)
-
-    timer = asyncio.get_running_loop().call_later(LOG_POLL_S, look)
+    watch = FileWatch(homes, note_sizes, LOG_POLL_S)
     try:
         yield after_step
     finally:
-        timer.cancel()
+        watch.close()
         note_sizes()
         for log, sizes in times.items():
             save_times(log.parent, sizes)

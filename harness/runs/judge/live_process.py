@@ -33,9 +33,6 @@ LIMITS = Limits(time_s=5.0, memory_bytes=512 << 20)
 NICE = 10
 """The nice value of the process, so that the nodes and the clients have a higher priority."""
 
-READ_S = 0.05
-"""Seconds between two reads of the history."""
-
 LOOK_S = 0.25
 SHARE = 4
 """How often the live check searches for a violation.
@@ -73,7 +70,7 @@ def follow(history: Path, model: Model | str, level: str = "") -> None:
     due = 0.0
     changed = False
     with history.open("rb") as file:
-        while not select.select([sys.stdin], [], [], READ_S)[0]:
+        while not select.select([sys.stdin], [], [], LOOK_S)[0]:
             for event in tail.read(file.read()):
                 search.feed(event)
                 changed = True
