@@ -229,7 +229,10 @@ def _with_all_keys(
     if model.initial_states is not None:  # Such a search does not stop.
         return [*first]
     known = {it.key: it for it in first if it.culprit}
-    judged = judge_all(history, model, Budget(explaining(limits)), engine)
+    try:
+        judged = judge_all(history, model, Budget(explaining(limits)), engine)
+    except UsageError:  # The model cannot read another object. The violation stands.
+        return [*first]
     return [known.get(it.key, it) if it.limit else it for it in judged]
 
 
