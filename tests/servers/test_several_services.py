@@ -76,7 +76,7 @@ def test_the_entry_is_found_and_stored(tmp_path):
     with load_until(lambda calls: len({call.node for call in calls}) > 1):
         record = run(tmp_path, services=SERVICES, runtime="netns", time_limit=0.5)
     assert {call.node for call in record.history.operations} == {"api1", "api2"}
-    assert json.loads((record.folder / "plan.json").read_text())["version"] == 4
+    assert json.loads((record.folder / "plan.json").read_text())["version"] == 5
     ports = {service.name: service.ports for service in record.plan.spec.services}
     assert ports == {"other": (8000,), "api": (8000,), "db": (9000,), "worker": ()}
     again = prepare_again(plan_of(record)).plan

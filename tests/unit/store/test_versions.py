@@ -67,7 +67,7 @@ def test_a_wrong_version_is_refused(version: object, tmp_path: Path) -> None:
 
 
 def test_a_plan_has_a_version_that_earlier_releases_refuse(tmp_path):
-    assert json.loads((run_folder(tmp_path) / "plan.json").read_text())["version"] == 4
+    assert json.loads((run_folder(tmp_path) / "plan.json").read_text())["version"] == 5
 
 
 def test_a_plan_from_before_sql_variety_has_plain_statements(tmp_path):
