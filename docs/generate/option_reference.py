@@ -68,7 +68,8 @@ error |
 | `not_shown` | the parts of the report that are missing |
 
 For `harness bisect --json`, the fields are `exit_code`, `suspects`, `confidence` and `commits`. \
-A suite also has `checklist`. With `--dry-run`, each entry of `runs` has `command`, `nodes`, \
+A suite also has `checklist` and `outages`. \
+With `--dry-run`, each entry of `runs` has `command`, `nodes`, \
 `faults` and `checks`."""
 
 

@@ -202,6 +202,11 @@ class FaultRecord:
         return NO_DATA in self.bit.figures
 
     @property
+    def effective_kind(self) -> str:
+        """The kind of the fault. A power loss without files counts as a kill."""
+        return "kill" if self.only_killed else self.kind
+
+    @property
     def had_any_effect(self) -> bool:
         """Whether the fault took effect at least in part. Verdicts need :attr:`took_effect`."""
         return self.bit.holds or self.only_killed

@@ -170,6 +170,7 @@ class Doubt:
         accepted: the user's reason, if the doubt is accepted.
         is_question: whether the system has not shown what it owes, so that the user must state
             what it promises.
+        answers: for a question, each possible answer and its line of ``harness.toml``.
     """
 
     kind: Sign
@@ -182,6 +183,7 @@ class Doubt:
     id: str = ""
     accepted: str = ""
     is_question: bool = False
+    answers: tuple[tuple[str, str], ...] = field(default=(), repr=False)
 
     def __str__(self) -> str:
         return f"{self.sentence} {self.next_step}".rstrip()

@@ -35,7 +35,7 @@ from harness.core.run import RunRecord
 from harness.core.server_assertions import satisfied
 from harness.core.traits import WorkloadTraits
 from harness.core.verdict import REPAIRS, Doubt, ExitCode, Sign, Verdict, gravest
-from harness.core.walks import LIKE, STORY, tallies_of
+from harness.core.walks import STORY, as_ordinary, tallies_of
 from harness.debug.shrink.shrink import Trials, first_failure, search
 from harness.debug.wanted import first_violation, violations, worst_violation
 from harness.engine import PreparedRun
@@ -48,6 +48,7 @@ from harness.runs.judge.adequacy import MIN_WRITES
 from harness.runs.plan.prepare import prepare
 from harness.runs.plan.workload import workload_kind
 from harness.runs.triage.steps import SERIES, triage
+from harness.runs.versions import versions
 from harness.series.starts import Start, ignores_time_limit
 from harness.store import is_run_folder, load_run
 from harness.store.full_disk import reporting_full_disk
@@ -55,6 +56,7 @@ from harness.store.results import pack
 from harness.suite_results.accepted import NOTHING, Accepted, with_id
 from harness.suite_results.campaign import RunSummary
 from harness.suite_results.checklist import counts_of, learnt_in
+from harness.suite_results.figures import RunFigures, figures_of
 
 _WITHOUT_VERDICT = ExitCode.INTERRUPTED, ExitCode.INADEQUATE, ExitCode.UNKNOWN
 STOP_S = 0.3
@@ -138,7 +140,7 @@ def effective_faults(faults: Sequence[FaultRecord]) -> tuple[str, ...]:
     A power loss without files counts as a kill.
     """
     return tuple(
-        "kill" if fault.only_killed else str(fault.resolved.get(LIKE, fault.kind))
+        as_ordinary(fault).effective_kind
         for fault in faults
         if fault.had_any_effect and STORY not in fault.took_effect.figures
     )
@@ -164,6 +166,14 @@ def _visits(record: RunRecord) -> dict[str, Counter[str]]:
     visits[CHECKLIST] = counts_of(record, failed_ns, overwrites=overwrites)
     visits[ASSERTION] = Counter(satisfied(record.results))
     return {kind: counts for kind, counts in visits.items() if counts}
+
+
+def _figures(record: RunRecord) -> RunFigures:
+    assert record.plan
+    own = versions()
+    programs = {name: number for name, number in record.plan.versions.items() if name not in own}
+    figures = replace(figures_of(record), versions=programs)
+    return public(figures, redactor_for(record.plan.spec, record.secrets))
 
 
 def in_suite(record: RunRecord, defect: Defect) -> Defect:
@@ -345,7 +355,8 @@ class SuiteJob(Job):
     def complete(self, record: RunRecord, tried: RunSummary) -> RunSummary:
         """Adds the run's folder, its cause and its necessary faults, if the run failed.
 
-        The folder of a run that passed is removed, so its sentence gets the level that it kept.
+        The folder of a run that passed is usually removed, so its sentence gets the level that it
+        kept. On real nodes, the suite may keep it for an outage.
         """
         if tried.interrupted:
             return tried
@@ -365,7 +376,8 @@ class SuiteJob(Job):
             for result in record.results
         )
         tally = next(iter(tallies_of(record.faults)), None)
-        tried = replace(tried, diskless=diskless, checks=checks, tally=tally)
+        figures = _figures(record) if record.plan else None
+        tried = replace(tried, diskless=diskless, checks=checks, tally=tally, figures=figures)
         if {tried.exit_code, tried.otherwise} & {ExitCode.VALID, ExitCode.VIOLATION}:
             tried = replace(tried, points=_visits(record))
         elif learnt := learnt_in(record):
@@ -373,6 +385,8 @@ class SuiteJob(Job):
         if tried.exit_code is ExitCode.VALID:
             kept = (it.reason for it in record.results if it.checker in ISOLATION_LEVELS)
             levels = (f" Isolation: {it}." for it in kept)
+            if figures and figures.outages and not figures.simulated:
+                tried = replace(tried, packed=pack(record.folder))
             return replace(tried, sentence=tried.sentence + "".join(levels))
         shape = "" if tried.is_accepted else self._needed_faults(record, tried)
         if not (record.ending.defects or record.ending.doubts):

@@ -16,9 +16,9 @@ from harness.core.plan import RunSpec
 from harness.core.util.signals import uninterrupted, upon_ctrl_c
 from harness.core.verdict import ExitCode, worst_exit
 from harness.debug.repeats import note_suite
+from harness.reports.exports.brief import Brief
 from harness.reports.model import JUNIT_FILE
-from harness.reports.terminal.suite_screen import Summary
-from harness.runs.judge.verdict import FAILS_A_SUITE, of_suite
+from harness.runs.judge.verdict import FAILS_A_SUITE
 from harness.runs.setup.tested_code import code_now, images_now
 from harness.series import suite_advice as advice
 from harness.series.choice.explorer import Explorer
@@ -33,7 +33,7 @@ from harness.store.accepted import accepted_for
 from harness.store.latest import OTHER_OUT
 from harness.store.results import Results
 from harness.suite_results.accepted import Accepted
-from harness.suite_results.campaign import Combination, Suite
+from harness.suite_results.campaign import Combination, Suite, of_suite
 
 DEFAULT_BUDGET_S = 120.0
 
@@ -88,7 +88,7 @@ def whole_suite(
     options: SuiteOptions,
     say: Callable[..., None],
     new_meter: Callable[[int | None, float], Progress],
-) -> Iterator[Summary]:
+) -> Iterator[Brief]:
     """Makes a suite, and yields its summary. A Ctrl-C cannot interrupt the block.
 
     ``say`` prints lines. ``new_meter`` gets the number of runs, if it is known, and the end of the
@@ -136,15 +136,18 @@ def whole_suite(
             signals.enter_context(uninterrupted())
             found = _with_absent(results.suite(number), accepted)
         note_suite(found, out)
-        unwritten = outputs.publish(found)
-        if full_disk := log.full_disk or unwritten:
-            how = worst_exit([how, ExitCode.ENVIRONMENT])
-        code = worst_exit([how, of_suite(found, options.fail_on)])
-        needed_s = advice.needed_s(found, missing, budget)
-        obstacle = advice.obstacle(found, out, how, full_disk, needed_s)
-        if code is ExitCode.VALID:  # More time would only bring more partitions.
-            obstacle = obstacle or few_faults
-        yield Summary(found, out, code, obstacle, 0, explorer.next_budget_s if explorer else 0)
+
+        def brief_with(full_disk: str) -> Brief:
+            ended = worst_exit([how, ExitCode.ENVIRONMENT]) if full_disk else how
+            code = worst_exit([ended, of_suite(found, options.fail_on)])
+            needed_s = advice.needed_s(found, missing, budget)
+            obstacle = advice.obstacle(found, out, ended, full_disk, needed_s)
+            if code is ExitCode.VALID:  # More time would only bring more partitions.
+                obstacle = obstacle or few_faults
+            return Brief(found, out, code, obstacle, explorer.next_budget_s if explorer else 0)
+
+        unwritten = outputs.publish(brief_with(log.full_disk))
+        yield brief_with(log.full_disk or unwritten)
 
 
 def _begin(

@@ -57,7 +57,7 @@ def obstacle(found: Suite, out: Path, how: ExitCode, full_disk: str, budget_s: f
     if how is ExitCode.VIOLATION:
         return "--fail-fast ended the suite. To continue, repeat the command with --resume."
     if how is ExitCode.UNKNOWN:
-        return "The suite ended at this question. Answer it in harness.toml, and start it again."
+        return "The suite ended at this question. Start it again after your answer."
     if how is ExitCode.INTERRUPTED:
         return "Interrupted. To continue, repeat the command with --resume."
     return ""

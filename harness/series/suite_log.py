@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shutil
 from collections import Counter
 from collections.abc import Hashable, Iterable, Mapping, Sequence
 from contextlib import suppress
@@ -168,6 +169,9 @@ class SuiteLog:
         except DiskFull as error:
             self.note_full_disk(error.path)
             self._waiting.append((run, number))
+        else:
+            with suppress(DiskFull):  # The verdict does not need these folders.
+                self._keep_worst_outages(whole, number)
         for kind in run.points.keys() - {*OF_SERVERS}:
             self._count(run.spec, run.points[kind])
         if family_of(whole.symptom) == Family.OUTAGE:
@@ -242,8 +246,29 @@ class SuiteLog:
 
     def _keep_folder(self, run: RunSummary, number: int) -> Path | None:
         """Writes the folder of a failed run, unless enough are kept. May raise DiskFull."""
-        if not run.packed or self.results.kept(self.number, run) >= self.keep:
+        has_failed = run.word != RunOutcome.PASSED.word
+        if not (has_failed and run.packed) or self.results.kept(self.number, run) >= self.keep:
             return None
+        return self._unpack(run, number)
+
+    def _keep_worst_outages(self, run: RunSummary, number: int) -> None:
+        """Keeps a stored run while it has the longest outage of a kind of fault.
+
+        A simulated run needs no folder, because its seed repeats it.
+        """
+        figures = run.figures
+        if not (self.keep and run.packed and figures and figures.outages) or figures.simulated:
+            return
+        worst = (row.run for row in self.results.outages(self.number) if row.run)
+        unkept = {(one.combination, one.seed) for one in worst if not one.folder}
+        if (number, run.spec.seed) in unkept:
+            self.results.keep_for_outage(number, run.spec.seed, self._unpack(run, number))
+        for folder in self.results.release_outdone(self.number):
+            shutil.rmtree(folder, ignore_errors=True)
+            with suppress(OSError):  # It may have other runs.
+                folder.parent.rmdir()
+
+    def _unpack(self, run: RunSummary, number: int) -> Path:
         folder = self.results.place(number, run.spec)
         with reporting_full_disk(folder):
             unpack(run.packed, folder)

@@ -13,8 +13,9 @@ from threading import Lock
 from harness.core.errors import DiskFull, HarnessError, UsageError
 from harness.core.outputs import replace_report
 from harness.core.results.seals import sealed
-from harness.reports.exports import suites
+from harness.reports.exports import suite_files, suites
 from harness.reports.exports.annotations import emit
+from harness.reports.exports.brief import Brief
 from harness.reports.model import JUNIT_FILE
 from harness.reports.pages import index
 from harness.store import list_run, list_runs, load_run
@@ -22,29 +23,29 @@ from harness.store.full_disk import reporting_full_disk
 from harness.store.layout import PLAN
 from harness.store.results import Results, is_written
 from harness.store.suite_files import UNDER_WAY
-from harness.suite_results.campaign import Failure, Suite
+from harness.suite_results.campaign import Failure
 
 INDEX_FILE = "index.html"
 
 
-def index_of(out: Path, suite: Suite | None = None) -> index.Index:
+def index_of(out: Path, brief: Brief | None = None) -> index.Index:
     """Collects the data for the overview of a folder of runs. By default, reads its last suite."""
     under_way = [list_run(path.parent) for path in out.glob(f"{UNDER_WAY}/*/*/*/{PLAN}")]
     runs = [it for it in under_way if it.word == "running"]
     runs += list_runs(out, index.NEWEST)
-    if suite is not None:
-        return index.Index(runs, suite)
+    if brief is not None:
+        return index.Index(runs, brief)
     with suppress(UsageError), closing(Results(out)) as results:
         number = results.last()
         if number is not None:
-            return index.Index(runs, results.suite(number), is_written(out))
+            return index.Index(runs, Brief.stored(results.suite(number), out), is_written(out))
     return index.Index(runs)
 
 
-def write_index(out: Path, suite: Suite | None = None) -> Path:
+def write_index(out: Path, brief: Brief | None = None) -> Path:
     """Writes the overview as a file that works offline."""
     path = out / INDEX_FILE
-    replace_report(path, sealed(index.render(index_of(out, suite), out)))
+    replace_report(path, sealed(index.render(index_of(out, brief), out)))
     return path
 
 
@@ -70,24 +71,24 @@ class SuiteOutputs:
         with self._lock, suppress(HarnessError, OSError):
             if not self._is_final:
                 with closing(Results(self.out)) as results:
-                    self._publish(results.suite(number))
+                    self._publish(Brief.stored(results.suite(number), self.out))
 
-    def publish(self, found: Suite) -> str:
+    def publish(self, brief: Brief) -> str:
         """Publishes the final results. Returns the path of a file that did not fit on the disk."""
         with self._lock:
             self._is_final = True
-            return self._publish(found)
+            return self._publish(brief)
 
-    def _publish(self, found: Suite) -> str:
-        unwritten = self._write_files(found)
-        self._emit(found)
+    def _publish(self, brief: Brief) -> str:
+        unwritten = self._write_files(brief)
+        self._emit(brief)
         return unwritten
 
-    def _write_files(self, found: Suite) -> str:
+    def _write_files(self, brief: Brief) -> str:
         out, junit = self.out, self.out / JUNIT_FILE
         writers: dict[Path, Callable[[], object]] = {
-            junit: lambda: replace_report(junit, sealed(suites.to_junit(found, self.failing, out))),
-            out / INDEX_FILE: lambda: write_index(out, found),
+            junit: lambda: replace_report(junit, sealed(suite_files.to_junit(brief, self.failing))),
+            out / INDEX_FILE: lambda: write_index(out, brief),
         }
         unwritten = ""
         for path, write in writers.items():
@@ -101,16 +102,18 @@ class SuiteOutputs:
                 path.unlink(missing_ok=True)  # It would show the results of an earlier suite.
         return unwritten
 
-    def _emit(self, found: Suite) -> None:
+    def _emit(self, brief: Brief) -> None:
         """A job's log and summary only grow, so a later call adds only the new failures."""
+        found = brief.suite
         new = [one for one in found.failures if _name(one) not in (self._emitted or ())]
         if new or self._emitted is None:
             kept = [load_run(self.out / one.first.folder) for one in new if one.first.folder]
-            head = suites.to_markdown(found, self.out)
+            head = suite_files.to_markdown(brief)
             emit(kept, sys.stdout, os.environ, head, suites.notices(found))
             self._emitted = {*map(_name, found.failures)}
 
 
 def _name(failure: Failure) -> str:
     """Stays the same when the failure gets further runs."""
-    return f"{failure.system} {failure.defect.id if failure.defect else suites.title(failure)}"
+    defect = failure.defect or failure.doubt
+    return f"{failure.system} {defect.id if defect else failure.word}"

@@ -34,7 +34,7 @@ from harness.core.errors import DiskFull, EnvironmentFailure, FormatError, Usage
 from harness.core.modes import mode_of
 from harness.core.plan import RunSpec
 from harness.core.points import LONE_START, OF_STATES
-from harness.core.results.outcome import ACCEPTED, RunOutcome
+from harness.core.results.outcome import RunOutcome
 from harness.core.results.settings import HIDDEN
 from harness.core.results.stored_formats import STORED
 from harness.core.util.files import PRIVATE, READ_BY_OTHERS, replace_file
@@ -42,6 +42,14 @@ from harness.privacy.public import has_secret, public, public_spec, redactor_for
 from harness.store.checklists import CHECKLISTS, checklist, set_checklist
 from harness.store.codec import parse, to_json
 from harness.store.failures import RUNS, failures, has_old_secrets, spec_of, tested_of
+from harness.store.figures import (
+    FIGURES,
+    add_figures,
+    measured,
+    measured_before,
+    release_folders,
+    set_folder,
+)
 from harness.store.findings import FINDINGS, accepted_findings, add_findings, kept
 from harness.store.full_disk import reporting_full_disk, reserve
 from harness.store.promises import PROMISES, add_promises, promises
@@ -57,6 +65,7 @@ from harness.store.suite_files import (
 from harness.store.upgrade.names import IN_SPEC
 from harness.store.upgrade.results import convert
 from harness.suite_results.campaign import (
+    WITH_VERDICT,
     Combination,
     Covered,
     Example,
@@ -65,6 +74,7 @@ from harness.suite_results.campaign import (
     Share,
     Suite,
 )
+from harness.suite_results.figures import Outages, outages_by_fault
 from harness.suite_results.novelty import Tested
 from harness.suite_results.subject import Subject
 from harness.suite_results.turns import Turn
@@ -464,9 +474,25 @@ class Results:
         if not self._db.execute(query, row).rowcount:
             return
         add_promises(self._db, combination, tried)
+        add_figures(self._db, combination, tried)
         add_findings(self._db, combination, tried, str(row["folder"]))
         if tried.points:
             self._add_points(combination, tried)
+
+    def outages(self, suite: int) -> list[Outages]:
+        """The outages of a suite so far."""
+        return outages_by_fault(measured(self._db, suite))
+
+    @_transaction
+    def keep_for_outage(self, combination: int, seed: int, folder: Path) -> None:
+        """Notes the folder of a stored run that is kept only for its outage."""
+        set_folder(self._db, combination, seed, str(folder.relative_to(self._out)))
+
+    @_transaction
+    def release_outdone(self, suite: int) -> list[Path]:
+        """Forgets and returns those of these folders that no longer have a worst case."""
+        needed = {row.run.folder for row in self.outages(suite) if row.run}
+        return [self._out / folder for folder in release_folders(self._db, suite, needed)]
 
     @_transaction
     def settle(self, combination: int, seed: int, word: str) -> None:
@@ -537,11 +563,13 @@ class Results:
         states = sum(int(total) for (total,) in totals)
         suite = replace(suite, checklist=checklist(self._db, number))
         suite = replace(suite, accepted=accepted_findings(self._db, number, combinations))
+        suite = replace(suite, measured=measured(self._db, number))
+        suite = replace(suite, measured_before=measured_before(self._db, number))
         return replace(suite, points=points, states=states, promises=promises(self._db, number))
 
     def _covered(self, suite: int, hints: str) -> Covered:
         query = f"select faults, operations {RUNS} where suite = ? and word in (?, ?, ?)"
-        rows = self._db.execute(query, (suite, "valid", "invalid", ACCEPTED)).fetchall()
+        rows = self._db.execute(query, (suite, *WITH_VERDICT)).fetchall()
         faults = Counter(it for names, _ in rows for it in names.split())
         return Covered(dict(faults.most_common()), sum(it for _, it in rows), hints.splitlines())
 
@@ -558,7 +586,7 @@ def _convert(db: sqlite3.Connection, version: int) -> None:
     with db:
         db.execute("begin immediate")
         convert(db, version)
-        tables = PROMISES, FINDINGS, CHECKLISTS, REDUCTIONS, SUBJECTS
+        tables = PROMISES, FINDINGS, CHECKLISTS, REDUCTIONS, SUBJECTS, FIGURES
         for statement in (*_SCHEMA.split(";"), *tables):
             db.execute(statement)
         db.execute(f"pragma user_version = {STORED[FILE].version}")

@@ -11,13 +11,17 @@ from statistics import median
 
 from harness.core.plan import RunSpec
 from harness.core.results.defects import Absent, Defect, doubt_as_finding
-from harness.core.results.outcome import ACCEPTED
+from harness.core.results.outcome import ACCEPTED, FAILED_TO_RUN, RunOutcome, decide
 from harness.core.results.reduction import Reduction
 from harness.core.run import Ending
-from harness.core.verdict import Doubt, ExitCode
+from harness.core.verdict import Doubt, ExitCode, worst_exit
 from harness.core.walks import Tally
 from harness.suite_results.checklist import Checklist
+from harness.suite_results.figures import Measured, Outages, RunFigures, outages_by_fault
 from harness.suite_results.novelty import Novelty, Origin, Tested
+
+WITH_VERDICT = RunOutcome.PASSED.word, RunOutcome.BROKEN.word, ACCEPTED
+"""The outcomes of conclusive runs."""
 
 Z95 = 1.959963984540054
 """The 97.5th percentile of the standard normal distribution, for two-sided 95 % intervals."""
@@ -69,6 +73,7 @@ class RunSummary:
         doubt: its first open doubt, unless a violation decides. Only suites determine it.
         lacks_writes: whether reads were served, and many writes have all failed.
         otherwise: the exit code of an undecided run without its doubts, if each check has run.
+        figures: what the run went through. Only suites determine them.
     """
 
     spec: RunSpec
@@ -107,6 +112,7 @@ class RunSummary:
     doubt: Doubt | None = field(default=None, kw_only=True)
     lacks_writes: bool = field(default=False, kw_only=True)
     otherwise: ExitCode | None = field(default=None, kw_only=True)
+    figures: RunFigures | None = field(default=None, kw_only=True)
 
     @property
     def accepted(self) -> tuple[Defect, ...]:
@@ -301,7 +307,7 @@ class Combination:
     @property
     def conclusive(self) -> int:
         """The number of runs with a verdict."""
-        return sum(self.words.get(word, 0) for word in ("valid", "invalid", ACCEPTED))
+        return sum(self.words.get(word, 0) for word in WITH_VERDICT)
 
     @property
     def tested(self) -> bool:
@@ -466,6 +472,20 @@ class Suite:
     absent: tuple[Absent, ...] = ()
     """The accepted findings that did not show. They are not stored."""
     checklist: Checklist = field(default_factory=Checklist)
+    measured: tuple[Measured, ...] = field(default=(), repr=False)
+    """The runs with their figures."""
+    measured_before: tuple[Measured, ...] = field(default=(), repr=False)
+    """Those of the last earlier suite that has tested one of the same systems."""
+
+    @property
+    def outages(self) -> list[Outages]:
+        """Those of all runs, also without a verdict, because an outage may be the reason."""
+        return outages_by_fault(self.measured)
+
+    @property
+    def conclusive(self) -> int:
+        """The number of runs with a verdict."""
+        return sum(made.conclusive for made in self.combinations)
 
     @property
     def is_conclusive(self) -> bool:
@@ -482,3 +502,16 @@ class Suite:
             return all(it.tested for it in self.combinations)
         with_faults = [it for it in self.combinations if it.spec.nemeses]
         return sum(2 * it.conclusive - it.done for it in with_faults or self.combinations) > 0
+
+
+def of_suite(suite: Suite, fail_on: Sequence[str]) -> ExitCode:
+    """The exit code of a suite. An inconclusive run does not count, unless ``fail_on`` names it."""
+    words = {word for made in suite.combinations for word in made.words}
+    outcome = decide(
+        violations=RunOutcome.BROKEN.word in words,
+        doubts=RunOutcome.UNDECIDED.word in words,
+        gaps=not suite.is_conclusive or words.intersection(fail_on),
+    )
+    return worst_exit(
+        [outcome.exit_code, *(it.exit_code for it in FAILED_TO_RUN if it.word in words)]
+    )

@@ -13,10 +13,10 @@ from dataclasses import dataclass, field
 
 from harness.core import checklist as rows
 from harness.core.modes import COPY_PROOF, mode_of_run
-from harness.core.results.crash_findings import CRASH_STATES
 from harness.core.run import RunRecord
 from harness.core.verdict import REPAIRS, ExitCode
 from harness.core.walks import Tally, tallies_of
+from harness.suite_results.figures import power_losses_of_search
 
 WITH_OVERWRITES = " with overwrites"
 """After the id of a row, it counts only the runs that overwrite and delete keys."""
@@ -61,9 +61,7 @@ def counts_of(record: RunRecord, failed_ns: int | None, *, overwrites: bool) -> 
     counts = learnt_in(record)
     for tally in tallies_of(record.faults):
         counts.update(_of_walk(tally, failed_ns))
-    for result in record.results if mode_of_run(record) is COPY_PROOF else ():
-        if result.checker == CRASH_STATES and isinstance(tried := result.figures["tried"], int):
-            counts[rows.ALL_LOSE_POWER] += tried
+    counts[rows.ALL_LOSE_POWER] += power_losses_of_search(record)
     for result in record.results:
         if isinstance(repairs := result.figures.get(REPAIRS), int):
             counts[rows.REPAIRED_STARTS] += repairs

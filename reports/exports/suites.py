@@ -1,27 +1,24 @@
-"""The summary of a suite as Markdown, JUnit XML and JSON data, and the words of all its views."""
+"""The words of all views of a suite, and its summary as JSON data."""
 
 from __future__ import annotations
 
 import shlex
-import textwrap
-import xml.etree.ElementTree as ET
 from collections import Counter
-from collections.abc import Collection, Iterator
+from collections.abc import Sequence
 from dataclasses import asdict, replace
-from datetime import datetime
 from pathlib import Path
 
 from harness.core.findings import finding
 from harness.core.modes import mode_of
 from harness.core.results.causes import PERHAPS, sentence_about
+from harness.core.results.defects import Defect
 from harness.core.results.finding_files import file_of
-from harness.core.results.outcome import ACCEPTED, RunOutcome
+from harness.core.results.outcome import FAILED_TO_RUN, RunOutcome
 from harness.core.results.reduction import Reduction
+from harness.core.units import MILLISECOND
 from harness.core.walks import SITUATION
 from harness.reports import findings, reduction
 from harness.reports.exports import checklist
-from harness.reports.exports.annotations import fenced, inline
-from harness.reports.exports.junit import add_case, document
 from harness.reports.model import ISSUE_FILE, REPORT_FILE
 from harness.reports.words import (
     cause_label,
@@ -37,7 +34,7 @@ from harness.reports.words import (
     spec_command,
     started,
 )
-from harness.suite_results.accepted import FILE, entries_for, system_of
+from harness.suite_results.accepted import entries_for, system_of
 from harness.suite_results.campaign import Combination, Example, Failure, Suite
 from harness.suite_results.novelty import Novelty, Tested
 
@@ -70,7 +67,31 @@ def left(suite: Suite) -> list[Combination]:
 
 def title(failure: Failure) -> str:
     """The name of a failure: its harm or its doubt, or else its outcome."""
-    return clean(failure.doubt.title if failure.doubt else failure.title or outcome(failure.word))
+    stored = failure.doubt.title if failure.doubt else failure.title
+    return plain_title(stored, quotation(failure)) or outcome(failure.word)
+
+
+def plain_title(stored: str, message: str) -> str:
+    """A stored title without the server's message, which views show as a quotation."""
+    return clean(stored).removesuffix(f" ({message})")
+
+
+def message_of(defect: Defect | None) -> str:
+    """What a server said when it died or panicked. Empty for other findings."""
+    if defect is None:
+        return ""
+    own = (seen.exit_message for seen in defect.sightings if seen.kind == defect.symptom)
+    return clean(defect.message or next(own, ""))
+
+
+def quotation(failure: Failure) -> str:
+    """The server's message that belongs below the title of a failure."""
+    return message_of(failure.defect or failure.doubt)
+
+
+def answers(failure: Failure) -> Sequence[tuple[str, str]]:
+    """For a question about the system's design, each answer with its line of harness.toml."""
+    return failure.doubt.answers if failure.doubt else ()
 
 
 def violations(suite: Suite) -> list[Failure]:
@@ -80,7 +101,8 @@ def violations(suite: Suite) -> list[Failure]:
 
 def one_line(failure: Failure) -> str:
     """A finding in the list with which each view of a suite begins."""
-    name = f" [{failure.defect.id}]" if failure.defect else ""
+    defect = failure.defect or failure.doubt
+    name = f" [{defect.id}]" if defect else ""
     return clean(
         f"{failure.system}: {title(failure)}{name}, in {counted(failure.share.found, 'run')}"
     )
@@ -117,8 +139,8 @@ def change(failure: Failure) -> str:
     if good is None or bad is None:
         return ""
     parts = []
-    if good.commit and bad.commit and _commit(good) != _commit(bad):
-        parts.append(f"last without it: {_commit(good)}, first with it: {_commit(bad)}")
+    if good.commit and bad.commit and commit_words(good) != commit_words(bad):
+        parts.append(f"last without it: {commit_words(good)}, first with it: {commit_words(bad)}")
     elif (good.changes, good.files) != (bad.changes, bad.files):
         parts.append("files have changed")
     if good.harness != bad.harness:
@@ -126,7 +148,8 @@ def change(failure: Failure) -> str:
     return clean("; ".join(parts))
 
 
-def _commit(tested: Tested) -> str:
+def commit_words(tested: Tested) -> str:
+    """The commit of some code, and whether the files differ from it."""
     return tested.commit[:SHORT] + (" with uncommitted changes" if tested.changes else "")
 
 
@@ -152,10 +175,28 @@ def is_failure(failure: Failure) -> bool:
 
 
 def why_inconclusive(suite: Suite) -> str:
-    """The reason why a suite that has chosen its runs is inconclusive."""
-    why = checklist.shortfall(suite) or "too few runs had a verdict"
-    parts = why if suite.combinations else "no run has ended", checklist.budget_advice(suite)
-    return ". ".join(filter(None, parts))
+    """The reason why a suite is inconclusive. Without any verdict, the checklist is no reason."""
+    if not any(made.done for made in suite.combinations):
+        why = "no run has ended"
+    elif not suite.conclusive:
+        why = "no run had a verdict"
+    elif suite.covered:
+        why = checklist.shortfall(suite) or "too few runs had a verdict"
+    else:
+        why = "a combination has no run with a verdict"
+    advice = "" if could_not_run(suite) else checklist.budget_advice(suite)
+    return ". ".join(filter(None, (why, advice)))
+
+
+def could_not_run(suite: Suite) -> bool:
+    """Whether the suite has made runs, and none of them got as far as a test."""
+    words = {word for made in suite.combinations for word in made.words}
+    return bool(words) and words <= {failed.word for failed in FAILED_TO_RUN}
+
+
+def checklist_lines(suite: Suite) -> list[checklist.Line]:
+    """The rows to show to people. They say nothing about a system that never started."""
+    return [] if could_not_run(suite) else checklist.lines(suite)
 
 
 def doubts(suite: Suite) -> list[Failure]:
@@ -170,6 +211,8 @@ def has_violation(suite: Suite) -> bool:
 
 def checklist_remarks(suite: Suite) -> list[str]:
     """The sentences that follow the rows of the checklist."""
+    if could_not_run(suite):
+        return []
     remarks = (
         checklist.copies_words(suite),
         checklist.repair_words(suite),
@@ -181,7 +224,7 @@ def checklist_remarks(suite: Suite) -> list[str]:
 def coverage(suite: Suite) -> dict[str, str]:
     """What a suite has tested, as rows of a table. They do not repeat what the user listed."""
     shares = [(kind, hit) for kind, hit in suite.points.items() if kind != SITUATION]
-    situations = suite.points[SITUATION].found if SITUATION in suite.points else 0
+    kinds = suite.points[SITUATION].found if SITUATION in suite.points else 0
     points = ", ".join(f"{count(hit.found)} of {counted(hit.tried, kind)}" for kind, hit in shares)
     if not (suite.covered and suite.combinations):
         return {"points": clean(points)} if points else {}
@@ -199,7 +242,7 @@ def coverage(suite: Suite) -> dict[str, str]:
         "nodes": runs_by("nodes"),
         "faults": faults or "none",
         "points": points,
-        "walks": f"{counted(situations, 'situation')} tried" if situations else "",
+        "walks": f"{counted(kinds, 'kind')} of step tried" if kinds else "",
         "states": f"{counted(suite.states, 'crash state')} tried" if suite.states else "",
         "operations": f"{count(suite.covered.operations)} successful",
     }
@@ -253,22 +296,22 @@ def outside(failure: Failure) -> str:
 
 
 def accept_command(failure: Failure, out: Path) -> str:
-    """The command that accepts a failure. Empty if it is no violation and no doubt."""
-    defect = failure.defect or failure.doubt
+    """The command that accepts a failure. A question needs an answer instead."""
+    defect = None if answers(failure) else failure.defect or failure.doubt
     return findings.accept_command(defect, out) if defect and failure.shown else ""
 
 
 def entries(failure: Failure) -> str:
     """What :func:`accept_command` would write, for a reader who does not have the runs."""
     system = system_of(failure.first.spec)
-    defect = failure.defect or failure.doubt
+    defect = None if answers(failure) else failure.defect or failure.doubt
     made = entries_for(system, defect, failure.shown, "TEXT") if defect else ()
     return "\n".join(entry.text() for entry in made)
 
 
 def absent(suite: Suite) -> list[str]:
     """A text for each accepted finding that did not show."""
-    runs = counted(sum(made.conclusive for made in suite.combinations), "conclusive run")
+    runs = counted(suite.conclusive, "conclusive run")
     return [findings.absent_words(one, runs) for one in suite.absent]
 
 
@@ -304,19 +347,6 @@ def report_of(example: Example, out: Path, name: str = REPORT_FILE) -> str:
     return path and path_words(out / path)
 
 
-def _details(failure: Failure, suite: Suite, out: Path) -> Iterator[str]:
-    texts = [headline(failure), *failure.first.evidence]
-    texts += [*steps(failure), cause(failure), *evidence(failure)]
-    yield from (f"  {text}" for text in texts if text)
-    rows = [*facts(failure, suite), ("bisect", bisect_command(failure, out))]
-    rows += [("scope", outside(failure)), ("accept", accept_command(failure, out))]
-    rows.append(("fixed?", confirm_command(failure, out)))
-    for name, example in examples(failure):
-        rows += [(name, command_for(failure, example, out)), ("report", report_of(example, out))]
-    rows.append(("to file", report_of(failure.first, out, ISSUE_FILE)))
-    yield from (f"  {name:<8} {text}" for name, text in rows if text)
-
-
 def command_for(failure: Failure, example: Example, out: Path) -> str:
     """The command that repeats an example of a failure. No options would give a reduced run."""
     if small_run(failure) and example is failure.first:
@@ -348,105 +378,6 @@ def examples(failure: Failure) -> list[tuple[str, Example]]:
     return found
 
 
-def to_markdown(suite: Suite, out: Path) -> str:
-    """A list of the failures and a table of the combinations, for the summary of a CI job."""
-    rows = [f"{number}. {inline(one_line(one))}" for number, one in enumerate(violations(suite), 1)]
-    rows += [""] if rows else []
-    for one in filter(is_failure, suite.failures):
-        parts = (
-            f"{one.system}: {title(one)}",
-            status(one),
-            change(one),
-            bisect_command(one, out),
-            outside(one),
-        )
-        rows.append(f"- {inline('; '.join(filter(None, parts)))}")
-        rows += [f"  - {inline(words)}" for words in one.first.evidence]
-        if lines := reduction.with_cause(one.reduction):
-            rows += ["", textwrap.indent(fenced("\n".join(lines)), "  "), ""]
-        if not small_run(one) and (words := cause(one)):
-            rows.append(f"  - {inline(words)}")
-    rows += [f"- {inline(words)}" for words in notices(suite)]
-    rows += [f"- Covered {name}: {inline(text)}" for name, text in coverage(suite).items()]
-    if suite.covered:
-        rows += [f"- Not tested: {inline(it)}" for it in suite.covered.hints]
-    rows += [f"- {inline(words)}" for words in checklist_remarks(suite)]
-    rows += [""] if rows else []
-    if reached := checklist.lines(suite):
-        rows += ["| | checklist | count |", "|---|---|--:|"]
-        rows += [f"| {one.mark} | {inline(one.words)} | {count(one.count)} |" for one in reached]
-        rows.append("")
-    rows += ["| system | workload | faults | | runs |", "|---|---|---|---|---|"]
-    for made in suite.combinations:
-        spec = named(made.spec)
-        cells = (
-            spec.target,
-            spec.workload,
-            ",".join(spec.nemeses + spec.lasting) or "none",
-            made.options,
-        )
-        rows.append(f"| {' | '.join(map(inline, cells))} | {words_of(made)} |")
-    for one in (failure for failure in suite.failures if entries(failure)):
-        rows += ["", f"To accept “{inline(title(one))}”, add this to `{FILE}`, with your reason:"]
-        rows += ["", fenced(entries(one).rstrip("\n"))]
-    return "\n".join([*rows, "", ""])
-
-
-def to_junit(suite: Suite, failing: Collection[str], out: Path) -> str:
-    """The test cases of all combinations. Names do not depend on seeds, so CI can compare suites.
-
-    One test case has the runs of a combination that passed or found a violation. It fails if there
-    are none. The runs with each other outcome are another test case, which is skipped unless the
-    outcome is in ``failing``. A test case with only accepted findings is skipped.
-    """
-    root = ET.Element("testsuite", name="harness.suite", timestamp=clean(suite.began)[:19])
-    passed, broken = RunOutcome.PASSED.word, RunOutcome.BROKEN.word
-    for place, it in enumerate(suite.combinations):
-        classname = clean(f"harness.{it.spec.target}")
-        seconds = sum(it.seconds.get(word, 0.0) for word in (passed, broken, ACCEPTED))
-        cases = {broken: add_case(root, classname, str(it), seconds)}
-        for word in sorted(it.words.keys() - {passed, broken, ACCEPTED}):
-            name = f"{it} ({outcome(word)} runs)"
-            cases[word] = add_case(root, classname, name, it.seconds[word])
-        for failure in (one for one in suite.failures if place in one.seen):
-            tag = "error" if failure.word in failing else "skipped"
-            problem = ET.SubElement(
-                cases[failure.word],
-                "failure" if failure.word == broken else tag,
-                type=title(failure),
-                message=clean(failure.first.sentence),
-            )
-            problem.text = "\n".join([status(failure), *_details(failure, suite, out), ""])
-        if not it.tested:
-            why = "no conclusive run" if it.done else "there was no time for a run"
-            tag = "skipped" if suite.covered else "error"
-            ET.SubElement(cases[broken], tag, type=RunOutcome.INCONCLUSIVE.word, message=why)
-        known = [findings.accepted_words(one.defect) for one in suite.accepted if place in one.seen]
-        if known and not len(cases[broken]):
-            ET.SubElement(cases[broken], "skipped", type=ACCEPTED, message=" ".join(known))
-        ET.SubElement(cases[broken], "system-out").text = words_of(it)
-    if suite.covered:
-        whole = add_case(root, "harness.suite", "most runs have a verdict", 0.0)
-        if not (suite.is_conclusive or has_violation(suite)):
-            why = why_inconclusive(suite)
-            ET.SubElement(whole, "error", type=RunOutcome.INCONCLUSIVE.word, message=why)
-    # Otherwise the reached rows, and so the names of the test cases, would depend on the seed.
-    for line in checklist.lines(suite) if suite.checklist.allowed else ():
-        case = add_case(root, "harness.checklist", line.id, 0.0)
-        if not line.count:
-            tag = "error" if line.is_lacking and not has_violation(suite) else "skipped"
-            ET.SubElement(case, tag, type=RunOutcome.INCONCLUSIVE.word, message="not reached")
-        ET.SubElement(case, "system-out").text = f"{line.words}: {count(line.count)}"
-    if remarks := [*absent(suite), *checklist_remarks(suite)]:
-        ET.SubElement(root, "system-out").text = "\n".join([*remarks, ""])
-    return document(root, _seconds(suite))
-
-
-def _seconds(suite: Suite) -> float:
-    began, ended = (datetime.fromisoformat(it) for it in (suite.began, suite.ended or suite.began))
-    return (ended - began).total_seconds()
-
-
 def words_of(it: Combination) -> str:
     """The outcomes of a combination: ``3 passed, 1 broken (2 missing)``."""
     missing = f" ({count(it.planned - it.done)} missing)" if it.done < it.planned else ""
@@ -475,7 +406,7 @@ def to_data(suite: Suite, exit_code: int, out: Path | None = None) -> dict[str, 
                 "finding": it.defect and findings.to_data(it.defect),
                 "doubt": it.doubt and {"id": it.doubt.id, "title": it.doubt.title},
                 "verdict": it.word,
-                "title": title(it),
+                "title": clean((it.doubt or it).title or outcome(it.word)),
                 "cause": None if it.doubt else it.cause or None,
                 "symptoms": dict(it.symptoms),
                 "kind": it.kind,
@@ -515,6 +446,18 @@ def to_data(suite: Suite, exit_code: int, out: Path | None = None) -> dict[str, 
             kind: {"visited": hit.found, "discovered": hit.tried}
             for kind, hit in suite.points.items()
         },
+        "outages": [
+            {
+                "system": row.system,
+                "fault": row.fault,
+                "faults": row.faults,
+                "count": row.count,
+                "median_ms": row.median_ns // MILLISECOND,
+                "worst_ms": row.worst_ns // MILLISECOND,
+                "run": (row.run and row.run.folder) or None,
+            }
+            for row in suite.outages
+        ],
         "made_twice": [{"seed": it.spec.seed, "why": it.sentence} for it in suite.again],
     }
 

@@ -10,14 +10,18 @@ from pathlib import Path
 from urllib.parse import quote
 
 from harness.core.findings import Severity, finding
-from harness.core.results.outcome import ACCEPTED, RunOutcome
+from harness.core.results.outcome import ACCEPTED, FAILED_TO_RUN, RunOutcome
 from harness.core.run import Listed
+from harness.core.units import show_ms
 from harness.core.verdict import LEVELS, Verdict
 from harness.reports import reduction
-from harness.reports.exports import checklist, suites
+from harness.reports.exports import suites
+from harness.reports.exports.brief import ANSWER, Brief
+from harness.reports.pages import outages
 from harness.reports.pages.html import page
 from harness.reports.words import count, counted
 from harness.suite_results.campaign import Failure, Promise, Suite
+from harness.suite_results.figures import SHORTEST_NS
 
 NEWEST = 200
 """The maximum number of runs in the list."""
@@ -66,7 +70,7 @@ class Index:
     """
 
     runs: Sequence[Listed]
-    suite: Suite | None = None
+    brief: Brief | None = None
     suite_running: bool = False
 
 
@@ -76,28 +80,33 @@ def render(index: Index, base: Path, *, live: bool = False) -> str:
     Links are relative to the folder ``base``. With ``live``, the page updates itself.
     """
     runs = [_row(it, base, live=live) for it in index.runs]
-    suite = index.suite
+    brief = index.brief
+    suite = brief.suite if brief else None
     every = suite.failures if suite else ()
     failures = suites.violations(suite) if suite else []
     unclear = [failure for failure in every if not suites.is_failure(failure)]
     # Runs from before the suite have tested other code, or other accepted findings.
     began = re.sub(r"\W", "", suite.began)[:STAMP] if suite else ""
     broken = sum(run.word == BROKEN and run.folder.name[:STAMP] > began for run in index.runs)
-    is_good = suite.is_conclusive if suite else bool(runs)
+    tone = brief.outcome.tone if brief else "good" if runs else "warn"
     return page(
         "index.html.j2",
         [FILTER + LIVE if live else FILTER],
         live=live,
         suites=suites,
         suite=suite,
-        checklist=checklist.lines(suite) if suite else (),
+        brief=brief,
+        answer=ANSWER,
+        outages=outages.rows(suite, base) if suite else (),
+        shortest=show_ms(SHORTEST_NS),
+        anchor=lambda failure: f"finding-{every.index(failure) + 1}",
         reduction=reduction,
         sections={"Findings": [*filter(suites.is_failure, every)], "Without a verdict": unclear},
         broken=BROKEN,
         refuted=_refuted(suite, failures) if suite else (),
         suite_running=index.suite_running,
-        headline=_headline(failures, broken, index.runs, suite),
-        tone="bad" if failures or broken else "good" if is_good else "warn",
+        headline=_headline(failures, broken, index.runs, brief),
+        tone="bad" if failures or broken else tone,
         runs=[it for it in runs if it["word"] != "running"],
         running=[it for it in runs if it["word"] == "running"],
         began=began,
@@ -106,7 +115,6 @@ def render(index: Index, base: Path, *, live: bool = False) -> str:
         link=lambda example: quote(
             suites.file_in(example, base) or f"{example.folder}/report.html"
         ),
-        violations=failures,
     )
 
 
@@ -126,8 +134,9 @@ def _refuted(suite: Suite, failures: Sequence[Failure]) -> list[Promise]:
 
 
 def _headline(
-    failures: Sequence[Failure], broken: int, runs: Sequence[Listed], suite: Suite | None
+    failures: Sequence[Failure], broken: int, runs: Sequence[Listed], brief: Brief | None
 ) -> str:
+    suite = brief.suite if brief else None
     if suite and failures:
         systems = sorted({it.system for it in failures})
         failed = count(sum(it.words.get(BROKEN, 0) for it in suite.combinations))
@@ -137,7 +146,9 @@ def _headline(
         return f"{counted(broken, 'run')}{' after the suite' if suite else ''} found a violation"
     if suite and suites.doubts(suite):
         return f"The suite is undecided: {counted(len(suites.doubts(suite)), 'open doubt')}"
-    if suite and suite.ended and not suite.is_conclusive:
+    if brief and brief.outcome in FAILED_TO_RUN:
+        return "Some runs could not be made" if brief.suite.conclusive else "Nothing was tested"
+    if brief and brief.outcome is RunOutcome.INCONCLUSIVE:
         return "The suite is inconclusive"
     if suite.accepted if suite else any(run.word == ACCEPTED for run in runs):
         return "No violation found, except accepted findings"

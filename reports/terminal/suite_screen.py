@@ -6,23 +6,17 @@ import textwrap
 from collections.abc import Iterator
 from dataclasses import dataclass
 from enum import IntEnum
-from pathlib import Path
 
-from harness.core.results.causes import Cause
-from harness.core.results.outcome import RunOutcome
-from harness.core.verdict import ExitCode
 from harness.reports import findings, reduction
-from harness.reports.exports import checklist, suites
-from harness.reports.findings import published_bug
+from harness.reports.exports import suites
+from harness.reports.exports.brief import ANSWER, Brief
 from harness.reports.screen import HEIGHT, height, title_line, wrapped
 from harness.reports.textline import WIDTH
 from harness.reports.words import (
-    budget_words,
     clean,
     columns,
     count,
     counted,
-    folder_command,
     joined,
     outcome_style,
     path_words,
@@ -46,22 +40,14 @@ class Detail(IntEnum):
 
 @dataclass(frozen=True, slots=True)
 class Summary:
-    """The summary of a suite.
+    """The summary of a suite. With ``width``, sentences are wrapped, but no commands or paths."""
 
-    Attributes:
-        out: the folder of the runs.
-        exit_code: that of the command.
-        obstacle: what has ended the suite early, and what to do. It replaces the next step.
-        width: if it is set, sentences are wrapped. Commands and paths never are.
-        next_budget_s: the budget to advise, if the suite chooses its runs.
-    """
-
-    suite: Suite
-    out: Path
-    exit_code: ExitCode
-    obstacle: str = ""
+    brief: Brief
     width: int = 0
-    next_budget_s: float = 0.0
+
+    @property
+    def suite(self) -> Suite:
+        return self.brief.suite
 
     def lines(self) -> list[str]:
         """A line for each finding, what was tested, each failure, and the verdict."""
@@ -75,8 +61,10 @@ class Summary:
         """Its lines are not wrapped, so that each finding has exactly one."""
         if self._violations:
             yield from ("", "Findings:")
-        for number, failure in enumerate(self._violations, 1):
+        for number, failure in enumerate(self.brief.listed if self._violations else (), 1):
             yield f"  {number}. {suites.one_line(failure)}"
+            if quotation := suites.quotation(failure):
+                yield from self._wrapped(f"     “{quotation}”", 6)
 
     def _accepted(self) -> Iterator[str]:
         yield from [""] if self.suite.accepted or self.suite.absent else []
@@ -126,7 +114,7 @@ class Summary:
                 yield from self._wrapped(f"  {hint}", 4)
 
     def _checklist(self) -> Iterator[str]:
-        lines, remarks = checklist.lines(self.suite), suites.checklist_remarks(self.suite)
+        lines, remarks = suites.checklist_lines(self.suite), suites.checklist_remarks(self.suite)
         if lines or remarks:
             yield from ("", "Checklist:")
         width = max((len(count(line.count)) for line in lines), default=0)
@@ -199,7 +187,7 @@ class Summary:
         if detail > Detail.TITLE and (outside := suites.outside(failure)):
             yield from self._wrapped(f"  {outside}")
         has_folder = detail > (Detail.TITLE if suites.small_run(failure) else Detail.CAUSE)
-        if has_folder and (report := suites.report_of(failure.first, self.out)):
+        if has_folder and (report := suites.report_of(failure.first, self.brief.out)):
             yield f"  {'report':<8} {report}"
 
     def _small_run(self, failure: Failure, detail: Detail) -> Iterator[str]:
@@ -217,51 +205,16 @@ class Summary:
             yield from self._wrapped(f"  {evidence}")
 
     def _verdict(self) -> Iterator[str]:
-        suite = self.suite
-        yield title_line(RunOutcome.of(self.exit_code).word, self.exit_code, self.width or WIDTH)
-        runs = counted(sum(made.done for made in suite.combinations), "run")
-        words = f"{counted(len(suite.combinations), 'combination')}, {runs}"
-        words = f"  {words}: {suites.totals(suite) or 'no results'}"
-        numbers = {"finding": len(self._violations), "open doubt": len(suites.doubts(suite))}
-        numbers["accepted finding"] = len(suite.accepted)
-        found = ", ".join(counted(number, noun) for noun, number in numbers.items() if number)
-        yield from self._wrapped(f"{words}. {found}." if found else words)
-        if suite.covered and not (suite.is_conclusive or self._violations or suites.doubts(suite)):
-            why = suites.why_inconclusive(suite)
-            yield from self._wrapped(f"  The suite is inconclusive, because {why}.")
-        if self.obstacle:
-            yield from self._wrapped(f"  {self.obstacle}")
-        page = self.out / "index.html"
-        rows = [("Report", clean(path_words(page)))] if page.is_file() else []
-        deciding = self._violations or ([] if self.obstacle else suites.doubts(suite))
-        if deciding and (command := suites.accept_command(deciding[0], self.out)):
-            rows.insert(0, (findings.accept_label(len(deciding)), command))
-        yield from columns([*rows, *self._next_step()])
-
-    def _next_step(self) -> Iterator[tuple[str, str]]:
-        """A command for the worst failure, or else a larger budget."""
-        failures = self._violations or [*filter(suites.is_failure, self.suite.failures)]
-        has_advice = self.obstacle or checklist.shortfall(self.suite)
-        if self.next_budget_s and not (failures or has_advice):
-            yield (
-                "Next: Test more",
-                f"raise --budget to {budget_words(self.next_budget_s)} for more",
-            )
-        if not failures or (self.obstacle and not self._violations):
-            return
-        worst = failures[0]
-        which = "the first" if len(failures) > 1 else "it"
-        if bug := published_bug(Cause(worst.cause)):
-            option = f"--sql-variety {','.join(bug.left_out_of(()))}"
-            yield "Next: Test the other SQL", f"add {option} to the command"
-        elif command := suites.bisect_command(worst, self.out):
-            yield f"Next: Bisect {which}", command
-        elif command := suites.confirm_command(worst, self.out):
-            yield "Next: Confirm a fix", command
-        elif worst.first.folder and self._violations:
-            yield f"Next: Repeat {which}", folder_command("replay", self.out / worst.first.folder)
-        else:
-            yield f"Next: Repeat {which}", suites.repeat_command(worst.first, self.out)
+        brief = self.brief
+        yield title_line(brief.outcome.word, brief.exit_code, self.width or WIDTH)
+        for sentence in brief.sentences:
+            yield from self._wrapped(f"  {sentence}")
+        if brief.answers:
+            yield f"  {ANSWER}"
+            yield from (f"  {line}" for line in columns(brief.answers))
+        page = brief.out / "index.html"
+        report = [("Report", clean(path_words(page)))] if page.is_file() else []
+        yield from columns([*brief.accept_step, *report, *brief.next_step()])
 
 
 def _rows(lines: list[str]) -> int:

@@ -8,10 +8,11 @@ from __future__ import annotations
 from dataclasses import replace
 
 from harness.checker.anomalies.results import counted, in_key, listed
+from harness.checker.service.questions import BY_DESIGN
 from harness.core.copies import Copies
 from harness.core.modes import COPY_SEARCH, mode_of
 from harness.core.plan import Plan
-from harness.core.promises import OFF, ON, by_design
+from harness.core.promises import OFF, ON, by_design, setting
 from harness.core.protocols import Evidence, Limits
 from harness.core.units import show_ms
 from harness.core.verdict import CheckResult, Doubt, Sign, Verdict
@@ -68,11 +69,13 @@ def few_copies(copies: Copies, plan: Plan) -> Doubt:
         can_search = mode_of(replace(plan.spec, nemeses=(COPY_SEARCH,))).restores_disks
         fault = COPY_SEARCH if can_search else "power:all"
         next_step += f" Otherwise run again with --nemesis {fault}, which tests such a write."
+    is_question = plan.searches_crashes and 2 * len(copies.short) > len(copies.writes)
     return Doubt(
         Sign.FEW_COPIES,
         f"The {sentence}",
         next_step,
         call.call.key,
         call.index,
-        is_question=plan.searches_crashes and 2 * len(copies.short) > len(copies.writes),
+        is_question=is_question,
+        answers=((BY_DESIGN, setting("copies", OFF)),) if is_question else (),
     )

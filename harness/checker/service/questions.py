@@ -6,6 +6,8 @@ from harness.core.plan import Plan
 from harness.core.promises import NEEDS_RESTART, OFF, SERVES, STANDBY, by_design, setting
 from harness.core.verdict import Doubt, Sign
 
+BY_DESIGN = "If it is by design"
+
 _ANSWERS = {
     Sign.NO_FAILOVER: ("Does the system have no failover by design?", "failover", OFF),
     Sign.NO_TAKEOVER: (
@@ -36,7 +38,9 @@ def other_design(sign: Sign, plan: Plan) -> str:
 
 def question(sign: Sign, sentence: str, plan: Plan, *, has_served: bool = False) -> Doubt:
     """The doubt with all its answers. ``has_served`` means that the write only came late."""
-    answers = [] if has_served else [other_design(sign, plan)]
+    design = "" if has_served else other_design(sign, plan)
+    sentences = [design]
+    answers = [(BY_DESIGN, setting(*_ANSWERS[sign][1:]))] if design else []
     if sign is Sign.NEEDS_RESTART:
         strict = setting("after-disk-error", SERVES)
     else:
@@ -45,9 +49,13 @@ def question(sign: Sign, sentence: str, plan: Plan, *, has_served: bool = False)
             limit_s = plan.promises.failover_limit_s(limit_s)
         strict = setting("recovery-timeout", limit_s)
         longer_s = plan.spec.patience * limit_s
-        if any(answers):
-            answers.append(f"If it is only slow, write {setting('recovery-timeout', longer_s)}.")
+        longer = setting("recovery-timeout", longer_s)
+        answers.append(("If it may be so slow", longer))
+        if design:
+            sentences.append(f"If it is only slow, write {longer}.")
         else:
-            answers.append(f"May it be so slow? {by_design('recovery-timeout', longer_s)}")
-    answers.append(f"Otherwise write {strict}, which makes this a violation.")
-    return Doubt(sign, sentence, " ".join(filter(None, answers)), is_question=True)
+            sentences.append(f"May it be so slow? {by_design('recovery-timeout', longer_s)}")
+    sentences.append(f"Otherwise write {strict}, which makes this a violation.")
+    answers.append(("If it is a violation", strict))
+    next_step = " ".join(filter(None, sentences))
+    return Doubt(sign, sentence, next_step, is_question=True, answers=tuple(answers))

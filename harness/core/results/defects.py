@@ -127,6 +127,7 @@ class Defect:
         is_doubt: whether it stands for a doubt. Its id is enough to accept it.
         message: the last words of a dead server, without their time and their folders.
         evidence: in a suite, the sentences that the report of its run states first.
+        answers: those of a doubt that is a question about the system's design.
     """
 
     id: str
@@ -151,6 +152,7 @@ class Defect:
     is_doubt: bool = field(default=False, repr=False)
     message: str = field(default="", repr=False)
     evidence: tuple[str, ...] = field(default=(), repr=False)
+    answers: tuple[tuple[str, str], ...] = field(default=(), repr=False)
 
     @property
     def first(self) -> Sighting:
@@ -228,4 +230,12 @@ def doubt_as_finding(doubt: Doubt) -> Defect:
     """A doubt in the form in which suites and the user's file keep findings. It has no symptom."""
     title = f"{doubt.kind} ({doubt.detail})" if doubt.detail else str(doubt.kind)
     harm = Harm.LOST if doubt.kind is Sign.FEW_COPIES else Harm.NO_SERVICE
-    return Defect(doubt.id, title, harm, accepted=doubt.accepted, is_doubt=True)
+    return Defect(
+        doubt.id,
+        title,
+        harm,
+        accepted=doubt.accepted,
+        is_doubt=True,
+        message=doubt.detail if doubt.kind in (Sign.EXIT, Sign.PANIC) else "",
+        answers=doubt.answers,
+    )

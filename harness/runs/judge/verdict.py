@@ -50,7 +50,7 @@ from harness.runs.judge.adequacy import (
 from harness.runs.judge.remarks import remarks
 
 if TYPE_CHECKING:
-    from harness.suite_results.campaign import RunSummary, Suite
+    from harness.suite_results.campaign import RunSummary
 
 # -- one run ------------------------------------------------------------------------------------
 
@@ -354,19 +354,6 @@ FAILS_A_SUITE = {
 
 MAY_FAIL_A_SUITE = {it.word: it.exit_code for it in (RunOutcome.INCONCLUSIVE, RunOutcome.UNDECIDED)}
 """The outcomes that ``--fail-on`` can name, with their exit codes."""
-
-
-def of_suite(suite: Suite, fail_on: Sequence[str]) -> ExitCode:
-    """The exit code of a suite. An inconclusive run does not count, unless ``fail_on`` names it."""
-    words = {word for made in suite.combinations for word in made.words}
-    outcome = decide(
-        violations=RunOutcome.BROKEN.word in words,
-        doubts=RunOutcome.UNDECIDED.word in words,
-        gaps=not suite.is_conclusive or words.intersection(fail_on),
-    )
-    return worst_exit(
-        [outcome.exit_code, *(it.exit_code for it in FAILED_TO_RUN if it.word in words)]
-    )
 
 
 def of_seeded_bugs(*, false_alarms: int, missed: int, unsound: int) -> ExitCode:

@@ -8,9 +8,8 @@ import pytest
 
 from harness.core.errors import UsageError
 from harness.core.plan import RunSpec
-from harness.runs.judge.verdict import of_suite
 from harness.runs.plan.config import combinations
-from harness.suite_results.campaign import Combination, Covered, Suite
+from harness.suite_results.campaign import Combination, Covered, Suite, of_suite
 
 
 def suite_of(*words: dict[str, int], planned: int = 4) -> Suite:

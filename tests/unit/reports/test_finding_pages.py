@@ -21,7 +21,8 @@ from harness.core.units import SECOND
 from harness.core.verdict import Anomaly, CheckResult, ExitCode, Verdict
 from harness.debug.repeats import note_suite, note_unreduced
 from harness.privacy.private_files import raw_files
-from harness.reports.exports import suites
+from harness.reports.exports import suite_files, suites
+from harness.reports.exports.brief import Brief
 from harness.reports.pages import index
 from harness.reports.terminal.suite_screen import Summary
 from harness.runs.execute import run_quietly
@@ -33,7 +34,8 @@ from harness.series.suite_log import SuiteLog
 from harness.store import load_run
 from harness.store.results import Results, pack, unpack
 from harness.suite_results.accepted import Accepted, entries_for
-from harness.suite_results.campaign import Combination
+from harness.suite_results.campaign import Combination, RunSummary
+from harness.suite_results.figures import Outage, RunFigures
 
 STEPS = "n2 does not start again.", "its log ends with “the id is empty”"
 DEAD = Anomaly(findings.DOES_NOT_START_AGAIN, STEPS[0], steps=STEPS, nodes=("n2",))
@@ -120,13 +122,17 @@ def test_a_suite_begins_with_its_findings_and_links_to_their_pages(
     note_suite(suite, out)
     lines = [
         f"raft: returned old data [{run.ending.own.id}], in 1 run",
-        f"raft: a server does not start again (the id is empty) [{second(run).id}], in 1 run",
+        f"raft: a server does not start again [{second(run).id}], in 1 run",
     ]
     numbered = [f"{place}. {line}" for place, line in enumerate(lines, 1)]
-    screen = Summary(suite, out, ExitCode.VIOLATION, width=40).lines()
-    assert [line.strip() for line in screen[1:4]] == ["Findings:", *numbered]
-    assert suites.to_markdown(suite, out).replace("\\", "").splitlines()[:2] == numbered
-    page = index.render(index.Index([], suite), out)
+    brief = Brief(suite, out, ExitCode.VIOLATION)
+    screen = Summary(brief, width=40).lines()
+    assert [line.strip() for line in screen[1:5]] == ["Findings:", *numbered, "“the id is empty”"]
+    markdown = suite_files.to_markdown(brief).replace("\\", "")
+    assert re.findall(r"(?m)^\d\. .*|^ +> .*", markdown) == [*numbered, "    > the id is empty"]
+    page = index.render(index.Index([], brief), out)
+    assert page.count("<blockquote>the id is empty</blockquote>") == 2
+    assert not re.search("<h[13]>.*the id is empty", page)
     assert re.findall(r"<li><a[^>]*>(.*?)</a>", page.partition("</section>")[0]) == lines
     links = re.findall(r'class="open" href="(.*?)"', page)
     failures = json.loads(json.dumps(suites.to_data(suite, 1, out)))["failures"]
@@ -138,3 +144,25 @@ def test_a_suite_begins_with_its_findings_and_links_to_their_pages(
         "linearizable",
         "liveness",
     ]
+
+
+@pytest.mark.parametrize(("keep", "seeds"), [(1, [1, 2]), (0, [])])
+def test_a_passed_run_is_kept_while_it_has_a_worst_outage(
+    run: RunRecord, packed: bytes, tmp_path: Path, keep: int, seeds: list[int]
+) -> None:
+    assert run.plan
+    out, made = tmp_path / "suite", Combination(replace(run.plan.spec, seed=0))
+    with closing(Results(out, make=True)) as results:
+        number = results.begin([made], 0, 4)
+        log = SuiteLog(results, number, out, keep, Mock())
+        for seed, (fault, length_ns) in enumerate(
+            [("kill", 2), ("pause", 1), ("kill", 5), ("kill", 3)]
+        ):
+            figures = RunFigures(outages=(Outage(fault, "write", length_ns),))
+            spec = replace(made.spec, seed=seed)
+            log.add(
+                RunSummary(spec, "valid", ExitCode.VALID, "", packed=packed, figures=figures), made
+            )
+        worst = [row.run for row in results.suite(number).outages if row.run and row.run.folder]
+    assert sorted(one.seed for one in worst) == seeds
+    assert {*out.glob("*/*/report.html")} == {out / one.folder / "report.html" for one in worst}

@@ -7,25 +7,37 @@ import xml.etree.ElementTree as ET
 from collections.abc import Iterator
 from contextlib import closing
 from dataclasses import dataclass, replace
+from html import unescape
 from pathlib import Path
 from unittest.mock import Mock
 
 import pytest
 
-from harness.core.plan import RunSpec
+from harness.checker.service.questions import question
+from harness.core.checklist import CHECKLIST, FAILOVER, HOP
+from harness.core.plan import Plan, RunSpec
 from harness.core.results import causes
 from harness.core.results.defects import Defect, Harm, Sighting
 from harness.core.results.reduction import Reduction, SmallStep
 from harness.core.run import Listed
-from harness.core.verdict import ExitCode
-from harness.reports.exports import suites
-from harness.reports.pages import index
+from harness.core.units import SECOND
+from harness.core.verdict import Doubt, ExitCode, Sign
+from harness.reports.exports import suite_files, suites
+from harness.reports.exports.brief import ANSWER, Brief
+from harness.reports.pages import index, outages
 from harness.reports.terminal.suite_screen import Summary
-from harness.runs.judge.verdict import of_suite
 from harness.series.suite_log import SuiteLog
 from harness.store.reductions import SmallRun
 from harness.store.results import Results
-from harness.suite_results.campaign import Combination, Example, RunSummary, Suite
+from harness.suite_results.campaign import (
+    Combination,
+    Covered,
+    Example,
+    RunSummary,
+    Suite,
+    of_suite,
+)
+from harness.suite_results.figures import Outage, RunFigures
 from harness.suite_results.novelty import Novelty, Tested
 from tests.support.summaries import with_finding
 
@@ -41,8 +53,16 @@ DISCARDED = replace(LOSS, cause=causes.UNREPLICATED)
 STALE = replace(BROKEN, spec=REGISTER, kind="linearizable: stale read", symptom="stale read")
 
 
+def brief(suite: Suite) -> Brief:
+    return Brief(suite, OUT, of_suite(suite, ()))
+
+
+def page_of(suite: Suite) -> str:
+    return index.render(index.Index([], brief(suite)), OUT)
+
+
 def printed(suite: Suite, width: int = 0) -> list[str]:
-    return Summary(suite, OUT, of_suite(suite, ()), width=width).lines()
+    return Summary(brief(suite), width).lines()
 
 
 @dataclass
@@ -89,7 +109,7 @@ def test_a_terminal_gets_violations_last_and_whole_commands(project: Project) ->
     assert [line[0] for line in lines if line.startswith(("▲", "✕"))] == ["▲", "✕", "✕"]
     assert lines[-1] == "  Next: Repeat it  harness replay runs/run0"
     assert [line.split()[1] for line in lines if len(line) > 60] == []
-    page = index.render(index.Index([], suite), OUT)
+    page = page_of(suite)
     assert "Few." in page.partition("Without a verdict")[2] and page.count("new: ") == 1
 
 
@@ -120,7 +140,7 @@ def test_each_finding_has_its_cause(project: Project) -> None:
         defect = replace(failure.defect, cause="<b> is not synced.", is_tested=is_tested)
         known = replace(suite, failures=(replace(failure, defect=defect),))
         assert f"  {label}: <b> is not synced." in printed(known)
-        assert f"{label}:</b> &lt;b&gt; is not synced." in index.render(index.Index([], known), OUT)
+        assert f"{label}:</b> &lt;b&gt; is not synced." in page_of(known)
 
 
 def test_the_page_lists_each_promise_with_its_result(project: Project) -> None:
@@ -130,7 +150,7 @@ def test_the_page_lists_each_promise_with_its_result(project: Project) -> None:
         )
 
     runs = checked(PASSED, "valid"), checked(LOSS, "invalid"), checked(TOO_LITTLE, "valid")
-    page = index.render(index.Index([], project.suite(OLD, *runs)), OUT)
+    page = page_of(project.suite(OLD, *runs))
     table = page.partition("Checked promises")[2].partition("</table>")[0]
     rows = [re.sub("(<[^>]*>)+", "|", row) for row in table.splitlines() if "It " in row]
     assert rows == [
@@ -143,7 +163,7 @@ def test_a_level_has_not_passed_beside_a_finding_of_wrong_data(project: Project)
     passed = replace(PASSED, checks=(("linearizable", "It is atomic.", "valid"),))
 
     def row(*runs: RunSummary) -> str:
-        page = index.render(index.Index([], project.suite(OLD, *runs)), OUT)
+        page = page_of(project.suite(OLD, *runs))
         return next(line for line in page.splitlines() if "It is atomic." in line)
 
     assert "✓ passed" in row(passed)
@@ -159,9 +179,9 @@ def test_the_next_step_after_a_published_bug_leaves_it_out(project: Project) -> 
 
 def test_people_and_programs_read_the_same_name(project: Project) -> None:
     suite = project.suite(OLD, replace(LOSS, spec=replace(SET, nemeses=("stale-leader",))))
-    assert "stale-leader" in index.render(index.Index([], suite), OUT)
+    assert "stale-leader" in page_of(suite)
     assert "stale-leader" in str(suites.to_data(suite, 1))
-    assert 'name="shop set stale-leader"' in suites.to_junit(suite, (), OUT)
+    assert 'name="shop set stale-leader"' in suite_files.to_junit(brief(suite), ())
 
 
 def test_the_progress_of_a_resumed_suite_has_its_earlier_failures(project: Project) -> None:
@@ -179,9 +199,9 @@ def test_a_new_failure_names_its_commits(project: Project) -> None:
     suite = project.suite(NEW, *[LOSS] * 4)
     for text in (
         "\n".join(printed(suite)),
-        suites.to_markdown(suite, OUT).replace("\\", ""),
-        suites.to_junit(suite, {"invalid"}, OUT),
-        index.render(index.Index([], suite), OUT),
+        suite_files.to_markdown(brief(suite)).replace("\\", ""),
+        suite_files.to_junit(brief(suite), {"invalid"}),
+        page_of(suite),
     ):
         assert "new: not in 4 earlier runs" in text
         assert "last without it: aaaaaaaaaa, first with it: bbbbbbbbbb" in text
@@ -227,7 +247,7 @@ def test_junit_has_times_and_no_inconclusive_run_passes(
 ) -> None:
     other = replace(TOO_LITTLE, spec=replace(SET, workload="counter"))
     suite = project.suite(OLD, PASSED, PASSED, TOO_LITTLE, STALE, other)
-    root = ET.fromstring(suites.to_junit(suite, {"invalid", *failing}, OUT))
+    root = ET.fromstring(suite_files.to_junit(brief(suite), {"invalid", *failing}))
     cases = {
         case.get("name"): (case.get("time"), [it.tag for it in case if it.tag != "system-out"])
         for case in root.iter("testcase")
@@ -276,7 +296,7 @@ def test_a_run_with_two_findings_of_a_later_failure_counts_once(project: Project
 def test_only_later_runs_colour_the_page_of_a_suite(project: Project, year: int, tone: str) -> None:
     suite = project.suite(OLD, replace(PASSED, faults=("kill", "kill"), operations=1234))
     other = Listed(OUT / "set" / f"{year}0101T000000Z-1", "invalid", "Gone.")
-    page = index.render(index.Index([other], suite), OUT)
+    page = index.render(index.Index([other], brief(suite)), OUT)
     assert f'class="verdict {tone}"' in page and "<td>2</td><td>1,234</td>" in page
     assert ("before this suite" in page) == (tone == "good")
 
@@ -302,9 +322,9 @@ def with_small_run(project: Project, small: SmallRun, *runs: RunSummary) -> Suit
 def test_each_view_of_a_reduced_finding_has_its_steps_and_no_guess(project: Project) -> None:
     run = guessed(DISCARDED)
     suite = with_small_run(project, SmallRun(SMALL, "Gone again.", run.findings[0]), run)
-    page = index.render(index.Index([], suite), OUT)
-    junit = ET.fromstring(suites.to_junit(suite, (), OUT)).findtext(".//failure") or ""
-    for text in ("\n".join(printed(suite)), suites.to_markdown(suite, OUT), junit, page):
+    page = page_of(suite)
+    junit = ET.fromstring(suite_files.to_junit(brief(suite), ())).findtext(".//failure") or ""
+    for text in ("\n".join(printed(suite)), suite_files.to_markdown(brief(suite)), junit, page):
         assert text.index("in 5 of 5 runs") < text.index("n3 was killed.") < text.index(NEEDS)
         assert "a guess" not in text
     assert "“&lt;b&gt;”" in page
@@ -337,3 +357,77 @@ def test_a_walk_with_the_missing_sync_of_a_search_is_no_second_finding(project: 
     (failure,) = with_small_run(project, small, search, walk).failures
     assert (failure.defect, failure.share.found) == (sync, 2)
     assert walk.findings[0] in failure.shown
+
+
+def views(suite: Suite) -> list[str]:
+    """The texts of the terminal, the job's summary, junit.xml and the page."""
+    markdown = suite_files.to_markdown(brief(suite)).replace("\\", "")
+    junit = "".join(ET.fromstring(suite_files.to_junit(brief(suite), ())).itertext())
+    return ["\n".join(printed(suite)), markdown, junit, unescape(page_of(suite))]
+
+
+def with_outages(run: RunSummary, *seconds: int, fault: str = "kill") -> RunSummary:
+    outages = tuple(Outage(fault, "write", length * SECOND) for length in seconds)
+    figures = RunFigures(2, 3, {fault: 4}, outages, versions={"shop": "1.2"})
+    return replace(run, figures=figures)
+
+
+def test_all_views_say_what_was_tested_and_what_a_pass_is_worth(project: Project) -> None:
+    reached = replace(PASSED, points={CHECKLIST: {FAILOVER: 5}})
+    runs = with_outages(reached, 1), with_outages(PASSED, 2), with_outages(TOO_LITTLE, 36)
+    number = project.suite(OLD, *runs).number
+    project.results.set_checklist(number, [FAILOVER, HOP], 0)
+    for text in views(project.results.suite(number)):
+        assert "PASSED" in text and "Tested shop 1.2 on 5 nodes, at commit aaaaaaaaaa." in text
+        assert "went through 4 elections, 6 crashes and 1 of 2 situations." in text
+        assert "no write succeeded for 36 s (kill)" in text
+
+
+def test_elections_that_nobody_could_see_get_no_number(project: Project) -> None:
+    for text in views(project.suite(OLD, replace(PASSED, figures=RunFigures()))):
+        assert "Elections were not counted" in text and not re.search(r"\d election", text)
+    for text in views(project.suite(OLD, PASSED)):  # As in a suite of an earlier release.
+        assert "went through" not in text
+
+
+def test_outages_stand_beside_those_of_the_last_suite_of_the_system(project: Project) -> None:
+    project.suite(OLD, with_outages(PASSED, 20))
+    project.suite(OLD, with_outages(replace(PASSED, spec=replace(SET, target="other")), 50))
+    runs = with_outages(PASSED, 1, 2), with_outages(PASSED, 10), with_outages(PASSED, fault="pause")
+    suite = project.suite(NEW, *runs)
+    (project.out / "run1").mkdir()
+    (project.out / "run1/report.html").touch()
+    kill, pause = outages.rows(suite, project.out)
+    assert kill.now == outages.Bar(
+        "3 outages in 8 faults", "2.0 s", "10 s", 10, 50, "run1/report.html"
+    )
+    assert kill.before and (kill.before.worst, kill.before.link) == ("20 s", "")
+    assert not pause.has_outage
+    assert '<a href="run1/report.html"' in index.render(index.Index([], brief(suite)), project.out)
+
+
+def test_a_question_has_its_answers_and_cannot_be_accepted(project: Project) -> None:
+    plan = Plan(SET, "netns", SET.node_names, ())
+    doubt = replace(question(Sign.NO_FAILOVER, "No write.", plan), id="0123abc")
+    run = replace(PASSED, word="unknown", kind="unknown", exit_code=ExitCode.UNKNOWN, doubt=doubt)
+    lines = [line for _, line in doubt.answers]
+    assert lines[1:] and all(line in doubt.next_step for line in lines)
+    for text in views(project.suite(OLD, run)):
+        assert all(line in text.partition(ANSWER)[2] for line in lines)
+        assert "harness accept" not in text and "harness-accepted" not in text
+    sign = replace(run, doubt=Doubt(Sign.PANIC, "A panic.", "", detail="Err { x }", id="0123abc"))
+    for text in views(project.suite(OLD, sign)):
+        assert "harness accept" in text or "harness-accepted" in text
+        assert "panic (Err" not in text.partition("harness-accepted")[0]
+
+
+def test_a_system_that_never_started_is_not_blamed_on_the_checklist(project: Project) -> None:
+    code, word = ExitCode.ENVIRONMENT, "environment"
+    number = project.suite(OLD, RunSummary(SET, word, code, "n1 did not start.", kind=word)).number
+    project.results.set_checklist(number, [FAILOVER], 600)
+    suite = replace(project.results.suite(number), covered=Covered({}, 0, ()))
+    for text in views(suite):
+        assert "COULD NOT RUN" in text and "n1 did not start." in text
+        assert "has reached" not in text and "--budget" not in text
+    root = ET.fromstring(suite_files.to_junit(brief(suite), ()))
+    assert root.find(".//testcase[@classname='harness.checklist']/error") is None

@@ -235,7 +235,7 @@ def test_the_summary_counts_situations_and_crash_states(explorer, tmp_path):
             results.add(results.add_combination(number, Combination(spec)), run)
         rows = coverage(results.suite(number))
     assert rows["points"] == "2 of 2 crash points"
-    assert rows["walks"] == "1 situation tried"
+    assert rows["walks"] == "1 kind of step tried"
     assert rows["states"] == "12 crash states tried"
 
 

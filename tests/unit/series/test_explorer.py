@@ -251,7 +251,8 @@ def test_the_summary_names_what_the_budget_left_out_and_only_advice_that_fits(su
     text = Path("runs/index.html").read_text()
     assert "budget 40 s" in head and "00:00 left" in first and "runs/index.html" in page_line
     assert last == "  Next: Test more  raise --budget to 10m for more"
-    (missed,) = (line for line in text.splitlines() if "raise --budget" in line)
+    next_step, missed = (line for line in text.splitlines() if "raise --budget" in line)
+    assert "Test more: <code>raise --budget to 10m for more" in next_step
     assert "workload=register, nodes=1, nodes=5, pause" in missed and "lost-responses" in missed
     assert "kill" not in missed and "membership" not in missed
     assert not any(word in text for word in ("remove_member", "--runtime sim", "enqueue"))

@@ -1,0 +1,201 @@
+"""What the runs of a suite went through: their elections, crashes and outages.
+
+Each number has evidence in the run's record, so it may be too low, but not too high.
+"""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, field
+from statistics import median
+
+from harness.analysis.overload import was_overloaded
+from harness.analysis.service import Service, services
+from harness.core.faults import Effect, FaultRecord
+from harness.core.history.columns import FOREVER
+from harness.core.modes import COPY_PROOF, mode_of_run
+from harness.core.results.crash_findings import CRASH_STATES
+from harness.core.run import RoleSpan, RunRecord
+from harness.core.units import MILLISECOND, SECOND
+from harness.core.walks import FOLLOWER, LEADER
+
+SHORTEST_NS = 200 * MILLISECOND
+"""A shorter time without an answer is no outage."""
+MIXED, BETWEEN = "mixed faults", "no fault"
+"""Stand for the kind of fault of an outage that overlaps several kinds, or none."""
+
+
+@dataclass(frozen=True, slots=True)
+class Outage:
+    """A time in which clients made reads or writes, and no call of this kind succeeded.
+
+    Attributes:
+        fault: the kind of the faults that it overlaps.
+        unserved: ``read`` or ``write``.
+        ended: whether such a call succeeded afterwards, before the load ended.
+    """
+
+    fault: str
+    unserved: str
+    length_ns: int
+    ended: bool = True
+
+
+@dataclass(frozen=True, slots=True)
+class RunFigures:
+    """The figures of one run.
+
+    Attributes:
+        elections: see :func:`elections`. None if no node has reported that it leads.
+        crashes: how often a fault has ended a server that had no time to save its data.
+        faults: the number of faults of each kind during which outages would have shown.
+        versions: those of the servers' programs, if the harness knows them.
+        settings: what ``settings()`` has returned.
+    """
+
+    elections: int | None = None
+    crashes: int = 0
+    faults: Mapping[str, int] = field(default_factory=dict)
+    outages: tuple[Outage, ...] = ()
+    overloaded: bool = False
+    simulated: bool = False
+    versions: Mapping[str, str] = field(default_factory=dict)
+    settings: Mapping[str, str] = field(default_factory=dict)
+
+
+@dataclass(frozen=True, slots=True)
+class Measured:
+    """A stored run with its figures. ``folder`` is empty if the run is not kept."""
+
+    system: str
+    combination: int
+    seed: int
+    has_verdict: bool
+    folder: str
+    figures: RunFigures
+
+
+@dataclass(frozen=True, slots=True)
+class Outages:
+    """The outages of a system during one kind of fault. ``run`` has the ``worst`` of them."""
+
+    system: str
+    fault: str
+    faults: int
+    count: int = 0
+    median_ns: int = 0
+    worst: Outage | None = None
+    run: Measured | None = None
+
+    @property
+    def worst_ns(self) -> int:
+        return self.worst.length_ns if self.worst else 0
+
+
+def elections(roles: Iterable[RoleSpan]) -> int | None:
+    """How often a new leader has reported itself after the first one, and after the load began.
+
+    With terms, a leader is new if its term is the highest so far. Without them, it must be another
+    node than the last new leader. A former leader may not know that it was replaced, so it must
+    also have been a follower meanwhile.
+    """
+    latest: RoleSpan | None = None
+    claimants: set[str] = set()
+    first_ns, found = 0, 0
+    for span in sorted(roles, key=lambda span: span.start):
+        if span.role == FOLLOWER:
+            claimants.discard(span.node)
+        if span.role != LEADER:
+            continue
+        if latest is None:
+            first_ns = max(0, span.start)
+            is_new = True
+        elif span.term or latest.term:
+            is_new = span.term > latest.term
+        else:
+            is_new = span.node != latest.node and span.node not in claimants
+        claimants.add(span.node)
+        if is_new:
+            latest = span
+            found += span.start > first_ns
+    return found if latest else None
+
+
+def crashes(faults: Iterable[FaultRecord]) -> int:
+    """See :attr:`RunFigures.crashes`."""
+    return sum(
+        len({*span.nodes} - {*fault.nodes_with(Effect.SHUT_DOWN)})
+        for fault in faults
+        for span in fault.spans(Effect.DOWN)
+    )
+
+
+def power_losses_of_search(record: RunRecord) -> int:
+    """How often ``crash:copies`` has cut the power of all nodes. It records no faults."""
+    results = record.results if mode_of_run(record) is COPY_PROOF else ()
+    tries = (result.figures["tried"] for result in results if result.checker == CRASH_STATES)
+    return sum(tried for tried in tries if isinstance(tried, int))
+
+
+def figures_of(record: RunRecord) -> RunFigures:
+    """Counts what a run went through. A search of crash states has no load that could stall."""
+    assert record.plan
+    ordinary = record.ordinary_faults
+    faults = [fault for fault in ordinary if fault.had_any_effect]
+    is_search = mode_of_run(record).restores_disks
+    served = [] if is_search else services([*record.history.operations])
+    timeout_ns = round(record.plan.spec.operation_timeout_s * SECOND)
+    of_search = power_losses_of_search(record) * len(record.plan.nodes)
+    return RunFigures(
+        elections=elections(record.roles),
+        crashes=of_search if is_search else crashes(faults),
+        faults=Counter(fault.effective_kind for fault in faults) if served else {},
+        outages=outages_of(served, ordinary, timeout_ns),
+        overloaded=was_overloaded(record.results),
+        simulated=record.plan.simulated,
+        settings=record.settings.values if record.settings else {},
+    )
+
+
+def outages_of(
+    served: Iterable[Service], faults: Sequence[FaultRecord], timeout_ns: int
+) -> tuple[Outage, ...]:
+    """The outages of a load, the longest first. If two overlap, only the longer one counts."""
+    every = (outage for service in served for outage in service.outages(None, timeout_ns))
+    notable = [outage for outage in every if outage.length_ns >= SHORTEST_NS]
+    spans: list[tuple[int, int]] = []
+    found = []
+    for outage in sorted(notable, key=lambda outage: -outage.length_ns):
+        if not any(since < outage.until and outage.since < until for since, until in spans):
+            spans.append((outage.since, outage.until))
+            fault = _fault_during(outage.since, outage.until, faults)
+            found.append(Outage(fault, outage.kind, outage.length_ns, outage.ended))
+    return tuple(found)
+
+
+def _fault_during(since_ns: int, until_ns: int, faults: Iterable[FaultRecord]) -> str:
+    """Even a fault without a proof of its effect may have acted."""
+    kinds = {
+        fault.effective_kind
+        for fault in faults
+        if fault.began_ns is not None
+        if fault.began_ns < until_ns and since_ns < (fault.ended_ns or FOREVER)
+    }
+    return MIXED if len(kinds) > 1 else next(iter(kinds), BETWEEN)
+
+
+def outages_by_fault(runs: Sequence[Measured]) -> list[Outages]:
+    """A row for each system and kind of fault, the longest outage first."""
+    faults: Counter[tuple[str, str]] = Counter()
+    seen = defaultdict[tuple[str, str], list[tuple[Outage, Measured]]](list)
+    for run in runs:
+        faults.update({(run.system, kind): n for kind, n in run.figures.faults.items()})
+        for outage in run.figures.outages:
+            seen[run.system, outage.fault].append((outage, run))
+    rows = [Outages(*key, number) for key, number in faults.items() if key not in seen]
+    for key, pairs in seen.items():
+        worst, run = max(pairs, key=lambda pair: pair[0].length_ns)
+        median_ns = round(median(outage.length_ns for outage, _ in pairs))
+        rows.append(Outages(*key, faults[key], len(pairs), median_ns, worst, run))
+    return sorted(rows, key=lambda row: (-row.worst_ns, row.system, row.fault))
