@@ -56,6 +56,14 @@ def ranked(items: Numbers) -> tuple[Numbers, int]:
     return np.subtract(counted[places], 1, dtype=np.int64), int(counted[-1])
 
 
+def distinct_of(items: Numbers) -> tuple[Numbers, Numbers]:
+    """The different items in ascending order, and the place of each item among them."""
+    ranks, count = ranked(items)
+    distinct = np.empty(count, np.int64)
+    distinct[ranks] = items
+    return distinct, ranks
+
+
 def grouped(first: Numbers, *others: Numbers) -> tuple[Numbers, int]:
     """Like :func:`ranked`, for the rows of several columns. Equal rows get the same number."""
     groups, count = _narrowed(first)

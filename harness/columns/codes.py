@@ -25,6 +25,8 @@ LIMIT = 2**60
 """Whole numbers below this size are their own numbers."""
 NIL = _OTHER
 """The code of None."""
+FALSE = _BOOLEAN
+TRUE = 1 << _TAG_BITS | _BOOLEAN
 ABSENT = 3
 """A code that no value has."""
 
@@ -68,7 +70,7 @@ class Codes:
         Raises:
             TypeError: the value is not hashable.
         """
-        if isinstance(value, float) and value.is_integer():
+        if isinstance(value, float) and value.is_integer() and abs(value) < LIMIT:
             value = int(value)
         if isinstance(value, int) and -LIMIT < value < LIMIT:
             return value << _TAG_BITS | (_BOOLEAN if isinstance(value, bool) else _INTEGER)

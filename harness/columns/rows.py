@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
-from dataclasses import replace
+from collections.abc import Callable, Sequence
 from typing import Literal
 
 from harness.columns.arrays import (
@@ -148,11 +147,6 @@ class Rows:
         found, counts = np.unique(self.column(field), return_counts=True)
         values = found.tolist() if field == "index" else self.table.codes.decode(found)
         return dict(zip(values, counts.tolist(), strict=True))
-
-    def renamed(self, names: Mapping[str, str]) -> Rows:
-        """The same rows, with other names for some functions."""
-        labels = [it._replace(f=names.get(it.f, it.f)) for it in self.table.labels]
-        return Rows(replace(self.table, labels=labels), self.places)
 
 
 def as_columns(operations: Sequence[Operation]) -> Columns:

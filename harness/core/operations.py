@@ -443,15 +443,10 @@ class History:
         warnings: what was unusual about the history file.
         timed: whether the file has usable times. If not, ``start`` and ``end`` are positions in the
             file, so only their order has a meaning.
-        untied: the same history, but events with equal times count as concurrent. In
-            ``operations``, such events count as successive, in the order of their lines in the
-            file. None if no events have equal times, or if the order of the lines is reliable.
         versions: the versions in the file, by the ``index`` of the operation. Empty if there are
             none, or if their meaning is unclear. The harness records
             :attr:`Operation.position` instead.
         sums: the numbers that additions and deletes returned, by the ``index`` of the operation.
-        unread: the fields of the file whose meaning is unknown, each with its values by the
-            ``index`` of the operation.
         sessions_only: whether the file has only the order of each process. All operations then
             overlap.
         completions_only: whether the file has no calls. All operations overlap here too, but only
@@ -461,10 +456,8 @@ class History:
     operations: Sequence[Operation]
     warnings: tuple[str, ...] = ()
     timed: bool = True
-    untied: History | None = None
     versions: Mapping[int, Versions] = field(default_factory=dict)
     sums: Mapping[int, int] = field(default_factory=dict)
-    unread: Mapping[str, Mapping[int, Value]] = field(default_factory=dict)
     sessions_only: bool = False
     completions_only: bool = field(default=False, repr=False)
 

@@ -15,7 +15,7 @@ from typing import Any
 from harness.core.errors import UsageError
 from harness.core.operations import BUILT_IN
 from harness.core.values import Record
-from harness.histories.statuses import Status, status_of
+from harness.histories.statuses import Status, quoted, status_of
 
 IGNORE = "ignore"
 FIELDS = (
@@ -106,13 +106,19 @@ class Meanings:
     def type_of(self, data: object) -> str | None:
         """What a type, a status or an error means, as one of :data:`TYPES`. None if not given."""
         for part in parts_of(data) if self._words else ():
-            if (meaning := self._words.get(as_word(part).lower())) in TYPES:
-                return meaning
+            # A question shows a long word or a secret only in part, and the answer repeats that.
+            for word in (as_word(part), quoted(part).strip()):
+                if (meaning := self._words.get(word.lower())) in TYPES:
+                    return meaning
         return None
 
     def status_of(self, data: object) -> Status | None:
         """What a status or an error means, according to the user or else to its words."""
         return OUTCOMES.get(self.type_of(data) or "") or status_of(data)
+
+    def is_outcome(self, data: object) -> bool:
+        """Whether a value is a word for an outcome."""
+        return isinstance(data, str) and self.status_of(data) not in (None, Status.OTHER)
 
     def function_of(self, data: object) -> str | None:
         """The function that a word stands for. None if it is not given."""
@@ -123,9 +129,9 @@ class Meanings:
 NO_MEANINGS = Meanings()
 
 
-def option(name: object, meaning: str) -> str:
-    """The option that gives a name its meaning, as a user types it."""
-    return f"--map {shlex.quote(f'{name}={meaning}')}"
+def option(given: Mapping[str, str]) -> str:
+    """The option that gives names their meanings, as a user types it."""
+    return f"--map {shlex.quote(str(Meanings(given)))}"
 
 
 def as_word(data: object) -> str:

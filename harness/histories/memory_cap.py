@@ -13,6 +13,7 @@ import sys
 import threading
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
+from contextvars import ContextVar
 from pathlib import Path
 
 from harness.core.errors import UsageError
@@ -25,6 +26,15 @@ _SHARE = 0.8
 """The part of the free memory that a history may use."""
 _EVERY_S = 0.02
 """The CPU time between two measurements."""
+
+
+_LIMIT = ContextVar("limit", default=sys.maxsize)
+"""The limit of the enclosing :func:`within_memory`, in bytes."""
+
+
+def room() -> int:
+    """How much memory a history may use, in bytes."""
+    return min(_LIMIT.get(), int(_SHARE * free_bytes()))
 
 
 def free_bytes() -> int:
@@ -57,8 +67,8 @@ def _figure(file: Path, name: str) -> int:
 
 
 @contextmanager
-def within_memory(path: Path) -> Iterator[None]:
-    """Stops the work on a history when it has used most of the free memory.
+def within_memory(path: Path, limit: int = sys.maxsize) -> Iterator[None]:
+    """Stops the work on a history when it has used ``limit`` bytes, or most of the free memory.
 
     Only the main thread can be stopped, because this needs a signal.
 
@@ -72,12 +82,13 @@ def within_memory(path: Path) -> Iterator[None]:
         nonlocal free
         used = resident() - first
         free = free_bytes() + used if free is None else free
-        if used > _SHARE * free:
+        if used > min(limit, _SHARE * free):
             signal.setitimer(signal.ITIMER_VIRTUAL, 0)
             raise MemoryError
 
     main = threading.current_thread() is threading.main_thread()
     watches = main and signal.getsignal(signal.SIGVTALRM) in (signal.SIG_DFL, signal.SIG_IGN)
+    token = _LIMIT.set(min(limit, _LIMIT.get()))
     try:
         try:
             if watches:
@@ -85,10 +96,16 @@ def within_memory(path: Path) -> Iterator[None]:
                 signal.setitimer(signal.ITIMER_VIRTUAL, _EVERY_S, _EVERY_S)
             yield
         finally:
+            _LIMIT.reset(token)
             if watches:
                 signal.setitimer(signal.ITIMER_VIRTUAL, 0)
                 signal.signal(signal.SIGVTALRM, signal.SIG_IGN)
     except MemoryError:
+        if limit < _SHARE * (free or free_bytes()):
+            raise UsageError(
+                f"{path}: reading the history needs more than {limit >> 20:,} MB. Raise --memory, "
+                "or split the history by key."
+            ) from None
         raise UsageError(
             f"{path}: the history is too large for the free memory. Give the harness more memory, "
             "or split the history by key."

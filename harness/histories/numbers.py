@@ -5,13 +5,18 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 
-from harness.core.history.columns import distinct, samples
+from harness.columns import steps
+from harness.columns.arrays import Numbers, distinct_of
+from harness.columns.codes import ABSENT, NIL, Codes, is_integer
+from harness.columns.lazy import np
+from harness.columns.rows import Rows
+from harness.columns.table import Table
 from harness.core.history.steps import READING, as_steps
-from harness.core.operations import ANSWERED, Call, History, Operation
+from harness.core.operations import ANSWERED, History, Operation
 from harness.core.transactions import READ, SELECT
 from harness.core.values import Value
 from harness.histories.reading import Assumption, Reading, Recorded
-from harness.histories.text_numbers import Notation, converted, notation, with_notation
+from harness.histories.text_numbers import Notation, converted, notation
 
 EQUAL = Assumption(
     "text-numbers",
@@ -28,9 +33,10 @@ def cells(reading: Reading) -> Iterator[Assumption]:
 
 def different_keys(reading: Reading) -> Iterator[Assumption]:
     """As keys, a number and its text always stay different."""
-    operations = reading.history.operations
-    if len({type(it.call.key) for it in samples(operations)}) > 1:
-        keys = {it.call.key for it in distinct(operations, "key")}
+    table = reading.table()
+    is_number = is_integer(table.key)
+    if is_number.any() and not is_number.all():
+        keys = {*table.codes.decode(distinct_of(table.key)[0])}
         for key in sorted(it for it in keys if isinstance(it, int) and str(it) in keys)[:1]:
             yield Assumption("text-keys", f'the keys {key} and "{key}" count as different objects')
 
@@ -41,34 +47,39 @@ def equal_numbers(reading: Reading) -> Iterator[Assumption]:
     They stay if values are appended to a text, because the text ``"12"`` can be two elements.
     Counters and fencing tokens are always numbers.
     """
-    operations, called = reading.history.operations, reading.history.called()
+    called = reading.history.called()
     if not _NEED_NUMBERS.isdisjoint(called):
         yield from _only_numbers(reading)
         return
-    forms = samples(operations)
-    results = [it.result for it in forms if it.call.f in ANSWERED]
-    wanted = _wanted((_argument(it.call) for it in forms), results)
-    if wanted is None or ("append" in called and str in map(type, results)):
+    table = reading.table()
+    codes, rows = table.codes, Rows(table)
+    results = np.where(rows.labelled(lambda label: label.f in ANSWERED), table.result, NIL)
+    wanted = _wanted(_distinct(codes, table.written), _distinct(codes, results))
+    if wanted is None or ("append" in called and str in map(type, _distinct(codes, results))):
         return
-    equal = [with_notation(it, wanted) for it in operations]
-    pairs = zip(operations, equal, strict=True)
-    if _are_enough(reading, (old.result for old, new in pairs if old.result != new.result)):
-        reading.change(operations=equal)
+    if _are_enough(reading, codes.decode(distinct_of(results)[0])):
+        is_cas = rows.labelled(lambda label: label.f == "cas")
+        equal = replace(
+            table,
+            expected=_converted(codes, table.expected, wanted),
+            written=np.where(is_cas, _converted(codes, table.written, wanted), table.written),
+            result=np.where(results == NIL, table.result, _converted(codes, results, wanted)),
+        )
+        reading.change_table(equal)
         yield EQUAL
 
 
 def with_equal_numbers(recorded: Recorded) -> History:
     """The history of a run after :func:`equal_numbers`, with its warning."""
-    reading = Reading("jsonl", history=recorded.history)
+    reading = Reading("jsonl", recorded.history)
     assumed = [*equal_numbers(reading)]
     return replace(recorded, history=reading.history).assuming(*assumed).history
 
 
 def equal_steps(reading: Reading) -> Iterator[Assumption]:
     """Does the work of :func:`equal_numbers` for the steps of transactions."""
-    forms = samples(operations := reading.history.operations)
-    changes = (it for call in forms for f, _, it in as_steps(call.call.value) if f not in READING)
-    wanted = _wanted(changes, _answers(forms))
+    operations = reading.history.operations
+    wanted = _wanted(*_values_of_steps(reading.table(), operations))
     if wanted is None or not _are_enough(reading, _answers(operations)):
         return
 
@@ -88,11 +99,36 @@ def equal_steps(reading: Reading) -> Iterator[Assumption]:
     yield EQUAL
 
 
+def _values_of_steps(
+    table: Table, operations: Iterable[Operation]
+) -> tuple[Iterable[Value], Iterable[Value]]:
+    """What transactions have written, and what they have read."""
+    if (known := table.steps) is None:
+        every = (step for operation in operations for step in as_steps(operation.call.value))
+        return (value for f, _, value in every if f not in READING), _answers(operations)
+    is_read = known.f == steps.READ
+    read = np.append(known.value[is_read], known.items)
+    return _distinct(table.codes, known.value[~is_read]), _distinct(table.codes, read)
+
+
+def _distinct(codes: Codes, column: Numbers) -> Iterator[Value]:
+    """The different values of a column, with one whole number in place of all of them."""
+    is_number = is_integer(column)
+    if is_number.any():
+        yield 0
+    yield from codes.decode(distinct_of(column[~is_number & (column != ABSENT)])[0])
+
+
+def _converted(codes: Codes, column: Numbers, wanted: Notation) -> Numbers:
+    distinct, ranks = distinct_of(np.where(column == ABSENT, NIL, column))
+    changed = codes.encode([converted(value, wanted) for value in codes.decode(distinct)])
+    return np.where(column == ABSENT, ABSENT, changed[ranks])
+
+
 def _wanted(arguments: Iterable[Value], results: Iterable[Value]) -> Notation | None:
     """The notation of all arguments, if all results have the other one."""
     given, read = _notations(arguments), _notations(results)
-    wanted, found = next(given, None), next(read, None)
-    if wanted is None or found is None or found == wanted:
+    if (wanted := next(given, None)) is None or (found := next(read, None)) in (None, wanted):
         return None
     return None if found in given or wanted in read else wanted
 
@@ -104,20 +140,17 @@ def _are_enough(reading: Reading, results: Iterable[Value]) -> bool:
     """
     different = {*filter(notation, results)}
     elements = {it for one in different if isinstance(one, tuple) for it in filter(notation, one)}
-    least = 1 if reading.hand_made or reading.format == "jsonl" else 2
+    least = 1 if reading.is_home_made or reading.format == "jsonl" else 2
     return max(len(different), len(elements)) >= least
 
 
 def _only_numbers(reading: Reading) -> Iterator[Assumption]:
     """Replaces all texts of numbers by the numbers."""
-
-    def changed(it: Operation) -> Operation:
-        call = replace(it.call, value=converted(it.call.value, "number"))
-        return replace(it, call=call, result=converted(it.result, "number"))
-
-    operations = reading.history.operations
-    if "text" in _notations((it.call.value, it.result) for it in samples(operations)):
-        reading.change(operations=[*map(changed, operations)])
+    table = reading.table()
+    columns = (table.expected, table.written, table.result)
+    if "text" in _notations(_distinct(table.codes, np.concatenate(columns))):
+        expected, written, result = (_converted(table.codes, one, "number") for one in columns)
+        reading.change_table(replace(table, expected=expected, written=written, result=result))
         yield EQUAL
 
 
@@ -130,15 +163,13 @@ def _answers(transactions: Iterable[Operation]) -> Iterator[Value]:
             yield from (row[1:] for row in answer if isinstance(row, tuple))
 
 
-def _argument(call: Call) -> Value:
-    """The value that a call writes. A compare-and-set may expect a value as it was read."""
-    return call.value[1:] if call.f == "cas" and isinstance(call.value, tuple) else call.value
-
-
 def _notations(values: Iterable[Value]) -> Iterator[Notation]:
-    """The notation of each number in the values."""
+    """The notations of the numbers in the values."""
     for value in values:
-        if value.__class__ is tuple:
+        if value.__class__ is not tuple:
+            if (found := notation(value)) is not None:
+                yield found
+        elif {*map(type, value)} == {int}:
+            yield "number"
+        else:
             yield from _notations(value)
-        elif (found := notation(value)) is not None:
-            yield found

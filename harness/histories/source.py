@@ -1,4 +1,4 @@
-"""Finds and reads the bytes of a history: a file, a pipe or the folder of a Jepsen test.
+"""Finds a history, and reads its bytes: a file, a pipe or the folder of a Jepsen test.
 
 In a folder, the first of ``history.edn``, ``history.jsonl``, ``history.json``, ``history.csv``,
 ``history.txt`` and ``jepsen.log`` that exists is read.
@@ -6,18 +6,17 @@ In a folder, the first of ``history.edn``, ``history.jsonl``, ``history.json``, 
 
 from __future__ import annotations
 
-import json
 import sys
-from collections.abc import Iterator
+from codecs import BOM_UTF8
+from collections.abc import Iterator, Sized
 from contextlib import contextmanager, nullcontext
-from dataclasses import dataclass
 from importlib import import_module
 from io import BufferedReader, BytesIO, RawIOBase
 from pathlib import Path
-from typing import Any, BinaryIO
+from typing import Any, BinaryIO, NamedTuple
 
 from harness.core.errors import FormatError, HarnessError, UsageError
-from harness.histories.memory_cap import free_bytes
+from harness.histories.memory_cap import room
 
 STANDARD_INPUT = Path("-")
 HISTORIES = (
@@ -36,10 +35,16 @@ _SUFFIXES = ("", ".gz", ".zst", ".zstd", ".xz", ".bz2")
 LATEST = "latest"
 """The name of Jepsen's link to the newest run of a test."""
 
-_CHUNK = 1 << 20
-_HEAD = 4096
-"""A file is binary if it has a zero within this number of first characters."""
-_BINARY = "expected a history, found a binary file"
+_HEAD = 1 << 20
+"""The format and the layout of a file must show within this number of bytes."""
+_PIECE = 1 << 19
+LONGEST_RECORD = 32 << 20
+"""The limit for one event, row or line, with the blanks before it, in bytes."""
+TOO_LONG = (
+    f"no record ends within {LONGEST_RECORD >> 20} MB, which is the limit. Shorten the value, or "
+    "close its quote or bracket"
+)
+SAVE = "Save the history as UTF-8"
 _COMPRESSED = {
     b"\x1f\x8b\x08": "gzip",
     b"\x28\xb5\x2f\xfd": "compression.zstd" if sys.version_info >= (3, 14) else "backports.zstd",
@@ -49,84 +54,129 @@ _COMPRESSED = {
 """The first bytes of compressed files, with the module whose ``open`` reads them."""
 
 
-@dataclass(frozen=True, slots=True)
-class Text:
-    """A text with its path. It makes errors that name the line and the column."""
+class Text(NamedTuple):
+    """A part of a file, with the line and the column at which it begins. Columns count bytes."""
 
-    content: str
+    content: bytes
     path: str
+    line: int = 1
+    column: int = 1
+
+    def after(self, at: int) -> Text:
+        """The part from an offset on."""
+        line_end = self.content.rfind(b"\n", 0, at)
+        column = self.column + at if line_end < 0 else at - line_end
+        return Text(
+            self.content[at:], self.path, self.line + self.content.count(b"\n", 0, at), column
+        )
 
     def error(self, at: int, words: str) -> FormatError:
         """The exception for an error at an offset."""
-        column = at - (self.content.rfind("\n", 0, at) + 1) + 1
-        return FormatError(f"{self.path}:{self.line(at)}:{column}: {words}")
+        place = self.after(at)
+        return FormatError(f"{self.path}:{place.line}:{place.column}: {words}")
 
-    def line(self, at: int) -> int:
-        """The line of an offset. The first line is 1."""
-        return self.content.count("\n", 0, at) + 1
+    def decoded(self) -> str:
+        """Raises FormatError if the bytes are not UTF-8."""
+        try:
+            return self.content.decode()
+        except UnicodeDecodeError as error:
+            found = f"found 0x{self.content[error.start]:02x}"
+            raise self.error(error.start, f"expected UTF-8 text, {found}. {SAVE}") from None
 
 
-def decoded(raw: bytes, path: Path) -> Text:
-    """The text of a file, in the encoding that ``json.loads`` would use. This is usually UTF-8.
+def is_too_long(record: Sized) -> bool:
+    """Whether the beginning of a record has passed the limit."""
+    return len(record) > LONGEST_RECORD
 
-    Raises:
-        FormatError: the bytes are no text.
-    """
-    try:
-        content = raw.decode(json.detect_encoding(raw))
-    except UnicodeDecodeError as error:
-        words = f"expected UTF-8 text, found 0x{error.object[error.start]:02x}"
-        if b"\0" in raw[:_HEAD]:
-            raise FormatError(f"{path}:1:1: {_BINARY}") from None
-        # In Latin-1 each byte is a character, so the column counts bytes.
-        raise Text(error.object.decode("latin-1"), str(path)).error(error.start, words) from None
-    if "\0" in content[:_HEAD]:
-        raise FormatError(f"{path}:1:1: {_BINARY}")
-    return Text(content if "\n" in content else content.replace("\r", "\n"), str(path))
+
+class Source:
+    """A file that is read piece by piece. ``text`` is what has been read, but not yet taken."""
+
+    def __init__(self, file: BinaryIO, path: str) -> None:
+        self._file = file
+        self.text = Text(file.read(_HEAD).removeprefix(BOM_UTF8), path)
+
+    def read_more(self) -> bool:
+        """Extends the text. Returns False at the end of the file.
+
+        Raises:
+            FormatError: the text has reached the limit of one record.
+        """
+        held = self.text.content
+        if is_too_long(held):
+            raise self.text.error(0, TOO_LONG)
+        # The text doubles, because a reader searches all of it again for the end of a record.
+        more = self._file.read(min(max(_PIECE, len(held)), LONGEST_RECORD + 1 - len(held)))
+        self.text = self.text._replace(content=held + more)
+        return bool(more)
+
+    def take(self, size: int) -> Text:
+        """Removes the beginning of the text, and returns it."""
+        taken = self.text._replace(content=self.text.content[:size])
+        self.text = self.text.after(size)
+        return taken
+
+    def lines(self) -> Iterator[Text]:
+        """Takes the rest of the file in pieces of whole lines. The last line may have no end."""
+        while self.read_more():
+            # Blank lines wait for the next other line, so that they count towards its limit.
+            filled = self.text.content.rstrip()
+            if size := filled.rfind(b"\n") + 1 or filled.rfind(b"\r") + 1:
+                yield self.take(size)
+        yield self.take(len(self.text.content))
 
 
 @contextmanager
-def opened(path: Path) -> Iterator[BinaryIO]:
-    """The content of a file or pipe, decompressed. It can be read several times.
+def opened(path: Path) -> Iterator[Source]:
+    """The content of a file or pipe, decompressed.
 
     Raises:
         UsageError: the path cannot be read.
         FormatError: the compressed data is damaged.
+        MemoryError: the content is longer than the memory that is left.
     """
     if path == STANDARD_INPUT and sys.stdin is None:
         raise UsageError("-: standard input is closed")
     try:
         with nullcontext(sys.stdin.buffer) if path == STANDARD_INPUT else path.open("rb") as given:
-            is_pipe = path == STANDARD_INPUT or not path.is_file()
-            file = BytesIO(read_whole(given, copies=2)) if is_pipe else given
-            head = file.read(max(map(len, _COMPRESSED)))
-            file.seek(0)
+            head = given.read(max(map(len, _COMPRESSED)))
+            file: BinaryIO = BufferedReader(_Rejoined(head, given))
             if start := next(filter(head.startswith, _COMPRESSED), None):
                 file = BufferedReader(_Unpacked(file, _COMPRESSED[start], path))
-                file = BytesIO(read_whole(file, copies=2)) if is_pipe else file
-            yield file
+            if path != STANDARD_INPUT and path.is_file():
+                _require_room(path, _COMPRESSED.get(start or b""))
+            yield Source(file, str(path))
     except OSError as error:
         raise UsageError(f"{path}: {error.strerror}") from error
 
 
-def read_bytes(path: Path) -> bytes:
-    """The whole content of a file or pipe (see :func:`opened`)."""
-    with opened(path) as file:
-        return read_whole(file, copies=2)
-
-
-def read_whole(file: BinaryIO, copies: int) -> bytes:
-    """The rest of a file.
-
-    Raises:
-        MemoryError: there is no room for this number of copies of it.
-    """
-    content = BytesIO()
-    most = free_bytes() // copies if content.write(file.read(_CHUNK)) == _CHUNK else _CHUNK
-    while content.write(file.read(_CHUNK)):
-        if content.tell() > most:
+def _require_room(path: Path, module: str | None) -> None:
+    """A history needs about as much memory as its text, so a longer text is refused at once."""
+    if module is None:
+        size = path.stat().st_size
+        if size > _PIECE and size > room():
             raise MemoryError
-    return content.getvalue()
+        return
+    left = room()
+    with path.open("rb") as file, _Unpacked(file, module, path) as unpacked:
+        buffer = bytearray(_PIECE)
+        while size := unpacked.readinto(buffer):
+            if (left := left - size) < 0:
+                raise MemoryError
+
+
+class _Rejoined(RawIOBase):
+    """A file whose first bytes were read already. A pipe cannot go back to them."""
+
+    def __init__(self, head: bytes, file: BinaryIO) -> None:
+        self._head = BytesIO(head)
+        self._file: Any = file
+
+    def readable(self) -> bool:
+        return True
+
+    def readinto(self, buffer: Any) -> int:
+        return self._head.readinto(buffer) or self._file.readinto(buffer)
 
 
 class _Unpacked(RawIOBase):
@@ -137,12 +187,6 @@ class _Unpacked(RawIOBase):
 
     def readable(self) -> bool:
         return True
-
-    def seekable(self) -> bool:
-        return True
-
-    def seek(self, offset: int, whence: int = 0) -> int:
-        return int(self._file.seek(offset, whence))
 
     def readinto(self, buffer: Any) -> int:
         try:

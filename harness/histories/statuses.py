@@ -98,7 +98,7 @@ def _status(text: str) -> tuple[Status | None, bool]:
         return Status.ERROR, False
     spaced = re.sub(r"(?<=[a-z])(?=[A-Z])", " ", text.removesuffix(".0"))
     word = re.sub(r"[\W_]+", "-", spaced.lower()).strip("-")
-    if word in _NOTHING:
+    if word in _NOTHING and text.isascii():
         return None, False
     for status, words in _PATTERNS.items():
         if re.fullmatch(words, word):

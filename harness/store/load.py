@@ -24,9 +24,8 @@ from harness.core.results.setup import Repeats, Setup
 from harness.core.results.stored_formats import STORED
 from harness.core.run import Ending, Listed, PhaseSpan, RunRecord
 from harness.histories.jsonl import Header
-from harness.histories.jsonl_reader import read_jsonl
-from harness.histories.long_files import read_own
 from harness.histories.numbers import with_equal_numbers
+from harness.histories.own_format import read_header, read_own
 from harness.histories.source import opened
 from harness.store.codec import decode, parse
 from harness.store.copies import StoredCopies
@@ -301,15 +300,14 @@ def _lines(path: Path, kind: type[T]) -> Iterator[T]:
 def _history(folder: Path, *, whole: bool = True) -> tuple[Header, History]:
     """The history with its header. Without ``whole``, only the header is read."""
     path = folder / HISTORY
-    if whole and path.is_file():
-        with opened(path) as file:
-            if plain := read_own(file, str(path)):
-                return plain.header, with_equal_numbers(plain)
-    raw = _content(path, -1 if whole else HEADER_BYTES)
+    raw = _content(path, HEADER_BYTES)
     if not raw:
         # A simulated run writes its history in large blocks, so a killed one may leave it empty.
         return Header(), History((), ("the run ended before any history was written",))
-    recorded = read_jsonl(raw if whole else raw.partition(b"\n")[0], str(path))
+    if not whole:
+        return read_header(raw.partition(b"\n")[0], str(path)), History(())
+    with opened(path) as source:
+        recorded = read_own(source)
     return recorded.header, with_equal_numbers(recorded)
 
 

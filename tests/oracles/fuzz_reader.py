@@ -1,4 +1,4 @@
-"""Compares the fast reader with the general one, on random files or on recorded ones.
+"""Reads random or recorded files in tiny pieces as columns, and at once as Python objects.
 
     python -m tests.oracles.fuzz_reader --count 100000 [--seed 1]
     python -m tests.oracles.fuzz_reader --folder FOLDER
@@ -21,9 +21,8 @@ from unittest.mock import patch
 
 from harness.core.errors import HarnessError
 from harness.core.history import columns
-from harness.histories import long_files
-from harness.histories.formats import read_history, read_in_python
-from harness.histories.source import read_bytes
+from harness.histories import source
+from harness.histories.formats import read_history
 from harness.runs.judge.history import judge_history
 from harness.runs.judge.run_checks import Choices
 
@@ -257,9 +256,8 @@ def _read(read):
     except HarnessError as error:
         return None, str(error)
     history = recorded.history
-    untied = history.untied and ([*history.untied.operations], history.untied.warnings)
-    rest = replace(history, operations=(), untied=None), [it.id for it in recorded.assumptions]
-    return recorded, (recorded.format, recorded.header, repr([*history.operations]), untied, rest)
+    rest = replace(history, operations=()), [it.id for it in recorded.assumptions]
+    return recorded, (recorded.format, recorded.header, repr([*history.operations]), rest)
 
 
 def _verdict(path, recorded):
@@ -270,19 +268,23 @@ def _verdict(path, recorded):
     return record.ending, record.history.warnings, record.history.outcomes()
 
 
-@patch.object(columns, "SHORT", 0)
-@patch.object(long_files, "LONG_BYTES", 0)
-def compare(path, *, verdicts=True):
-    """Whether a file was read fast. Raises AssertionError if the general reader differs."""
-    fast, found = _read(lambda: read_history(path))
-    slow, wanted = _read(lambda: read_in_python(read_bytes(path), path))
-    assert found == wanted, f"{found}\n{wanted}"
-    is_fast = fast is not None and isinstance(fast.history.operations, columns.Columns)
-    if is_fast and verdicts:
-        # A new history, because its Python objects would hide mistakes of the columns.
-        found, wanted = _verdict(path, read_history(path)), _verdict(path, slow)
+def compare(path, *, verdicts=True, piece=64):
+    """Whether a file is a history. Raises AssertionError if the two ways differ."""
+    whole, wanted = _read(lambda: read_history(path))
+    verdict = verdicts and whole and _verdict(path, whole)
+    with (
+        patch.object(columns, "SHORT", 0),
+        patch.multiple(source, _PIECE=piece, _HEAD=max(piece, 600)),
+    ):
+        pieces, found = _read(lambda: read_history(path, whole.format if whole else "auto"))
+        if whole is None:  # With several errors, either may be found first.
+            assert pieces is None, wanted
+            return False
         assert found == wanted, f"{found}\n{wanted}"
-    return is_fast
+        # A new history, because its Python objects would hide mistakes of the columns.
+        found = verdicts and _verdict(path, read_history(path, whole.format))
+    assert found == verdict, f"{found}\n{verdict}"
+    return True
 
 
 def main():
@@ -302,15 +304,15 @@ def main():
             path.write_bytes(random_file(random.Random(f"{options.seed} {number}")))
             yield path
 
-    read_fast = []
+    are_histories = []
     with tempfile.TemporaryDirectory() as folder:
         for path in files(folder):
             try:
-                read_fast.append(compare(path, verdicts=not options.no_verdicts))
+                are_histories.append(compare(path, verdicts=not options.no_verdicts))
             except AssertionError as error:
                 print(path, path.read_bytes()[:30_000].decode(errors="replace"), error, sep="\n")
                 return 1
-    print(f"No difference in {len(read_fast):,} files. {sum(read_fast):,} were read fast.")
+    print(f"No difference in {len(are_histories):,} files. {sum(are_histories):,} are histories.")
     return 0
 
 

@@ -88,7 +88,7 @@ def compare_replays(seed):
 
 
 def events_of(history, rng):
-    """The events of a history. Some have values and fields that need the general reader."""
+    """The events of a history. Some have unusual values and fields."""
     odd = rng.choice((0, 0, 0.03))
     keys = rng.choice([[0, 1, 2], [0, 1, 2], [*map(keyword, "xyz")], ["a", 2**40, -1], ["1", 1, 2]])
     scale = rng.choice((1, 1, 11, 111, -1, 2**33))
@@ -140,7 +140,7 @@ def events_of(history, rng):
 
 
 def compare_files(history, seed, path):
-    """Whether its file was read as columns. Raises AssertionError if objects differ."""
+    """Whether its file is a history. Raises AssertionError if objects differ."""
     rng = Random(seed)
     path.write_bytes(random_file(rng, events_of(history, rng)))
     return compare(path)

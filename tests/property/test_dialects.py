@@ -10,11 +10,10 @@ from hypothesis import strategies as st
 
 from harness.core.operations import Operation
 from harness.core.values import Value
-from harness.histories.formats import read_text
-from harness.histories.source import Text
 from tests.property.dialects import DIALECTS, Dialect, write_events
 from tests.property.samples import register_events
 from tests.support.pairing import pair
+from tests.support.recorded import read_text
 
 
 def essence(operations: Sequence[Operation]) -> list[object]:
@@ -34,5 +33,5 @@ def test_every_dialect_is_read(dialect: Dialect, seed: int, keys: tuple[Value, .
     operations = pair(events)
     # Without a read it is unknown whether a pair has a key.
     assume(any(it.call.f == "read" for it in operations))
-    history = read_text(Text(write_events(events, dialect), "h.edn"), "edn").history
+    history = read_text(write_events(events, dialect), "h.edn", "edn").history
     assert essence(history.operations) == essence(operations)

@@ -13,8 +13,7 @@ from hypothesis import strategies as st
 
 from harness.checker import check
 from harness.core.verdict import Verdict
-from harness.histories.formats import read_text
-from harness.histories.source import Text
+from tests.support.recorded import read_text
 
 
 def clients_of_a_queue(rng: random.Random, length: int) -> str:
@@ -60,5 +59,5 @@ def clients_of_a_queue(rng: random.Random, length: int) -> str:
 @given(st.integers(0, 2**32))
 def test_a_correct_queue_is_never_a_violation(model: str, seed: int) -> None:
     text = clients_of_a_queue(random.Random(seed), 30)
-    result = check(read_text(Text(text, "h.edn"), "edn").history, model)
+    result = check(read_text(text, "h.edn", "edn").history, model)
     assert result.verdict is not Verdict.INVALID, (text, result.reason)

@@ -5,11 +5,12 @@ from __future__ import annotations
 from dataclasses import replace
 from itertools import permutations
 
+import numpy as np
 from hypothesis import given
 from hypothesis import strategies as st
 
 from harness.core.operations import Call, Operation, Outcome
-from harness.histories.guesses.ties import with_order_of_clients
+from harness.histories.meaning.order import separated
 
 STEPS = st.tuples(st.integers(0, 2), st.sampled_from("xy"), st.integers(1, 9), st.integers(0, 15))
 
@@ -21,6 +22,18 @@ def order(operations):
         for one, two in pairs
         if one.call.key == two.call.key and one.end is not None and one.end < two.start
     }
+
+
+def with_order_of_clients(operations):
+    rows = [
+        (it.process, ord(it.call.key), it.start, it.start if it.end is None else it.end)
+        for it in operations
+    ]
+    starts, ends = separated(*np.array(rows).T, np.array([it.end is None for it in operations]))
+    return [
+        replace(it, start=start, end=None if it.end is None else end)
+        for it, start, end in zip(operations, starts, ends, strict=True)
+    ]
 
 
 @given(st.lists(STEPS, min_size=1, max_size=12), st.randoms())

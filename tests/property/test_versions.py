@@ -19,8 +19,7 @@ from harness.checker.checks.versions import VersionCheck
 from harness.core.operations import History, Outcome
 from harness.core.protocols import Evidence, Limits
 from harness.core.verdict import CheckResult, Verdict
-from harness.histories.formats import read_text
-from harness.histories.source import Text
+from tests.support.recorded import read_text
 
 Event = dict[str, Any]
 
@@ -157,7 +156,7 @@ def recorded(event: Event, style: Style) -> Event:
 
 
 def read(events: list[Event]) -> History:
-    return read_text(Text("\n".join(map(json.dumps, events)), "h.json"), "json").history
+    return read_text("\n".join(map(json.dumps, events)), "h.json", "json").history
 
 
 def judged(history: History) -> CheckResult:

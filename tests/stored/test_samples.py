@@ -79,7 +79,7 @@ LACKED_FORMATS = {
 """The formats that came after a release, or for which only an earlier release has a sample."""
 WITH_STEPS = ("register-crash", "register-crash-function", "register-pause-threads", "set-calls")
 """The names of the runs whose faults record their steps, so that a replay can repeat them."""
-MADE_BY_READERS = {"warnings", "former_symptom"}
+MADE_BY_READERS = {"warnings", "former_symptom", "untied", "unread"}
 """Fields that are not stored, but derived when a file is read. Versions may differ in them."""
 CONVERTED = re.compile(r"[^:]*\.(figures\.steps|params\.steps|params\.ways)\b")
 """The steps and ways of a walk. The tests replay them instead of comparing them."""

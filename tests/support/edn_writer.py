@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 from harness.core.operations import History, Operation
 from harness.core.values import Record, Value
-from harness.histories.guesses.outcomes import WITHOUT_RESULT
+from harness.histories.names import WITHOUT_RESULT
 
 
 def to_edn(history: History) -> str:

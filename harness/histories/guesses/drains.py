@@ -13,44 +13,10 @@ from itertools import count
 from operator import attrgetter
 
 from harness.analysis.operation_context import end_of
-from harness.core.history.columns import by_key
+from harness.core.history.columns import by_key, samples
 from harness.core.operations import Call, Operation, Outcome
 from harness.core.values import Value
-from harness.histories.entry import Entry
-from harness.histories.guesses.outcomes import unanswered
-from harness.histories.reading import Assumption, Reading
-
-
-def itemised_drains(reading: Reading) -> None:
-    """Removes the drains whose dequeues are also recorded as separate events.
-
-    A drain is an operation that empties a queue. Some clients record a dequeue for each element
-    that a drain removes. There are two forms:
-
-    - The dequeues are between the call and the completion of the drain, as in old Jepsen tests.
-    - Each element has a call of ``drain`` and a completion of ``dequeue``. Such a call becomes a
-      call of ``dequeue``.
-    """
-    if not any(it.f == "drain" for it in reading.events):
-        return
-    kept: list[Entry | None] = []
-    open_drains: dict[int | str, tuple[int, Entry]] = {}
-    """Process → the position in ``kept`` and the call of its drain that has not ended yet."""
-    itemised: set[int | str] = set()
-    for event in reading.events:
-        place, drain = open_drains.pop(event.process, (0, None))
-        if event.f == "dequeue" and drain is not None:
-            itemised.add(event.process)
-            kept[place] = None if event.type == "invoke" else replace(drain, f="dequeue")
-        if event.type == "invoke" and event.f == "drain":
-            open_drains[event.process] = len(kept), event
-        elif event.f == "drain" and event.process in itemised:
-            if drain is not None:
-                kept[place] = None
-            itemised.discard(event.process)
-            continue
-        kept.append(event)
-    reading.events = [event for event in kept if event is not None]
+from harness.histories.reading import Assumption, Reading, unanswered
 
 
 def _holds_lists(operations: Sequence[Operation]) -> bool:
@@ -75,7 +41,9 @@ def single_dequeues(reading: Reading) -> Iterator[Assumption]:
     time after its call.
     """
     operations = reading.history.operations
-    lists = any(it.call.f == "dequeue" and isinstance(it.result, tuple) for it in operations)
+    lists = any(
+        it.call.f == "dequeue" and isinstance(it.result, tuple) for it in samples(operations)
+    )
     if "drain" not in reading.history.called() and (not lists or _holds_lists(operations)):
         return
     numbers = count(max(operation.index for operation in operations) + 1)

@@ -7,22 +7,17 @@ the lock is free after as many releases as acquires.
 
 from __future__ import annotations
 
-import re
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from itertools import pairwise
 
-from harness.core.history.columns import by_key, of_form
+from harness.core.history.columns import by_key, of_form, samples
 from harness.core.operations import MISMATCH, Operation, Outcome
 from harness.core.values import Record, Value
-from harness.histories.guesses.outcomes import unanswered
-from harness.histories.reading import Assumption, Reading
+from harness.histories.reading import Assumption, Reading, unanswered
 from harness.histories.text_numbers import converted
 
-_FIELD = re.compile(r"fence|((fenc(e|ing)|lock)[-_ ]?)?token", re.IGNORECASE)
-"""Matches the name of a field with a fencing token."""
 _TOKENS = (":fence", "fence", ":token", "token")
-_ACQUIRES = ("acquire", "lock")
 _LEAST_JUMP = 100
 """Tokens that usually differ by less may come from a counter that other objects share."""
 
@@ -44,37 +39,18 @@ class _Hold:
     released: bool = False
 
 
-def token_fields(reading: Reading) -> None:
-    """A field like ``token`` has the result of an acquire, or the argument of a release."""
-    for call, end in reading.pairs:
-        if not has_token(call.f, (name for name, _ in call.others + end.others)):
-            continue
-        for name, value in call.others + end.others:
-            if value is None or not _FIELD.fullmatch(name):
-                continue
-            if call.f in _ACQUIRES:
-                end.value = value if end.type == "ok" else None
-            else:
-                call.value = value
-        for event in (call, end):
-            event.others = tuple(field for field in event.others if not _FIELD.fullmatch(field[0]))
-
-
-def has_token(f: str, names: Iterable[str]) -> bool:
-    """Whether one of these fields of an operation has a fencing token."""
-    return f in (*_ACQUIRES, "release", "unlock") and any(map(_FIELD.fullmatch, names))
-
-
 def locks(reading: Reading) -> Iterator[Assumption]:
     """Finds the tokens in a history that has only acquires and releases."""
-    if all(it.call.f in ("acquire", "release") for it in reading.history.operations):
+    if reading.history.called().keys() <= {"acquire", "release"}:
         yield from tokens(reading)
 
 
 def tokens(reading: Reading) -> Iterator[Assumption]:
     """Decides whether the results of acquires are fencing tokens."""
-    plain = [replace(it, result=_token(it.result)) for it in reading.history.operations]
-    reading.change(operations=plain)
+    plain = samples(operations := reading.history.operations)
+    if any(it.result is not None for it in plain):
+        plain = [replace(it, result=_token(it.result)) for it in operations]
+        reading.change(operations=plain)
     acquires = [it for it in plain if it.call.f == "acquire" and it.outcome is Outcome.OK]
     results = {it.result for it in acquires} - {None}
     if not results:

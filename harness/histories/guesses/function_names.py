@@ -8,37 +8,24 @@ Maelstrom adds to a set with ``broadcast``.
 
 from __future__ import annotations
 
-import re
-from collections.abc import Iterator, Sequence, Set
+from collections.abc import Callable, Iterator, Mapping, Set
 from dataclasses import replace
-from functools import lru_cache
 
-from harness.core.history.columns import Columns, of_form, samples
-from harness.core.operations import MISMATCH, PLAIN_READS, History, Operation, Outcome
+from harness.columns.arrays import Flags, numbers
+from harness.columns.codes import FALSE, NIL, TRUE, as_integers, of_integers
+from harness.columns.lazy import np
+from harness.columns.rows import Rows
+from harness.columns.table import Label, Table
+from harness.core.history.columns import samples
+from harness.core.operations import MISMATCH, PLAIN_READS, History, Outcome
 from harness.core.values import Value
 from harness.histories.guesses.fences import tokens
-from harness.histories.guesses.outcomes import WITHOUT_RESULT
-from harness.histories.guesses.versions import is_pair
+from harness.histories.names import USUAL, WITHOUT_RESULT, is_pair, plain_function, usual_name
 from harness.histories.reading import Assumption, Reading
 from harness.histories.reasons import is_refusal
 
-_SYNONYMS = (
-    ("write", "put", "set"),
-    ("read", "get", "smembers"),
-    ("cas", "compareandset", "compareandswap", "update"),
-    ("increment", "inc", "incr", "incrby"),
-    ("add", "broadcast", "sadd"),
-    ("delete", "del"),
-    ("acquire", "lock"),
-    ("release", "unlock"),
-    ("enqueue", "push", "lpush", "rpush"),
-    ("dequeue", "pop", "lpop", "rpop"),
-    ("generate", "generateid", "newid", "nextid"),
-)
-"""Names with the same meaning. The first one is the usual name."""
 _SUBTRACTS = frozenset({"decrement", "dec", "decr", "decrby"})
 """Names of functions that subtract a number. They count as additions of the opposite number."""
-_USUAL = {name: names[0] for names in _SYNONYMS for name in names}
 _KNOWN = frozenset({"write", "put", "read", "get", "add", "increment", "inc"})
 """Names that the models have."""
 _REPLACE = frozenset({"update", "upsert", "create"})
@@ -47,12 +34,6 @@ _OF_SETS = frozenset({"add", "read"})
 """The functions of the model of a set. Some clients add an element with ``write``."""
 _OF_QUEUES = frozenset({"enqueue", "dequeue"})
 """The functions of the models of queues. Python's queues call them ``put`` and ``get``."""
-
-
-@lru_cache(maxsize=1000)
-def usual_name(f: str) -> str:
-    """The most usual name of a function, such as ``write`` for ``put``."""
-    return _USUAL.get(_plain(f), f)
 
 
 def known_functions(reading: Reading) -> Iterator[Assumption]:
@@ -65,7 +46,7 @@ def known_functions(reading: Reading) -> Iterator[Assumption]:
         f"{old} counts as {new}{' of the negative number' if _subtracts(old) else ''}"
         for old, new in names.items()
     )
-    reading.change(operations=_all_renamed(history.operations, names))
+    reading.change_table(_renamed(reading.table(), names))
     yield Assumption("synonyms", words)
     if "create" in names:
         yield Assumption("create", "it is not judged whether a key existed before its create")
@@ -73,20 +54,41 @@ def known_functions(reading: Reading) -> Iterator[Assumption]:
         yield from tokens(reading)
 
 
-def _all_renamed(operations: Sequence[Operation], names: dict[str, str]) -> Sequence[Operation]:
-    subtracting = {*filter(_subtracts, names)}
-    amounts = (it.call.value for it in of_form(operations, lambda it: it.call.f in subtracting))
-    signed = all(isinstance(it, int) and it < 0 for it in amounts)
+def _renamed(table: Table, names: Mapping[str, str]) -> Table:
+    """The operations as if their functions had had these names in the file."""
 
-    def renamed(it: Operation) -> Operation:
-        return _renamed(it, names[it.call.f], signed=signed) if it.call.f in names else it
+    def of(wanted: Callable[[str, str], object]) -> Flags:
+        return Rows(table).labelled(
+            lambda label: label.f in names and wanted(label.f, names[label.f])
+        )
 
-    if isinstance(operations, Columns) and operations.objects is None and not subtracting:
-        # Usually only the names change.
-        columns = Columns(operations.rows.renamed(names))
-        if samples(columns) == [*map(renamed, samples(operations))]:
-            return columns
-    return [*map(renamed, operations)]
+    def renamed(label: Label, answer: Value) -> Label:
+        if label.f not in names:
+            return label
+        label = label._replace(f=names[label.f])
+        is_refused = is_refusal(label.f, label.outcome.value, answer, label.error)
+        return label._replace(outcome=Outcome.FAIL, error=MISMATCH) if is_refused else label
+
+    labels = [renamed(label, answer) for answer in (None, False) for label in table.labels]
+    places = {label: place for place, label in enumerate(dict.fromkeys(labels))}
+    label = numbers(map(places.__getitem__, labels))[
+        table.label + len(table.labels) * (table.result == FALSE)
+    ]
+    expected, written = table.expected.copy(), table.written.copy()
+    subtracts = of(lambda old, _: _subtracts(old))
+    amounts = np.where(written[subtracts] == NIL, 1, as_integers(written[subtracts]))
+    written[subtracts] = of_integers(amounts if (amounts < 0).all() else -amounts)
+    creates = of(lambda old, _: plain_function(old) == "setnx")
+    expected[creates] = NIL
+    swaps = of(lambda _, new: new == "cas") & ~creates
+    expected[swaps], written[swaps] = table.codes.lists(written[swaps])[1].reshape(-1, 2).T
+    has_none = of(lambda _, new: new in WITHOUT_RESULT) | (
+        of(lambda *_: True) & (table.result == TRUE)
+    )
+    result = np.where(has_none, NIL, table.result)
+    return replace(
+        table, labels=[*places], label=label, expected=expected, written=written, result=result
+    )
 
 
 def _name(f: str, history: History, known: Set[str] | None) -> str:
@@ -94,15 +96,15 @@ def _name(f: str, history: History, known: Set[str] | None) -> str:
     values = (it.call.value for it in samples(history.operations) if it.call.f == f)
     if _subtracts(f) and (known is None or ("add" in known and f not in known)):
         return "add" if {*map(type, values)} <= {int, type(None)} else f
-    if _plain(f) == "setnx" and (known is None or "cas" in known):
+    if plain_function(f) == "setnx" and (known is None or "cas" in known):
         return "cas"
-    usual = "write" if _replaces(f, history) else _USUAL.get(_plain(f))
+    usual = "write" if _replaces(f, history) else USUAL.get(plain_function(f))
     if usual is None or f in (_KNOWN if known is None else known):
         return f
     if usual == "cas" and not all(map(is_pair, values)):
         return f
     if known is None:
-        return f if _plain(f) == "set" and not _sets_what_reads_return(history) else usual
+        return f if plain_function(f) == "set" and not _sets_what_reads_return(history) else usual
     return _in_model(usual, known) or f
 
 
@@ -112,28 +114,26 @@ def _in_model(usual: str, known: Set[str]) -> str | None:
         return "enqueue" if usual == "write" else "dequeue"
     if known == _OF_SETS and usual == "write":
         return "add"
-    return next((name for name, it in _USUAL.items() if it == usual and name in known), None)
-
-
-def _plain(f: str) -> str:
-    return re.sub(r"[-_!?]", "", f).lower()
+    return next((name for name, it in USUAL.items() if it == usual and name in known), None)
 
 
 def _subtracts(f: str) -> bool:
-    return _plain(f) in _SUBTRACTS
+    return plain_function(f) in _SUBTRACTS
 
 
 def _replaces(f: str, history: History) -> bool:
     """Whether a function replaces the value. Reads return its argument, or it has a version."""
-    if _plain(f) not in _REPLACE:
+    if plain_function(f) not in _REPLACE:
         return False
     functions = history.called()
-    calls = [item for item in history.operations if _plain(item.call.f) in _REPLACE]
+    calls = [item for item in history.operations if plain_function(item.call.f) in _REPLACE]
     if any(_is_list(item.call.value) for item in calls):
         return False
     if any(item.call.f == f and item.index in history.versions for item in calls):
         return True
-    if _plain(f) == "update" and any(_USUAL.get(_plain(name)) == "delete" for name in functions):
+    if plain_function(f) == "update" and any(
+        USUAL.get(plain_function(name)) == "delete" for name in functions
+    ):
         return False  # An update of a deleted object may succeed without an effect, as in SQL.
     values = {item.call.value for item in calls} - {None}
     return any(it.call.f in PLAIN_READS and it.result in values for it in history.operations)
@@ -153,20 +153,3 @@ def _sets_what_reads_return(history: History) -> bool:
 
 def _is_list(value: Value) -> bool:
     return isinstance(value, tuple)
-
-
-def _renamed(operation: Operation, f: str, *, signed: bool) -> Operation:
-    """``signed`` means that the arguments of subtractions are negative already."""
-    call, outcome = replace(operation.call, f=f), operation.outcome
-    if _subtracts(operation.call.f):
-        number = 1 if call.value is None else call.value
-        assert isinstance(number, int)
-        call = replace(call, value=number if signed else -number)
-    elif _plain(operation.call.f) == "setnx":
-        call = replace(call, value=(None, call.value))
-    result, error = operation.result, operation.error
-    if is_refusal(f, outcome.value, result, error):
-        outcome, error = Outcome.FAIL, MISMATCH
-    if f in WITHOUT_RESULT or result is True:
-        result = None
-    return replace(operation, call=call, outcome=outcome, result=result, error=error)

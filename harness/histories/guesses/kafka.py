@@ -30,13 +30,14 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
+from harness.columns.arrays import Flags, Numbers, numbers
+from harness.columns.codes import NIL
+from harness.columns.lazy import np
 from harness.core.history import logs
 from harness.core.history.logs import ASSIGN, CONSUME, POLL, SEND, SUBSCRIBE, TRANSACT, Step
-from harness.core.operations import FIRST_FINAL
+from harness.core.operations import Outcome
 from harness.core.values import Record, Value, show
-from harness.histories.assemble import EventError
-from harness.histories.entry import Entry
-from harness.histories.reading import Assumption, Reading
+from harness.histories.meaning.calls import INFO, OUTCOME_OF, Calls
 
 KAFKA = "kafka"
 """The id of the assumption that a file is such a history."""
@@ -45,34 +46,57 @@ UNRECORDED = "unrecorded-polls"
 _STEPS = (SEND, POLL, f":{SEND}", f":{POLL}")
 _IGNORED = ("crash", "debug-topic-partitions")
 _REWINDS = "seek-to-beginning?"
-REBALANCES = "rebalance-log"
+_REBALANCES = "rebalance-log"
 
 
-def is_kafka(reading: Reading) -> bool:
+def is_kafka(calls: Calls) -> bool:
     """Whether the first call with a list of lists sends or polls."""
-    for event in reading.events:
-        if event.f in (SEND, POLL, "txn"):
-            match event.value:
-                case ((name, *_), *_):
-                    return name in _STEPS
-    return False
+    tree = calls.tree
+    names = tree.item(tree.item(calls.argument[calls.of((SEND, POLL, "txn").__contains__)], 0), 0)
+    return any(tree.value(name) in _STEPS for name in names[names != NIL][:1])
 
 
-def add_answers(events: Sequence[Entry], printed: Sequence[Entry]) -> None:
+def add_answers(calls: Calls, printed: Calls) -> None:
     """Gives polls the answers that only ``printed`` has, if that has the same calls."""
-    ours, theirs = ([e for e in file if e.f in (SEND, POLL)] for file in (events, printed))
-    if len(ours) == len(theirs) and all(map(_is_same, ours, theirs)):
-        for event, other in zip(ours, theirs, strict=True):
-            event.value = other.value
+    ours, theirs = (np.flatnonzero(one.of((SEND, POLL).__contains__)) for one in (calls, printed))
+    if len(ours) != len(theirs):
+        return
+    for own, other in zip(_calls(calls, ours), _calls(printed, theirs), strict=True):
+        is_alike = (own.process, own.outcome, own.f) == (other.process, other.outcome, other.f)
+        if not is_alike or not (own.result == other.result or _lacks_answer(own)):
+            return
+    calls.result[ours] = calls.tree.codes.encode(printed.tree.values(printed.result[theirs]))
 
 
-def _is_same(event: Entry, other: Entry) -> bool:
-    alike = (event.process, event.type, event.f) == (other.process, other.type, other.f)
-    return alike and (event.value == other.value or _lacks_answer(event))
+@dataclass(slots=True)
+class _Call:
+    """An operation as the file has it. ``place`` is its row of :class:`Calls`."""
+
+    place: int
+    process: int
+    f: Any
+    outcome: Outcome
+    value: Value
+    result: Value
+    rewinds: Value
+    rebalances: Value
 
 
-def _lacks_answer(end: Entry) -> bool:
-    return end.type == "ok" and end.value in (((POLL,),), ((f":{POLL}",),))
+def _calls(calls: Calls, rows: Numbers) -> list[_Call]:
+    nothing = np.full(len(calls), NIL)
+    rewinds, rebalances = (
+        calls.requests.get(_REWINDS, nothing),
+        calls.answers.get(_REBALANCES, nothing),
+    )
+    columns = (calls.f, calls.argument, calls.result, rewinds, rebalances)
+    f, *values = (calls.tree.values(codes[rows]) for codes in columns)
+    outcomes = map(OUTCOME_OF.__getitem__, calls.outcome[rows].tolist())
+    processes = calls.tree.values(calls.process[rows])
+    return [*map(_Call, rows.tolist(), processes, f, outcomes, *values)]
+
+
+def _lacks_answer(call: _Call) -> bool:
+    return call.outcome is Outcome.OK and call.result in (((POLL,),), ((f":{POLL}",),))
 
 
 @dataclass(slots=True)
@@ -84,94 +108,115 @@ class _Consumer:
     final: bool = False
 
 
-def operations(reading: Reading) -> Iterator[Assumption]:
+def rewrite(calls: Calls) -> Flags:
     """Rewrites the sends, polls and transactions, and leaves out the other calls.
 
-    A consumer that goes to the beginning after the last send makes the final reads.
+    Returns which of the remaining calls are final reads. A consumer that goes to the beginning
+    after the last send makes them.
 
     Raises:
-        EventError: a call is unknown, or has the wrong form.
+        FormatError: a call is unknown, or has the wrong form.
     """
-    pairs = sorted(reading.pairs, key=lambda pair: pair[0].time)
-    keys, quiet = _keys_and_last_send(pairs)
-    consumers: defaultdict[int | str, _Consumer] = defaultdict(_Consumer)
-    kept, numbers = [], dict[int | str, int]()
+    listed = _calls(calls, np.argsort(calls.start, kind="stable"))
+    if count := sum(map(_lacks_answer, listed)):
+        calls.assume(UNRECORDED, f"polls whose answers were not recorded are not judged: {count}")
+    consumers: defaultdict[int, _Consumer] = defaultdict(_Consumer)
     # A transactional producer makes a transaction of every send.
-    transactional = any(call.f == "txn" for call, _ in pairs)
-    if count := sum(_lacks_answer(end) for _, end in pairs):
-        yield Assumption(
-            UNRECORDED, f"polls whose answers were not recorded are not judged: {count}"
-        )
-    for call, end in pairs:
-        consumer = consumers[call.process]
-        if call.f in (ASSIGN, SUBSCRIBE):
-            call.value = tuple(keys[_name(key)] for key in _items(call))
-            _move(consumer, call, end, is_late=call.time > quiet)
-        elif call.f not in _IGNORED:
-            if _lacks_answer(end):
-                end.type, end.error, consumer.final = "info", "no answer recorded", False
-            _rewrite(call, end, [*_steps(consumer, call, end, keys)], transactional=transactional)
-            call.process = reading.processes[call.process] + FIRST_FINAL * consumer.final
-            numbers[call.process] = call.process
-            kept.append((call, end))
-    reading.pairs, reading.processes = kept, numbers
-    names = (name for event in reading.events for name, _ in event.others)
-    reading.ignored += [name for name in dict.fromkeys(names) if name not in (_REWINDS, REBALANCES)]
+    transactional = "txn" in calls.functions()
+    kept: dict[int, Step] = {}
+    final: list[bool] = []
+    try:
+        keys, sends = _keys_and_sends(listed)
+        quiet = calls.end[sends].max(initial=-1)
+        for call in listed:
+            consumer = consumers[call.process]
+            if call.f in (ASSIGN, SUBSCRIBE):
+                call.value = tuple(keys[_name(key)] for key in _items(call, call.value))
+                _move(consumer, call, is_late=calls.start[call.place] > quiet)
+            elif call.f not in _IGNORED:
+                if _lacks_answer(call):
+                    call.outcome, consumer.final = Outcome.INFO, False
+                    calls.outcome[call.place] = INFO
+                    calls.error[call.place] = calls.code("no answer recorded")
+                steps = [*_steps(consumer, call, keys)]
+                kept[call.place] = _as_one(call, steps, transactional=transactional)
+                final.append(consumer.final)
+    except _WrongForm as error:
+        raise calls.refusal(*error.args) from None
+    calls.keep(numbers(kept))
+    columns = ([step[part] for step in kept.values()] for part in range(4))
+    calls.f, calls.key, calls.argument, calls.result = map(calls.tree.codes.encode, columns)
+    for fields in (calls.requests, calls.answers):
+        fields.pop(_REWINDS, None)
+        fields.pop(_REBALANCES, None)
     words = "consumers that subscribe may continue anywhere in their next call, as in a rebalance"
-    yield Assumption(KAFKA, words if any(it.subscribes for it in consumers.values()) else "")
+    calls.assume(KAFKA, words if any(one.subscribes for one in consumers.values()) else "")
+    return np.array(final, np.bool_)
 
 
-def _keys_and_last_send(pairs: list[tuple[Entry, Entry]]) -> tuple[dict[str, Value], int]:
-    """The keys by their names in maps, and the time at which the last send ended.
+class _WrongForm(Exception):
+    """Raised with the place of a call, and what is wrong with it."""
+
+
+def _keys_and_sends(calls: Sequence[_Call]) -> tuple[dict[str, Value], list[int]]:
+    """The keys by their names in maps, and the places of the calls that send.
 
     The answers do not tell ``7`` from ``"7"``, so these are one key.
     """
     keys: dict[str, Value] = {}
-    last = -1
-    for call, end in (it for it in pairs if it[0].f not in _IGNORED):
-        for item in _items(call):
+    sends = []
+    for call in (call for call in calls if call.f not in _IGNORED):
+        for item in _items(call, call.value):
             match item:
                 case key if call.f in (ASSIGN, SUBSCRIBE):
                     keys.setdefault(_name(key), key)
                 case (_, key, _):
                     keys[_name(key)] = key
-                    last = max(last, end.time or call.time)
-    return keys, last
+                    sends.append(call.place)
+    return keys, sends
 
 
 def _name(key: Value) -> str:
     return key if isinstance(key, str) else show(key)
 
 
-def _items(event: Entry) -> tuple[Value, ...]:
-    if event.value is None and event.f in (ASSIGN, SUBSCRIBE):
+def _items(call: _Call, value: Value) -> tuple[Value, ...]:
+    if value is None and call.f in (ASSIGN, SUBSCRIBE):
         return ()
-    if not isinstance(event.value, tuple):
-        raise EventError(event, f"expected a list for {event.f}, found {show(event.value):.40}")
-    return event.value
+    if not isinstance(value, tuple):
+        raise _WrongForm(call.place, f"expected a list for {call.f}, found {show(value):.40}")
+    return value
 
 
-def _move(consumer: _Consumer, call: Entry, end: Entry, *, is_late: bool) -> None:
+def _move(consumer: _Consumer, call: _Call, *, is_late: bool) -> None:
     """A consumer keeps its place in the keys that it is assigned again."""
-    rewinds = dict(call.others).get(_REWINDS)
-    if end.type == "fail" and not rewinds:  # A rewind may have failed after some of its keys.
+    rewinds = call.rewinds
+    if (
+        call.outcome is Outcome.FAIL and not rewinds
+    ):  # A rewind may have failed after some of its keys.
         return
-    consumer.subscribes = call.f == SUBSCRIBE or (consumer.subscribes and end.type != "ok")
-    if end.type != "ok" or consumer.subscribes:
+    consumer.subscribes = call.f == SUBSCRIBE or (
+        consumer.subscribes and call.outcome is not Outcome.OK
+    )
+    if call.outcome is not Outcome.OK or consumer.subscribes:
         consumer.places = {}
     elif rewinds:
-        consumer.places, consumer.final = dict.fromkeys(_items(call), 0), is_late
+        consumer.places, consumer.final = dict.fromkeys(_items(call, call.value), 0), is_late
     else:
-        consumer.places = {it: consumer.places[it] for it in _items(call) if it in consumer.places}
+        consumer.places = {
+            it: consumer.places[it] for it in _items(call, call.value) if it in consumer.places
+        }
 
 
-def _steps(
-    consumer: _Consumer, call: Entry, end: Entry, keys: Mapping[str, Value]
-) -> Iterator[Step]:
+def _steps(consumer: _Consumer, call: _Call, keys: Mapping[str, Value]) -> Iterator[Step]:
     """The steps of a call. Unless it succeeds, the consumer must return to where it was."""
-    event = end if end.type == "ok" or isinstance(end.value, tuple) else call
-    asked, places, moved = _items(call), {**consumer.places}, _rebalanced(end)
-    for item in _items(event):
+    has_answer = call.outcome is Outcome.OK or isinstance(call.result, tuple)
+    asked, places, moved = (
+        _items(call, call.value),
+        {**consumer.places},
+        _rebalanced(call.rebalances),
+    )
+    for item in _items(call, call.result if has_answer else call.value):
         match item:
             case ("send" | ":send", key, (int() | None as offset, value)) if item not in asked:
                 yield SEND, keys.get(_name(key), key), value, offset
@@ -185,29 +230,26 @@ def _steps(
                     yield CONSUME if key in moved else POLL, key, places.get(key), records
                     places |= {key: records[-1][0] + 1} if records else {}
             case ("poll" | ":poll",) | ("poll" | ":poll", None):
-                if end.type != "ok":  # The consumer may have moved.
+                if call.outcome is not Outcome.OK:  # The consumer may have moved.
                     places, consumer.places = {}, {}
                 yield POLL, None, None, None
             case _:
                 forms = "[send key value] or [poll {key [[offset value] …]}]"
-                raise EventError(event, f"expected {forms}, found {show(item):.40}")
-    if end.type == "ok" and not consumer.subscribes:
+                raise _WrongForm(call.place, f"expected {forms}, found {show(item):.40}")
+    if call.outcome is Outcome.OK and not consumer.subscribes:
         consumer.places = {key: it for key, it in places.items() if key not in moved}
 
 
-def _rebalanced(end: Entry) -> set[Value]:
-    events = dict(end.others).get(REBALANCES)
+def _rebalanced(events: Value) -> set[Value]:
     maps = [it for it in events if isinstance(it, Record)] if isinstance(events, tuple) else []
     named = (it.get(":keys") or it.get("keys") for it in maps)
     return {key for some in named if isinstance(some, tuple) for key in some}
 
 
-def _rewrite(call: Entry, end: Entry, steps: list[Step], *, transactional: bool) -> None:
+def _as_one(call: _Call, steps: list[Step], *, transactional: bool) -> Step:
     """A ``consume`` stays a step, because a single one claims to show all that a group got."""
     steps = steps or [(POLL, None, None, None)]
-    may_be_open = transactional and end.type == "info" and steps[0][0] == SEND
+    may_be_open = transactional and call.outcome is Outcome.INFO and steps[0][0] == SEND
     if len(steps) == 1 and steps[0][0] != CONSUME and not may_be_open:
-        call.f, call.key, call.value, end.value = steps[0]
-    else:
-        call.f, call.key = TRANSACT, None
-        call.value, end.value = tuple(it[:3] for it in steps), tuple(it[3] for it in steps)
+        return steps[0]
+    return TRANSACT, None, tuple(it[:3] for it in steps), tuple(it[3] for it in steps)

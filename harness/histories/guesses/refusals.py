@@ -8,36 +8,27 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from itertools import accumulate
 
-from harness.core.history.columns import FOREVER, by_key
+from harness.core.history.columns import FOREVER, by_key, of_form
 from harness.core.operations import MISMATCH, Operation, Outcome, written
 from harness.core.values import Value
-from harness.histories.guesses.function_names import usual_name
-from harness.histories.guesses.versions import is_pair
+from harness.histories.guesses.versions import Noted
+from harness.histories.names import is_pair, usual_name
 from harness.histories.reading import Assumption, Reading
 from harness.histories.reasons import Reason, reason_of
 
 
-def outdated_versions(reading: Reading) -> Iterator[Assumption]:
+def outdated_versions(reading: Reading, noted: Noted) -> Iterator[Assumption]:
     """Judges errors like ``BadVersion``, where the version cannot have changed without the value.
 
     Many clients read the value, compare it, and write on the condition that the version is still
     the same. Calls with a recorded version are left to the check of versions.
     """
     operations = reading.history.operations
-    refused = {
-        operation.index
-        for operation in operations
-        if operation.outcome is Outcome.FAIL
-        and usual_name(operation.call.f) == "cas"
-        and is_pair(operation.call.value)
-        and reason_of(operation.error) is Reason.VERSION
-    }
+    refused = {operation.index for operation in of_form(operations, _has_wrong_version)}
     if not refused:
         return
     refused -= {
-        call.index
-        for call, _ in reading.pairs
-        if call.version is not None or call.condition is not None
+        index for index, (sent, _, wanted) in noted.items() if (sent, wanted) != (None, None)
     }
     certain = {
         index for calls in by_key(operations).values() for index in _undisturbed(calls, refused)
@@ -49,6 +40,12 @@ def outdated_versions(reading: Reading) -> Iterator[Assumption]:
         ]
     )
     yield Assumption("outdated-versions")
+
+
+def _has_wrong_version(operation: Operation) -> bool:
+    is_swap = usual_name(operation.call.f) == "cas" and is_pair(operation.call.value)
+    is_refused = is_swap and operation.outcome is Outcome.FAIL
+    return is_refused and reason_of(operation.error) is Reason.VERSION
 
 
 def _undisturbed(calls: Sequence[Operation], refused: set[int]) -> Iterator[int]:

@@ -39,7 +39,7 @@ _DECODERS: Mapping[str, Callable[[Any], Any]] = {
 
 def plain_results(reading: Reading) -> Iterator[Assumption]:
     """Replaces words for nil, and decodes results if all of them are encoded."""
-    if not reading.hand_made:
+    if not reading.is_home_made:
         return
     history = reading.history
     reads = of_form(history.operations, lambda it: it.call.f in _READS and it.outcome is Outcome.OK)

@@ -13,11 +13,12 @@ is compared only for equality.
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
-from typing import TypeAlias, TypeGuard
+from typing import TypeAlias
 
+from harness.columns.codes import NIL
+from harness.columns.lazy import np
 from harness.core.operations import (
     MISMATCH,
     PLAIN_READS,
@@ -28,98 +29,22 @@ from harness.core.operations import (
     written,
 )
 from harness.core.values import Value
-from harness.histories.guesses.outcomes import WITHOUT_ARGUMENT
+from harness.histories.meaning.calls import OK, Calls
+from harness.histories.meaning.completions import WRONG_VERSION
+from harness.histories.meaning.fields import is_given
+from harness.histories.meaning.nesting import WRITES, plain_version
+from harness.histories.names import WITHOUT_ARGUMENT, is_pair
 from harness.histories.reading import Assumption, Reading
 
 Version: TypeAlias = int | str
 _Writers: TypeAlias = dict[tuple[Value, Value], list[int]]
-_WRITES = frozenset({"write", "put", "set", "cas"})
 _COUNTERS = 10_000_000
 """Numbers from here on may be hashes or contain a time. So only their equality has a meaning."""
-_MAYBE = re.compile(r":?(?:err)?[-_ ]?maybe", re.IGNORECASE)
-_REFUSED = re.compile(r":?(?:err)?[-_ ]?(?:wrong[-_ ]|bad[-_ ])?version(?:[-_ ]?mismatch)?", re.I)
-
-
-_Noted: TypeAlias = dict[int, tuple[Value, Value, Value]]
+Noted: TypeAlias = dict[int, tuple[Value, Value, Value]]
 """Index → the versions of an operation in the file: in the call, in the answer, and a condition."""
 
 
-def indexes_as_versions(reading: Reading) -> None:
-    """Treats the field ``index`` as a version if it does not number the events.
-
-    Numbers of events are in all events. Calls of reads have no version.
-    """
-    if {it.index for it in reading.events if it.type == "invoke" and it.f in PLAIN_READS} == {None}:
-        for it in reading.events:
-            if it.index is not None:
-                it.version, it.index = it.index, None
-
-
-def conditional_writes(reading: Reading) -> None:
-    """Finds the outcomes of writes with a version, which is probably a condition."""
-    for call, end in reading.pairs:
-        call.condition = end.condition if call.condition is None else call.condition
-        if (call.version is None and call.condition is None) or call.f in WITHOUT_ARGUMENT:
-            continue
-        if end.type == "ok":
-            answer = None if end.value == call.value else end.value
-            end.type = outcome_of_conditional(end.error or answer).value
-        if end.error == MISMATCH:
-            end.error = "version mismatch"  # This says nothing about the value.
-
-
-def outcome_of_conditional(answer: Value) -> Outcome:
-    """The outcome of a write that requires a version, and whose completion is ``ok``.
-
-    Some clients record every answer as ``ok``. The answers of MIT's key-value server are
-    ``ErrVersion``, which means that the write was refused, and ``ErrMaybe``, which means that the
-    outcome is unknown. It is also unknown what ``false`` means.
-    """
-    if answer is False or (isinstance(answer, str) and _MAYBE.fullmatch(answer)):
-        return Outcome.INFO
-    return Outcome.FAIL if isinstance(answer, str) and _REFUSED.fullmatch(answer) else Outcome.OK
-
-
-def value_place(arguments: Sequence[tuple[str, Value]], reads: Sequence[Value]) -> int | None:
-    """The place of the value in the pairs that reads return: 0 for ``[value version]``, or 1.
-
-    None if reads return anything else. The other place must have a version in every pair. If both
-    places can be the value, it is the one with more written values, or the one that goes back more
-    often.
-    """
-    results = [it for it in reads if it is not None]
-    pairs = [*filter(is_pair, results)]
-    if not pairs or len(pairs) < len(results):
-        return None
-    given: set[Value] = {None}
-    for f, value in arguments:
-        if f not in PLAIN_READS | _WRITES or (f != "cas" and isinstance(value, tuple)):
-            return None
-        given |= {*value} if isinstance(value, tuple) else {value}
-    if all(it[0] != it[1] and given.issuperset(it) for it in pairs):
-        return None  # These may be lists of written values.
-    scores: list[tuple[int, int, int]] = []
-    for place in (0, 1):
-        versions = [it[1 - place] for it in pairs]
-        known = sum(it[place] in given for it in pairs)
-        if known and None not in map(_plain, versions):
-            back = sum(map(_goes_back, versions, versions[1:]))
-            scores.append((known, -back, place))
-    return max(scores)[-1] if scores else None
-
-
-def may_have_versions(operations: Sequence[Operation]) -> bool:
-    """Whether :func:`value_place` has to look at all values of a history with such operations."""
-    return all(it.call.f in PLAIN_READS | _WRITES for it in operations) and any(
-        it.call.f in PLAIN_READS and is_pair(it.result) for it in operations
-    )
-
-
-def _goes_back(one: Value, two: Value) -> bool:
-    return isinstance(one, int) and isinstance(two, int) and one > two
-
-
-def _cas_as_writes(operations: Sequence[Operation], noted: _Noted) -> list[Operation]:
+def _cas_as_writes(operations: Sequence[Operation], noted: Noted) -> list[Operation]:
     """Replaces each compare-and-set that compares only versions by a conditional write.
 
     Its argument is the new value, or ``[version new]``. Changes ``noted`` for the latter.
@@ -141,29 +66,35 @@ def _cas_as_writes(operations: Sequence[Operation], noted: _Noted) -> list[Opera
     return changed
 
 
-def is_pair(value: Value) -> TypeGuard[tuple[Value, Value]]:
-    """Whether a value is a list of two items."""
-    return isinstance(value, tuple) and len(value) == 2
-
-
 def not_judged(reason: str, which: str = "versions are") -> Assumption:
     """The assumption that some versions prove nothing."""
     return Assumption("versions", f"{which} not judged, because {reason}")
 
 
-def clear_versions(reading: Reading) -> Iterator[Assumption]:
+def noted_versions(calls: Calls) -> Noted:
+    """The versions in a file. Empty if records have some for writes, but no condition."""
+    found = np.where(calls.outcome == OK, calls.version, NIL)
+    is_change = ~calls.of(WITHOUT_ARGUMENT.__contains__)
+    is_unclear = is_given(calls.version[is_change]) and not calls.has_versions_in_answers
+    if calls.are_records and is_unclear and not is_given(calls.condition):
+        reason = "a record does not show whether a write sent or received its version"
+        calls.assumptions.append(not_judged(reason))
+        return {}
+    rows = np.flatnonzero((calls.sent_version != NIL) | (found != NIL) | (calls.condition != NIL))
+    columns = (
+        calls.tree.values(codes[rows]) for codes in (calls.sent_version, found, calls.condition)
+    )
+    return dict(zip(calls.index[rows].tolist(), zip(*columns, strict=True), strict=True))
+
+
+def clear_versions(reading: Reading, noted: Noted) -> Iterator[Assumption]:
     """Adds the versions whose meaning is clear to the history."""
-    noted = {
-        call.index or 0: (call.version, end.version if end.type == "ok" else None, call.condition)
-        for call, end in reading.pairs
-        if call.version is not None or end.version is not None or call.condition is not None
-    }
     if noted:
         reading.change(operations=_cas_as_writes(reading.history.operations, noted))
         yield from _interpret(reading, noted)
 
 
-def _interpret(reading: Reading, noted: _Noted) -> Iterator[Assumption]:
+def _interpret(reading: Reading, noted: Noted) -> Iterator[Assumption]:
     calls, answers, conditions = _plain_versions(noted)
     known = [it for it in reading.history.operations if it.index in noted]
     reads = {it.index for it in known if it.call.f in PLAIN_READS} & calls.keys()
@@ -192,31 +123,16 @@ def _interpret(reading: Reading, noted: _Noted) -> Iterator[Assumption]:
     reading.change(versions={it: Versions(conditions.get(it), answers.get(it)) for it in indexes})
 
 
-def _plain_versions(noted: _Noted) -> tuple[dict[int, Version], ...]:
+def _plain_versions(noted: Noted) -> tuple[dict[int, Version], ...]:
     """The versions in calls, in answers and in conditions, each by the index of the operation.
 
     They are whole numbers if all of them are counters. Otherwise they are texts.
     """
-    fields = ({index: _plain(it[at]) for index, it in noted.items()} for at in range(3))
+    fields = ({index: plain_version(it[at]) for index, it in noted.items()} for at in range(3))
     known = [{index: it for index, it in field.items() if it is not None} for field in fields]
     if all(isinstance(it, int) and it < _COUNTERS for field in known for it in field.values()):
         return tuple(known)
     return tuple({index: str(it) for index, it in field.items()} for field in known)
-
-
-def _plain(version: Value) -> Version | None:
-    """A version as a number or a text. None if there is none, or if any version will do."""
-    match version:
-        case bool() | "" | "*":
-            return None
-        case str() if version.isdecimal() and len(version) < 19:
-            return int(version)
-        case str():
-            return version
-        case int() if version >= 0:
-            return version
-        case _:
-            return None
 
 
 def _value(operation: Operation) -> Value:
@@ -278,7 +194,7 @@ def _writers(operations: Sequence[Operation]) -> _Writers:
     """The writes that may have written each value of a key, by their indexes."""
     writers: _Writers = {}
     for it in operations:
-        if it.call.f in _WRITES and it.outcome is not Outcome.FAIL:
+        if it.call.f in WRITES and it.outcome is not Outcome.FAIL:
             writers.setdefault((it.call.key, written(it)), []).append(it.index)
     return writers
 
@@ -310,7 +226,7 @@ def _signs_of_conditions(
 
 
 def _was_refused(it: Operation) -> bool:
-    mismatch = it.error == MISMATCH or _REFUSED.fullmatch(it.error or "") is not None
+    mismatch = it.error == MISMATCH or WRONG_VERSION.fullmatch(it.error or "") is not None
     return it.outcome is Outcome.FAIL and mismatch
 
 

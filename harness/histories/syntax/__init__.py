@@ -1,1 +1,1 @@
-"""Converts the text of a file to events, without interpreting them."""
+"""One reader for each format. It turns text into records, and decides no meaning."""

@@ -14,20 +14,25 @@ Their order differs between Jepsen's versions (``log-op`` in ``jepsen/src/jepsen
 from __future__ import annotations
 
 import re
+from collections.abc import Iterator, Sequence
 from contextlib import suppress
+from io import StringIO
 from itertools import chain, pairwise
+from typing import NamedTuple
 
+from harness.columns.arrays import Numbers, numbers
+from harness.columns.lazy import np
 from harness.core.errors import FormatError
-from harness.core.values import Value
-from harness.histories.entry import TYPES, Entry
-from harness.histories.reading import CUT_OFF, Reading
-from harness.histories.source import Text
-from harness.histories.syntax.edn import read_value
+from harness.histories.reading import CUT_OFF
+from harness.histories.source import TOO_LONG, Source, Text, is_too_long
+from harness.histories.syntax.edn import Parser
+from harness.histories.syntax.records import Records
 
 OPEN_END = "open-end"
 """The assumption that a last line without a line end is complete."""
-COLOURS = re.compile(r"\x1b\[[\d;]*[A-Za-z]")
-_TYPE = f"(?:{'|'.join(TYPES)})"
+
+_COLOURS = re.compile(r"\x1b\[[\d;]*[A-Za-z]")
+_TYPE = "(?:invoke|ok|fail|info)"
 _JEPSEN = r"\bjepsen\.(?:util|print)\b"
 _LOGGER = r"(?:\S++[ \t]++)*?(?>[\w$-]++\.)++[\w$-]++(?:\ ?[-:])?[ \t]++"
 """Everything before a message in a log.
@@ -56,6 +61,8 @@ If such a line cannot be read as an event, the file is damaged. This pattern is 
 contain only events. ``_BROKEN_LOGGED`` is for logs.
 """
 _TOKEN = re.compile(r'#?[\[({]|[\])}]|"(?:[^"\\]|\\.)*+"|"|\\.|[^\s,\[\](){}"\\]++', re.DOTALL)
+_SIMPLE = re.compile(r'[^\s"#\\;,\[\](){}]++\n|[\[#][^\t\n"\\;]*[\]}]\n')
+"""Matches the rest of most lines, which is one value without an error."""
 _OPENING = frozenset({"[", "(", "{", "#{", "#("})
 _CLOSING = frozenset({"]", ")", "}"})
 _FILLED = re.compile(r"^[^\n]*\S", re.MULTILINE)
@@ -64,100 +71,174 @@ _HALF_WORD = re.compile(r"[ \t](?:ni?|t(?:ru?)?|f(?:a(?:ls?)?)?)\Z")
 _EXAMPLE = "0 :invoke :write 3"
 
 
-def read_jepsen_log(reading: Reading, *, cut_off: bool = False) -> None:
-    """Reads the events of a log. The records of other loggers are left out.
+class _Event(NamedTuple):
+    """The parts of an event as text. ``at`` and ``value_at`` are offsets."""
 
-    With ``cut_off``, a last line without a line end is left out even if it looks complete.
+    at: int
+    value_at: int
+    process: str
+    type: str
+    f: str
+    value: str
+    error: str
+
+
+def read_jepsen_log(source: Source, records: Records) -> None:
+    """Reads the events of a log. The records of other loggers are left out.
 
     Raises:
         FormatError: there is no event, or the file is damaged.
     """
-    text = reading.text = Text(COLOURS.sub("", reading.text.content), reading.text.path)
-    first = OPERATION.search(text.content)
-    if first is None:
-        raise text.error(0, f"expected lines of operations like {_EXAMPLE!r}, found none")
-    plain = first["head"] is None
-    half = text.content.rfind("\n") + 1
-    reading.events, strays = _read(text, 0, half, plain=plain)
-    reading.left_out += strays
-    last: list[Entry] = []
-    with suppress(FormatError):
-        last, _ = _read(text, half, len(text.content), plain=plain)
-    if last and not cut_off and not _HALF_WORD.search(text.content):
-        reading.events += last
-        reading.assume(OPEN_END, f"line {text.line(half)} has no line end: it may be cut off")
-    elif text.content[half:].strip():
-        reading.assume(CUT_OFF, f"line {text.line(half)} is cut off and was left out")
+    start, log = source.text, _Log(records, source.text.path)
+    held = ""
+    for text in source.lines():
+        held += _COLOURS.sub("", StringIO(text.decoded(), newline=None).read())
+        # The last record may continue in the next piece.
+        held = held[log.add(held, _last_record(held)) :]
+        if is_too_long(held):
+            raise log.error(0, TOO_LONG)
+    last = held[held.rfind("\n") + 1 :]
+    log.add(held, len(held) - len(last))
+    if last.strip():
+        log.add_open_line(last)
+    if log.is_plain is None:
+        raise start.error(0, f"expected lines of operations like {_EXAMPLE!r}, found none")
 
 
-def _read(text: Text, start: int, stop: int, *, plain: bool) -> tuple[list[Entry], list[int]]:
-    """The events in a part of the text, and the offsets of other lines that were left out.
+def _last_record(content: str) -> int:
+    """The offset of the last line that begins a record. Without one, no line has to wait."""
+    at = end = content.rfind("\n") + 1
+    while at > 0:
+        at = content.rfind("\n", 0, at - 1) + 1
+        if _RECORD.match(content, at):
+            return at or (0 if OPERATION.match(content) else end)
+    return end
 
-    ``plain`` text contains only events. In a log, the name of a logger comes before each event.
-    Events without a logger are repetitions that a checker printed, so they are left out.
+
+class _Log:
+    """Adds the pieces of a log to the records.
+
+    Attributes:
+        is_plain: whether the text contains only events. In a log, the name of a logger comes before
+            each event, and events without one are repetitions that a checker printed.
     """
-    entries: list[Entry] = []
-    strays: list[int] = []
-    known: dict[str, tuple[Value, Value, int]] = {}
-    records = _RECORD.finditer(text.content, start, stop)
-    for record, following in pairwise(chain((None,), records, (None,))):
-        end = following.start() if following else stop
-        if record is None:
-            strays += _strays(text, start, end, plain=plain, alone=plain)
-            continue
-        if record["process"] is None or (record["head"] is None and not plain):
-            strays += _strays(text, record.start(), end, plain=plain)
-            continue
-        kind, rest = record["type"], text.content[record.end() : end]
-        parsed = known.get(rest)
-        if parsed is None:
-            parsed = known[rest] = _parse_rest(text, record.end(), rest)
-        value, error, length = parsed
-        if length < len(rest):
-            # An error may continue in further lines.
-            alone = plain and error is None
-            strays += _strays(text, record.end() + length, end, plain=plain, alone=alone)
-        if kind == "invoke" and error is not None:
-            raise text.error(record.end(), f"expected one value, found {rest.strip()[:40]!r}")
-        name = record["process"].removeprefix(":")
-        process = int(name) if name.isdecimal() and len(name) < 19 else name
-        entries.append(Entry(record.start(), process, kind, record["f"], value, error=error))
-    return entries, strays
+
+    def __init__(self, records: Records, path: str) -> None:
+        self.is_plain: bool | None = None
+        self._records = records
+        self._parser = Parser(records.tree)
+        self._path = path
+        self._line = 1
+        self._content = ""
+
+    def add(self, content: str, stop: int) -> int:
+        """Adds the whole records before an offset, and returns this offset."""
+        if self.is_plain is None and (first := OPERATION.search(content)):
+            self.is_plain = first["head"] is None
+        self._content = content = content[:stop]
+        strays: list[int] = []
+        events = [*self._events(strays)]
+        line_ends = np.flatnonzero(np.frombuffer(content.encode("utf-32-le"), np.uint32) == 10)
+        if events:
+            at, value_at, processes, types, functions, values, errors = zip(*events, strict=True)
+            tree = self._records.tree
+            numbered = {name: _process(name) for name in dict.fromkeys(processes)}
+            columns = {
+                "process": tree.encode([*map(numbered.__getitem__, processes)]),
+                "type": tree.encode(types),
+                "f": tree.encode(functions),
+                "value": self._values(values, value_at),
+                "error": self._errors(errors),
+            }
+            lines = self._line + np.searchsorted(line_ends, at)
+            self._records.add(self._path, columns, lines, np.ones(len(lines), np.int64))
+        self._records.left_out += (self._line + np.searchsorted(line_ends, strays)).tolist()
+        self._line += len(line_ends)
+        return stop
+
+    def add_open_line(self, line: str) -> None:
+        """A last line without a line end counts if it is a whole event."""
+        number = self._line
+        if OPERATION.match(line) and not _HALF_WORD.search(line):
+            with suppress(FormatError):
+                self.add(line, len(line))
+                self._records.assume(OPEN_END, f"line {number} has no line end: it may be cut off")
+                return
+        self._records.assume(CUT_OFF, f"line {number} is cut off and was left out")
+
+    def error(self, at: int, words: str) -> FormatError:
+        """The exception for an error at an offset from the first line that was not yet added."""
+        before = self._content[:at].encode()
+        return Text(before, self._path, self._line).error(len(before), words)
+
+    def _events(self, strays: list[int]) -> Iterator[_Event]:
+        """Adds the offsets of the other lines to ``strays``."""
+        content, is_plain = self._content, bool(self.is_plain)
+        for record, following in pairwise(chain((None,), _RECORD.finditer(content), (None,))):
+            end = following.start() if following else len(content)
+            if record is None:
+                strays += self._strays(0, end, allowed=not is_plain)
+                continue
+            head, process, kind, f = record.group("head", "process", "type", "f")
+            if process is None or (head is None and not is_plain):
+                strays += self._strays(record.start(), end, allowed=True)
+                continue
+            at = record.end()
+            value, error = content[at:end], ""
+            if not _SIMPLE.fullmatch(value) or "] " in value or "} " in value:
+                size = _first_form(value)
+                length = value.find("\n", size) + 1 or len(value)
+                value, error = value[:size], value[size:length].strip()
+                if at + length < end:  # An error may continue in further lines.
+                    strays += self._strays(at + length, end, allowed=not is_plain or bool(error))
+            if kind == "invoke" and error:
+                raise self.error(at, f"expected one value, found {content[at:end].strip()[:40]!r}")
+            yield _Event(record.start(), at, process, kind, f, value, error)
+
+    def _strays(self, start: int, stop: int, *, allowed: bool) -> list[int]:
+        """The offset of each line that is not blank in a part of the text without events.
+
+        Raises:
+            FormatError: a line is a damaged event, or such lines are not ``allowed``.
+        """
+        content = self._content
+        lines = [line.start() for line in _FILLED.finditer(content, start, stop)]
+        broken = (_BROKEN_PLAIN if self.is_plain else _BROKEN_LOGGED).search(content, start, stop)
+        if broken or (lines and not allowed):
+            at = broken.start() if broken else lines[0]
+            found = content[at:stop].partition("\n")[0]
+            raise self.error(at, f"expected an operation like {_EXAMPLE!r}, found {found[-60:]!r}")
+        return lines
+
+    def _parsed(self, texts: Sequence[str]) -> Numbers | None:
+        """The codes of some values. None unless each text is one value in EDN."""
+        listed = "[" + "\n][".join(texts) + "\n]"
+        try:
+            forms = self._parser.forms(Text(listed.encode(), self._path))
+        except FormatError:
+            return None
+        return forms.items if len(forms.sizes) == len(texts) and (forms.sizes == 1).all() else None
+
+    def _values(self, texts: Sequence[str], places: Sequence[int]) -> Numbers:
+        if (codes := self._parsed(texts)) is not None:
+            return codes
+        while len(texts) > 1:
+            half = len(texts) // 2
+            wrong = slice(half) if self._parsed(texts[:half]) is None else slice(half, None)
+            texts, places = texts[wrong], places[wrong]
+        raise self.error(places[0], f"expected one value, found {texts[0].strip()[:40]!r}")
+
+    def _errors(self, texts: Sequence[str]) -> Numbers:
+        """An error is a value or free text."""
+        known = {}
+        for text in dict.fromkeys(texts):
+            codes = self._parsed([text or "nil"]) if _first_form(text) == len(text) else None
+            known[text] = self._records.tree.codes.code(text) if codes is None else codes[0]
+        return numbers(map(known.__getitem__, texts), len(texts))
 
 
-def _strays(text: Text, start: int, stop: int, *, plain: bool, alone: bool = False) -> list[int]:
-    """The offset of each line in a part of the text that has no readable events.
-
-    Blank lines are left out. ``alone`` means that the part must not have any other lines.
-
-    Raises:
-        FormatError: a line is a damaged event, or is not allowed because of ``alone``.
-    """
-    lines = [line.start() for line in _FILLED.finditer(text.content, start, stop)]
-    broken = (_BROKEN_PLAIN if plain else _BROKEN_LOGGED).search(text.content, start, stop)
-    if broken or (alone and lines):
-        at = broken.start() if broken else lines[0]
-        found = text.content[at:stop].partition("\n")[0]
-        words = f"expected an operation like {_EXAMPLE!r}, found {found[-60:]!r}"
-        raise text.error(at, words)
-    return lines
-
-
-def _parse_rest(text: Text, at: int, rest: str) -> tuple[Value, Value, int]:
-    """Reads the value that begins at ``at``, and the error after it.
-
-    The value may have several lines. The third item of the result is the number of characters that
-    were read, up to the end of the line with the error.
-    """
-    end = _first_form(rest)
-    length = rest.find("\n", end) + 1 or len(rest)
-    try:
-        value, error = read_value(rest[:end]), rest[end:length].strip()
-    except ValueError:
-        raise text.error(at, f"expected one value, found {rest.strip()[:40]!r}") from None
-    with suppress(ValueError):  # Then the error is free text.
-        return value, read_value(error or "nil"), length
-    return value, error, length
+def _process(name: str) -> int | str:
+    return int(name) if name.isdecimal() and len(name) < 19 else name
 
 
 def _first_form(rest: str) -> int:

@@ -18,10 +18,12 @@ import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 
+from harness.columns.arrays import numbers
+from harness.columns.lazy import np
+from harness.core.errors import FormatError
 from harness.core.transactions import READ, TXN, WRITE
-from harness.histories.entry import Entry
-from harness.histories.reading import Reading
-from harness.histories.source import Text
+from harness.histories.source import Source
+from harness.histories.syntax.records import Records
 
 _NUMBER = r"\s*(-?[0-9]{1,30})\s*"
 _AWDIT = re.compile(rf"([rw])\s{_NUMBER}\s{_NUMBER}|-+|=+")
@@ -48,7 +50,7 @@ def session_format(content: str) -> str | None:
     return "awdit" if _AWDIT.fullmatch(first) else "plume" if _PLUME.fullmatch(first) else None
 
 
-def read_awdit(reading: Reading) -> None:
+def read_awdit(source: Source, records: Records) -> None:
     """Reads lines like ``w 3 7``. A line of ``-`` ends a transaction, and one of ``=`` a session.
 
     As in AWDIT, the transaction that writes the initial values is an ordinary one.
@@ -58,7 +60,7 @@ def read_awdit(reading: Reading) -> None:
     """
     transactions: list[_Transaction] = []
     session, ended = 0, True
-    for line, found in _lines(reading.text, _AWDIT, "`r KEY VALUE`, `w KEY VALUE`, ----- or ====="):
+    for line, found in _lines(source, _AWDIT, "`r KEY VALUE`, `w KEY VALUE`, ----- or ====="):
         if found[1] is None:
             ended = True
             if found[0][0] == "=" and transactions:
@@ -68,17 +70,17 @@ def read_awdit(reading: Reading) -> None:
             transactions.append(_Transaction(line, session))
             ended = False
         transactions[-1].steps.append((found[1], int(found[2]), int(found[3])))
-    _add(reading, transactions)
+    _add(records, source.text.path, transactions)
 
 
-def read_plume(reading: Reading) -> None:
+def read_plume(source: Source, records: Records) -> None:
     """Reads lines like ``w(key,value,session,transaction)``.
 
     Raises:
         FormatError: a line is something else. The message has path and line.
     """
     transactions: dict[tuple[int, int, int], _Transaction] = {}
-    for line, found in _lines(reading.text, _PLUME, "r(KEY,VALUE,SESSION,TRANSACTION) or w(…)"):
+    for line, found in _lines(source, _PLUME, "r(KEY,VALUE,SESSION,TRANSACTION) or w(…)"):
         key, value, session, number = map(int, found.groups()[1:])
         # The file does not show which aborted steps belong together, so each stands alone.
         name = session, number, line if number == _ABORTED else 0
@@ -90,43 +92,46 @@ def read_plume(reading: Reading) -> None:
     if len(zeros) == 1 and not zeros[0].aborted and all(map(_writes_initial, zeros[0].steps)):
         listed.remove(zeros[0])
         words = f"the transaction in line {zeros[0].line} counts as the initial state"
-        reading.assume("initial-transaction", words)
-    _add(reading, listed)
+        records.assume("initial-transaction", words)
+    _add(records, source.text.path, listed)
 
 
 def _writes_initial(step: tuple[str, int, int]) -> bool:
     return step[0] == WRITE and step[2] == _INITIAL
 
 
-def _lines(text: Text, form: re.Pattern[str], expected: str) -> Iterator[tuple[int, re.Match[str]]]:
+def _lines(
+    source: Source, form: re.Pattern[str], expected: str
+) -> Iterator[tuple[int, re.Match[str]]]:
     """The number and the parts of each line that is not blank."""
-    at = 0
-    for number, line in enumerate(text.content.split("\n"), start=1):
-        if stripped := line.strip():
-            found = form.fullmatch(stripped)
-            if found is None:
-                raise text.error(at, f"expected {expected}, found {stripped[:40]!r}")
-            yield number, found
-        at += len(line) + 1
+    for text in source.lines():
+        for number, line in enumerate(text.decoded().splitlines(), start=text.line):
+            if stripped := line.strip():
+                found = form.fullmatch(stripped)
+                if found is None:
+                    words = f"expected {expected}, found {stripped[:40]!r}"
+                    raise FormatError(f"{text.path}:{number}:1: {words}")
+                yield number, found
 
 
-def _add(reading: Reading, transactions: Sequence[_Transaction]) -> None:
-    """Adds transactions that all overlap. The index of each is its first line."""
+def _add(records: Records, path: str, transactions: Sequence[_Transaction]) -> None:
+    """Adds the completion of each transaction. Its index is its first line."""
     steps = [step for it in transactions for step in it.steps]
     unwritten = {key for kind, key, value in steps if kind == READ and value == _INITIAL}
     unwritten -= {step[1] for step in steps if _writes_initial(step)}
     if unwritten:
-        reading.assume("zero-as-nil", "a read of 0 counts as a read of the initial state, nil")
-    pairs = []
-    for place, it in enumerate(transactions):
-        asked = tuple((kind, key, None if kind == READ else value) for kind, key, value in it.steps)
-        answered = tuple(
-            (kind, key, None if value == _INITIAL and key in unwritten else value)
-            for kind, key, value in it.steps
-        )
-        outcome, result = ("fail", None) if it.aborted else ("ok", answered)
-        call = Entry(0, it.session, "invoke", TXN, asked, time=place, index=it.line)
-        end = Entry(0, it.session, outcome, TXN, result, time=len(transactions) + place)
-        pairs.append((call, end))
-    reading.pairs = pairs
-    reading.change(timed=False, sessions_only=True)
+        records.assume("zero-as-nil", "a read of 0 counts as a read of the initial state, nil")
+
+    def answered(kind: str, key: int, value: int) -> tuple[str, int, int | None]:
+        return kind, key, None if value == _INITIAL and key in unwritten else value
+
+    lines = [it.line for it in transactions]
+    fields: dict[str, Sequence[object]] = {
+        "index": lines,
+        "process": [it.session for it in transactions],
+        "type": ["fail" if it.aborted else "ok" for it in transactions],
+        "f": [TXN] * len(lines),
+        "value": [[answered(*step) for step in it.steps] for it in transactions],
+    }
+    columns = {name: records.tree.encode(values) for name, values in fields.items()}
+    records.add(path, columns, numbers(lines), np.ones(len(lines), np.int64))

@@ -57,6 +57,7 @@ from harness.histories.memory_cap import within_memory
 from harness.histories.reading import Assumption, Doubt, Recorded
 from harness.runs.judge.beginnings import with_known_beginning
 from harness.runs.judge.history_adequacy import why_untested
+from harness.runs.judge.readings import question_of_pass, question_of_violation
 from harness.runs.judge.refusals import with_unclear_refusals
 from harness.runs.judge.run_checks import Choices, Judged, judged_history, run_timed
 
@@ -98,16 +99,9 @@ def _if_certain(judged: Judged, recorded: Recorded, choices: Choices) -> Judged:
     if judged.outcome is not RunOutcome.PASSED:
         return judged
     choices = replace(choices, limits=explaining(choices.limits), verdict_only=True)
-    for doubt in recorded.doubts_of_pass():
-        outcome = _outcome_otherwise(doubt, judged.path, recorded, choices)
-        if outcome is RunOutcome.BROKEN or (outcome is None and not doubt.unlikely):
-            return judged.undecided(
-                f"The history passes only if {doubt.assumption}. {doubt.advice}"
-            )
-        if outcome is RunOutcome.UNDECIDED:
-            return judged.undecided(
-                f"The history may pass only if {doubt.assumption}. {doubt.advice}"
-            )
+    otherwise = partial(_outcome_otherwise, path=judged.path, recorded=recorded, choices=choices)
+    if question := question_of_pass(recorded.doubts_of_pass(), otherwise):
+        return judged.undecided(question)
     if recorded.header.origin_monotonic_ns:  # The harness records each failed comparison as such.
         return judged
     # A pass must not wait long for a search that only decides about a message.
@@ -180,23 +174,13 @@ def _judge_readings(path: Path, recorded: Recorded, choices: Choices) -> Judged:
     if judged.outcome is not RunOutcome.BROKEN:
         return judged
     choices = replace(choices, limits=explaining(choices.limits), verdict_only=True)
-    for doubt in recorded.doubts():
-        if choices.model in doubt.settled_by:
-            continue
-        outcome = _outcome_otherwise(doubt, path, recorded, choices)
-        late = outcome is RunOutcome.UNDECIDED
-        if outcome is RunOutcome.BROKEN or (
-            doubt.unlikely and not late and outcome is not RunOutcome.PASSED
-        ):
-            continue
-        head = "The limits were too low to decide whether there" if late else "There"
-        results = judged.record.results
-        decisive, _ = gravest(results) or (results[0], None)
-        return judged.undecided(
-            f"{head} is a violation only if {doubt.assumption}. {doubt.advice} "
-            f"The violation: {decisive.reason}"
-        )
-    return judged
+    doubts = (doubt for doubt in recorded.doubts() if choices.model not in doubt.settled_by)
+    otherwise = partial(_outcome_otherwise, path=path, recorded=recorded, choices=choices)
+    if not (question := question_of_violation(doubts, otherwise)):
+        return judged
+    results = judged.record.results
+    decisive, _ = gravest(results) or (results[0], None)
+    return judged.undecided(f"{question} The violation: {decisive.reason}")
 
 
 def _outcome_otherwise(

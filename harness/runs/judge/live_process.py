@@ -86,10 +86,10 @@ def follow(history: Path, model: Model | str, level: str = "") -> None:
 
 
 def _follow_transactions(path: Path, search: LiveTransactions) -> None:
-    """Reads the whole file for each analysis. The fast reader then makes no Python objects."""
+    """Reads the whole file for each analysis. The reader makes no Python objects."""
     # The check of linearizability starts sooner without these.
-    from harness.histories.jsonl_reader import read_jsonl
-    from harness.histories.long_files import read_own
+    from harness.histories.own_format import read_own
+    from harness.histories.source import Source
 
     size = 0.0
     due = 0.0
@@ -98,7 +98,7 @@ def _follow_transactions(path: Path, search: LiveTransactions) -> None:
             continue
         lines = path.read_bytes()
         lines = lines[: lines.rindex(b"\n") + 1]
-        history = (read_own(BytesIO(lines), str(path)) or read_jsonl(lines, str(path))).history
+        history = read_own(Source(BytesIO(lines), str(path))).history
         completed = lines.count(b"\n") - 1 - len(history)
         size, lines = len(lines), b""
         so_far = search.verdict_of(history, completed, history.until_ns())

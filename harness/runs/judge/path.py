@@ -13,14 +13,16 @@ from pathlib import Path
 from harness.core.errors import HarnessError, OutOfTime, UsageError
 from harness.core.protocols import Limits
 from harness.core.util.signals import raise_lost_ctrl_c
-from harness.histories.formats import read_history, read_merged
+from harness.histories.formats import read_files, recognise
 from harness.histories.merging import Outline
-from harness.histories.reading import Recorded
-from harness.histories.source import STANDARD_INPUT
+from harness.histories.reading import Recorded, is_home_made
+from harness.histories.source import STANDARD_INPUT, opened
 from harness.runs.judge.history import judge_history
 from harness.runs.judge.run_checks import Choices, Judged
 
 LONGEST_TIMER_S = 1e8
+LEAST_MEMORY = 512 << 20
+"""Reading may use this many bytes even if the limit of the checks is lower."""
 
 
 def judge(path: Path, choices: Choices, merged: tuple[Path, ...] = ()) -> Judged:
@@ -62,19 +64,28 @@ def _judge(path: Path, choices: Choices, merged: tuple[Path, ...]) -> Judged:
 
 
 def outline_of(path: Path, choices: Choices) -> Outline | None:
-    """The outline of a file. None if it cannot be read, or only once."""
+    """The outline of a home-made file. None if it cannot be read, or only once.
+
+    A file in a format with a definition is a whole test, so it has none.
+    """
     with suppress(HarnessError, OSError, MemoryError):  # The check of this path reports it.
-        if path != STANDARD_INPUT and path.is_file():
+        if path != STANDARD_INPUT and path.is_file() and _is_home_made(path, choices):
             choices = replace(choices, limits=choices.limits.from_now())
             return Outline.of(_read(path, choices, ()).history)
     return None
 
 
+def _is_home_made(path: Path, choices: Choices) -> bool:
+    if choices.format != "auto":
+        return is_home_made(choices.format)
+    with _in_time(path, choices.limits.from_now()), opened(path) as source:
+        return is_home_made(recognise(source.text, choices.meanings))
+
+
 def _read(path: Path, choices: Choices, merged: tuple[Path, ...]) -> Recorded:
     with _in_time(path, choices.limits):
-        if merged:
-            return read_merged((path, *merged), choices.format, choices.meanings)
-        return read_history(path, choices.format, choices.meanings.given)
+        memory = max(choices.limits.memory_bytes, LEAST_MEMORY)
+        return read_files((path, *merged), choices.format, choices.meanings, memory)
 
 
 @contextmanager

@@ -13,11 +13,10 @@ from harness.checker.checks.isolation import IsolationCheck
 from harness.core.operations import History
 from harness.core.protocols import Evidence, Limits
 from harness.core.verdict import Verdict
-from harness.histories.formats import read_text
-from harness.histories.source import Text
 from tests.oracles.fuzz_transactions import Tally, describe, differences, random_case, verdicts
 from tests.oracles.transaction_oracle import LEVELS, REGISTER_LEVELS, SESSION, Oracle, implied_by
 from tests.oracles.transaction_proofs import flaws
+from tests.support.recorded import read_text
 
 ALL = LEVELS + REGISTER_LEVELS
 STRICT, SERIAL, REPEATABLE = "strict-serializable", "serializable", "repeatable-read"
@@ -79,7 +78,7 @@ def example(name: str) -> tuple[str, History, dict[str, bool]]:
     levels = ALL if model == "rw-register" else LEVELS
     return (
         model,
-        read_text(Text(text, name), "edn").history,
+        read_text(text, name, "edn").history,
         {level: level in holding for level in levels},
     )
 
@@ -136,9 +135,7 @@ def test_a_wrong_proof_is_noticed() -> None:
     ],
 )
 def test_a_proof_keeps_a_value_without_a_writer(steps: str) -> None:
-    history = read_text(
-        Text(f"[0 :invoke :txn [{steps}]] [0 :ok :txn [{steps}]]", ""), "edn"
-    ).history
+    history = read_text(f"[0 :invoke :txn [{steps}]] [0 :ok :txn [{steps}]]", "", "edn").history
     anomalies = IsolationCheck(SERIAL).check(Evidence(history), Limits()).anomalies
     assert len(anomalies) == 2
     assert not [flaw for it in anomalies for flaw in flaws(it, SERIAL, history.operations)]

@@ -113,7 +113,9 @@ RIGHT = {
 def test_correct_versions_pass(steps: list[Any], tmp_path: Path) -> None:
     record = judged(tmp_path, *steps).record
     assert record.ending.exit_code is ExitCode.VALID, record.ending.sentence
-    assert not [it for it in record.history.warnings if "not judged" in it]
+    refused = {it.call.f for it in record.history.operations if it.outcome.value == "fail"}
+    unjudged = [it.partition(" are")[0] for it in record.history.warnings if "not judged" in it]
+    assert unjudged == [f"refusals of {f}" for f in refused]
     assert {it.checker for it in record.results} == {"linearizable", "versions"}
 
 

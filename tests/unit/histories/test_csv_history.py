@@ -95,11 +95,11 @@ def test_values(cell: str, value: object, tmp_path: Path) -> None:
 
 
 def test_errors_name_the_line(tmp_path: Path) -> None:
-    with pytest.raises(FormatError, match=r"names the columns process, type and f, or f, start"):
+    with pytest.raises(FormatError, match=r"h\.csv:2:1: .*--map sort=type"):
         read(EVENTS.replace("type", "sort"), tmp_path)
     with pytest.raises(FormatError, match=r"h\.csv:3:1: expected 6 columns, found 7"):
         read(EVENTS.replace("0,ok,write,x,1", "0,ok,write,x,1,5"), tmp_path)
-    with pytest.raises(FormatError, match=r"h\.csv:3:1: .*type 'done'"):
+    with pytest.raises(FormatError, match=r"h\.csv:3:1: .*--map done=ok"):
         read(EVENTS.replace("0,ok", "0,done"), tmp_path)
 
 

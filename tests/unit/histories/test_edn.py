@@ -2,21 +2,36 @@
 
 from __future__ import annotations
 
+from io import BytesIO
+
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
 from harness.core.errors import FormatError
 from harness.core.values import Record, Value, freeze
-from harness.histories.source import Text
-from harness.histories.syntax.edn import Form, Forms, read_value
+from harness.histories.source import Source
+from harness.histories.syntax.edn import read_edn
+from harness.histories.syntax.records import Records
 from tests.support.edn_writer import write
+from tests.support.recorded import read_value
 
 C_IS_NIL = Record(((":c", None),))
 
 
-def forms(text: str) -> list[Form]:
-    return [form for _, form in Forms(Text(text, "f.edn"))]
+def records_of(text: str) -> Records:
+    read_edn(Source(BytesIO(text.encode()), "f.edn"), records := Records())
+    records.finish()
+    return records
+
+
+def forms(text: str) -> list[dict[str, Value]]:
+    records = records_of(text)
+    columns = {name: records.tree.values(codes) for name, codes in records.columns.items()}
+    return [
+        {name: values[row] for name, values in columns.items() if values[row] is not None}
+        for row in range(len(records))
+    ]
 
 
 @pytest.mark.parametrize(
@@ -41,28 +56,33 @@ def forms(text: str) -> list[Form]:
 )
 def test_values(text: str, value: Value) -> None:
     assert read_value(text) == value
-    # Within this form the general reader is used instead of the fast one.
     assert read_value(f"({text} #{{}})") == (value, ())
 
 
 @pytest.mark.parametrize("text", ["", "1 2", "1 2 3", "[1", '"a', "1} {:value 2", "[1}", ":a :b"])
 def test_a_text_without_exactly_one_value_is_refused(text: str) -> None:
-    with pytest.raises(ValueError, match=r"."):
+    with pytest.raises((ValueError, FormatError), match=r"."):
         read_value(text)
 
 
 @pytest.mark.parametrize(
     "text",
-    ["{:a 1} [2 3] {:b #{4}}", "[{:a 1} [2 3] {:b #{4}}]", ";x\n( {:a 1}, [2 3]\n{:b #{4}}) ; y"],
+    [
+        "{:a 1} [2 3 5] {:b #{4}}",
+        "[{:a 1} [2 3 5] {:b #{4}}]",
+        ";x\n( {:a 1}, [2 3 5]\n{:b #{4}}) ; y",
+    ],
 )
 def test_a_bracket_around_all_forms_is_ignored(text: str) -> None:
-    assert forms(text) == [{":a": 1}, (2, 3), {":b": (4,)}]
-    assert [text[at] for at, _ in Forms(Text(text, ""))] == ["{", "[", "{"]
+    assert forms(text) == [{"a": 1}, {"process": 2, "type": 3, "f": 5}, {"b": (4,)}]
+    records, lines = records_of(text), text.split("\n")
+    places = zip(records.line, records.column, strict=True)
+    assert [lines[line - 1][column - 1] for line, column in places] == ["{", "[", "{"]
 
 
 def test_a_vector_of_values_is_one_event() -> None:
-    assert forms("[0 :ok]") == [(0, ":ok")]
-    assert forms("[[0 :ok]]") == [(0, ":ok")]
+    event = {"process": 0, "type": ":ok", "f": ":read"}
+    assert forms("[0 :ok :read]") == forms("[[0 :ok :read]]") == [event]
     assert forms("[]") == []
 
 
@@ -70,7 +90,7 @@ def test_a_vector_of_values_is_one_event() -> None:
     ("text", "where", "words"),
     [
         ("[{:x #{1 2]}]", "1:11", "expected }, found ]"),
-        ("1 2)", "1:4", "expected a value, found )"),
+        ("1 2)", "1:1", "expected the map of an event"),
         ("[{}] {}", "1:6", "expected the end"),
         ("[{:a 1}\n {:b}]", "2:2", "a map needs a value for each key"),
         ("[{:a 1}\n {:b #{} :c}]", "2:2", "a map needs a value for each key"),
@@ -80,9 +100,9 @@ def test_a_vector_of_values_is_one_event() -> None:
         ("[" + "9" * 5000 + "]", "1:2", "1,000 digits"),
         ("[" * 200, "1:102", "nested deeper"),
         ("[" + "#_" * 200 + "[" * 200, "1:502", "nested deeper"),
-        ('[{:a "a}]\n 1 2\n3', "1:6", "never closed"),
+        ('[{:type :ok :a "a}\n{:type :ok}]', "1:2", "never closed"),
         ("[{:type :ok {:type :ok :f 1} {:type :ok}", "1:2", "never closed"),
-        ("# 1", "1:1", "expected a value"),
+        ("{:a # 1}", "1:5", "expected a value"),
         ("[{:a \\ 1}]", "1:6", "expected a value"),
     ],
 )
@@ -99,9 +119,8 @@ def test_errors_have_line_and_column(text: str, where: str, words: str) -> None:
 @pytest.mark.parametrize("bracket", ["", "[", "("])
 def test_complete_forms_before_a_cut_are_read(rest: str, bracket: str) -> None:
     text = bracket + "{:a 1} {" + rest
-    found = Forms(Text(text, "f.edn"))
-    assert [form for _, form in found] == [{":a": 1}]
-    assert found.cut == text.index(" {") + 1
+    assert forms(text) == [{"a": 1}]
+    assert [assumption.id for assumption in records_of(text).assumptions] == ["cut-off"]
 
 
 VALUES = st.recursive(

@@ -99,5 +99,6 @@ def test_a_correct_lock_passes(seed: int, reentrant: bool) -> None:
         now += 2
     assume(any(it.result for it in operations))
     reading = Reading("edn", history=History(operations))
-    reading.assumptions += locks(reading)
+    for _ in locks(reading):
+        pass
     assert check(reading.history, "fenced-lock").verdict is Verdict.VALID

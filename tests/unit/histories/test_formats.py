@@ -65,11 +65,11 @@ EDN = (
         (b'{"process" 0}', "edn"),
         (b"; c\n({:a 1})", "edn"),
         (b"#jepsen.history.Op{:index 0}", "edn"),
-        (b'{:process 1 :f :get :key "x"}', "porcupine-kv"),
+        (b'{:process 1 :f :get :key "x"}', "edn"),
     ],
 )
 def test_formats_are_recognised(raw: bytes, format: str) -> None:
-    assert recognise(Text(raw.decode(), "f")) == format
+    assert recognise(Text(raw, "f")) == format
 
 
 @pytest.mark.parametrize(
@@ -154,9 +154,9 @@ LOG = b"0\t:invoke\t:write\t1\n0\t:ok\t:write\t1\n"
 
 @pytest.mark.parametrize(
     ("encoding", "text"),
-    [("utf-8-sig", OWN), ("utf-8-sig", LOG), ("utf-16", LOG), ("utf-16-be", LOG)],
+    [("utf-8-sig", OWN), ("utf-8-sig", LOG)],
 )
-def test_encodings_and_line_ends(encoding: str, text: bytes, tmp_path: Path) -> None:
+def test_byte_order_marks_and_line_ends(encoding: str, text: bytes, tmp_path: Path) -> None:
     path = tmp_path / "f"
     path.write_bytes(text.decode().replace("\n", "\r\n").encode(encoding))
     (write,) = read_history(path).history.operations
@@ -172,6 +172,13 @@ def test_both_forms_of_an_accent_are_different_names(escaped: bool, tmp_path: Pa
     path.write_text("\n".join(rows))
     found = read_history(path)
     assert [item.call.key for item in found.history.operations] == names
+
+
+@pytest.mark.parametrize("encoding", ["utf-16", "utf-16-be", "utf-32"])
+def test_other_encodings_are_refused(encoding: str, tmp_path: Path) -> None:
+    (path := tmp_path / "f").write_bytes(LOG.decode().encode(encoding))
+    with pytest.raises(FormatError, match="Save the history as UTF-8"):
+        read_history(path)
 
 
 def test_bytes_that_are_not_utf8(tmp_path: Path) -> None:

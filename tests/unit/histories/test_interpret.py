@@ -9,16 +9,15 @@ import pytest
 from harness.core.errors import FormatError
 from harness.core.operations import History, Operation, Outcome
 from harness.core.values import Value
-from harness.histories.formats import read_text
 from harness.histories.reading import Recorded
-from harness.histories.source import Text
 from harness.store import read_history
 from tests.support.edn_writer import to_edn
 from tests.support.evidence import warned
+from tests.support.recorded import read_text
 
 
 def recorded(text: str) -> Recorded:
-    return read_text(Text(text, "f.edn"), "edn")
+    return read_text(text, "f.edn", "edn")
 
 
 def edn(text: str) -> History:
@@ -180,7 +179,7 @@ def test_keyed_decides_what_pairs_are() -> None:
 
     def keys(text: str, keyed: bool | None) -> tuple[list[Value], int]:
         history = read_text(
-            Text(text, "f.edn"), {None: "edn", True: "edn:keyed", False: "edn:plain"}[keyed]
+            text, "f.edn", {None: "edn", True: "edn:keyed", False: "edn:plain"}[keyed]
         ).history
         return [item.call.key for item in history.operations], len(history.warnings)
 
@@ -204,12 +203,12 @@ BACK = "{:process 1 :type :invoke :f :read :time 3} {:process 0 :type :invoke :f
     ("text", "error"),
     [
         ("[1]", "expected the map of an event"),
-        ("{:process 1 :f :read}", "expected :type"),
+        ("{:process 1 :f :read}", "--map FIELD=type"),
         ("{:process 1 :type :invoke :f :read :time [1]}", "as time, found"),
-        ("{:process 1 :type :done :f :read}", "expected :type"),
-        ("{:process 1 :type :invoke}", "expected :f"),
-        ("{:type :invoke :f :read}", "expected :process"),
-        ("{:process [1] :type :invoke :f :read}", "expected :process"),
+        ("{:process 1 :type :begin :f :read}", "--map begin=invoke"),
+        ("{:process 1 :type :invoke}", "--map FIELD=f"),
+        ("{:type :invoke :f :read}", "--map FIELD=process"),
+        ("{:process [1] :type :invoke :f :read}", r"found process \[1\]"),
         ("{:process 1 :type :ok :f :read}", "no open call"),
         ("[[1 :invoke :read nil] [1 :ok :write 1]]", "cannot end the read"),
         (

@@ -7,10 +7,9 @@ import pytest
 from harness.core.errors import FormatError
 from harness.core.operations import History
 from harness.core.values import Record
-from harness.histories.formats import read_text
 from harness.histories.reading import Recorded
-from harness.histories.source import Text
 from tests.support.evidence import warned
+from tests.support.recorded import read_text
 
 OPERATIONS = (
     ("3", ":invoke", ":write", "1"),
@@ -38,7 +37,7 @@ HEADS = {
 
 
 def recorded(*lines: str, end: str = "\n") -> Recorded:
-    return read_text(Text("\n".join(lines) + end, "f.log"), "jepsen-log")
+    return read_text("\n".join(lines) + end, "f.log", "jepsen-log")
 
 
 def log(*lines: str, end: str = "\n") -> History:

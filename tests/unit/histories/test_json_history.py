@@ -8,14 +8,13 @@ import pytest
 
 from harness.core.errors import FormatError
 from harness.core.operations import History
-from harness.histories.formats import read_text
 from harness.histories.reading import Recorded
-from harness.histories.source import Text
 from tests.support.evidence import warned
+from tests.support.recorded import read_text
 
 
 def recorded(text: str) -> Recorded:
-    return read_text(Text(text, "h.json"), "json")
+    return read_text(text, "h.json", "json")
 
 
 def read(text: str) -> History:
@@ -54,10 +53,7 @@ def test_every_arrangement_gives_the_same_history(text: str) -> None:
     history = read(text)
     assert summary(history) == [(0, "write {a [1 nil]}", "ok"), (1, "read → {a [1 nil]}", "ok")]
     assert [item.index for item in history.operations] == [0, 3]
-    beside = (
-        "name, nodes, results" if '"name"' in text else "n, results" if "valid?" in text else ""
-    )
-    assert history.warnings == ((f"these fields are not judged: {beside}",) if beside else ())
+    assert history.warnings == ()
 
 
 @pytest.mark.parametrize(
@@ -139,17 +135,29 @@ EVENT = json.dumps(EVENTS[0])
 @pytest.mark.parametrize(
     ("text", "where", "error"),
     [
-        (f"{EVENT}\n{EVENT[:-9]}\n{EVENT}\n", "3:1", "damaged JSON: Expecting ',' delimiter"),
+        (f"{EVENT}\n{EVENT[:-9]}\n{EVENT}\n", "3:1", "damaged JSON: expected ',' or ']'"),
         (f"[{EVENT}, 5]", "1:77", "expected an event, found '5]'"),
-        (f"{EVENT}\n]", "2:1", "damaged JSON: Expecting value, found ']'"),
-        ('{"process": 0, "type": "sent", "f": "read"}', "1:1", "found process 0, type 'sent', f"),
-        ('{"process": [0], "type": "ok", "f": "read"}', "1:1", "found process [0], type 'ok', f"),
-        ('{"process": 0, "type": "ok"}', "1:1", "found process 0, type 'ok'"),
+        (f"{EVENT}\n]", "2:1", "expected an event, found ']'"),
+        (
+            '{"process": 0, "type": "sent", "f": "read"}',
+            "1:1",
+            "found process 0, type sent, f read",
+        ),
+        (
+            '{"process": [0], "type": "ok", "f": "read"}',
+            "1:1",
+            "found process [0], type ok, f read",
+        ),
+        ('{"process": 0, "type": "ok"}', "1:1", "no open call of process 0"),
         ('{"verdict": "valid", "ms": 5}', "1:1", "found the fields verdict, ms"),
-        (json.dumps(RESULTS), "1:1", "found the fields valid?, linear"),
+        (json.dumps(RESULTS), "1:1", "the result of a check"),
         (f"[{EVENT}] {EVENT}", "1:77", "expected the end, found '{"),
         (json.dumps({"a": EVENTS, "b": EVENTS}), "1:", "a second list of events"),
-        ('{"process": 0, "type": "invoke", "f": "write", "value": ' + "9" * 5000, "1:1", "digits"),
+        (
+            '{"process": 0, "type": "invoke", "f": "write", "value": ' + "9" * 5000 + "}",
+            "1:1",
+            "out of range",
+        ),
         (
             '{"process": 0, "type": "invoke", "f": "write", "value": ' + "[" * 1_000_000,
             "1:1",
@@ -214,7 +222,7 @@ def test_units_of_times(
 
 
 @pytest.mark.parametrize(
-    "time", ['"yesterday"', '"2024-04-01T10:00:00Z"', "1e400", "[1]", "9" * 40]
+    "time", ['"yesterday"', '"2024-04-01T10:00:00Z"', "1e300", "[1]", "9" * 40]
 )
 def test_a_wrong_time(time: str) -> None:
     event = '{"process": %s, "type": "invoke", "f": "read", "time": %s}\n'

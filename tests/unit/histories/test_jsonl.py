@@ -10,11 +10,12 @@ import pytest
 from harness.core.errors import FormatError
 from harness.core.operations import Call, Complete, Completion, Event, History, Invoke, Outcome
 from harness.core.values import freeze
+from harness.histories.formats import read_history
 from harness.histories.jsonl import Header, HistoryWriter
-from harness.histories.jsonl_reader import read_jsonl
 from harness.histories.reading import Recorded
 from tests.support.evidence import warned
 from tests.support.pairing import pair
+from tests.support.recorded import read_text
 from tests.unit.histories.inputs import HEADER
 
 CALL = '{"index":0,"type":"invoke","process":3,"time":10,"f":"write","key":"k","value":5}'
@@ -22,7 +23,7 @@ END = '{"index":1,"type":"ok","of":0,"process":3,"time":20,"f":"write"}'
 
 
 def recorded(*lines: str, end: str = "\n") -> Recorded:
-    return read_jsonl(("\n".join([HEADER, *lines]) + end).encode(), "h.jsonl")
+    return read_text("\n".join([HEADER, *lines]) + end, "h.jsonl")
 
 
 def read(*lines: str, end: str = "\n") -> History:
@@ -48,7 +49,7 @@ def test_written_events_are_read(tmp_path: Path) -> None:
     for event in EVENTS:
         writer.write(event)
     writer.close()
-    recorded = read_jsonl(path.read_bytes(), str(path))
+    recorded = read_history(path)
     got, history = recorded.header, recorded.history
     assert got == header
     assert tuple(history.operations) == pair(EVENTS)
@@ -134,7 +135,7 @@ def test_the_nemesis_and_processes_with_names() -> None:
     ]
     assert history.warnings == (
         "processes with names are numbered: writer is 8",
-        "events of processes that never call are left out: 1",
+        "1 line without an operation left out, the first is line 4",
     )
     for kind in ("ok", "fail"):
         with pytest.raises(FormatError, match=r"2:1: there is no open call of process chaos"):
@@ -144,11 +145,11 @@ def test_the_nemesis_and_processes_with_names() -> None:
 @pytest.mark.parametrize(
     ("lines", "where", "error"),
     [
-        ([CALL[:30], END], "2:31", "expected an event"),
-        ([CALL, "nonsense", END], "3:5", "expected an event"),
-        ([CALL.replace(":3,", ":[3],")], "2:28", "Expected `int | str`"),
-        ([CALL.replace("invoke", "invent"), END], "2:12", "invent"),
-        ([CALL.replace('"f":"write",', "")], "2:1", "`f`"),
+        ([CALL[:30], END], "2:31", "damaged JSON"),
+        ([CALL, "nonsense", END], "3:1", "expected an event"),
+        ([CALL.replace(":3,", ":[3],")], "2:1", "a whole number or a text as process"),
+        ([CALL.replace("invoke", "invent"), END], "2:1", "invent"),
+        ([CALL.replace('"f":"write",', "")], "2:1", "=f"),
         ([CALL, CALL], "3:1", "two calls have the index 0"),
         (
             [CALL, "", CALL.replace('"index":0', '"index":7')],
@@ -159,7 +160,7 @@ def test_the_nemesis_and_processes_with_names() -> None:
         ([END], "2:1", "no open call"),
         ([CALL, END, END], "4:1", "no open call"),
         (["[1, 2]"], "2:1", "expected an event"),
-        (["[" * 5000 + "\n"], "2:", "expected an event"),
+        (["[" * 5000 + "\n"], "2:", "nested deeper"),
     ],
 )
 def test_errors_have_line_and_column(lines: list[str], where: str, error: str) -> None:
@@ -185,7 +186,7 @@ def test_errors_have_line_and_column(lines: list[str], where: str, error: str) -
 )
 def test_the_header_is_required(header: str, words: str) -> None:
     with pytest.raises(FormatError, match=words) as caught:
-        read_jsonl(f"{header}\n{CALL}\n".encode(), "h.jsonl")
+        read_text(f"{header}\n{CALL}\n", "h.jsonl", "jsonl")
     assert str(caught.value).startswith("h.jsonl:1:")
 
 

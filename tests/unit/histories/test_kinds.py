@@ -6,8 +6,7 @@ import pytest
 
 from harness.checker import check
 from harness.core.verdict import Verdict
-from harness.histories.formats import read_text
-from harness.histories.source import Text
+from tests.support.recorded import read_text
 from tests.unit.histories.kinds import KINDS
 
 
@@ -15,5 +14,5 @@ from tests.unit.histories.kinds import KINDS
 def test_each_kind_is_judged_correctly(kind: str) -> None:
     model, before, legal, illegal = KINDS[kind]
     for last, verdict in ((legal, Verdict.VALID), (illegal, Verdict.INVALID)):
-        result = check(read_text(Text(before + last, "h.edn"), "edn").history, model)
+        result = check(read_text(before + last, "h.edn", "edn").history, model)
         assert result.verdict is verdict, (last, result.reason, result.anomalies)

@@ -9,8 +9,9 @@ import sys
 import pytest
 
 from harness.core.errors import UsageError
-from harness.histories import memory_cap
-from harness.histories.formats import read_history
+from harness.histories import memory_cap, source
+from harness.histories.formats import read_files, read_history
+from harness.histories.meanings import NO_MEANINGS
 from harness.runs.plan.config import read_run
 from tests.oracles.fuzz_shapes import problem, text_of
 
@@ -35,6 +36,45 @@ def test_deep_toml(parts, depth, tmp_path):
     )
     with pytest.raises(UsageError, match="nested deeper than 100"):
         read_run(path)
+
+
+EVENT = '{"process": 0, "type": "invoke", "f": "write", "value": 1}\n'
+
+
+@pytest.mark.parametrize(
+    ("head", "filler"),
+    [
+        (EVENT, "\n"),
+        (EVENT + '{"value": "', "a"),
+        ("{:process 0 :type :invoke :f :write :value [", "1 "),
+        ("op,value,start,end\n", "\n"),
+        ("op,value,start,end\nput,", "a"),
+        ("0 :invoke :write 1\n", "\n"),
+        ("0 :invoke :write [1\n", " 1\n"),
+        ("w 1 1\n", " "),
+    ],
+)
+def test_a_record_has_a_limit(head, filler, tmp_path, monkeypatch):
+    for name, size in (("LONGEST_RECORD", 20_000), ("_HEAD", 1000), ("_PIECE", 1000)):
+        monkeypatch.setattr(source, name, size)
+    (path := tmp_path / "history").write_text(head + filler * 30_000)
+    with pytest.raises(UsageError, match="no record ends within"):
+        read_history(path)
+
+
+@pytest.mark.parametrize("save", [bytes, gzip.compress], ids=["plain", "gzip"])
+def test_a_text_that_is_longer_than_the_memory_is_not_read(save, tmp_path):
+    (path := tmp_path / "history").write_bytes(save(b"no history\n" * 200_000))
+    with pytest.raises(UsageError, match=r"more than 2 MB\. Raise --memory"):
+        read_files([path], "auto", NO_MEANINGS, memory=2 << 20)
+
+
+@pytest.mark.parametrize("syntax", ["json", "edn", "csv"])
+def test_the_number_of_fields_has_a_limit(syntax, tmp_path):
+    event = {"process": 0, "type": "invoke", "f": "read"} | {f"c{n}": 1 for n in range(1000)}
+    (path := tmp_path / "history").write_text(text_of([event], syntax))
+    with pytest.raises(UsageError, match="more than 1,000 different fields"):
+        read_history(path)
 
 
 @pytest.mark.slow

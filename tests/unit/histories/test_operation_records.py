@@ -8,14 +8,13 @@ import pytest
 
 from harness.core.errors import FormatError
 from harness.core.operations import History, Outcome
-from harness.histories.formats import read_text
 from harness.histories.reading import Recorded
-from harness.histories.source import Text
 from tests.support.evidence import warned
+from tests.support.recorded import read_text
 
 
 def recorded(*records: object) -> Recorded:
-    return read_text(Text("".join(f"{json.dumps(it)}\n" for it in records), "h.json"), "json")
+    return read_text("".join(f"{json.dumps(it)}\n" for it in records), "h.json", "json")
 
 
 def read(*records: object) -> History:
@@ -245,8 +244,8 @@ def test_keys_may_be_the_first_arguments() -> None:
 
 
 def test_an_operation_needs_an_end() -> None:
-    with pytest.raises(FormatError, match="the operations have no end"):
-        read({"client": 0, "op": "write", "value": 1, "start": 1, "duration": 2})
+    with pytest.raises(FormatError, match="--map FIELD=end"):
+        read({"client": 0, "op": "write", "value": 1, "start": 1, "note": "x"})
 
 
 def test_a_write_may_have_the_field_of_a_compare_and_set() -> None:
@@ -272,7 +271,7 @@ def test_a_cut_file_is_refused() -> None:
     lines = "".join(json.dumps(record) + "\n" for record in records)
     for text in (lines[:-20], json.dumps(records)[:-20]):
         with pytest.raises(FormatError, match="the file is cut off"):
-            read_text(Text(text, "f"), "json")
+            read_text(text, "f", "json")
 
 
 def test_processes_may_have_a_decimal_point() -> None:

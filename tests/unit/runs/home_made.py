@@ -5,6 +5,8 @@ from __future__ import annotations
 import csv
 import io
 import json
+import re
+import shlex
 from pathlib import Path
 from typing import Any
 
@@ -56,6 +58,7 @@ def as_own_format(events):
     return as_json([{"format": "quorum-harness-history", "version": 1}, *events])
 
 
+HOME_MADE = [as_json, as_csv]
 FORMATS = [as_json, as_edn, as_csv]
 
 
@@ -63,3 +66,10 @@ def check(folder: Path, text: str, *options: str) -> dict[str, Any]:
     """What ``harness check --json`` prints about a text."""
     (folder / "history").write_text(text)
     return last_json(harness("check", "history", "--json", *options, cwd=folder))
+
+
+def options_in(found: dict[str, Any]) -> list[list[str]]:
+    """The arguments of each option that the message of a check advises."""
+    message = found.get("error") or found["sentence"]
+    named = re.findall(r"--(?:map|model) (?:'[^']*'|\S*[\w])(?: --promise [\w-]+)?", message)
+    return [*map(shlex.split, named)]

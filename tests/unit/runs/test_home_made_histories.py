@@ -10,10 +10,11 @@ import lzma
 import pytest
 
 from harness.core.isolation import ISOLATION_LEVELS
-from harness.histories.formats import read_history, read_in_python
+from harness.histories.formats import read_history
 from tests.cli.commands import harness
 from tests.unit.runs.home_made import (
     FORMATS,
+    HOME_MADE,
     as_csv,
     as_edn,
     as_json,
@@ -39,7 +40,7 @@ def renamed(events, old, new):
     return [{new if name == old else name: event[name] for name in event} for event in events]
 
 
-@pytest.mark.parametrize("write", FORMATS)
+@pytest.mark.parametrize("write", HOME_MADE)
 @pytest.mark.parametrize(
     ("name", "clock"),
     [
@@ -62,7 +63,7 @@ def test_calls_and_completions_may_name_their_times_differently(tmp_path):
     assert check(tmp_path, as_json(flushed_late(events)))["exit_code"] == 1
 
 
-@pytest.mark.parametrize("write", [as_json, as_edn])
+@pytest.mark.parametrize("write", HOME_MADE)
 @pytest.mark.parametrize("clock", [int, lambda place: f"2026-03-01T10:00:0{place}Z"])
 @pytest.mark.parametrize(("events", "code"), [(STALE, 1), (FRESH, 0)], ids=["stale", "fresh"])
 def test_a_field_that_may_be_a_clock_does_not_decide(tmp_path, write, clock, events, code):
@@ -93,8 +94,7 @@ def test_other_names_of_the_process(tmp_path, write, name):
 @pytest.mark.parametrize("write", [as_json, as_edn])
 def test_a_refusal_names_the_fields_that_may_be_the_process(tmp_path, write):
     found = check(tmp_path, write(renamed(STALE, "process", "actor")))
-    assert "--map FIELD=process" in found["error"]
-    assert (found["exit_code"], "actor" in found["error"]) == (2, True)
+    assert (found["exit_code"], "--map actor=process" in found["error"]) == (2, True)
 
 
 MARKERS = [
@@ -168,18 +168,17 @@ def test_the_folder_of_a_test_may_have_any_form_of_history(tmp_path, name, conte
 
 
 @pytest.mark.parametrize("write", [*FORMATS, as_own_format])
-def test_ignored_fields_are_named_once_by_both_readers(tmp_path, write):
-    late = call(2, "read", result=5, shard=None, latency_ms=3)
+def test_ignored_fields_are_named_once(tmp_path, write):
+    late = call(2, "read", result=5, shard=7, latency_ms=3)
     text = write(timed([*FIRST * 50, *call(1, "write", 5, retries=2), *late]))
     named = [warning for warning in check(tmp_path, text)["warnings"] if "fields" in warning]
     assert named == ["these fields are not judged: latency_ms, retries, shard"]
-    assert named[0] in read_in_python(text.encode(), tmp_path).history.warnings
 
 
 @pytest.mark.parametrize(
     ("text", "named"),
     [
-        (as_json([FIRST[0], {**FIRST[1], "result": "OK"}]), "result"),
+        (as_json([FIRST[0], {**FIRST[1], "value": 8, "result": 9}]), "result"),
         (as_json([{**record, "index": 7} for record in RECORDS]), "index"),
         ("process,type,f,value,\n1,invoke,write,4,x\n", "column 5"),
         ("[1 :invoke :write 4] [1 :ok :write 4 nil :more]", "item 6"),
@@ -191,15 +190,13 @@ def test_other_ignored_fields(tmp_path, text, named):
     assert check(tmp_path, text)["warnings"][-1] == f"these fields are not judged: {named}"
 
 
-def test_a_field_of_edn_may_be_the_key(tmp_path):
+def test_a_field_of_events_may_be_the_key(tmp_path):
     events = [{**event, "key": None, "row": 1 + (event in SECOND)} for event in STALE]
-    assert "row is not the key" in check(tmp_path, as_edn(timed(events)))["sentence"]
+    assert "row is not the key" in check(tmp_path, as_json(timed(events)))["sentence"]
 
 
-@pytest.mark.parametrize(
-    ("write", "name"), [(as_edn, "observed"), (as_json, "observed"), (as_csv, "total")]
-)
-def test_an_add_may_report_its_total(tmp_path, write, name):
+@pytest.mark.parametrize("write", HOME_MADE)
+def test_an_add_may_report_its_total(tmp_path, write, name="total"):
     def verdict(total, *options):
         adds = *call(0, "add", 2, **{name: 2}), *call(1, "add", 3, **{name: total})
         return check(tmp_path, write(timed([*call(0, "read", result=0), *adds])), *options)
@@ -328,7 +325,7 @@ def test_an_aborted_transaction_makes_no_write_skew(tmp_path, shape):
 
 def test_transactions_without_steps_do_not_pass(tmp_path):
     record = {"client": 1, "op": "txn", "reads": {"x": 0}, "writes": {"y": 1}, **TIMES}
-    assert "If they are in reads and writes" in check(tmp_path, as_json([record]))["error"]
+    assert "the transactions have no steps" in check(tmp_path, as_json([record]))["error"]
 
 
 def test_records_whose_reads_never_have_answers_are_not_blamed(tmp_path):

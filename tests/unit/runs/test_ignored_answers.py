@@ -2,19 +2,17 @@
 
 from __future__ import annotations
 
-import re
-
 import pytest
 
-from harness.histories.guesses.ignored_answers import may_be_answers
 from tests.unit.runs.home_made import (
-    FORMATS,
+    HOME_MADE,
     as_csv,
     as_edn,
     as_json,
     as_own_format,
     call,
     check,
+    options_in,
     timed,
 )
 
@@ -59,9 +57,13 @@ def verdict(tmp_path):
 @pytest.mark.parametrize(("good", "bad"), CODES, ids=str)
 def test_a_field_with_any_name_may_be_the_outcome(tmp_path, verdict, good, bad):
     for write, steps in ((as_csv, STALE), (as_json, STALE), (as_csv, EMPTY)):
-        found = check(tmp_path, write(records(steps, zzz=[good, bad, good, good])))
+        text = write(records(steps, zzz=[good, bad, good, good]))
+        found = check(tmp_path, text)
         assert found["exit_code"] == UNDECIDED
-        assert "the field zzz" in str(found) and re.search(r"--map zzz(.n)?=status", str(found))
+        assert "the field zzz" in found["sentence"]
+        options = options_in(found)
+        codes = [check(tmp_path, text, *options[place])["exit_code"] for place in (0, -1)]
+        assert codes == [PASSED, BROKEN]
     other_call_failed = records([*STALE, ("put", "c")], zzz=[*[good] * 4, bad])
     assert verdict(as_csv(other_call_failed)) == BROKEN
 
@@ -89,8 +91,9 @@ def test_ids_and_labels_hide_no_violation(verdict, values):
     [[11, -1, 12, 13], [11, None, 12, 13], ["in 3ms", "broke in 9ms", "in 4ms", "in 2ms"]],
     ids=str,
 )
-def test_each_success_may_have_another_number(verdict, values):
-    assert verdict(as_csv(records(STALE, zzz=values))) == UNDECIDED
+def test_a_field_that_no_option_makes_the_outcome_is_named(tmp_path, values):
+    found = check(tmp_path, as_csv(records(STALE, zzz=values)))
+    assert found["warnings"][-1] == "these fields are not judged: zzz"
 
 
 def test_several_fields_may_matter_together(verdict):
@@ -106,7 +109,7 @@ def test_the_outcome_may_be_within_the_result(verdict):
     assert verdict(as_json(records(STALE, result=results))) == UNDECIDED
 
 
-@pytest.mark.parametrize("write", [*FORMATS, as_own_format])
+@pytest.mark.parametrize("write", HOME_MADE)
 @pytest.mark.parametrize(
     ("of_write", "of_read", "expected"),
     [
@@ -125,7 +128,7 @@ def test_fields_of_events(verdict, write, of_write, of_read, expected):
     assert verdict(write(timed(events))) == expected
 
 
-@pytest.mark.parametrize("write", [*FORMATS, as_own_format])
+@pytest.mark.parametrize("write", HOME_MADE)
 @pytest.mark.parametrize(("good", "bad"), [("A", "T"), (3, 7)])
 def test_a_call_that_is_ok_may_have_failed_by_another_code(verdict, write, good, bad):
     events = call(0, "write", 1, zzz=good) + call(1, "read", result=1, zzz=good)
@@ -138,29 +141,28 @@ def test_a_field_with_the_data_is_not_called_the_outcome(tmp_path):
     assert "zzz is not the result" in str(check(tmp_path, as_json(timed(events))))
 
 
-@pytest.mark.parametrize(("shape", "expected"), [(list, UNDECIDED), (len, BROKEN)])
-def test_a_field_may_have_the_reads_of_transactions(verdict, shape, expected):
+@pytest.mark.parametrize(("has_steps", "expected"), [(True, UNDECIDED), (False, BROKEN)])
+def test_a_field_may_have_the_reads_of_transactions(verdict, has_steps, expected):
     events = []
     for value in range(6):
         steps = [["r", 1, None], ["append", 1, value]]
-        events += without_key(0, "txn", steps, zzz=shape(range(value)))
-    assert verdict(as_edn(timed(events))) == expected
+        answered = [["r", 1, [*range(value)]], steps[1]]
+        events += without_key(0, "txn", steps, zzz=answered if has_steps else value)
+    assert verdict(as_json(timed(events))) == expected
 
 
 def test_a_field_of_the_call_is_no_answer(verdict):
     final = [event | {"zzz": True} for event in call(1, "read")]
-    assert verdict(as_edn(timed(call(0, "write", 1) + final))) == BROKEN
+    assert verdict(as_json(timed(call(0, "write", 1) + final))) == BROKEN
 
 
-def test_a_cas_may_answer_with_the_value_that_it_found(verdict):
-    events = call(0, "write", 5) + call(0, "cas", [5, 6], zzz=5) + call(0, "cas", [5, 7], zzz=6)
-    assert verdict(as_edn(timed(events))) == UNDECIDED
-
-
-@pytest.mark.parametrize("outcome", ["ok", "fail", "info"])
-def test_exceptions_need_no_second_reading_of_a_long_file(outcome):
-    text = as_edn(call(0, "write", 1, type=outcome, zzz={"cause": "x"}))
-    assert may_be_answers(["zzz"], text.encode()) is (outcome == "ok")
+@pytest.mark.parametrize("write", [as_edn, as_own_format])
+@pytest.mark.parametrize("fields", [{"zzz": "timed-out"}, {"status": 503}, {"ttl": 1}], ids=str)
+def test_further_fields_mean_nothing_in_a_defined_format(tmp_path, write, fields):
+    events = call(0, "write", 1) + call(0, "write", 2, **fields) + call(1, "read")
+    found = check(tmp_path, write(timed(events)))
+    assert found["exit_code"] == BROKEN
+    assert found["warnings"] == [f"these fields are not judged: {next(iter(fields))}"]
 
 
 @pytest.mark.parametrize("write", [as_edn, as_json, as_own_format])
@@ -203,7 +205,7 @@ def poll(*records, **fields):
     return without_key(1, "poll", [["poll"]], [["poll", {"k": [*records]}]], **fields)
 
 
-@pytest.mark.parametrize("write", [as_edn, as_json])
+@pytest.mark.parametrize("write", HOME_MADE)
 @pytest.mark.parametrize(
     ("of_others", "of_send", "expected"),
     [
@@ -219,10 +221,10 @@ def test_a_field_may_be_the_outcome_of_a_send(verdict, write, of_others, of_send
     assert verdict(write(timed(events + poll([0, 1], [1, 3], **of_others)))) == expected
 
 
-@pytest.mark.parametrize(("field", "expected"), [("zzz", UNDECIDED), ("end-process?", BROKEN)])
-def test_a_failed_send_may_have_taken_effect(verdict, field, expected):
-    events = send(1, None, type="fail", **{field: True}) + poll([0, 1])
-    assert verdict(as_edn(timed(events))) == expected
+@pytest.mark.parametrize(("write", "expected"), [(as_json, UNDECIDED), (as_edn, BROKEN)])
+def test_a_failed_send_may_have_taken_effect(verdict, write, expected):
+    events = send(1, None, type="fail", zzz=True) + poll([0, 1])
+    assert verdict(write(timed(events))) == expected
 
 
 @pytest.mark.parametrize(("code", "expected"), [(200, BROKEN), (503, UNDECIDED)])
@@ -230,4 +232,4 @@ def test_a_consumer_may_move_in_a_poll_whose_outcome_is_in_doubt(verdict, code, 
     events = [event for value in range(3) for event in send(value, value, zzz=200)]
     events += without_key(1, "assign", ["k"], zzz=200) + poll([0, 0], zzz=200)
     events += poll(zzz=code) + poll([2, 2], zzz=200)
-    assert verdict(as_edn(timed(events))) == expected
+    assert verdict(as_json(timed(events))) == expected

@@ -201,18 +201,19 @@ def test_data_that_looks_like_a_status(old, new, verdict):
     [
         lambda key, node: {"doc_id": key},
         lambda key, node: {"url": f"http://{node}:80/kv/{key}?try={node}"},
-        lambda key, node: {"key": "x", "bucket": key},
     ],
 )
-def test_keys_in_other_fields(where, verdict, record):
+def test_keys_in_other_fields(where, verdict):
     steps = put("a", **where("p", "n1")), put("b", **where("q", "n1")), get("b", **where("q", "n2"))
     assert [verdict(*steps, get(it, **where("p", "n3"))) for it in "ab"] == ["valid", "unknown"]
     field = [*where("p", "n3")][-1]
     wrong = (*steps, get("b", **where("p", "n3")))
-    if field == "url":  # As a whole, it would be another key on each node.
-        assert "record only its path" in record(*wrong).ending.sentence
-    else:
-        assert verdict(*wrong, map=[f"{field}=key"]) == "invalid"
+    assert verdict(*wrong, map=[f"{field}=key"]) == "invalid"
+
+
+def test_a_key_in_another_bucket_is_another_object(verdict):
+    steps = put("a", key="x", bucket="p"), put("b", key="x", bucket="q")
+    assert [verdict(*steps, get(it, key="x", bucket="p")) for it in "ab"] == ["valid", "invalid"]
 
 
 def test_the_id_of_a_request_is_no_key(record):

@@ -2,9 +2,6 @@
 
 from __future__ import annotations
 
-import re
-import shlex
-
 import pytest
 
 from harness.core.errors import UsageError
@@ -12,12 +9,13 @@ from harness.histories.meanings import Meanings
 from harness.store import read_history
 from tests.unit.runs.home_made import (
     FORMATS,
+    HOME_MADE,
     as_csv,
-    as_edn,
     as_json,
     as_own_format,
     call,
     check,
+    options_in,
     timed,
 )
 
@@ -51,9 +49,7 @@ def verdicts(tmp_path):
 
     def of(text, *options):
         found = check(tmp_path, text, *options)
-        message = found.get("error") or found["sentence"]
-        named = re.findall(r"--(?:map|model) (?:'[^']*'|\S*[\w])(?: --promise [\w-]+)?", message)
-        again = (check(tmp_path, text, *options, *shlex.split(option)) for option in named)
+        again = (check(tmp_path, text, *options, *option) for option in options_in(found))
         return [found["exit_code"], *(other["exit_code"] for other in again)]
 
     return of
@@ -85,13 +81,13 @@ def test_a_status_of_one_may_be_an_exit_code(tmp_path):
 def test_an_unknown_result_may_be_a_refusal(verdicts):
     rows = (1, "put", "a", "saved"), (1, "put", "b", "dropped"), (2, "get", None, "a")
     text = as_json(records(*rows, names=("client", "op", "value", "result")))
-    assert verdicts(text, "--map", "saved=ok") == [UNDECIDED, BROKEN, PASSED, PASSED]
+    assert verdicts(text, "--map", "saved=ok") == [UNDECIDED, PASSED, PASSED, BROKEN]
 
 
-def test_a_transaction_with_an_unknown_status_is_refused(verdicts):
+def test_a_transaction_with_an_unknown_status_gets_a_question(verdicts):
     first = {"client": 1, "steps": [["append", "x", 1]], "status": "saved"}
     second = {"client": 2, "steps": [["r", "x", [1]]], "status": "ok"}
-    assert verdicts(as_json([first, second])) == [REFUSED, PASSED, BROKEN, PASSED]
+    assert verdicts(as_json([first, second])) == [UNDECIDED, PASSED, BROKEN, PASSED]
 
 
 @pytest.mark.parametrize("write", FORMATS)
@@ -122,7 +118,9 @@ def test_not_found_in_a_log_and_in_a_record(verdicts):
 def test_an_unknown_field_may_be_the_key(verdicts, write, name):
     rows = (1, "put", "x", "a"), (1, "put", "y", "b"), (2, "get", "x", "b")
     text = write(records(*rows, names=("client", "op", name, "value")))
-    assert verdicts(text) == [UNDECIDED, BROKEN, PASSED]
+    assert (found := verdicts(text))[0] == UNDECIDED
+    assert sorted(found[1:]) == [PASSED, BROKEN]
+    assert verdicts(text, "--map", f"{name}=key") == [BROKEN]
 
 
 @pytest.mark.parametrize("values", [["r1", "r2", "r3", "r4"], [1, 2, 3, 4], ["eu"] * 4])
@@ -134,10 +132,11 @@ def test_ids_counters_and_constants_are_no_keys(verdicts, values):
     assert verdicts(as_csv(changed(found, zzz=values))) == [PASSED]
 
 
-def test_an_unknown_field_may_be_a_part_of_the_key(verdicts):
+def test_an_unknown_field_may_be_a_part_of_the_key(verdicts, tmp_path):
     rows = (1, "put", "k", "a", "ann"), (1, "put", "k", "b", "bob"), (2, "get", "k", "a", "ann")
     text = as_csv(records(*rows, names=("client", "op", "key", "value", "account")))
-    assert verdicts(text) == [UNDECIDED, PASSED, BROKEN]
+    assert "--map account=key" in check(tmp_path, text)["sentence"]
+    assert verdicts(text) == [UNDECIDED, PASSED, PASSED, BROKEN]  # It may also be the outcome.
 
 
 def test_an_unknown_field_may_be_the_process(verdicts):
@@ -202,7 +201,7 @@ def test_all_names_of_events_can_be_mapped(tmp_path, write):
     ]
 
 
-@pytest.mark.parametrize("write", ALL_FORMATS)
+@pytest.mark.parametrize("write", HOME_MADE)
 def test_a_field_of_events_can_be_their_status(verdicts, write):
     events = changed(STALE, zzz=[None, "ok", None, "timeout", None, "ok"])
     assert verdicts(write(timed(events))) == [UNDECIDED, PASSED, BROKEN]
@@ -217,7 +216,7 @@ def test_a_field_within_another_one_can_be_mapped(tmp_path, name):
 
 
 def test_an_ignored_time_to_live_hides_no_loss(tmp_path):
-    text = as_edn([*call(1, "write", 4, ttl=60), *call(2, "read")])
+    text = as_json([*call(1, "write", 4, ttl=60), *call(2, "read")])
     assert check(tmp_path, text)["exit_code"] == UNDECIDED
     assert check(tmp_path, text, "--map", "ttl=ignore")["exit_code"] == BROKEN
 

@@ -37,7 +37,7 @@ def events(lines):
 
 @pytest.fixture(params=["edn", "json", "csv"])
 def ending(request, tmp_path, monkeypatch):
-    """The EDN is read as columns, and the others as Python objects."""
+    """The operations of the EDN stay columns, and the others become Python objects."""
     if request.param == "edn":
         monkeypatch.setattr(columns, "SHORT", 0)
 

@@ -15,6 +15,7 @@ import pytest
 from harness.core import findings, operations
 from harness.core.errors import UsageError
 from harness.core.history import columns
+from harness.histories.meanings import Meanings
 from harness.runs.judge.path import judge
 from harness.runs.judge.run_checks import Choices
 from tests.oracles.fuzz_shapes import text_of
@@ -46,14 +47,16 @@ def read(key, answer):
 
 @pytest.fixture
 def checked(tmp_path, monkeypatch):
-    """The core reads what it can, if it is installed. Python always reads CSV."""
     monkeypatch.setattr(columns, "SHORT", 0)
 
     def of(calls, syntax, model=None, promise=None, edit=str):
         if isinstance(calls, str):
             calls = [*events(calls, "position" if syntax == "jsonl" else "revision")]
         (tmp_path / "history").write_text(edit(text_of(calls, syntax)))
-        return judge(tmp_path / "history", Choices(model, promise=promise)).record
+        meanings = Meanings({"revision": "version"} if syntax == "edn" else {})
+        return judge(
+            tmp_path / "history", Choices(model, promise=promise, meanings=meanings)
+        ).record
 
     with patch.dict(operations._table):
         yield of

@@ -9,7 +9,7 @@ import pytest
 
 from harness.core.values import freeze
 from harness.histories.reasons import Reason, reason_of
-from tests.unit.runs.home_made import FORMATS, as_edn, as_json, call, check, timed
+from tests.unit.runs.home_made import FORMATS, HOME_MADE, as_edn, as_json, call, check, timed
 
 ERRORS = {
     Reason.VALUE: [
@@ -90,7 +90,7 @@ def test_a_wrong_refusal_is_a_violation(tmp_path, write, fields):
     assert codes == [1, 0]
 
 
-@pytest.mark.parametrize("write", FORMATS)
+@pytest.mark.parametrize("write", HOME_MADE)
 @pytest.mark.parametrize(
     ("fields", "option"),
     [
@@ -193,7 +193,7 @@ def test_one_record_for_each_operation(tmp_path, fields, code):
     assert check(tmp_path, as_json(records))["exit_code"] == code
 
 
-@pytest.mark.parametrize("write", FORMATS)
+@pytest.mark.parametrize("write", HOME_MADE)
 def test_a_cas_may_answer_false_beside_its_arguments(tmp_path, write):
     def events(held):
         cas = call(1, "cas", [3, 4], swapped=False)

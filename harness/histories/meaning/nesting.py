@@ -1,0 +1,299 @@
+"""Separates values from the keys and versions that some clients store in the same field.
+
+With ``jepsen.independent``, the field contains ``[key value]`` instead of the value. In Jepsen's
+etcd tests, the value itself is replaced by ``[version value]``. Other clients answer with a map
+that contains the value, like ``{:value 3, :version 7}``. The file does not say which of these forms
+it uses, but its calls show it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from enum import IntEnum
+from itertools import pairwise
+from typing import TypeAlias
+
+from harness.columns.arrays import Flags, Numbers
+from harness.columns.codes import NIL
+from harness.columns.lazy import np
+from harness.core.operations import PLAIN_READS
+from harness.core.values import Value
+from harness.histories.meaning.calls import OK, Calls, combinations
+from harness.histories.meaning.fields import is_given
+from harness.histories.meaning.steps import are_transactions
+from harness.histories.names import VERSIONS, WITHOUT_ARGUMENT, named, usual_name
+from harness.histories.syntax.tree import MAP, Tree, column_of, first_given
+
+_TAKING = frozenset({"write", "put", "set", "add", "append", "insert", "enqueue", "cas"})
+"""Functions that need an argument. The call of another one may have only a key: ``[key nil]``."""
+WRITES = frozenset({"write", "put", "set", "cas"})
+
+
+class Shape(IntEnum):
+    """The form of a call's value."""
+
+    NOTHING = 0
+    STEPS = 1
+    VERSION = 2
+    """``[nil value]``"""
+    KEY = 3
+    """``[key nil]``"""
+    PAIR = 4
+    WHOLE = 5
+
+
+_Shapes: TypeAlias = set[tuple[str, Shape]]
+"""Functions, each with the shape of one of its arguments."""
+
+
+def take_nested_values(calls: Calls, *, keyed: bool | None) -> None:
+    """Takes the values apart, from the outside to the inside: ``[key [version {:value 3}]]``.
+
+    ``keyed`` says whether values are ``[key value]``. It is None if the user has not said it.
+
+    Raises:
+        FormatError: reads return maps of several objects, which no call has written.
+    """
+    tree = calls.tree
+    # Two balances look like a value with its version.
+    is_bank = ((calls.f == calls.code("transfer")) & (tree.kinds(calls.argument) == MAP)).any()
+    _refuse_whole_maps(calls)
+    if keyed is False or (keyed is None and is_bank):
+        return
+    is_typical = np.ones(len(calls), np.bool_)
+    shapes = _shapes(calls, is_typical)
+    if keyed is None and _are_keyed(calls, shapes):
+        keyed = True
+        if (asking := _asking(shapes)) - {Shape.WHOLE} and Shape.KEY not in asking:
+            words = "values are taken as [key value], because reads have pairs"
+            calls.assume("keyed", f"{words} (if not: --format …:plain)")
+    if keyed:
+        keyless = {
+            f
+            for f, shape in shapes
+            if shape is Shape.NOTHING or (shape is Shape.WHOLE and f in _TAKING)
+        }
+        if keyless:
+            words = f"values are [key value], but some of {', '.join(sorted(keyless))} have no key"
+            calls.assume("keyed", f"{words}: these are judged as one more object")
+        is_typical = _has_key(calls)
+        _take_keys(calls, is_typical)
+        shapes = _shapes(calls, is_typical)
+    held = {shape for f, shape in shapes if usual_name(f) != "cas"} - {Shape.NOTHING}
+    if Shape.STEPS in held:
+        return
+    asked = _asking(shapes) - {Shape.NOTHING}
+    is_wrapped = _are_wrapped(calls)
+    if held == {Shape.VERSION} or (held, asked) == ({Shape.VERSION, Shape.PAIR}, {Shape.VERSION}):
+        calls.argument, calls.sent_version = _split(tree, calls.argument, calls.sent_version, 1)
+        _take_versions(calls, 1)
+    elif (place := _place_of_value(calls, is_typical)) is not None:
+        _take_versions(calls, place)
+    if is_wrapped:
+        _unwrap(calls)
+
+
+def _is_cas(calls: Calls) -> Flags:
+    return calls.of(lambda f: usual_name(f) == "cas" and f != "update")
+
+
+def _has_key(calls: Calls) -> Flags:
+    """Which arguments have a key. That of a cas is ``[key [old new]]`` or ``[key old new]``."""
+    tree = calls.tree
+    sizes = tree.sizes(calls.argument)
+    has_pair = tree.sizes(tree.item(calls.argument, 1)) == 2
+    found: Flags = np.where(_is_cas(calls), (sizes == 3) | ((sizes == 2) & has_pair), sizes == 2)
+    return found
+
+
+def _shapes(calls: Calls, wanted: Flags) -> _Shapes:
+    tree, argument = calls.tree, calls.argument
+    shape = np.where(argument == NIL, Shape.NOTHING, Shape.WHOLE)
+    if (tree.sizes(argument) > 0).any():
+        first, second = tree.item(argument, 0), tree.item(argument, 1)
+        has_key, is_pair = _has_key(calls), tree.sizes(argument) == 2
+        has_no_value = (second == NIL) | ((tree.sizes(second) == 2) & (tree.item(second, 0) == NIL))
+        shape[has_key] = Shape.PAIR
+        shape[has_key & has_no_value & ~_is_cas(calls)] = Shape.KEY
+        shape[has_key & is_pair & (first == NIL)] = Shape.VERSION
+        shape[are_transactions(tree, argument)] = Shape.STEPS
+    found = combinations(calls.f[wanted], shape[wanted])
+    return {(_name(tree.value(f)), Shape(number)) for f, number in found}
+
+
+def _name(f: Value) -> str:
+    return "cas" if usual_name(str(f)) == "cas" and f != "update" else str(f)
+
+
+def _asking(shapes: _Shapes) -> set[Shape]:
+    return {shape for f, shape in shapes if f not in _TAKING}
+
+
+def _are_keyed(calls: Calls, shapes: _Shapes) -> bool:
+    """Calls of functions without an argument show it. With keys, their value is ``[key nil]``."""
+    if is_given(calls.key):
+        return False
+    asking, giving = _asking(shapes), {shape for f, shape in shapes if f in _TAKING}
+    if Shape.KEY in asking:
+        return True
+    if asking & {Shape.NOTHING, Shape.STEPS, Shape.VERSION} or not giving <= {
+        Shape.KEY,
+        Shape.PAIR,
+    }:
+        return False
+    reads = calls.of(WITHOUT_ARGUMENT.__contains__) & (calls.outcome == OK)
+    if Shape.WHOLE in asking and reads.any():
+        frozen = calls.tree.frozen
+        if (frozen(calls.argument[reads]) == frozen(calls.result[reads])).all():
+            return False  # The client has filled in the results, such as sets of pairs.
+    return (
+        bool(giving) if asking == {Shape.WHOLE} else bool(asking) or ("cas", Shape.PAIR) in shapes
+    )
+
+
+def _take_keys(calls: Calls, has_key: Flags) -> None:
+    """Splits ``[key value]``. If a call has no value, its completion may have the key."""
+    tree, argument = calls.tree, calls.argument
+    is_pair = tree.sizes(calls.result) == 2
+    answered = tree.frozen(np.where(is_pair, tree.item(calls.result, 0), NIL))
+    is_key = ~has_key & ~calls.of(lambda f: _name(f) in _TAKING)
+    key = np.where(has_key, tree.item(argument, 0), np.where(is_key, argument, NIL))
+    key = tree.frozen(np.where(argument == NIL, answered, key))
+    calls.argument = np.where(has_key, tree.item(argument, 1), np.where(is_key, NIL, argument))
+    long = has_key & (tree.sizes(argument) == 3)
+    calls.argument[long] = tree.pairs(calls.argument[long], tree.item(argument[long], 2))
+    calls.result = np.where(is_pair & (answered == key), tree.item(calls.result, 1), calls.result)
+    calls.key = first_given(calls.key, key)
+
+
+def _split(tree: Tree, codes: Numbers, versions: Numbers, place: int) -> tuple[Numbers, Numbers]:
+    """The values and the versions in pairs. ``place`` is that of the value."""
+    pairs = np.where(tree.sizes(codes) == 2, codes, NIL)
+    values = np.where(pairs == NIL, codes, tree.item(pairs, place))
+    return values, first_given(versions, tree.item(pairs, 1 - place))
+
+
+def _take_versions(calls: Calls, place: int) -> None:
+    calls.result, calls.version = _split(calls.tree, calls.result, calls.version, place)
+    calls.assume(
+        "versioned", f"values are taken as [{'version value' if place else 'value version'}]"
+    )
+
+
+def _place_of_value(calls: Calls, is_typical: Flags) -> int | None:
+    """The place of the value in the pairs that reads return: 0 for ``[value version]``, or 1.
+
+    None if reads return anything else. The other place must have a version in every pair. If both
+    places can be the value, it is the one with more written values, or the one that goes back more
+    often.
+    """
+    tree = calls.tree
+    is_read = calls.of(PLAIN_READS.__contains__)
+    results = calls.result[is_read & (calls.outcome == OK) & (calls.result != NIL)]
+    if not len(results) or (tree.sizes(results) != 2).any():
+        return None
+    is_list = (tree.sizes(calls.argument) >= 0) & (calls.f != calls.code("cas"))
+    if (is_typical & (is_list | ~(is_read | calls.of(WRITES.__contains__)))).any():
+        return None
+    arguments = calls.argument[is_typical]
+    scalars = arguments[tree.sizes(arguments) < 0]
+    given = {None, *tree.distinct(scalars), *tree.distinct(tree.items(arguments)[1])}
+    sides = [tree.values(tree.item(results, place)) for place in (0, 1)]
+    if all(one != two and one in given and two in given for one, two in zip(*sides, strict=True)):
+        return None  # These may be lists of written values.
+    scores: list[tuple[int, int, int]] = []
+    for place in (0, 1):
+        known = sum(value in given for value in sides[place])
+        if known and None not in map(plain_version, sides[1 - place]):
+            scores.append((known, -_steps_back(sides[1 - place]), place))
+    return max(scores)[-1] if scores else None
+
+
+def _steps_back(versions: Sequence[Value]) -> int:
+    pairs = pairwise(versions)
+    return sum(isinstance(one, int) and isinstance(two, int) and one > two for one, two in pairs)
+
+
+def plain_version(version: Value) -> int | str | None:
+    """A version as a number or a text. None if there is none, or if any version will do."""
+    match version:
+        case bool() | "" | "*":
+            return None
+        case str() if version.isdecimal() and len(version) < 19:
+            return int(version)
+        case str():
+            return version
+        case int() if version >= 0:
+            return version
+        case _:
+            return None
+
+
+def _has_field(tree: Tree, codes: Numbers, aliases: str) -> Flags:
+    found = np.zeros(len(codes), np.bool_)
+    for name, rows, _ in tree.fields(codes):
+        found[rows] |= bool(named([name], aliases))
+    return found
+
+
+def _field(tree: Tree, codes: Numbers, aliases: str) -> Numbers:
+    """The value of the first field with one of some names."""
+    found = {
+        name: column_of(len(codes), *held)
+        for name, *held in tree.fields(codes)
+        if named([name], aliases)
+    }
+    return first_given(*map(found.__getitem__, named(found, aliases)), np.full(len(codes), NIL))
+
+
+def _are_wrapped(calls: Calls) -> bool:
+    """Whether answers are maps with a ``:value``, and no call writes a whole document."""
+    tree = calls.tree
+    if not _has_field(tree, calls.result[calls.outcome == OK], "value").any():
+        return False
+    maps = calls.argument[tree.kinds(calls.argument) == MAP]
+    has_version = _has_field(tree, maps, " ".join(VERSIONS.values()))
+    return bool((has_version | (tree.items(maps)[0] == 2)).all())
+
+
+def _unwrapped(tree: Tree, codes: Numbers) -> Numbers:
+    return np.where(_has_field(tree, codes, "value"), _field(tree, codes, "value"), codes)
+
+
+def _unwrap(calls: Calls) -> None:
+    tree, argument = calls.tree, calls.argument
+    calls.sent_version = first_given(
+        calls.sent_version, _field(tree, argument, VERSIONS["version"])
+    )
+    calls.condition = first_given(
+        calls.condition, _field(tree, argument, VERSIONS["expected_version"])
+    )
+    calls.version = first_given(calls.version, _field(tree, calls.result, VERSIONS["version"]))
+    calls.argument, calls.result = _unwrapped(tree, argument), _unwrapped(tree, calls.result)
+    swaps = _is_cas(calls) & (tree.sizes(argument) == 2)  # The client compares what it has read.
+    old, new = (_unwrapped(tree, tree.item(argument[swaps], place)) for place in (0, 1))
+    calls.argument[swaps] = tree.pairs(old, new)
+    calls.assume("wrapped", "answers are maps: only their :value and version are judged")
+
+
+def _refuse_whole_maps(calls: Calls) -> None:
+    tree = calls.tree
+    if "transfer" in (functions := calls.functions()):
+        return
+    reads = np.flatnonzero(calls.of(PLAIN_READS.__contains__) & (calls.outcome == OK))
+    maps = _whole_maps(tree, calls.result[reads])
+    if not is_given(maps) or is_given(_whole_maps(tree, calls.argument)):
+        return
+    # If all reads return the same map, it may be the initial value of one object.
+    if len(functions) > 1 or len(tree.distinct(maps[maps != NIL])) > 1:
+        advice = "If the map is the answer for one key, record only its value"
+        row = calls.end_row[reads[np.argmax(maps != NIL)]]
+        raise calls.records.error(
+            row, f"no model judges reads of several objects at once. {advice}"
+        )
+
+
+def _whole_maps(tree: Tree, codes: Numbers) -> Numbers:
+    """The maps whose fields are the values of several objects. One with ``:value`` is none."""
+    held = np.where(tree.sizes(codes) == 2, tree.item(codes, 1), codes)
+    return np.where((tree.kinds(held) == MAP) & ~_has_field(tree, held, "value"), held, NIL)

@@ -1,0 +1,268 @@
+"""The values of a file as codes, so that all its lists and maps can be taken apart at once.
+
+A scalar has its code of :mod:`harness.columns.codes`. Each list, set, map, float and large integer
+is a *node*, whose code has the tag that no scalar has. So equal nodes have different codes, until
+:meth:`Tree.frozen` replaces them.
+"""
+
+from __future__ import annotations
+
+from array import array
+from collections.abc import Callable, Iterator, Sequence
+from itertools import chain
+from typing import Any
+
+from harness.columns.arrays import Flags, Numbers, distinct_of, members, numbers, offsets, spread
+from harness.columns.codes import LIMIT, NIL, Codes, as_integers, is_integer, of_integers
+from harness.columns.lazy import np
+from harness.core.values import Record, Value, freeze, show
+
+SCALAR, LIST, SET, MAP, FLOAT, LARGE = range(6)
+"""The kinds of values. The items of a map are its names and values in turn."""
+_NODE = 3
+_TYPES = (int, str, type(None), bool, float, list, tuple, dict)
+_TYPE_NUMBERS = {kind: number for number, kind in enumerate(_TYPES)}
+_BATCH = 1 << 19
+"""The number of items for which Python objects are made at once."""
+
+
+class _Growing:
+    """An array of whole numbers that grows without a second copy in memory."""
+
+    def __init__(self) -> None:
+        self._items = array("q", [0])
+
+    def __len__(self) -> int:
+        return len(self._items)
+
+    def __getitem__(self, places: Numbers) -> Numbers:
+        return np.frombuffer(self._items, np.int64)[places]
+
+    def add(self, items: Numbers) -> None:
+        self._items.frombytes(np.ascontiguousarray(items, np.int64).view(np.uint8).data)
+
+
+class Tree:
+    """The values of one history. ``sets`` has the sets among those that were frozen."""
+
+    def __init__(self) -> None:
+        self.codes = Codes()
+        self.sets: list[Value] = []
+        # Node 0 stands for all scalars. A number has its 64 bits in place of its first item.
+        self._kind = _Growing()
+        self._first = _Growing()
+        self._size = _Growing()
+        self._items = _Growing()
+
+    def next_codes(self, count: int) -> Numbers:
+        """The codes that the next nodes will get."""
+        return of_integers(len(self._kind) + np.arange(count)) | _NODE
+
+    def add(self, kinds: int | Numbers, sizes: Numbers, items: Numbers) -> Numbers:
+        """Adds lists, sets or maps. Returns their codes."""
+        first = len(self._items) + offsets(sizes)[:-1]
+        self._items.add(items)
+        return self._add_nodes(kinds, first, sizes)
+
+    def _add_nodes(self, kinds: int | Numbers, first: Numbers, sizes: int | Numbers) -> Numbers:
+        codes = self.next_codes(len(first))
+        self._kind.add(np.broadcast_to(kinds, len(first)))
+        self._first.add(first)
+        self._size.add(np.broadcast_to(sizes, len(first)))
+        return codes
+
+    def pairs(self, first: Numbers, second: Numbers) -> Numbers:
+        """Adds lists of two items."""
+        return self.add(LIST, np.full(len(first), 2), np.stack((first, second), axis=1).ravel())
+
+    def encode(self, values: Sequence[Any]) -> Numbers:
+        """The codes of decoded JSON."""
+        types = bytes(map(_TYPE_NUMBERS.__getitem__, map(type, values)))
+        if types and types.count(types[0]) == len(types):
+            return self._encode_all(_TYPES[types[0]], values)
+        found = np.full(len(values), NIL)
+        objects = np.fromiter(values, object, len(values))
+        for number, kind in enumerate(_TYPES):
+            if number in types and kind is not type(None):
+                places = np.flatnonzero(np.frombuffer(types, np.uint8) == number)
+                found[places] = self._encode_all(kind, objects[places].tolist())
+        return found
+
+    def _encode_all(self, kind: type, values: Sequence[Any]) -> Numbers:
+        if kind is str:
+            return self.codes.encode_texts(values)
+        if kind is int:
+            return self._encode_integers(values)
+        if kind is float:
+            return self._add_nodes(FLOAT, np.array(values, np.float64).view(np.int64), 0)
+        if kind is list or kind is tuple:
+            items = self.encode([*chain.from_iterable(values)])
+            return self.add(LIST, numbers(map(len, values), len(values)), items)
+        if kind is dict:
+            names = self.encode([*chain.from_iterable(values)])
+            held = self.encode([*chain.from_iterable(map(dict.values, values))])
+            sizes = 2 * numbers(map(len, values), len(values))
+            return self.add(MAP, sizes, np.stack((names, held), axis=1).ravel())
+        return self.codes.encode(values)
+
+    def _encode_integers(self, values: Sequence[int]) -> Numbers:
+        try:
+            integers = numbers(values, len(values))
+        except OverflowError:
+            return self.codes.encode(values)
+        found = of_integers(integers)
+        if len(large := np.flatnonzero((integers >= LIMIT) | (integers <= -LIMIT))):
+            found[large] = self._add_nodes(LARGE, integers[large], 0)
+        return found
+
+    def kinds(self, codes: Numbers) -> Numbers:
+        """The kind of each value."""
+        return self._kind[_nodes(codes)]
+
+    def sizes(self, codes: Numbers) -> Numbers:
+        """The length of each list. It is -1 for all other values."""
+        nodes = _nodes(codes)
+        return np.where(self._kind[nodes] == LIST, self._size[nodes], -1)
+
+    def bits(self, codes: Numbers) -> Numbers:
+        """Each integer of up to 64 bits, and the bits of each float."""
+        return np.where(is_integer(codes), as_integers(codes), self._first[_nodes(codes)])
+
+    def item(self, codes: Numbers, place: int) -> Numbers:
+        """One item of each list. It is nil if there is none."""
+        found = np.full(len(codes), NIL)
+        long = np.flatnonzero(self.sizes(codes) > place)
+        found[long] = self._items[self._first[_nodes(codes[long])] + place]
+        return found
+
+    def items(self, codes: Numbers) -> tuple[Numbers, Numbers]:
+        """The number of items in each value, and all these items."""
+        nodes = _nodes(codes)
+        sizes = self._size[nodes]
+        places = np.repeat(self._first[nodes] - offsets(sizes)[:-1], sizes)
+        places += np.arange(len(places))
+        return sizes, self._items[places]
+
+    def fields(self, codes: Numbers) -> Iterator[tuple[str, Numbers, Numbers]]:
+        """Takes the maps among some values apart (see :meth:`by_name`)."""
+        maps = np.flatnonzero(self.kinds(codes) == MAP)
+        sizes, items = self.items(codes[maps])
+        return self.by_name(np.repeat(maps, sizes // 2), items[::2], items[1::2])
+
+    def by_name(
+        self, owners: Numbers, names: Numbers, values: Numbers
+    ) -> Iterator[tuple[str, Numbers, Numbers]]:
+        """Each name without the colon of a keyword, with its owners and its values."""
+        distinct, ranks = distinct_of(self.frozen(names))
+        known: dict[str, int] = {}
+        plain = (_as_name(name).removeprefix(":") for name in self.codes.decode(distinct))
+        ranks = numbers(known.setdefault(name, len(known)) for name in plain)[ranks]
+        for name, own in zip(known, members(ranks, len(known)), strict=True):
+            yield name, owners[own], values[own]
+
+    def frozen(self, codes: Numbers) -> Numbers:
+        """The codes of :attr:`codes`, which are equal for equal values."""
+        places = np.flatnonzero(codes & _NODE == _NODE)
+        if not len(places):
+            return codes
+        found = codes.copy()
+        batch_of = np.cumsum(self._size[_nodes(codes[places])] + 16) // _BATCH
+        for batch in np.split(places, np.flatnonzero(np.diff(batch_of)) + 1):
+            some = codes[batch]
+            are_lists = np.isin(self.kinds(some), (LIST, SET)).all()
+            if are_lists and is_integer(self.items(some)[1]).all():
+                found[batch] = self.codes.encode_integer_lists(self.values(some))
+            else:
+                found[batch] = self.codes.encode(self.values(some))
+        return found
+
+    def values(self, codes: Numbers) -> list[Value]:
+        """The Python objects. Equal scalars share one, because the reads of a set repeat them."""
+        kinds = self.kinds(codes)
+        found = np.empty(len(codes), object)
+        for kind in np.flatnonzero(np.bincount(kinds)).tolist():
+            places = np.flatnonzero(kinds == kind)
+            if kind == SCALAR:
+                distinct, ranks = distinct_of(codes[places])
+                found[places] = np.fromiter(self.codes.decode(distinct), object)[ranks]
+            else:
+                found[places] = np.fromiter(self._node_values(kind, codes[places]), object)
+        return found.tolist()
+
+    def _node_values(self, kind: int, codes: Numbers) -> Sequence[Value]:
+        if kind == LARGE:
+            return self.bits(codes).tolist()  # type: ignore[no-any-return]
+        if kind == FLOAT:
+            return [*map(freeze, self.bits(codes).view(np.float64).tolist())]
+        sizes, items = self.items(codes)
+        flat = tuple(self.values(self._in_order(sizes, items) if kind == SET else items))
+        bounds = offsets(sizes).tolist()
+        lists = [*map(flat.__getitem__, map(slice, bounds, bounds[1:]))]
+        if kind == SET:
+            self.sets += lists
+        return [*map(_record, lists)] if kind == MAP else lists
+
+    def _in_order(self, sizes: Numbers, items: Numbers) -> Numbers:
+        """Sorts the members of each set by their ``repr``, so that equal sets are equal lists."""
+        distinct, ranks = distinct_of(self.frozen(items))
+        shown = [*map(repr, self.codes.decode(distinct))]
+        order = numbers(sorted(range(len(shown)), key=shown.__getitem__))
+        starts = spread(sizes)[0] * len(order)
+        return distinct[order[np.sort(starts + np.argsort(order)[ranks]) - starts]]
+
+    def value(self, code: int | np.integer[Any]) -> Value:
+        """The Python object of one code."""
+        if code & _NODE != _NODE:
+            return self.codes.value(int(code))
+        return self.values(np.array([code]))[0]
+
+    def distinct(self, codes: Numbers) -> list[Value]:
+        """The different values."""
+        return self.codes.decode(distinct_of(self.frozen(codes))[0])
+
+    def each(self, codes: Numbers, number: Callable[[Any], int]) -> Numbers:
+        """A number for each value. The function is called once for each different value."""
+        distinct, ranks = distinct_of(self.frozen(codes))
+        return numbers(map(number, self.codes.decode(distinct)), len(distinct))[ranks]
+
+    def where(self, codes: Numbers, wanted: Callable[[Any], object]) -> Flags:
+        """Which values are ``wanted``."""
+        return self.each(codes, lambda value: bool(wanted(value))).astype(np.bool_)
+
+    def changed(self, codes: Numbers, change: Callable[[Any], Value]) -> Numbers:
+        """The frozen codes of the changed values."""
+        return self.each(codes, lambda value: self.codes.code(change(value)))
+
+    def are_texts(self, codes: Numbers) -> Flags:
+        """Which values are texts."""
+        others = np.where((codes & _NODE == _NODE) | is_integer(codes), NIL, codes)
+        return self.where(others, str.__instancecheck__)
+
+
+def first_given(*columns: Numbers) -> Numbers:
+    """In each row, the first value that is not nil."""
+    found = columns[0]
+    for column in columns[1:]:
+        found = np.where(found == NIL, column, found)
+    return found
+
+
+def column_of(count: int, rows: Numbers, values: Numbers) -> Numbers:
+    """A column that is nil except in some rows."""
+    found = np.full(count, NIL)
+    found[rows] = values
+    return found
+
+
+def _nodes(codes: Numbers) -> Numbers:
+    return np.where(codes & _NODE == _NODE, as_integers(codes), 0)
+
+
+def _as_name(name: Value) -> str:
+    return name if isinstance(name, str) else show(name)
+
+
+def _record(items: tuple[Value, ...]) -> Record:
+    return Record(
+        tuple(sorted(dict(zip(map(_as_name, items[::2]), items[1::2], strict=True)).items()))
+    )
