@@ -29,13 +29,18 @@ LONGEST_TMPDIR = 71
 class Workers(ProcessPoolExecutor):
     """Processes that start when they are needed, with the module of ``job`` already imported."""
 
-    def __init__(self, most: int, job: Callable[..., object]) -> None:
+    def __init__(self, most: int, job: Callable[..., object], *, apart: bool = False) -> None:
+        """With ``apart``, each has its own session, as each server has.
+
+        Linux may divide the processors among sessions (autogroup in sched(7)). All workers of one
+        session would then get only as much time as a single server.
+        """
         _make_room_for_socket()
         # forkserver forks from a process without threads, which is safe.
         context = multiprocessing.get_context("forkserver")
         context.set_forkserver_preload([job.__module__])
         self._others = multiprocessing.active_children()
-        super().__init__(most, context, _in_a_worker, (dict(os.environ),))
+        super().__init__(most, context, _in_a_worker, (dict(os.environ), apart))
 
     def start(self, job: Callable[[Order], Result], order: Order) -> Future[Done[Result]]:
         return self.submit(_make, job, order, {*REMEMBERED}, {**known_answers()})
@@ -83,7 +88,7 @@ def _make(
         return job(order), REMEMBERED, known_answers()
 
 
-def _in_a_worker(environment: dict[str, str]) -> None:
+def _in_a_worker(environment: dict[str, str], apart: bool) -> None:
     """Prepares a worker process, which then ends when its parent ends.
 
     The worker ignores signals, because the parent handles them.
@@ -92,4 +97,6 @@ def _in_a_worker(environment: dict[str, str]) -> None:
         signal.signal(number, lambda *_: None)  # Servers would inherit SIG_IGN.
     os.environ.clear()  # The server that forks workers may be older than the series.
     os.environ.update(environment)
+    if apart:
+        os.setsid()
     die_with_parent()

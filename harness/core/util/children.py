@@ -177,7 +177,9 @@ def die_with_parent() -> None:
     def watch() -> None:
         if parent := parent_process():
             parent.join()
-            os.kill(os.getpid(), signal.SIGKILL)
+            # A signal to the parent's group would have missed a worker's own group.
+            kill = os.killpg if os.getpgrp() == os.getpid() else os.kill
+            kill(os.getpid(), signal.SIGKILL)
 
     threading.Thread(target=watch, daemon=True).start()
 

@@ -133,7 +133,8 @@ class SideBySide:
                 return
             for other in others:
                 run.was_alone = other.was_alone = False
-            self._workers = self._workers or Workers(self.jobs or MOST_PER_CORE * cores(), self.job)
+            most = self.jobs or MOST_PER_CORE * cores()
+            self._workers = self._workers or Workers(most, self.job, apart=True)
             job = replace(self.job, parent=run.pipe[1], on_start=None)
             run.future = self._workers.start(job, run.spec)
 
