@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from itertools import groupby
 from math import inf
 from typing import NamedTuple
 
 from harness.analysis.dead_servers import dead_since, exit_times
+from harness.analysis.leaders import new_leaders
 from harness.analysis.operation_context import (
     STALLS,
     circumstances,
@@ -31,7 +32,7 @@ from harness.core.operations import Operation, Outcome, is_answer
 from harness.core.results.defects import Harm
 from harness.core.run import RunRecord
 from harness.core.units import SECOND, show_ms
-from harness.core.verdict import Anomaly
+from harness.core.verdict import Anomaly, gravity
 from harness.core.walks import short_name
 from harness.reports.words import clean, joined, shorten, without_middle
 
@@ -75,6 +76,8 @@ def evidence_of(record: RunRecord, anomaly: Anomaly, harm: Harm | None = None) -
         write = write_of(record, anomaly) or next((it for it in refused if it != read), None)
         since_ns = write.start if write else read.start
         node, until_ns, actor = read.node, end_of(read), _of_answer(record, read, write)
+        if actor and gravity(anomaly.kind) == gravity(findings.STALE_READ):
+            actor += _last_change(record, until_ns)
     else:
         node, since_ns = next(iter(anomaly.nodes), None), 0
         until_ns = dead_since(record, anomaly) or anomaly.at_ns or record.duration_ns
@@ -102,6 +105,36 @@ def _of_answer(record: RunRecord, read: Operation, write: Operation | None) -> s
     between = (_events(record, node, write.start, end_of(read)) for node in nodes)
     events = "; ".join(filter(None, between))
     return f"{words} Between its call and the answer, {events}." if events else words
+
+
+def _last_change(record: RunRecord, at_ns: int) -> str:
+    """A further sentence about the last new leader or restart before an answer, if there is one."""
+    changes = [
+        (span.start, f"{span.node} was seen as the new leader")
+        for span in new_leaders(record.roles)
+    ]
+    for node, times in exit_times(record).items():
+        changes += ((exit_ns, f"{node} exited") for exit_ns in times)
+    for fault in record.faults:
+        spans = fault.spans(Effect.DOWN)
+        if restarted := [span for span in spans if span.end_ns and span.end_ns < at_ns]:
+            changes.append(_restart(record, restarted))
+    if not (earlier := [change for change in changes if change[0] < at_ns]):
+        return ""
+    change_ns, words = max(earlier)
+    return f" {show_ms(at_ns - change_ns)} before the answer, {words}."
+
+
+def _restart(record: RunRecord, spans: Sequence[EffectSpan]) -> tuple[int, str]:
+    """When the last of these times without a server ended, and a clause about it."""
+    last = max(spans, key=lambda span: span.end_ns or 0)
+    end_ns = last.end_ns or 0
+    together = (span for span in spans if span.overlaps(last.start_ns, end_ns) or span is last)
+    nodes = sorted({node for span in together for node in span.nodes})
+    if nodes[1:]:
+        return end_ns, f"the last of {joined(nodes, 'and')} was restarted"
+    has_led = any(span.node in nodes for span in leaders_at(record, last.start_ns - 1))
+    return end_ns, f"{'the former leader ' if has_led else ''}{nodes[0]} was restarted"
 
 
 def _of_service(record: RunRecord, anomaly: Anomaly, node: str | None, at_ns: int) -> str:

@@ -10,6 +10,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from statistics import median
 
+from harness.analysis.leaders import new_leaders
 from harness.analysis.overload import was_overloaded
 from harness.analysis.service import Service, services
 from harness.core.faults import Effect, FaultRecord
@@ -18,7 +19,7 @@ from harness.core.modes import COPY_PROOF, mode_of_run
 from harness.core.results.crash_findings import CRASH_STATES
 from harness.core.run import RoleSpan, RunRecord
 from harness.core.units import MILLISECOND, SECOND
-from harness.core.walks import FOLLOWER, LEADER
+from harness.core.walks import LEADER
 
 SHORTEST_NS = 200 * MILLISECOND
 """A shorter time without an answer is no outage."""
@@ -47,7 +48,7 @@ class RunFigures:
     """The figures of one run.
 
     Attributes:
-        elections: see :func:`elections`. None if no node has reported that it leads.
+        elections: see :func:`elections`.
         crashes: how often a fault has ended a server that had no time to save its data.
         faults: the number of faults of each kind during which outages would have shown.
         versions: those of the servers' programs, if the harness knows them.
@@ -93,33 +94,9 @@ class Outages:
         return self.worst.length_ns if self.worst else 0
 
 
-def elections(roles: Iterable[RoleSpan]) -> int | None:
-    """How often a new leader has reported itself after the first one, and after the load began.
-
-    With terms, a leader is new if its term is the highest so far. Without them, it must be another
-    node than the last new leader. A former leader may not know that it was replaced, so it must
-    also have been a follower meanwhile.
-    """
-    latest: RoleSpan | None = None
-    claimants: set[str] = set()
-    first_ns, found = 0, 0
-    for span in sorted(roles, key=lambda span: span.start):
-        if span.role == FOLLOWER:
-            claimants.discard(span.node)
-        if span.role != LEADER:
-            continue
-        if latest is None:
-            first_ns = max(0, span.start)
-            is_new = True
-        elif span.term or latest.term:
-            is_new = span.term > latest.term
-        else:
-            is_new = span.node != latest.node and span.node not in claimants
-        claimants.add(span.node)
-        if is_new:
-            latest = span
-            found += span.start > first_ns
-    return found if latest else None
+def elections(roles: Sequence[RoleSpan]) -> int | None:
+    """How often a new leader has reported itself. None if no leader is known."""
+    return len(new_leaders(roles)) if any(span.role == LEADER for span in roles) else None
 
 
 def crashes(faults: Iterable[FaultRecord]) -> int:

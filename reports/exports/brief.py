@@ -79,7 +79,7 @@ class Brief:
             others = ", ".join(version for version in versions if version not in own)
             names.append((" and ".join(own) or system) + (f" ({others})" if others else ""))
         sizes = sorted({len(one.spec.node_names) for one in suite.combinations})
-        nodes = "1 node" if sizes == [1] else f"{' or '.join(map(str, sizes))} nodes"
+        nodes = "1 node" if sizes == [1] else f"{joined([*map(str, sizes)])} nodes"
         has_versions = any(run.system in run.figures.versions for run in suite.measured)
         code = ""
         if suite.tested and suite.tested.commit:

@@ -31,10 +31,12 @@ from harness.core.results.stored_formats import STORED
 from harness.core.verdict import ExitCode
 from harness.core.walks import story_of, walks_of
 from harness.nemesis.walk.steps import Disturbance, read_steps
+from harness.reports.pages import index
 from harness.runs.plan import plugins
 from harness.runs.plan.prepare import plan_of
 from harness.runs.triage.steps import STORED as STORED_RUN
 from harness.runs.triage.steps import triage
+from harness.series.suite_outputs import index_of
 from harness.store import digest, load_run
 from harness.store.accepted import accepted_for
 from harness.store.results import Results
@@ -437,6 +439,12 @@ def test_a_suite_is_resumed(samples: Path, monkeypatch: pytest.MonkeyPatch) -> N
         example = example.removesuffix("-1.1") + "-2.1"
     assert failure["first"]["run"] == example
     assert failure["found"] == 3
+
+
+def test_each_stored_suite_has_its_page(samples: Path) -> None:
+    folders = [path.parent for path in samples.rglob("results.sqlite")]
+    pages = {folder.name: index.render(index_of(folder), folder) for folder in folders}
+    assert "✕ BROKEN" in pages["suite"] and "Tested raft on 3 nodes" in pages["suite"]
 
 
 def test_a_stored_failure_is_known_to_the_next_suite(samples: Path) -> None:

@@ -6,7 +6,8 @@
   Process 7 read 3 from k7, 212 ms after the write of 4 had been acknowledged.
   The answer came from n2, which had been cut off from the majority for 1.3 s
   and was still leader of term 3, while n4 was leader of term 4. “write 4” had
-  been acknowledged by the leader n4.
+  been acknowledged by the leader n4. 935 ms before the answer, n4 was seen as
+  the new leader.
   Likely cause (a guess): Writes are acknowledged before a majority has them.
 
   process 2  ①├ write 3 ┤

@@ -35,8 +35,8 @@ def test_one_line_for_each_run_that_did_not_pass() -> None:
         + records.STALE.sentence
         + "%0AThe answer came from n2, which had been cut off from the majority "
         "for 1.3 s and was still leader of term 3, while n4 was leader of term 4. “write 4” had "
-        "been acknowledged by the leader n4.%0ALikely cause (a guess): "
-        + "Writes are acknowledged before a majority has them."
+        "been acknowledged by the leader n4. 935 ms before the answer, n4 was seen as the new "
+        "leader.%0ALikely cause (a guess): Writes are acknowledged before a majority has them."
         "%0AReproduce this run: harness run --target raft --workload register --nemesis "
         "partition,kill,clock --runtime docker --bug stale-read --seed 7312946"
     )

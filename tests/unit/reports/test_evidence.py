@@ -29,6 +29,22 @@ def test_each_view_first_says_who_answered_in_which_role():
     assert " ".join(" ".join(final.details(report)).split()).startswith(actor)
 
 
+def test_a_stale_read_names_the_last_new_leader_or_restart_before_it():
+    def last_sentence(*downs, **changes):
+        spans = tuple(EffectSpan(Effect.DOWN, (node,), (), ms(a), ms(b)) for node, a, b in downs)
+        kill = replace(fault("F9", "kill", 0, 60, ""), effects=spans)
+        record = replace(stale_read(), faults=(kill,), **changes)
+        return evidence_of(record, STALE).actor.partition(" before the answer, ")[2]
+
+    assert last_sentence(("n1", 1_000, 2_000)) == "n4 was seen as the new leader."
+    assert last_sentence(("n1", 22_500, 59_000)) == "n4 was seen as the new leader."
+    assert last_sentence(("n1", 22_500, 22_600)) == "n1 was restarted."
+    assert last_sentence(("n4", 22_500, 22_600)) == "the former leader n4 was restarted."
+    both = ("n1", 22_500, 22_600), ("n3", 22_510, 22_610)
+    assert last_sentence(*both) == "the last of n1 and n3 was restarted."
+    assert last_sentence(roles=()) == ""
+
+
 def test_a_violation_does_not_hide_the_error_that_ended_its_run():
     record = stale_read()
     whole = build(replace(record, ending=ending(record, record.results)))

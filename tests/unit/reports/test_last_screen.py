@@ -10,7 +10,7 @@ import pytest
 from harness.core.results.causes import Cause
 from harness.core.results.defects import Defect, Harm
 from harness.core.results.settings import Settings
-from harness.core.run import RunRecord
+from harness.core.run import RoleSpan, RunRecord
 from harness.reports import build, final
 from harness.reports.exports import issue
 from harness.reports.pages import html
@@ -31,7 +31,9 @@ def last_screen(record: RunRecord) -> str:
 @pytest.mark.parametrize("settings", [0, 2, 4, 6, 8, 20])
 def test_the_verdict_and_the_cause_are_there_once(settings: int) -> None:
     values = dict([*MANY_SETTINGS.values.items()][:settings])
-    screen = last_screen(replace(records.stale_read(), settings=Settings(values)))
+    # If n4 is no new leader and there are no settings, all fits on the screen.
+    roles = (*records.ROLES, RoleSpan("n4", "leader", 4, 0, 1))
+    screen = last_screen(replace(records.stale_read(), settings=Settings(values), roles=roles))
     for words in (
         "✕ BROKEN",
         "Process 7 read 3",
