@@ -252,19 +252,31 @@ def speed_score() -> Iterator[str]:
     yield source(load("speeds"))
 
 
-def headline() -> Iterator[str]:
-    tests = {
-        "canonical": "past bugs of Canonical's raft, the library of dqlite",
-        "history": "past bugs of the Raft library openraft",
-        "blind-3": "published bugs of clusters that we can reproduce (model-labelled)",
-        "regressions": "regressions that a language model wrote into OVSDB",
-        "viewstamped": "textbook defects in a store that a language model wrote",
-    }
+BLIND_TESTS = {
+    "canonical": "past bugs of Canonical's raft, the library of dqlite",
+    "history": "past bugs of the Raft library openraft",
+    "blind-3": "published bugs of clusters that we can reproduce (model-labelled)",
+    "regressions": "regressions that a language model wrote into OVSDB",
+    "viewstamped": "textbook defects in a store that a language model wrote",
+}
+
+
+def scores() -> Iterator[str]:
     rows = (
         (words, f"**{score(counted(f'{part}-first'))}**", score(counted(part)))
-        for part, words in tests.items()
+        for part, words in BLIND_TESTS.items()
     )
     yield table(("what suites found", "first try, blind", "latest try, not blind"), rows)
+
+
+def headline() -> Iterator[str]:
+    firsts = {words: counted(f"{part}-first") for part, words in BLIND_TESTS.items()}
+    ranked = sorted(firsts, key=lambda words: total(firsts[words], FOUND) / total(firsts[words]))
+    worst, best = (f"**{score(firsts[words])}** {words}" for words in (ranked[0], ranked[-1]))
+    yield (
+        f"We tried it on {len(firsts)} sets of bugs that we had not adapted it to, with one suite "
+        f"of five minutes for each bug. At worst, it found {worst}. At best, it found {best}."
+    )
 
 
 def speed_headline() -> Iterator[str]:
@@ -281,6 +293,7 @@ def speed_headline() -> Iterator[str]:
 
 PARTS: dict[str, Callable[[], Iterator[str]]] = {
     "headline": headline,
+    "scores": scores,
     "speed-headline": speed_headline,
     "canonical": partial(both_scores, "canonical"),
     "history": partial(both_scores, "history"),

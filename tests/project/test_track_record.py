@@ -47,10 +47,20 @@ def test_the_blind_scores_never_change():
     assert score(cases_of("canonical-first")) == "0 of 10"
 
 
-def test_the_readme_has_each_blind_score_once():
-    parts = [path.stem for path in RESULTS.glob("*-first.json")]
-    shown = re.findall(r"\*\*(\d+ of \d+.*?)\*\*", README.read_text())
-    assert sorted(shown) == sorted(score(counted(part)) for part in parts)
+def test_the_table_has_each_blind_score_once_and_the_readme_their_range():
+    def bold(page):
+        return re.findall(r"\*\*(\d+ of \d+.*?)\*\*", page.read_text())
+
+    scores = [score(counted(path.stem)) for path in RESULTS.glob("*-first.json")]
+    assert sorted(bold(CASES)) == sorted(scores)
+    scores.sort(key=lambda words: int(words.split()[0]) / int(words.split()[2]))
+    assert bold(README) == [scores[0], scores[-1]]
+
+
+def test_the_readme_counts_the_systems_with_confirmed_bugs():
+    page = (ROOT / "track-record" / "confirmed.md").read_text()
+    systems = {*re.findall(r"(?m)^\| ([\w-]+)", page)} - {"system"}
+    assert f"bugs in {len(systems)} real systems" in README.read_text()
 
 
 def test_each_stored_case_of_a_published_bug_has_a_row():
@@ -63,7 +73,7 @@ def test_a_published_bug_without_a_proof_is_listed_but_not_counted(begun):
     store("blind-3", begun, [Case(bug.title, FOUND) for bug in bugs(BLIND)])
     page, proven = filled(scores_and_cases()), len(counted_bugs()["blind-3"])
     assert f"No longer blind: {proven} of {proven}." in page
-    assert f"| {proven} of {proven} |" in filled(README.read_text())
+    assert f"| {proven} of {proven} |" in page
     assert all(bug.unproven in page for bug in bugs(BLIND))
 
 
@@ -81,7 +91,7 @@ def test_each_confirming_script_is_listed():
 def test_a_new_score_stands_beside_the_blind_one(begun):
     cases = [Case("primary-resumes", FOUND, seconds=7), Case("b", MISSED), Case("c", NOT_RUN)]
     store("viewstamped", begun, cases)
-    assert "| **11 of 15** | 1 of 3 (1 could not run) |" in filled(README.read_text())
+    assert "| **11 of 15** | 1 of 3 (1 could not run) |" in filled(CASES.read_text())
     page = filled(scores_and_cases())
     assert "| `primary-resumes` | missed | found after 7 s |" in page
     assert re.search(r"\(commit [0-9a-f]{8}.*`python track-record/count.py --seed 1`", page)
