@@ -9,7 +9,7 @@ from harness.histories.formats import read_source
 from harness.histories.meanings import Meanings
 from harness.histories.reading import Recorded
 from harness.histories.source import Source, Text
-from harness.histories.syntax.edn import Parser
+from harness.histories.syntax.edn import forms_of
 from harness.histories.syntax.tree import Tree
 
 
@@ -19,5 +19,5 @@ def read_text(content: str, path: str, format: str = "auto", **meanings: str) ->
 
 def read_value(edn: str) -> Value:
     tree = Tree()
-    (value,) = tree.values(Parser(tree).forms(Text(f"[{edn}\n]".encode(), "f.edn")).items)
+    (value,) = tree.values(forms_of(Text(f"[{edn}\n]".encode(), "f.edn"), tree).items)
     return value

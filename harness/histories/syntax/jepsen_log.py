@@ -14,18 +14,17 @@ Their order differs between Jepsen's versions (``log-op`` in ``jepsen/src/jepsen
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from io import StringIO
-from itertools import chain, pairwise
-from typing import NamedTuple
+from itertools import compress
 
-from harness.columns.arrays import Numbers, numbers
+from harness.columns.arrays import Flags, Numbers, numbers, offsets
 from harness.columns.lazy import np
 from harness.core.errors import FormatError
 from harness.histories.reading import CUT_OFF
 from harness.histories.source import TOO_LONG, Source, Text, is_too_long
-from harness.histories.syntax.edn import Parser
+from harness.histories.syntax.edn import forms_of
 from harness.histories.syntax.records import Records
 
 OPEN_END = "open-end"
@@ -46,7 +45,7 @@ _OPERATION = (
 _LOGGED = r"^[^\n\"]{0,100}?\b(?:TRACE|DEBUG|INFO|WARN|ERROR|FATAL)\b"
 OPERATION = re.compile(_OPERATION, re.MULTILINE)
 LOGGED = re.compile(_LOGGED)
-_RECORD = re.compile(f"{_OPERATION}|{_LOGGED}", re.MULTILINE)
+_RECORD = re.compile(f"({_OPERATION}|{_LOGGED})", re.MULTILINE)
 """The beginning of a record. A record lasts until the next one begins."""
 _BROKEN_LOGGED = re.compile(
     rf"^.*{_JEPSEN}(?:[^\n\"\[{{]*:{_TYPE}\b|(?:\ ?[-:])?[ \t]+(?:\d+|:nemesis)[ \t]+:[a-z])",
@@ -61,7 +60,7 @@ If such a line cannot be read as an event, the file is damaged. This pattern is 
 contain only events. ``_BROKEN_LOGGED`` is for logs.
 """
 _TOKEN = re.compile(r'#?[\[({]|[\])}]|"(?:[^"\\]|\\.)*+"|"|\\.|[^\s,\[\](){}"\\]++', re.DOTALL)
-_SIMPLE = re.compile(r'[^\s"#\\;,\[\](){}]++\n|[\[#][^\t\n"\\;]*[\]}]\n')
+_SIMPLE = re.compile(r'[^\s"#\\;,\[\](){}]++\n|\[[^\t\n"\\;\[\]]*+\]\n')
 """Matches the rest of most lines, which is one value without an error."""
 _OPENING = frozenset({"[", "(", "{", "#{", "#("})
 _CLOSING = frozenset({"]", ")", "}"})
@@ -69,18 +68,6 @@ _FILLED = re.compile(r"^[^\n]*\S", re.MULTILINE)
 _HALF_WORD = re.compile(r"[ \t](?:ni?|t(?:ru?)?|f(?:a(?:ls?)?)?)\Z")
 """Matches a text that was cut off within nil, true or false."""
 _EXAMPLE = "0 :invoke :write 3"
-
-
-class _Event(NamedTuple):
-    """The parts of an event as text. ``at`` and ``value_at`` are offsets."""
-
-    at: int
-    value_at: int
-    process: str
-    type: str
-    f: str
-    value: str
-    error: str
 
 
 def read_jepsen_log(source: Source, records: Records) -> None:
@@ -126,7 +113,6 @@ class _Log:
     def __init__(self, records: Records, path: str) -> None:
         self.is_plain: bool | None = None
         self._records = records
-        self._parser = Parser(records.tree)
         self._path = path
         self._line = 1
         self._content = ""
@@ -136,21 +122,39 @@ class _Log:
         if self.is_plain is None and (first := OPERATION.search(content)):
             self.is_plain = first["head"] is None
         self._content = content = content[:stop]
-        strays: list[int] = []
-        events = [*self._events(strays)]
-        line_ends = np.flatnonzero(np.frombuffer(content.encode("utf-32-le"), np.uint32) == 10)
-        if events:
-            at, value_at, processes, types, functions, values, errors = zip(*events, strict=True)
-            tree = self._records.tree
-            numbered = {name: _process(name) for name in dict.fromkeys(processes)}
+        before, *parts = _RECORD.split(content)
+        beginnings, heads, processes, types, functions, rests = (parts[at::6] for at in range(6))
+        sizes = numbers(map(len, beginnings))
+        starts = len(before) + offsets(sizes + numbers(map(len, rests)))
+        is_event = _are_given(processes) & (_are_given(heads) | bool(self.is_plain))
+        strays = self._strays(0, len(before), allowed=not self.is_plain)
+        errors = [""] * len(rests)
+        for row in np.flatnonzero(~(is_event & _are_given(map(_SIMPLE.fullmatch, rests)))).tolist():
+            at, end = int(starts[row] + sizes[row]), int(starts[row + 1])
+            if not is_event[row]:
+                strays += self._strays(int(starts[row]), end, allowed=True)
+                continue
+            rest, size = rests[row], _first_form(rests[row])
+            length = rest.find("\n", size) + 1 or len(rest)
+            rests[row], errors[row] = rest[:size], rest[size:length].strip()
+            # An error may continue in further lines.
+            strays += self._strays(at + length, end, allowed=not self.is_plain or bool(errors[row]))
+            if types[row] == "invoke" and errors[row]:
+                raise self.error(at, f"expected one value, found {rest.strip()[:40]!r}")
+        line_ends = np.flatnonzero(
+            np.frombuffer(content.encode("utf-32-le"), np.uint32) == ord("\n")
+        )
+        if any(wanted := is_event.tolist()):
+            fields = {"process": processes, "type": types, "f": functions}
             columns = {
-                "process": tree.encode([*map(numbered.__getitem__, processes)]),
-                "type": tree.encode(types),
-                "f": tree.encode(functions),
-                "value": self._values(values, value_at),
-                "error": self._errors(errors),
+                name: self._records.tree.encode([*compress(texts, wanted)])
+                for name, texts in fields.items()
             }
-            lines = self._line + np.searchsorted(line_ends, at)
+            columns["value"] = self._values(
+                [*compress(rests, wanted)], (starts[:-1] + sizes)[is_event].tolist()
+            )
+            columns["error"] = self._errors([*compress(errors, wanted)])
+            lines = self._line + np.searchsorted(line_ends, starts[:-1][is_event])
             self._records.add(self._path, columns, lines, np.ones(len(lines), np.int64))
         self._records.left_out += (self._line + np.searchsorted(line_ends, strays)).tolist()
         self._line += len(line_ends)
@@ -171,36 +175,14 @@ class _Log:
         before = self._content[:at].encode()
         return Text(before, self._path, self._line).error(len(before), words)
 
-    def _events(self, strays: list[int]) -> Iterator[_Event]:
-        """Adds the offsets of the other lines to ``strays``."""
-        content, is_plain = self._content, bool(self.is_plain)
-        for record, following in pairwise(chain((None,), _RECORD.finditer(content), (None,))):
-            end = following.start() if following else len(content)
-            if record is None:
-                strays += self._strays(0, end, allowed=not is_plain)
-                continue
-            head, process, kind, f = record.group("head", "process", "type", "f")
-            if process is None or (head is None and not is_plain):
-                strays += self._strays(record.start(), end, allowed=True)
-                continue
-            at = record.end()
-            value, error = content[at:end], ""
-            if not _SIMPLE.fullmatch(value) or "] " in value or "} " in value:
-                size = _first_form(value)
-                length = value.find("\n", size) + 1 or len(value)
-                value, error = value[:size], value[size:length].strip()
-                if at + length < end:  # An error may continue in further lines.
-                    strays += self._strays(at + length, end, allowed=not is_plain or bool(error))
-            if kind == "invoke" and error:
-                raise self.error(at, f"expected one value, found {content[at:end].strip()[:40]!r}")
-            yield _Event(record.start(), at, process, kind, f, value, error)
-
     def _strays(self, start: int, stop: int, *, allowed: bool) -> list[int]:
         """The offset of each line that is not blank in a part of the text without events.
 
         Raises:
             FormatError: a line is a damaged event, or such lines are not ``allowed``.
         """
+        if start == stop:
+            return []
         content = self._content
         lines = [line.start() for line in _FILLED.finditer(content, start, stop)]
         broken = (_BROKEN_PLAIN if self.is_plain else _BROKEN_LOGGED).search(content, start, stop)
@@ -214,7 +196,7 @@ class _Log:
         """The codes of some values. None unless each text is one value in EDN."""
         listed = "[" + "\n][".join(texts) + "\n]"
         try:
-            forms = self._parser.forms(Text(listed.encode(), self._path))
+            forms = forms_of(Text(listed.encode(), self._path), self._records.tree)
         except FormatError:
             return None
         return forms.items if len(forms.sizes) == len(texts) and (forms.sizes == 1).all() else None
@@ -230,15 +212,19 @@ class _Log:
 
     def _errors(self, texts: Sequence[str]) -> Numbers:
         """An error is a value or free text."""
-        known = {}
-        for text in dict.fromkeys(texts):
-            codes = self._parsed([text or "nil"]) if _first_form(text) == len(text) else None
-            known[text] = self._records.tree.codes.code(text) if codes is None else codes[0]
+        known = {text: self._records.tree.codes.code(text or None) for text in dict.fromkeys(texts)}
+        values = [text for text in known if text and _first_form(text) == len(text)]
+        batches = [values] if values else []
+        for some in batches:
+            if (codes := self._parsed(some)) is not None:
+                known.update(zip(some, codes.tolist(), strict=True))
+            elif len(some) > 1:
+                batches += (some[::2], some[1::2])
         return numbers(map(known.__getitem__, texts), len(texts))
 
 
-def _process(name: str) -> int | str:
-    return int(name) if name.isdecimal() and len(name) < 19 else name
+def _are_given(items: Iterable[object]) -> Flags:
+    return np.frombuffer(bytes(map(bool, items)), np.bool_)
 
 
 def _first_form(rest: str) -> int:

@@ -102,7 +102,7 @@ def _objects(batch: Batch) -> list[Object]:
 
 
 def _decoded(text: Text, content: bytes | bytearray) -> list[Any]:
-    if b"NaN" in content or b"Infinity" in content:
+    if (b"N" in content and b"NaN" in content) or (b"I" in content and b"Infinity" in content):
         content = _NOT_FINITE.sub(lambda found: found[1] or b'"%s"' % found[0], content)
     try:
         return _DECODER.decode_lines(content)

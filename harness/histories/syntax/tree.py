@@ -107,9 +107,12 @@ class Tree:
 
     def _encode_integers(self, values: Sequence[int]) -> Numbers:
         try:
-            integers = numbers(values, len(values))
+            return self.integers(numbers(values, len(values)))
         except OverflowError:
             return self.codes.encode(values)
+
+    def integers(self, integers: Numbers) -> Numbers:
+        """The codes of integers."""
         found = of_integers(integers)
         if len(large := np.flatnonzero((integers >= LIMIT) | (integers <= -LIMIT))):
             found[large] = self._add_nodes(LARGE, integers[large], 0)

@@ -89,7 +89,7 @@ def test_a_vector_of_values_is_one_event() -> None:
 @pytest.mark.parametrize(
     ("text", "where", "words"),
     [
-        ("[{:x #{1 2]}]", "1:11", "expected }, found ]"),
+        ("[{:x #{1 2]}]", "1:11", "closes one of another kind"),
         ("1 2)", "1:1", "expected the map of an event"),
         ("[{}] {}", "1:6", "expected the end"),
         ("[{:a 1}\n {:b}]", "2:2", "a map needs a value for each key"),
