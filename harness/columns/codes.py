@@ -146,9 +146,18 @@ class Codes:
         found[others] = _FIRST_TYPE + types[places]
         return found
 
+    def encode_collections(self, collections: Sequence[Value]) -> Numbers:
+        """Like :meth:`encode`, but faster for lists and maps, because it hashes each only once."""
+        new = of_integers(len(self.others) + np.arange(len(collections))) | _OTHER
+        found = numbers(map(self._known.setdefault, collections, new.tolist()), len(new))
+        objects = np.fromiter(collections, object)
+        objects[found != new] = None  # No code leads to the place of a repeated one.
+        self.others += objects.tolist()
+        return found
+
     def encode_integer_lists(self, lists: Sequence[Value]) -> Numbers:
         """Like :meth:`encode`, for lists of whole numbers. It knows their types at once."""
-        found = self.encode(lists)
+        found = self.encode_collections(lists)
         is_long = numbers(map(len, cast("Sequence[Sized]", lists))) > _SHORT_LIST
         example = (0,) * (_SHORT_LIST + 1)
         self._known_types()[as_integers(found[is_long])] = self._type_numbers[_type_of(example)]
@@ -163,12 +172,17 @@ class Codes:
 
 _NO_TYPE, _FIRST_TYPE = -1, 8
 _SHORT_LIST = 3
+_ONLY_INTEGERS = frozenset({int})
 
 
 def _type_of(value: Value) -> object:
+    if value.__class__ is int:
+        return int
     if isinstance(value, tuple):
+        if (types := frozenset(map(type, value))) == _ONLY_INTEGERS:
+            return tuple, min(len(value), _SHORT_LIST + 1)
         items: Iterable[Value] = value if len(value) <= _SHORT_LIST else value[:1]
-        return *map(_type_of, items), frozenset(map(type, value)), len(value) <= _SHORT_LIST
+        return *map(_type_of, items), types, len(value) <= _SHORT_LIST
     if isinstance(value, str):
         return str, not value, value.removeprefix("-").isdecimal()
     return value if isinstance(value, bool) else type(value)

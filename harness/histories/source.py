@@ -104,7 +104,7 @@ class Source:
         """
         held = self.text.content
         if is_too_long(held):
-            raise self.text.error(0, TOO_LONG)
+            raise self.text.error(len(held) - len(held.lstrip() or held), TOO_LONG)
         # The text doubles, because a reader searches all of it again for the end of a record.
         more = self._file.read(min(max(_PIECE, len(held)), LONGEST_RECORD + 1 - len(held)))
         self.text = self.text._replace(content=held + more)
@@ -159,9 +159,9 @@ def _require_room(path: Path, module: str | None) -> None:
         return
     left = room()
     with path.open("rb") as file, _Unpacked(file, module, path) as unpacked:
-        buffer = bytearray(_PIECE)
-        while size := unpacked.readinto(buffer):
-            if (left := left - size) < 0:
+        # The reader has a better message for a file that is filled with blanks or zeros.
+        while (piece := unpacked.read(_PIECE) or b"").lstrip(b" \t\r\n\0"):
+            if (left := left - len(piece)) < 0:
                 raise MemoryError
 
 

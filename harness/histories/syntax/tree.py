@@ -8,11 +8,21 @@ is a *node*, whose code has the tag that no scalar has. So equal nodes have diff
 from __future__ import annotations
 
 from array import array
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import chain
 from typing import Any
 
-from harness.columns.arrays import Flags, Numbers, distinct_of, members, numbers, offsets, spread
+from harness.columns.arrays import (
+    Flags,
+    Numbers,
+    distinct_of,
+    inverse,
+    members,
+    numbers,
+    offsets,
+    sorted_places,
+    spread,
+)
 from harness.columns.codes import LIMIT, NIL, Codes, as_integers, is_integer, of_integers
 from harness.columns.lazy import np
 from harness.core.values import Record, Value, freeze, show
@@ -22,6 +32,7 @@ SCALAR, LIST, SET, MAP, FLOAT, LARGE = range(6)
 _NODE = 3
 _TYPES = (int, str, type(None), bool, float, list, tuple, dict)
 _TYPE_NUMBERS = {kind: number for number, kind in enumerate(_TYPES)}
+_SHORT = 3
 _BATCH = 1 << 19
 """The number of items for which Python objects are made at once."""
 
@@ -96,8 +107,11 @@ class Tree:
         if kind is float:
             return self._add_nodes(FLOAT, np.array(values, np.float64).view(np.int64), 0)
         if kind is list or kind is tuple:
-            items = self.encode([*chain.from_iterable(values)])
-            return self.add(LIST, numbers(map(len, values), len(values)), items)
+            sizes, items = numbers(map(len, values), len(values)), [*chain.from_iterable(values)]
+            # In lists like `[key value]`, each place has mostly one type, which is faster.
+            step = int(sizes[0]) if 0 < sizes[0] <= _SHORT and (sizes == sizes[0]).all() else 1
+            places = [self.encode(items[place::step]) for place in range(step)]
+            return self.add(LIST, sizes, np.stack(places, axis=1).ravel())
         if kind is dict:
             names = self.encode([*chain.from_iterable(values)])
             held = self.encode([*chain.from_iterable(map(dict.values, values))])
@@ -172,11 +186,12 @@ class Tree:
         batch_of = np.cumsum(self._size[_nodes(codes[places])] + 16) // _BATCH
         for batch in np.split(places, np.flatnonzero(np.diff(batch_of)) + 1):
             some = codes[batch]
-            are_lists = np.isin(self.kinds(some), (LIST, SET)).all()
-            if are_lists and is_integer(self.items(some)[1]).all():
-                found[batch] = self.codes.encode_integer_lists(self.values(some))
-            else:
-                found[batch] = self.codes.encode(self.values(some))
+            encode: Callable[[Sequence[Value]], Numbers] = self.codes.encode_collections
+            if (highest := self.kinds(some).max()) >= FLOAT:
+                encode = self.codes.encode
+            elif highest < MAP and is_integer(self.items(some)[1]).all():
+                encode = self.codes.encode_integer_lists
+            found[batch] = encode(self.values(some))
         return found
 
     def values(self, codes: Numbers) -> list[Value]:
@@ -198,20 +213,25 @@ class Tree:
         if kind == FLOAT:
             return [*map(freeze, self.bits(codes).view(np.float64).tolist())]
         sizes, items = self.items(codes)
-        flat = tuple(self.values(self._in_order(sizes, items) if kind == SET else items))
+        flat: Iterable[Any]
+        if kind == MAP:
+            sizes, names = sizes // 2, self.changed(items[::2], _as_name)
+            order = self._order(sizes, names, str)
+            flat = zip(self.values(names[order]), self.values(items[1::2][order]), strict=True)
+        else:
+            flat = self.values(items[self._order(sizes, items, repr)] if kind == SET else items)
         bounds = offsets(sizes).tolist()
-        lists = [*map(flat.__getitem__, map(slice, bounds, bounds[1:]))]
+        lists: list[Any] = [*map(tuple(flat).__getitem__, map(slice, bounds, bounds[1:]))]
         if kind == SET:
             self.sets += lists
-        return [*map(_record, lists)] if kind == MAP else lists
+        return [*map(Record, lists)] if kind == MAP else lists
 
-    def _in_order(self, sizes: Numbers, items: Numbers) -> Numbers:
-        """Sorts the members of each set by their ``repr``, so that equal sets are equal lists."""
+    def _order(self, sizes: Numbers, items: Numbers, text: Callable[[Value], str]) -> Numbers:
+        """Sorts the items of each collection by a text, so that their order does not count."""
         distinct, ranks = distinct_of(self.frozen(items))
-        shown = [*map(repr, self.codes.decode(distinct))]
-        order = numbers(sorted(range(len(shown)), key=shown.__getitem__))
-        starts = spread(sizes)[0] * len(order)
-        return distinct[order[np.sort(starts + np.argsort(order)[ranks]) - starts]]
+        texts = [*map(text, self.codes.decode(distinct))]
+        places = inverse(numbers(sorted(range(len(texts)), key=texts.__getitem__)))
+        return sorted_places(spread(sizes)[0] * len(texts) + places[ranks])
 
     def value(self, code: int | np.integer[Any]) -> Value:
         """The Python object of one code."""
@@ -263,9 +283,3 @@ def _nodes(codes: Numbers) -> Numbers:
 
 def _as_name(name: Value) -> str:
     return name if isinstance(name, str) else show(name)
-
-
-def _record(items: tuple[Value, ...]) -> Record:
-    return Record(
-        tuple(sorted(dict(zip(map(_as_name, items[::2]), items[1::2], strict=True)).items()))
-    )
