@@ -45,6 +45,7 @@ from harness.reports.evidence import Evidence, evidence_of
 from harness.runs.deadline import Deadline
 from harness.runs.execute import going_on, run_once, run_quietly, with_known_syncs
 from harness.runs.judge.adequacy import MIN_WRITES
+from harness.runs.judge.load_gaps import kinds_of_call, low_rate
 from harness.runs.plan.prepare import prepare
 from harness.runs.plan.workload import workload_kind
 from harness.runs.triage.steps import SERIES, triage
@@ -172,7 +173,9 @@ def _figures(record: RunRecord) -> RunFigures:
     assert record.plan
     own = versions()
     programs = {name: number for name, number in record.plan.versions.items() if name not in own}
-    figures = replace(figures_of(record), versions=programs)
+    figures = replace(figures_of(record), versions=programs, kinds=kinds_of_call(record))
+    if "rate" in record.plan.spec.given:
+        figures = replace(figures, low_rate=next(low_rate(record), ""))
     return public(figures, redactor_for(record.plan.spec, record.secrets))
 
 

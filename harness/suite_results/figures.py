@@ -53,6 +53,8 @@ class RunFigures:
         faults: the number of faults of each kind during which outages would have shown.
         versions: those of the servers' programs, if the harness knows them.
         settings: what ``settings()`` has returned.
+        kinds: for each kind of call, a clause about its errors. Empty if one has succeeded.
+        low_rate: a sentence if the load stayed far below a ``--rate`` that the user has set.
     """
 
     elections: int | None = None
@@ -63,6 +65,8 @@ class RunFigures:
     simulated: bool = False
     versions: Mapping[str, str] = field(default_factory=dict)
     settings: Mapping[str, str] = field(default_factory=dict)
+    kinds: Mapping[str, str] = field(default_factory=dict)
+    low_rate: str = ""
 
 
 @dataclass(frozen=True, slots=True)

@@ -134,7 +134,21 @@ class Brief:
     @property
     def worth(self) -> list[str]:
         """Sentences that say how much the verdict is worth."""
-        return [*filter(None, (self._went_through(), self._longest_outage()))]
+        return [*filter(None, (self._went_through(), self._longest_outage())), *self._load_gaps()]
+
+    def _load_gaps(self) -> Iterator[str]:
+        """The kinds of call that have worked in no run of their system, and a low load."""
+        runs = self.suite.measured
+        errors: dict[tuple[str, str], list[str]] = {}
+        for run in runs:
+            for kind, words in run.figures.kinds.items():
+                errors.setdefault((run.system, kind), []).append(words)
+        for (system, _), clauses in errors.items():
+            if all(clauses):
+                place = f" on {system}" if system != self.systems else ""
+                yield clean(f"Not checked{place}: {clauses[0]}.")
+        if slow := [run.figures.low_rate for run in runs if run.figures.low_rate]:
+            yield clean(f"{slow[0]} This concerns {len(slow)} of {counted(len(runs), 'run')}.")
 
     def _went_through(self) -> str:
         suite = self.suite

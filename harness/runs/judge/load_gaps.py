@@ -27,12 +27,16 @@ def _is_real_load(record: RunRecord) -> bool:
     return bool(plan and not (plan.simulated or plan.script or plan.searches_crashes))
 
 
+def _worked(record: RunRecord) -> set[str]:
+    forms = samples(record.history.operations)
+    return {name_of(done.call) for done in forms if done.outcome is Outcome.OK}
+
+
 def _never_worked(record: RunRecord) -> list[Kind]:
     if not _is_real_load(record):
         return []
-    operations = record.history.operations
-    worked = {name_of(done.call) for done in samples(operations) if done.outcome is Outcome.OK}
-    others = of_form(operations, lambda done: name_of(done.call) not in worked)
+    worked = _worked(record)
+    others = of_form(record.history.operations, lambda done: name_of(done.call) not in worked)
     return kinds(others, record.faults) if worked else []
 
 
@@ -47,6 +51,12 @@ def _is_unanswered(kind: Kind) -> bool:
     """A definite refusal may mean that the system does not support a call."""
     unanswered = sum(call.outcome is Outcome.INFO for call in kind.calm)
     return unanswered >= max(LEAST_UNANSWERED, len(kind.calm) / 2)
+
+
+def kinds_of_call(record: RunRecord) -> dict[str, str]:
+    """Each kind with a clause about its errors, which is empty if the kind has worked."""
+    failures = {kind.name: _failures(kind) for kind in _never_worked(record)}
+    return dict.fromkeys(sorted(_worked(record)), "") | failures
 
 
 def unchecked_kinds(record: RunRecord) -> Iterator[str]:

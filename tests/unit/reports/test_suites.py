@@ -390,6 +390,16 @@ def test_elections_that_nobody_could_see_get_no_number(project: Project) -> None
         assert "went through" not in text
 
 
+def test_a_kind_of_call_is_named_if_it_has_worked_in_no_run(project: Project) -> None:
+    never, rare = "no cas succeeded (index is closed)", "no delete succeeded (timed out)"
+    first = RunFigures(kinds={"cas": never, "delete": rare}, low_rate="The load was low.")
+    second = RunFigures(kinds={"cas": never, "delete": ""})
+    runs = (replace(PASSED, figures=figures) for figures in (first, second))
+    for text in views(project.suite(OLD, *runs)):
+        assert f"Not checked: {never}." in text and rare not in text
+        assert "The load was low. This concerns 1 of 2 runs." in text
+
+
 def test_outages_stand_beside_those_of_the_last_suite_of_the_system(project: Project) -> None:
     project.suite(OLD, with_outages(PASSED, 20))
     project.suite(OLD, with_outages(replace(PASSED, spec=replace(SET, target="other")), 50))
