@@ -21,7 +21,9 @@ from harness.checker.levels.sessions import has_new_sessions
 from harness.checker.logs.check import LogCheck
 from harness.checker.models.guess import Guess, guess
 from harness.checker.models.registry import MODELS, parse_model
+from harness.checker.watches.findings import PHANTOM
 from harness.core.errors import UsageError
+from harness.core.findings import UNSENT_RECORD
 from harness.core.history import logs
 from harness.core.history.columns import FOREVER, having, of_form, samples
 from harness.core.history.steps import as_steps, steps_of
@@ -255,8 +257,12 @@ def _judge_stream(recorded: Recorded, check: Callable[[Recorded], Judged]) -> Ju
     judged = check(recorded)
     if judged.outcome is not RunOutcome.BROKEN:
         return judged
-    if (plain := for_model(recorded, "streams")).assumptions != recorded.assumptions:
-        judged = check(recorded := plain)
+    # The guesses take as long as the check, and explain only values that no call had written.
+    if judged.record.results[0].figures.keys() & {UNSENT_RECORD, PHANTOM.id}:
+        if (plain := for_model(recorded, "streams")).assumptions != recorded.assumptions:
+            judged = check(recorded := plain)
+    elif judged.model == logs.LOG:  # In a watch, another violation may hide old data.
+        return judged
     if judged.outcome is not RunOutcome.BROKEN or recorded.header.origin_monotonic_ns:
         return judged
     if (earlier := earlier_data(recorded.history)) is None:
