@@ -70,7 +70,7 @@ class Interpretation:
             return self._of_kafka(calls, fields)
         take_nested_values(calls, keyed=_KEYED[suffix])
         completions.take_keys(calls)
-        completions.add_to_keys(calls, fields.parts_of_key)
+        completions.add_to_keys(calls, fields)
         take_late_values(calls)
         has_final_reads = (
             calls.is_home_made

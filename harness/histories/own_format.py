@@ -110,7 +110,7 @@ def _recorded(records: Records, header: Header, meanings: Meanings) -> Recorded:
     if not is_run:
         completions.take_keys(calls)
         take_late_values(calls)
-    completions.add_to_keys(calls, fields.parts_of_key)
+    completions.add_to_keys(calls, fields)
     other_fields.open_other_fields(calls, fields)
     other_fields.name_unjudged(calls)
     steps = as_columns(calls, {f: f for f in FUNCTIONS}, np.zeros(len(calls), np.bool_))

@@ -9,6 +9,7 @@ from __future__ import annotations
 from harness.columns.arrays import Flags, Numbers
 from harness.columns.codes import NIL, TRUE
 from harness.columns.lazy import np
+from harness.core.values import Value
 from harness.histories import names
 from harness.histories.meaning.calls import Calls
 from harness.histories.meaning.fields import (
@@ -22,7 +23,7 @@ from harness.histories.meaning.fields import (
 )
 from harness.histories.meanings import IGNORE, option
 from harness.histories.names import WITHOUT_ARGUMENT, named, plain_name, usual_name
-from harness.histories.statuses import Status, status_of
+from harness.histories.statuses import Status, is_word, status_of
 from harness.histories.syntax.tree import MAP, first_given
 
 _TAGS = {"value": "ok", "some": "ok", "nil": "nil", "null": "nil", "none": "nil"}
@@ -128,6 +129,9 @@ def _take_fields(calls: Calls, fields: Fields, inner: Columns) -> list[Sign]:
             if role == "ok" and (tree.kinds(codes) == MAP).any():
                 signs += _take_fields(calls, fields, opened(tree, path, codes))
                 codes = np.where(without_maps(tree, codes) == codes, codes, TRUE)
+            if role == "ok" and tree.where(codes, _is_data).any():
+                calls.result = first_given(calls.result, left.pop(path))
+                continue
             taken[role] = first_given(taken.get(role, codes), codes)
             del left[path]
             if role in names.SIGNS or role == "tag":
@@ -142,6 +146,13 @@ def _take_fields(calls: Calls, fields: Fields, inner: Columns) -> list[Sign]:
     calls.token = first_given(taken.get("token", calls.token), calls.token)
     calls.answers |= left
     return signs
+
+
+def _is_data(value: Value) -> bool:
+    """Whether a value is no flag, like that in ``{"Ok": 3}``."""
+    return value not in (None, 0, 1) and not (
+        is_word(value) and status_of(value) is not Status.OTHER
+    )
 
 
 def _statuses(calls: Calls, tags: Numbers) -> Numbers:

@@ -11,7 +11,6 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable
 
 from harness.columns.arrays import Numbers
 from harness.columns.codes import FALSE, NIL, TRUE, as_integers, is_integer
@@ -20,7 +19,7 @@ from harness.core.operations import MISMATCH
 from harness.core.transactions import TXN
 from harness.core.values import Value, show
 from harness.histories.meaning.calls import FAIL, INFO, OK, UNSTATED, Calls, combinations
-from harness.histories.meaning.fields import is_given
+from harness.histories.meaning.fields import Fields, is_given
 from harness.histories.meaning.word_questions import ask_about_absences
 from harness.histories.meanings import IGNORE, option, parts_of
 from harness.histories.names import COUNTING, FINDS, WITHOUT_ARGUMENT, WITHOUT_RESULT, usual_name
@@ -90,10 +89,20 @@ def take_keys(calls: Calls) -> None:
     calls.assume("key-in-completion", "keys are taken from the completions")
 
 
-def add_to_keys(calls: Calls, parts: Iterable[Numbers]) -> None:
-    """Makes a list of the key and the values in other fields of the records, such as ``bucket``."""
-    for codes in parts:
-        part = first_given(codes[calls.row], calls.in_completions(codes))
+def add_to_keys(calls: Calls, fields: Fields) -> None:
+    """Makes a list of the key and of its other parts. A ``bucket`` is one if each call has it."""
+
+    def of_calls(codes: Numbers) -> Numbers:
+        return first_given(codes[calls.row], calls.in_completions(codes))
+
+    parts = [*map(of_calls, fields.parts_of_key)]
+    if "scope" in fields:
+        scope = of_calls(fields["scope"])
+        if (scope == NIL).any():
+            calls.requests[fields.names["scope"]] = scope
+        elif len(calls.tree.distinct(scope)) > 1:
+            parts.append(scope)
+    for part in parts:
         both = (calls.key != NIL) & (part != NIL)
         pairs = calls.tree.pairs(calls.key[both], part[both])
         calls.key = first_given(calls.key, part)

@@ -204,8 +204,6 @@ class Fields:
         for role in names.SIGNS:
             if role in self:
                 self.signs.append(Sign(role, *self._remove(role)))
-        if "scope" in self and len(self.tree.distinct(scope := self._remove("scope")[1])) > 1:
-            self.parts_of_key.append(scope)
 
     def _has_calls(self) -> bool:
         """Whether a record with a function has the type of a call."""
@@ -261,8 +259,8 @@ class Fields:
         own = [*map(last_name, inner)]
         if named(own, names.REQUEST["f"]) and not self.tree.are_texts(self["f"]).any():
             return True
+        if plain_name(name) not in names.REQUESTS.split() or not named(own, "key k value val v"):
+            return False
         known = {field for aliases in names.REQUEST.values() for field in named(own, aliases)}
-        has_data = named(own, "key k value val v")
-        return (
-            plain_name(name) in names.REQUESTS.split() and len(known) == len(own) and bool(has_data)
-        )
+        is_read = self.tree.where(self["f"], lambda f: names.usual_name(str(f)) in names.FINDS)
+        return len(known) == len(own) or any(is_given(codes[is_read]) for codes in inner.values())

@@ -347,6 +347,10 @@ class Layout:
             if "result" not in fields.mapped:
                 calls.answers[fields.names["result"]] = np.where(clashes, result, NIL)
                 calls.result = np.where(clashes, value, calls.result)
+        for role in filter(fields.__contains__, ("expected", "new")):
+            answers = tree.frozen(calls.in_completions(fields[role]))
+            is_new = answers != tree.frozen(fields[role][calls.row])
+            calls.answers[fields.names[role]] = np.where(is_new, answers, NIL)
         is_open = calls.end_row == NO_ROW
         calls.error = np.where(is_open, calls.code("no completion recorded"), calls.error)
         if calls.meanings and not self.is_own:

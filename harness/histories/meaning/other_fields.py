@@ -30,7 +30,7 @@ from harness.histories.syntax.tree import MAP, SCALAR, first_given
 
 _NAMED = 20
 """A warning names at most this number of fields, and an option at most this number of words."""
-_OBJECTS = "path url uri pk name object item register account doc document resource lock counter"
+_OBJECTS = "path url uri id pk name object item register account doc document resource lock counter"
 """Names of fields that are the key, if there is no other."""
 _WRITING = ("write", "enqueue", "append", TXN)
 

@@ -112,6 +112,8 @@ def decide_outcomes(calls: Calls, signs: Sequence[Sign]) -> None:
         FormatError: a function never succeeded, unless an unknown status means success.
     """
     signs = [sign for sign in (_counting(calls, sign) for sign in signs) if is_given(sign.codes)]
+    for sign in signs:
+        _name_if_unused(calls, sign)
     if not signs and not (calls.outcome == UNSTATED).any():
         return
     # A write creates at least version 1. So 0 is the default of an empty field.
@@ -156,6 +158,14 @@ def _counting(calls: Calls, sign: Sign) -> Sign:
     else:
         calls.answers[sign.name] = others
     return sign._replace(codes=calls.tree.frozen(np.where(counts, sign.codes, NIL)))
+
+
+def _name_if_unused(calls: Calls, sign: Sign) -> None:
+    """No check judges whether a change has found its key."""
+    if sign.role in ("exists", "changed"):
+        functions = map(str, calls.tree.distinct(calls.f[(sign.codes != NIL) & ~reads(calls)]))
+        for f in (f for f in functions if sign.role == "exists" or usual_name(f) == "delete"):
+            calls.assume("unjudged-results", f"the field {sign.name} of {f} is not judged")
 
 
 def _answers(calls: Calls, signs: Sequence[Sign]) -> tuple[list[_Answer], Numbers]:

@@ -10,6 +10,8 @@ from harness.histories.meaning.calls import Calls, Question
 from harness.histories.meanings import as_word, option
 from harness.histories.statuses import quoted
 
+_MOST_WORDS = 50
+"""An option has at most this number of words."""
 _FEW = 3
 """If changes return more different words, these are rather ids than outcomes."""
 
@@ -88,7 +90,7 @@ def ask_about_missing_flag(calls: Calls, word: str) -> None:
 
 def unknown_statuses(statuses: Sequence[Any]) -> str:
     """The message for statuses that the user must explain."""
-    words = [*dict.fromkeys(quoted(word).strip() for word in statuses)]
+    words = [*dict.fromkeys(quoted(word).strip() for word in statuses)][:_MOST_WORDS]
     otherwise = option(dict.fromkeys(words, "info"))
     listed = _listed([*map(repr, words)])
     return f"the status {listed} is unknown. {_advice(words)} Otherwise, pass {otherwise}"
@@ -97,7 +99,7 @@ def unknown_statuses(statuses: Sequence[Any]) -> str:
 def _unexplained(calls: Calls, words: Iterable[Any]) -> list[str]:
     distinct = dict.fromkeys(map(as_word, words))
     shown = (quoted(word).strip() for word in distinct if not calls.meanings.type_of(word))
-    return [*dict.fromkeys(shown)]
+    return [*dict.fromkeys(shown)][:_MOST_WORDS]
 
 
 def _listed(words: Sequence[str]) -> str:

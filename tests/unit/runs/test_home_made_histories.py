@@ -396,7 +396,20 @@ def with_client_in_input(client, f, value):
     return {"input": {"client_id": client, "kind": f, "value": sent}, "output": {"value": got}}
 
 
-@pytest.mark.parametrize("record", [tagged, wrapped, with_got_value, with_client_in_input])
+def with_plain_ok(client, f, value):
+    sent, got = (None, value) if f == "get" else (value, None)
+    return {"client": client, "op": f, "value": sent, "result": {"Ok": got}}
+
+
+def with_options_in_request(client, f, value):
+    sent, got = (None, value) if f == "get" else (value, None)
+    return {"client": client, "op": f, "request": {"value": sent, "mode": "x"}, "response": got}
+
+
+@pytest.mark.parametrize(
+    "record",
+    [tagged, wrapped, with_plain_ok, with_options_in_request, with_got_value, with_client_in_input],
+)
 def test_a_client_that_lags_is_found_in_each_layout(tmp_path, record):
     calls = (1, "get", None), (1, "put", "a"), (1, "put", "b"), (2, "get", "a"), (2, "get", "b")
     text = as_json(
