@@ -92,7 +92,7 @@ def _recorded(records: Records, header: Header, meanings: Meanings) -> Recorded:
     is_run = bool(header.origin_monotonic_ns)
     fields = Fields(records, meanings, OWN)
     _require_types(fields)
-    layout = Layout(fields, again, is_own=True)
+    layout = Layout(fields, again)
     calls = layout.calls()
     _take_positions(calls, fields)
     timeline = Timeline(calls)

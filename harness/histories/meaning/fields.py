@@ -91,6 +91,7 @@ class Fields:
         defined: the fields of the format. None for a home-made file.
 
     Attributes:
+        is_own: whether the file has the project's own format, in which each line is an event.
         names: the name of each role's field in the file.
         signs: the fields that show the outcome, except the ``type`` and the ``error`` of an event.
         others: the fields without a role.
@@ -106,6 +107,7 @@ class Fields:
         self.tree = records.tree
         self.meanings = meanings
         self.is_home_made = defined is None
+        self.is_own = defined is OWN
         self.names: dict[str, str] = {}
         self.signs: list[Sign] = []
         self.mapped: set[str] = set()

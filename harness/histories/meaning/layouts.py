@@ -10,12 +10,13 @@ from functools import partial
 from typing import Any
 
 from harness.columns.arrays import Flags, Numbers, grouped, order_of_groups, place_in, ranked
-from harness.columns.codes import NIL, TRUE, as_integers, is_integer, of_integers
+from harness.columns.codes import NIL, as_integers, is_integer, of_integers
 from harness.columns.lazy import np
 from harness.core.operations import BUILT_IN, PLAIN_READS
 from harness.core.transactions import INIT, TXN
 from harness.core.values import Value
 from harness.histories.meaning.advice import why_no_operation
+from harness.histories.meaning.assembly import Found, assembled, take_answers
 from harness.histories.meaning.calls import (
     FAIL,
     INFO,
@@ -25,12 +26,11 @@ from harness.histories.meaning.calls import (
     Again,
     Calls,
     is_among,
-    no_positions,
 )
 from harness.histories.meaning.fields import CALL_WORDS, Fields, Sign, is_given
 from harness.histories.meaning.steps import are_transactions
 from harness.histories.meanings import Meanings, as_word
-from harness.histories.names import plain_function, usual_name
+from harness.histories.names import usual_name
 from harness.histories.syntax.tree import LIST, MAP, first_given
 
 INVOKE, NO_TYPE = UNSTATED + 1, UNSTATED + 2
@@ -45,7 +45,6 @@ _HOME_MADE_TYPES = {
 }
 _NUMBERED = {0: "get", 1: "put", 2: "append"}
 """The functions that Porcupine's examples represent by numbers."""
-_CAS = ("cas", "compareandset", "compareandswap")
 
 
 def process_of(data: object) -> int | str | None:
@@ -73,11 +72,11 @@ def _type_of(data: object, meanings: Meanings, *, is_home_made: bool) -> int:
     return NO_TYPE if word == "missing" else known.get(word, NO_TYPE)
 
 
-def _function_of(data: object, fields: Fields, *, is_own: bool) -> Any:
+def _function_of(data: object, fields: Fields) -> Any:
     """``write``, ``:write``, ``Write`` and ``WRITE`` are the same name in a home-made file."""
     if given := fields.meanings.function_of(data):
         return given
-    if is_own:
+    if fields.is_own:
         return data
     if isinstance(data, int) and not fields.are_events:
         # Porcupine's register has True for a read and False for a write.
@@ -95,19 +94,18 @@ class Layout:
     """The process, the type and the function of each record.
 
     Attributes:
-        is_own: whether the file has the project's own format, in which each line is an event.
         is_numbered: whether each event has an index of its own.
     """
 
-    def __init__(self, fields: Fields, again: Again, *, is_own: bool = False) -> None:
+    def __init__(self, fields: Fields, again: Again) -> None:
         self.fields = fields
         self.tree = tree = fields.tree
-        self.is_own = is_own
+        self.is_own = is_own = fields.is_own
         self.is_numbered = False
         self._again = again
         self._assumed: list[tuple[str, str]] = []
         self.process = tree.changed(fields["process"], _unchanged if is_own else process_of)
-        self.f = tree.changed(fields["f"], partial(_function_of, fields=fields, is_own=is_own))
+        self.f = tree.changed(fields["f"], partial(_function_of, fields=fields))
         typed = partial(_type_of, meanings=fields.meanings, is_home_made=fields.is_home_made)
         self.type = tree.each(fields["type"], typed)
         self._is_nemesis: Flags = self.process == tree.codes.code("nemesis")
@@ -183,7 +181,7 @@ class Layout:
         row, end_row = self._paired(np.flatnonzero(is_event), index)
         calls = self._calls(row, end_row, index[row])
         calls.start, calls.end = self.fields["time"][row], calls.in_completions(self.fields["time"])
-        self._take_answers(calls)
+        take_answers(calls, self.fields)
         return calls
 
     def _ends_no_call(self, is_call: Flags) -> Flags:
@@ -329,35 +327,6 @@ class Layout:
         called = f"the {value(self.f[call])} that process {process} called"
         return f"{value(self.f[row])} cannot end {called}"
 
-    def _take_answers(self, calls: Calls) -> None:
-        """The result of a completion is in its ``value``, or in a field such as ``result``."""
-        fields, tree = self.fields, self.tree
-        calls.end_key = calls.in_completions(fields["key"])
-        calls.sent_version = first_given(fields["sent_version"], fields["version"])[calls.row]
-        value, result = (
-            calls.in_completions(fields["value"]),
-            calls.in_completions(fields["result"]),
-        )
-        calls.result = first_given(result, value)
-        if is_given(result):
-            calls.beside = np.where(result == NIL, NIL, value)
-            frozen = tree.frozen(calls.beside)
-            is_new = (frozen != tree.frozen(calls.argument)) & (frozen != tree.frozen(result))
-            clashes = (frozen != NIL) & is_new & (calls.outcome != UNSTATED)
-            if "result" not in fields.mapped:
-                calls.answers[fields.names["result"]] = np.where(clashes, result, NIL)
-                calls.result = np.where(clashes, value, calls.result)
-        for role in filter(fields.__contains__, ("expected", "new")):
-            answers = tree.frozen(calls.in_completions(fields[role]))
-            is_new = answers != tree.frozen(fields[role][calls.row])
-            calls.answers[fields.names[role]] = np.where(is_new, answers, NIL)
-        is_open = calls.end_row == NO_ROW
-        calls.error = np.where(is_open, calls.code("no completion recorded"), calls.error)
-        if calls.meanings and not self.is_own:
-            words = calls.in_completions(fields["type"])
-            is_mapped = tree.where(words, calls.meanings.type_of) & (calls.outcome != OK)
-            calls.error = first_given(calls.error, np.where(is_mapped, words, NIL))
-
     def _completions(self) -> Calls:
         """Elle needs no calls. The transactions may then all have overlapped."""
         fields, has_steps = self.fields, self._has_steps()
@@ -413,81 +382,5 @@ class Layout:
         return calls
 
     def _calls(self, row: Numbers, end_row: Numbers, index: Numbers) -> Calls:
-        fields = self.fields
-        nothing = np.broadcast_to(NIL, len(row))
-        is_open = end_row == NO_ROW
-
-        def answered(codes: Numbers) -> Numbers:
-            return np.where(is_open, NIL, codes[end_row])
-
-        def in_either(role: str) -> Numbers:
-            if role not in fields:
-                return nothing
-            return first_given(answered(fields[role]), fields[role][row])
-
-        is_absent = np.isin(in_either("absent"), (TRUE, self.tree.codes.code("*")))
-        calls = Calls(
-            records=fields.records,
-            meanings=fields.meanings,
-            again=self._again,
-            is_home_made=fields.is_home_made,
-            row=row,
-            end_row=end_row,
-            index=index,
-            process=self.process[row],
-            f=self.f[row],
-            outcome=np.where(is_open, INFO, self.type[end_row]),
-            start=nothing,
-            end=nothing,
-            key=fields["key"][row],
-            end_key=nothing,
-            argument=fields["value"][row],
-            result=nothing,
-            beside=nothing,
-            error=answered(fields["error"]),
-            node=self.tree.changed(in_either("node"), _unchanged if self.is_own else _node_of),
-            position=no_positions(len(row)),
-            sent_version=fields["sent_version"][row] if "sent_version" in fields else nothing,
-            version=answered(fields["version"]) if "version" in fields else nothing,
-            condition=np.where(is_absent, 0, in_either("expected_version")),
-            token=in_either("token"),
-        )
-        for name, codes in fields.others.items():
-            is_request = fields.has_request and "." in name
-            if is_request or end_row is not row:
-                calls.requests[name] = codes[row]
-            if not is_request or end_row is not row:
-                calls.answers[name] = answered(codes)
-        if "expected" in fields or "new" in fields:
-            self._take_swaps(calls)
-        return calls
-
-    def _take_swaps(self, calls: Calls) -> None:
-        """A ``cas`` may have the fields ``expected`` and ``new``. So may a write."""
-        fields, tree = self.fields, self.tree
-        old, new, value = fields["expected"][calls.row], fields["new"][calls.row], calls.argument
-        is_cas = calls.of(lambda f: plain_function(f) in _CAS)
-        is_write = calls.of(lambda f: usual_name(f) in ("write", "cas")) & ~is_cas
-        calls.argument = np.where(is_cas, value, first_given(value, new))
-        # Go writes 0 or an empty text for a field that a write does not use.
-        expects = is_write & tree.where(old, bool)
-        if expects.any() and is_among(tree.frozen(old[expects]), tree.frozen(calls.argument)).all():
-            calls.f = np.where(expects, calls.code("cas"), calls.f)
-            calls.assume("write-as-cas", "a write with an expected value counts as a cas")
-            is_cas |= expects
-        if "expected" in fields:
-            swaps = is_cas & ((old != NIL) | (new != NIL) | (tree.sizes(value) != 2))
-            calls.argument[swaps] = tree.pairs(old[swaps], first_given(new, value)[swaps])
-            calls.requests[fields.names["expected"]] = np.where(
-                swaps | ~tree.where(old, bool), NIL, old
-            )
-        else:
-            swaps = is_cas & (new != NIL)
-            calls.argument[swaps] = tree.pairs(value[swaps], new[swaps])
-        if "new" in fields:
-            is_unused = ~swaps & (value != NIL) & tree.where(new, bool)
-            calls.requests[fields.names["new"]] = np.where(is_unused, new, NIL)
-
-
-def _node_of(data: object) -> str | None:
-    return data.removeprefix(":") if isinstance(data, str) else None
+        found = Found(row, end_row, index, self.process, self.f, self.type)
+        return assembled(self.fields, found, self._again)
