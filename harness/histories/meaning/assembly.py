@@ -30,7 +30,7 @@ class Found(NamedTuple):
 
     row: Numbers
     end_row: Numbers
-    index: Numbers
+    indexes: Numbers
     process: Numbers
     f: Numbers
     type: Numbers
@@ -58,7 +58,7 @@ def assembled(fields: Fields, found: Found, again: Again) -> Calls:
         is_home_made=fields.is_home_made,
         row=row,
         end_row=end_row,
-        index=found.index,
+        index=found.indexes,
         process=found.process[row],
         f=found.f[row],
         outcome=np.where(is_open, INFO, found.type[end_row]),
