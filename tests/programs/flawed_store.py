@@ -7,6 +7,7 @@ A write needs the leader and one follower. Followers pass reads on. The flaws:
 - refuses: a follower that has restarted refuses reads.
 - stuck: the last node confirms no write.
 - outside: the data is in the working folder, and the data folder has only a log.
+- encoded: the journal is in hexadecimal, and only the unsynced log shows the values.
 """
 
 import json
@@ -47,7 +48,8 @@ def serve(flaws, data, me, nodes):
     has_restarted, lock, writes = path.exists(), threading.Lock(), []
     for line in path.read_bytes().splitlines() if has_restarted and "forgets" not in flaws else ():
         with suppress(ValueError):
-            writes.append((0.0, *json.loads(line)))
+            text = bytes.fromhex(line.decode()) if "encoded" in flaws else line
+            writes.append((0.0, *json.loads(text)))
     journal, log = path.open("a"), Path(data, "log").open("a")  # noqa: SIM115
     os.fsync(os.open(path.parent, os.O_RDONLY))
 
@@ -65,13 +67,16 @@ def serve(flaws, data, me, nodes):
         if f == "read":
             shown = (write for write in writes[::-1] if write[0] <= time.monotonic() - value)
             return next((found for _, name, found in shown if name == key), None)
-        if not any(map(confirms, nodes[1:])):
+        if nodes[1:] and not any(map(confirms, nodes[1:])):
             raise OSError
         with lock:
-            print("\n", json.dumps([key, value]), file=journal, flush=True)
+            text = json.dumps([key, value])
+            print(
+                "\n", text.encode().hex() if "encoded" in flaws else text, file=journal, flush=True
+            )
             os.fsync(journal)
             writes.append((time.monotonic(), key, value))
-            print("wrote", key, file=log, flush=True)
+            print("wrote", key, value if "encoded" in flaws else "", file=log, flush=True)
         return None
 
     class Handler(socketserver.StreamRequestHandler):
