@@ -47,7 +47,7 @@ class MachineWatch:
             if (
                 now - since > TICK_NS + LATE_NS
                 or blocked - blocked_before > BLOCKED_SHARE * (now - since)
-                or _runnable_tasks() > TASKS_PER_CORE * (os.cpu_count() or 1)
+                or crowding() > 1
             ):
                 self._periods.append(Overload(since, now))
                 journal.publish(self._periods[-1])
@@ -69,6 +69,11 @@ def blocked_ns() -> int:
     """How long tasks have waited for the disk or for memory. 0 if the kernel does not count it."""
     totals = (_word(f"/proc/pressure/{it}", 4).removeprefix("total=") for it in ("io", "memory"))
     return 1000 * sum(map(int, totals))
+
+
+def crowding() -> float:
+    """The number of tasks that want a processor now, as a share of that of an overload."""
+    return _runnable_tasks() / (TASKS_PER_CORE * (os.cpu_count() or 1))
 
 
 def _runnable_tasks() -> int:

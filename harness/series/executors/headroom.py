@@ -3,6 +3,9 @@
 The whole load of the machine is charged to the runs whose clients are at work. So set-ups, checks
 and other programs all make the estimate more careful. Walks wait for their conditions, so they
 need less care: one more starts while the machine is not full, unless it would slow the others much.
+
+A walk on lean servers mostly waits, so other programs that fill the processors need not slow it.
+Beside them, one more starts as long as our processes get a processor soon after they wake up.
 """
 
 from __future__ import annotations
@@ -17,7 +20,8 @@ from pathlib import Path
 
 from harness.agent.memory import own_groups
 from harness.core.util.children import family
-from harness.engine.liveness.overload import blocked_ns
+from harness.engine.liveness.overload import blocked_ns, crowding
+from harness.series.executors.delays import Delays
 
 PROCESSORS, BLOCKED, MEMORY = 0.95, 0.6, 0.6
 """The targets: the busy share of the processors, the share of the time in which tasks wait for the
@@ -35,6 +39,13 @@ OVERBOOKING = 1.2
 
 Walks work in bursts and wait in between. If all of them had to fit, much of the time would be idle.
 """
+DELAY_S, CROWDING = 0.003, 0.75
+"""The targets for punctual runs: the mean wait for a processor, and a share of the number of
+waiting tasks at which a run reports an overload."""
+LEAN_CORES = 1 / 3
+"""Runs that need more would become slower on a full machine, even if they woke up in time."""
+MOST_LATENESS = 4.0
+"""A higher or unknown lateness counts as this, so that the averages recover."""
 BACK_OFF = 0.75
 """Each run that has lost its verdict in an overload multiplies the targets by this factor.
 
@@ -49,15 +60,20 @@ class Usage:
     Attributes:
         used_s: for each resource, a counter that grows by 1 per second at the resource's target.
         own_s: the same for the processor time of this process and its descendants.
+        limited_s: ``used_s`` without the machine's processors, which can be shared.
+        lateness: how late these processes have been since the last reading. The target is 1.
     """
 
     at_s: float
     used_s: Sequence[float]
     free_bytes: float
     own_s: float = 0.0
+    limited_s: Sequence[float] = ()
+    lateness: float = inf
+    cores: int = 1
 
 
-def usage(root: Path = Path("/")) -> Usage | None:
+def usage(root: Path = Path("/"), delays: Delays | None = None) -> Usage | None:
     """Reads the counters. None on a system without Linux's ``/proc``."""
     try:
         rows = _table(root / "proc/stat")
@@ -80,8 +96,18 @@ def usage(root: Path = Path("/")) -> Usage | None:
             with suppress(OSError, ValueError, KeyError):
                 most = int((group / limit).read_text())
                 free.append(most - int(_table(group / "memory.stat")[used][0]))
-    used_s = [blocked_ns() / 1e9 / BLOCKED, *(seconds / PROCESSORS for seconds in busy_s)]
-    return Usage(now, used_s, min(free), _own_processor_s() / len(cores) / PROCESSORS)
+    machine_s, *quotas_s = (seconds / PROCESSORS for seconds in busy_s)
+    limited_s = [blocked_ns() / 1e9 / BLOCKED, *quotas_s]
+    pids = [*family(os.getpid())]
+    return Usage(
+        now,
+        [machine_s, *limited_s],
+        min(free),
+        own_s=_processor_s(pids) / len(cores) / PROCESSORS,
+        limited_s=limited_s,
+        lateness=max(delays.mean_s(pids) / DELAY_S, crowding() / CROWDING) if delays else inf,
+        cores=len(cores),
+    )
 
 
 @dataclass(slots=True)
@@ -90,23 +116,28 @@ class RecentUsage:
 
     _last: Usage | None = None
     _due_s: float = -inf
+    _delays: Delays = field(default_factory=Delays)
 
     def __call__(self) -> Usage | None:
         if time.monotonic() >= self._due_s:
             began_s = time.thread_time()
-            self._last = usage()
+            self._last = usage(delays=self._delays)
             pause_s = (time.thread_time() - began_s) / MEASURING_SHARE
             self._due_s = time.monotonic() + min(pause_s, LONGEST_S)
         return self._last
 
 
-def _own_processor_s() -> float:
+def _processor_s(pids: Sequence[int]) -> float:
     ticks = 0
-    for pid in family(os.getpid()):
+    for pid in pids:
         with suppress(OSError):  # The four fields include children that have ended.
             fields = Path(f"/proc/{pid}/stat").read_bytes().rpartition(b")")[2].split()
             ticks += sum(map(int, fields[11:15]))
     return ticks / os.sysconf("SC_CLK_TCK")
+
+
+def _most_growth(before: Sequence[float], after: Sequence[float]) -> float:
+    return max((new - old for old, new in zip(before, after, strict=False)), default=0.0)
 
 
 def _table(path: Path) -> dict[str, list[str]]:
@@ -150,6 +181,8 @@ class Headroom:
     _last: Usage | None = field(init=False)
     _recent: _Averages = field(default_factory=lambda: _Averages(SMOOTHING_S))
     _longer: _Averages = field(default_factory=lambda: _Averages(PAUSES_S))
+    _shared: _Averages = field(default_factory=lambda: _Averages(PAUSES_S))
+    """Their load has the lateness of the runs in place of the processor time of other programs."""
     _memory: float = 0.0
     """The used memory, as a share of its target."""
     _target: float = 1.0
@@ -157,25 +190,32 @@ class Headroom:
     def __post_init__(self) -> None:
         self._first = self._last = self.measure()
 
-    def runs_that_fit(self, loading: int, *, has_pauses: bool = False) -> int:
+    def runs_that_fit(
+        self, loading: int, *, has_pauses: bool = False, sees_servers: bool = False
+    ) -> int:
         """How many runs may take place, if the clients of ``loading`` runs have begun.
 
         The number grows step by step, because each step shows the cost of runs only after a while.
-        With ``has_pauses``, a few idle seconds are no reason for another run.
+        With ``has_pauses``, a few idle seconds are no reason for another run. ``sees_servers``
+        means that the servers descend from this process, and so differ from other programs.
         """
         first, last, now = self._first, self._last, self.measure()
         if not (first and last and now):
             return 1
         if (passed_s := now.at_s - last.at_s) >= SHORTEST_S:
-            used_s = max(new - old for new, old in zip(now.used_s, last.used_s, strict=False))
+            used_s = _most_growth(last.used_s, now.used_s)
             self._memory = (1 - now.free_bytes / max(1, first.free_bytes)) / MEMORY
             self._last, own = now, max(0.0, now.own_s - last.own_s) / passed_s
             for averages in (self._recent, self._longer):
                 averages.add(max(used_s / passed_s, self._memory), own, loading, passed_s)
+            limited = _most_growth(last.limited_s, now.limited_s) / passed_s
+            lateness = min(now.lateness, MOST_LATENESS)
+            self._shared.add(max(limited, self._memory, own, lateness), own, loading, passed_s)
         fitting = min(self._recent.fitting(self._target), 2 * self._recent.runs + 1)
         if has_pauses:
             fitting = min(fitting, self._longer.fitting(self._target))
-            if self._has_room_for_walk(loading):
+            can_share = sees_servers and self._can_share(loading + 1, now.cores)
+            if can_share or self._has_room_for_walk(loading):
                 fitting = max(fitting, loading + 1)
         return max(1, int(fitting))
 
@@ -187,6 +227,12 @@ class Headroom:
             and self._longer.load_with(loading + 1) <= OVERBOOKING * self._target
             and self._memory * (loading + 1) <= self._target * loading
         )
+
+    def _can_share(self, runs: int, cores: int) -> bool:
+        """Whether this number of runs would be punctual beside other programs."""
+        is_lean = self._shared.own * cores <= LEAN_CORES * self._shared.runs
+        has_memory = self._memory * runs <= self._target * (runs - 1)
+        return is_lean and has_memory and runs <= self._shared.fitting(self._target) < inf
 
     def learn(self, *, overloaded: bool) -> None:
         """Lowers the targets after an overload. Runs without one slowly restore them."""

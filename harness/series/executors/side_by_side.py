@@ -112,7 +112,10 @@ class SideBySide:
         running = self._running().values()
         has_pauses = any(mode_of(run.spec).has_pauses for run in running)
         loading = sum(run.has_load for run in running)
-        fitting = self.headroom.runs_that_fit(loading, has_pauses=has_pauses)
+        sees_servers = all(run.spec.runtime == "netns" for run in running)
+        fitting = self.headroom.runs_that_fit(
+            loading, has_pauses=has_pauses, sees_servers=sees_servers
+        )
         return len(running) < (self.jobs or min(fitting, MOST_PER_CORE * cores())) and all(
             run.spec.runtime == VM
             or (_system(run.spec) in self._started and not self._needs_machine(run))

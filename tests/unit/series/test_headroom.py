@@ -1,11 +1,13 @@
 """Tests the number of runs at a time, on a model of a machine."""
 
 import os
+from math import inf
 
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from harness.series.executors.delays import Delays
 from harness.series.executors.headroom import OVERBOOKING, PROCESSORS, Headroom, Usage, usage
 
 
@@ -79,6 +81,54 @@ def test_walks_never_overbook_the_memory_and_an_overload_ends_the_overbooking():
     assert walks_over_time(0.27, overloads=1)[-1] == 3
     assert walks_over_time(0.05, memory=0.25)[-1] == 2
     assert walks_over_time(0.05, memory=0.45)[-1] == 1
+
+
+def runs_on_a_full_machine(lateness, cost=0.05, quota=0.0, memory=0.0, **kinds):
+    """Each run adds ``lateness``, and takes these shares of three resources."""
+    now, run_s, runs = 0.0, 0.0, 1
+
+    def measure():
+        free = 1e9 * (1 - memory * runs * bool(now))
+        return Usage(now, [now / PROCESSORS], free, cost * run_s, [quota * run_s], lateness * runs)
+
+    headroom = Headroom(measure)
+    kinds = {"has_pauses": True, "sees_servers": True} | kinds
+    for _ in range(2000):
+        now += 0.25
+        run_s += 0.25 * runs
+        runs = max(runs, headroom.runs_that_fit(runs, **kinds))
+    return runs
+
+
+@pytest.mark.parametrize(
+    ("machine", "runs"),
+    [
+        ({"lateness": 0.15}, 6),
+        ({"lateness": 0.6}, 1),
+        ({"lateness": inf}, 1),
+        ({"lateness": 0.01, "cost": 0.3}, 3),
+        ({"lateness": 0.01, "cost": 0.4}, 1),
+        ({"lateness": 0.01, "sees_servers": False}, 1),
+        ({"lateness": 0.01, "quota": 0.22}, 4),
+        ({"lateness": 0.01, "memory": 0.25}, 2),
+        ({"lateness": 0.01, "has_pauses": False}, 1),
+    ],
+)
+def test_walks_share_a_full_machine_while_they_are_punctual(machine, runs):
+    assert runs_on_a_full_machine(**machine) == runs
+
+
+def test_the_mean_delay_counts_each_wait_once(tmp_path):
+    def mean_s(*totals):
+        for pid, waited_s, turns in totals:
+            (tmp_path / str(pid)).mkdir(exist_ok=True)
+            (tmp_path / f"{pid}/schedstat").write_text(f"77 {waited_s * 10**9} {turns}\n")
+        return delays.mean_s([99, *(pid for pid, _, _ in totals)])
+
+    delays = Delays(tmp_path)
+    assert mean_s((1, 10, 2), (2, 2, 2)) == 3
+    assert mean_s((1, 11, 3), (3, 3, 1)) == 2
+    assert mean_s((1, 11, 3)) == inf
 
 
 def test_other_programs_memory_and_overloads_take_room():
