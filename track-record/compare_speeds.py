@@ -40,13 +40,17 @@ def main() -> None:
     parser.add_argument("--porcupine", type=program, required=True, metavar="COMMAND")
     parser.add_argument("--porcupine-version", default="not recorded", help="For the result file.")
     parser.add_argument("--seed", type=int, nargs="+", required=True, help="Draws the shapes.")
+    parser.add_argument("--size", type=int, nargs="+", default=SIZES, help="Operations.")
     parser.add_argument("--limit", type=float, default=10, help="Seconds for one history.")
     given = parser.parse_args()
-    options = f"--limit {given.limit:g} --seed {' '.join(map(str, given.seed))} --porcupine COMMAND"
+    sizes, seeds = (" ".join(map(str, numbers)) for numbers in (given.size, given.seed))
+    options = f"--limit {given.limit:g} --size {sizes} --seed {seeds} --porcupine COMMAND"
     begun = measurement.begin(__file__, options)
     begun = replace(begun, command=f"PYTHONPATH=. {begun.command}")
     names = [name for name, family in FAMILIES.items() if family.model in PEERS[PORCUPINE].models]
-    samples = [Sample(name, seed, size) for size, seed, name in product(SIZES, given.seed, names)]
+    samples = [
+        Sample(name, seed, size) for size, seed, name in product(given.size, given.seed, names)
+    ]
     rows, cases = [], []
     print(table.head([PORCUPINE]))
     with TemporaryDirectory() as scratch:
