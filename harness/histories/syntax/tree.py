@@ -16,6 +16,8 @@ from harness.columns.arrays import (
     Flags,
     Numbers,
     distinct_of,
+    first_of_each,
+    grouped,
     inverse,
     members,
     numbers,
@@ -213,6 +215,11 @@ class Tree:
         if kind == FLOAT:
             return [*map(freeze, self.bits(codes).view(np.float64).tolist())]
         sizes, items = self.items(codes)
+        if kind == LIST and (sizes == 2).all():  # Polls repeat the pairs of other polls.
+            groups, count = grouped(items[::2], items[1::2])
+            firsts = 2 * first_of_each(groups, count)
+            pairs = zip(self.values(items[firsts]), self.values(items[firsts + 1]), strict=True)
+            return np.fromiter(pairs, object, count)[groups].tolist()  # type: ignore[no-any-return]
         flat: Iterable[Any]
         if kind == MAP:
             sizes, names = sizes // 2, self.changed(items[::2], _as_name)
