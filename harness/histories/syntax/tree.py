@@ -90,13 +90,13 @@ class Tree:
 
     def encode(self, values: Sequence[Any]) -> Numbers:
         """The codes of decoded JSON."""
+        if len(present := {*map(type, values)}) == 1:
+            return self._encode_all(present.pop(), values)
         types = bytes(map(_TYPE_NUMBERS.__getitem__, map(type, values)))
-        if types and types.count(types[0]) == len(types):
-            return self._encode_all(_TYPES[types[0]], values)
         found = np.full(len(values), NIL)
         objects = np.fromiter(values, object, len(values))
         for number, kind in enumerate(_TYPES):
-            if number in types and kind is not type(None):
+            if kind in present and kind is not type(None):
                 places = np.flatnonzero(np.frombuffer(types, np.uint8) == number)
                 found[places] = self._encode_all(kind, objects[places].tolist())
         return found
