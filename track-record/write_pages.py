@@ -279,12 +279,18 @@ def headline() -> Iterator[str]:
     )
 
 
+def sizes_of(cases: Sequence[Case]) -> str:
+    """The numbers of operations, which are the third parts of the names of the cases."""
+    return " and ".join(dict.fromkeys(case.name.split(" · ")[2] for case in cases))
+
+
 def speed_headline() -> Iterator[str]:
     if cases := cases_of("speeds"):
         yield (
             f"Beside Porcupine, this checker is {speed_summary(cases)}. "
             f"The median covers only the {total(cases, BOTH)} kinds that both checkers decided. "
-            "It is for the verdict without an explanation, on histories that we had not seen. "
+            "It is for the verdict of `harness.check`, on histories of "
+            f"{sizes_of(cases)} operations that we had not seen. "
             "We tuned on others from the same generator."
         )
     else:

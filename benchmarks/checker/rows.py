@@ -68,7 +68,7 @@ class Row:
     def name(self) -> str:
         sample = self.sample
         if isinstance(sample, Recording):
-            return f"{Path(*sample.path.parts[-2:])} · {_VARIANTS.get(self.expected, 'undecided')}"
+            return f"{sample.path} · {_VARIANTS.get(self.expected, 'undecided')}"
         return f"{sample.name} · seed {sample.seed} · {sample.size:,} · {_VARIANTS[self.expected]}"
 
     def errors(self) -> list[str]:

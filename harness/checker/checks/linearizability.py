@@ -182,7 +182,7 @@ def check(
         bare = _result(history, model, judged, (time.perf_counter() - began) * 1e3, budget)
         wanted = _Wanted(promise, levels, orders, losses)
         return _completed(bare, judged, history, model, replace(limits, until=until), wanted)
-    # Whoever passes a function expects that it is called now.
+    # A caller that passes a function expects that it is called now.
     at_once = explain and (on_violation is not None or losses is not None)
     budget = Budget(limits)
     operations = history.operations
