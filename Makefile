@@ -118,6 +118,7 @@ ONE_ETCD := --target etcd --nodes 1 --runtime netns
 BENCHMARKS := 'checker --family unique --size 1000000 --limit 60' \
     'checker --family list-append --size 100000 --limit 60' \
     'checker --family cas --size 1000000 --limit 60' \
+    'checker --family unique cas rw-register --size 1000000 --limit 120 --format json --seed 211' \
     'logs 1000000' 'watch 1000000' 'budget --target etcd' walk 'walk suite' \
     crash_states 'crash_states $(ONE_ETCD)' cluster_states copies calls \
     'shapers --seconds 1 --rounds 3' threads 'threads $(ONE_ETCD)' 'simulation --runs 1' 'vm 1' \
