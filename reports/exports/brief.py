@@ -171,7 +171,7 @@ class Brief:
             return ""
         words = f"The runs with a verdict went through {joined(tuple(parts), 'and')}."
         if runs and is_cluster and not elections:
-            words += " Elections were not counted, because no node said that it leads."
+            words += " Elections were not counted, because these runs saw no leader."
         return words
 
     @property
