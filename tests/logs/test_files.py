@@ -105,6 +105,20 @@ def test_verdicts(calls: list[str], code: int, kind: str | None, tmp_path: Path)
 
 
 @pytest.mark.parametrize(
+    ("records", "code"),
+    [
+        pytest.param('[1 "10"] [3 "30"] [5 "50"]', 0, id="numbers as texts"),
+        pytest.param("[0 77] [1 10] [3 30] [5 50]", 3, id="an old record"),
+    ],
+)
+def test_spellings_and_old_records_are_no_violations(
+    records: str, code: int, tmp_path: Path
+) -> None:
+    calls = [*SENT, f"1 ok poll [[:poll]] | [[:poll {{7 [{records}]}}]]"]
+    assert harness("check", write(tmp_path, calls), cwd=tmp_path).returncode == code
+
+
+@pytest.mark.parametrize(
     "call",
     [
         "1 ok poll [[:poll]] | [[:poll {7 [1 2]}]]",

@@ -258,7 +258,8 @@ def _judge_stream(recorded: Recorded, check: Callable[[Recorded], Judged]) -> Ju
     if judged.outcome is not RunOutcome.BROKEN:
         return judged
     # The guesses take as long as the check, and explain only values that no call had written.
-    if judged.record.results[0].figures.keys() & {UNSENT_RECORD, PHANTOM.id}:
+    kinds = {anomaly.kind for anomaly in judged.record.results[0].anomalies}
+    if kinds & {UNSENT_RECORD, PHANTOM.id}:
         if (plain := for_model(recorded, "streams")).assumptions != recorded.assumptions:
             judged = check(recorded := plain)
     elif judged.model == logs.LOG:  # In a watch, another violation may hide old data.
