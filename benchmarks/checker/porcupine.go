@@ -23,7 +23,7 @@ import (
 
 const (
 	runs, enoughS = 5, 1.0  // as in measure.py
-	memoryBytes   = 2 << 30 // as for the harness. The verdict is unknown if the process needs more.
+	memoryBytes   = 4 << 30 // The verdict is unknown if the process needs more.
 	none          = -1      // the value null
 )
 
