@@ -193,7 +193,7 @@ class ChurnFault:
         return await until(done, wait_s, POLL_S)
 
     async def _next_leader(self, context: FaultContext) -> str | None:
-        """The leader. A real one that was cut off may claim its old term for seconds."""
+        """The leader. One that was cut off may claim its old term for seconds."""
         if not (context.seen.sets_pace and context.led):
             return await context.leader(ASK_S)
         leader = await context.leading(ASK_S)

@@ -172,7 +172,7 @@ class TroubleFault(ShortageFault):
         return int(getattr(await disks_of(context).counts(node), self.counter))
 
     async def end(self, context: FaultContext) -> Proof:
-        """Also restarts real servers that survived an error, because their memory hides a loss."""
+        """Also restarts servers that survived an error, because their memory hides a loss."""
         try:
             if self.how not in ONLY_SLOWER and context.seen.sets_pace:
                 hit = await in_state(context, filter(self.counts.get, self.counts), "running")

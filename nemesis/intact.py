@@ -54,7 +54,7 @@ async def ask_non_voters(context: FaultContext) -> frozenset[str]:
 
 
 def unrepaired(context: FaultContext) -> frozenset[str]:
-    """The real nodes whose disk may have damage, which their servers can notice at any time."""
+    """The nodes whose disk may have damage, which their servers can notice at any time."""
     return _all(context, MAY_EXIT_LATER) if context.seen.sets_pace else frozenset()
 
 

@@ -73,7 +73,8 @@ class Observations:
     Attributes:
         operations: the operations that have ended, in the order of their ends.
         now: returns the time since the start of the load, in nanoseconds.
-        sets_pace: whether faults wait for what they observe, instead of for fixed times.
+        sets_pace: whether faults wait for what they observe of a load, instead of for fixed times.
+        repeats_exactly: whether the seed decides the whole run, as in a simulation.
         read_back: ``read_back(nodes, keys)`` lets additional clients read this number of the last
             changed keys at each of the nodes. It does not wait.
         failovers_s: how long each observed failover took.
@@ -99,6 +100,7 @@ class Observations:
     operations: Sequence[Operation] = ()
     now: Callable[[], int] = int
     sets_pace: bool = False
+    repeats_exactly: bool = field(default=False, kw_only=True)
     read_back: Callable[[Collection[str], int], None] = lambda *_: None
     failovers_s: list[float] = field(default_factory=list)
     election_s: float = 0.0

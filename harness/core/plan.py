@@ -615,8 +615,6 @@ class Plan:
         added_syncs: the disks make these syncs, to simulate the fix of known defects. A search of
             all crash states runs without them, but tries them on each failure.
         patience: a server that still runs gets this many times ``--recovery-timeout``.
-        repeats_requests: whether an operator's request that has failed is repeated at the end.
-            A simulation of an earlier version would not repeat exactly with this.
     """
 
     spec: RunSpec
@@ -636,7 +634,6 @@ class Plan:
     lasting: Lasting = field(default=Lasting(), kw_only=True, repr=False)
     added_syncs: tuple[str, ...] = field(default=(), kw_only=True, repr=False)
     patience: int = field(default=1, kw_only=True, repr=False)
-    repeats_requests: bool = field(default=False, kw_only=True, repr=False)
     promises: Promises = field(default=Promises(), kw_only=True, repr=False)
 
     def __post_init__(self) -> None:

@@ -132,8 +132,8 @@ class NemesisTraits(_Traits):
     """Whether its faults lose unsynced data. A suite ends them for a system that never syncs."""
     sees_all_services = False
     """Whether its faults get the whole cluster, and obey :attr:`FaultContext.aim` themselves."""
-    needs_probes = False
-    """Whether its faults make their own writes and reads even in a simulation."""
+    deletes_keys = False
+    """Whether its faults may write nil, which clients then get as a delete."""
     takes: Mapping[str, FaultValue] = {}
     """The values that users can give its faults, by name. Every nemesis also takes ``for``."""
 

@@ -24,7 +24,6 @@ from harness.runs.triage.steps import STORED, triage
 from harness.runs.versions import changed
 from harness.store import digest
 from harness.store.accepted import accepted_for
-from harness.store.digest import comparable_digest
 
 
 @dataclass(frozen=True, slots=True)
@@ -151,7 +150,7 @@ class _OfCrash(Replay):
 
 
 class _Simulated(Replay):
-    """Repeats a simulation byte for byte."""
+    """Repeats a simulation, byte for byte if the versions are the same."""
 
     is_exact = True
 
@@ -167,7 +166,7 @@ def _verdicts(then: RunRecord, now: RunRecord) -> str:
 
 def _same_bytes(then: RunRecord, now: RunRecord, plan: Plan) -> Replayed:
     code = now.ending.command_exit_code
-    before = comparable_digest(then.folder)
+    before = digest(then.folder)
     if before == now.digest:
         return Replayed(now, True, (f"The run repeated exactly. Digest: {before}.",), code)
     first = divergence(plan, then.history, now.history, exact=True)
@@ -178,7 +177,10 @@ def _same_bytes(then: RunRecord, now: RunRecord, plan: Plan) -> Replayed:
     if then.ending.word in ("interrupted", "environment", "internal"):
         why.append(f"The original run ended early ({outcome(then.ending.word)}).")
     elif others := changed(then.plan.versions if then.plan else {}):
-        why.append(f"The two runs used different versions: {'; '.join(others)}.")
+        why.append(
+            f"The two runs used different versions: {'; '.join(others)}. So the simulation may go "
+            "another way, and a pass does not show that a violation is gone."
+        )
     elif then.digest and then.digest != digest(then.folder):
         why.append("The files of the original run were changed after it had been checked.")
     else:

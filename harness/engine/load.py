@@ -11,7 +11,7 @@ from typing import Protocol
 from harness.core.cluster import Cluster
 from harness.core.operations import function
 from harness.core.run import Noticed
-from harness.core.traits import NemesisTraits, WorkloadTraits
+from harness.core.traits import WorkloadTraits
 from harness.core.transactions import TXN
 from harness.core.util.tasks import task_group
 from harness.core.verdict import FRESH_READS
@@ -21,7 +21,7 @@ from harness.engine.clients.queues import Queues
 from harness.engine.clients.routes import Route
 from harness.engine.clients.scripts import Scripted
 from harness.engine.clients.worker import Pace, Pacing, ReadAfterWrite, Worker
-from harness.engine.faults.extra_calls import ExtraCalls, Probes
+from harness.engine.faults.extra_calls import NO_CALLS, Probes
 from harness.engine.faults.first_reads import FirstReads
 from harness.engine.faults.injection import Injector
 from harness.engine.faults.requested_faults import RequestedFaults
@@ -62,12 +62,10 @@ async def run_load(
         pace = workload
     # A script already contains the calls that faults asked for.
     is_scripted = isinstance(workload, Scripted)
-    asks = any(NemesisTraits.of(nemesis).needs_probes for nemesis in run.nemeses.values())
-    probes = (run.style.probes or asks) and not is_scripted
     pairs = None
     transacts = TXN in workload.functions
     reads_back = any(function(f).read_by in workload.functions for f in workload.functions)
-    if probes and (spec.txn_reads if transacts else reads_back):
+    if not is_scripted and (spec.txn_reads if transacts else reads_back):
         pairs = ReadAfterWrite(own=spec.promise not in FRESH_READS)
     load = Load(injector, pace, asyncio.Event(), cluster)
     injector.end_load = load.end
@@ -87,19 +85,18 @@ async def run_load(
             timeout_s=spec.operation_timeout_s,
             stride=len(nodes),
             pairs=pairs,
-            route=Route(node, run.plan.called_nodes) if run.style.routes else None,
+            route=None if run.has_exact_script else Route(node, run.plan.called_nodes),
             only_reads=(lambda _: False) if is_scripted else injector.only_reads,
             is_avoided=injector.is_avoided,
-            queues=queues if run.style.routes and not is_scripted else None,
+            queues=None if is_scripted else queues,
             filling_s=0 if is_scripted else spec.filling_s,
         )
         for thread, node in enumerate(nodes)
     ]
     async with AsyncExitStack() as stack, task_group() as group:
-        extra = ExtraCalls(() if is_scripted else workers)
-        if probes:
-            first_reads = FirstReads(workers[0], group) if run.style.probes else None
-            extra = Probes(workers, group, injector.records, stack, first_reads)
+        extra = NO_CALLS
+        if not is_scripted:
+            extra = Probes(workers, group, injector.records, stack, FirstReads(workers[0], group))
         faults = injector.run(run.plan.schedule, spec, extra, repair, adapts=run.plan.adapts)
         tasks = [group.create_task(faults, name="nemesis")]
         for worker in workers:
@@ -125,8 +122,7 @@ async def _stop_on_finding(watch: Watch, run: PreparedRun, load: Load) -> None:
     """Stops the clients and the faults after a violation, once the requested faults are tried."""
     injector = load.injector
     requested = RequestedFaults(run.plan, injector.records, injector.wholes)
-    may_stop = requested.had_begun if run.style.awaits_faults else lambda _: True
-    if not (await watch.until_stop(injector.journal, may_stop)).stopped:
+    if not (await watch.until_stop(injector.journal, requested.had_begun)).stopped:
         await requested.await_ends()
         injector.journal.note("The load ends, because each requested fault has happened.")
     load.end()

@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from dataclasses import replace
 from functools import partial
+from typing import TypeVar
 
 from harness.analysis.keys import Keys
 from harness.analysis.kinds import kinds
@@ -24,6 +25,7 @@ from harness.core.protocols import (
 from harness.core.service_events import Damage, Measured, Recovery
 from harness.core.simulation import ReportsExits
 from harness.core.units import SECOND
+from harness.core.util.clock import is_real_time
 from harness.core.util.reference_counts import MAY_EXIT_LATER, NO_SAMPLES
 from harness.engine.clients.fresh_clients import FreshClients
 from harness.engine.clients.queues import Queues
@@ -47,6 +49,8 @@ from harness.engine.liveness.repairs import Repairs, recovered_after_repairs, re
 from harness.engine.liveness.requests import repeat_request
 from harness.engine.load import Watch, run_load
 from harness.engine.set_up import SetUp
+
+T = TypeVar("T")
 
 SAMPLE_PERIOD_S = 0.5
 LOADING_NS = 3 * SECOND
@@ -74,7 +78,7 @@ class Phases:
         async with self._during_load:
             await self._during_load.enter_async_context(self._delays.in_force(journal))
             self._injector = injector = self._new_injector()
-            self._exits = Exits(injector, run.style.exact)
+            self._exits = Exits(injector, exact=isinstance(self._cluster.processes, ReportsExits))
             repairs = await repairs_of(self._exits, run.known_failures, run.plan.spec)
             model, addresses = run.workload.model, self._cluster.addresses
             journal.begin_load(model, run.checkers, ready.settings, ready.new_plan, addresses)
@@ -95,8 +99,9 @@ class Phases:
             delays.target,
             run.nemeses,
             self._journal,
-            run.style.paced,
-            self._faults,
+            paced=True,
+            repeats_exactly=run.simulated,
+            records=self._faults,
             visits=run.visits,
             is_delayed=bool(delay_doubt(run.plan) or run.plan.lasting.client_trip_ms),
             patience=run.plan.patience,
@@ -106,7 +111,7 @@ class Phases:
     def _observers(self, repairs: Repairs | None) -> list[asyncio.Task[None]]:
         run, cluster, injector = self._run, self._cluster, self._injector
         work = {"sampler": _sample(cluster, self._delays.target, injector)}
-        if run.style.real_time:
+        if is_real_time():
             work["machine"] = self._machine.run(self._journal)
         if not run.plan.spec.is_remote:
             self._exits.has_lacked_memory = self._machine.has_lacked_memory
@@ -122,10 +127,9 @@ class Phases:
         injector, publish = self._injector, self._journal.publish
         for repair in repairs.made if repairs else ():
             publish(repair)
-        damaged = injector.claims.of(MAY_EXIT_LATER).by_fault if injector.paced else {}
-        for fault, nodes in damaged.items():
+        for fault, nodes in injector.claims.of(MAY_EXIT_LATER).by_fault.items():
             publish(Damage(fault, injector.started[fault.partition(".")[0]], tuple(sorted(nodes))))
-        if self._run.style.real_time:
+        if is_real_time():
             publish(self._fresh.evidence.signs())
 
     async def load(self, watch: Watch | None) -> None:
@@ -165,7 +169,7 @@ class Phases:
         """Whether final reads can show anything."""
         if not all(record.undone for record in self._faults.values()):
             return False  # A node may still be cut off, and lack data that is not lost.
-        if not (recovery.error and self._run.style.checks_service) or recovery.obstacle:
+        if not recovery.error or recovery.obstacle:
             return True
         clients = self._fresh.evidence
         if clients.obstacle and clients.look_stuck() and not recovery.gone:
@@ -175,7 +179,7 @@ class Phases:
     async def read(self, recovery: Recovery) -> None:
         """Makes the final reads."""
         is_stuck = bool(recovery.error) and not recovery.obstacle
-        if self._was_stopped and self._run.style.probes:
+        if self._was_stopped:
             downs = (span for fault in self._faults.values() for span in fault.spans(Effect.DOWN))
             due_ns = max((span.end_ns + LOADING_NS for span in downs if span.end_ns), default=0)
             await asyncio.sleep(max(0, due_ns - self._journal.now()) / SECOND)
@@ -187,28 +191,25 @@ class Phases:
         if recovery.error:
             return
         prober = Prober(self._fresh, self._injector, run.workload, plan, recovery, self._queues)
-        if run.style.checks_service:
-            for service in await run.style.compute(services, operations):
-                if not await prober.are_served(service):
-                    return
-            keys = partial(Keys, operations, has_large_values=plan.spec.dataset == LARGE)
-            if not await KeyWrites(prober, await run.style.compute(keys)).are_served():
+        for service in await _compute(partial(services, operations)):
+            if not await prober.are_served(service):
                 return
+        keys = partial(Keys, operations, has_large_values=plan.spec.dataset == LARGE)
+        if not await KeyWrites(prober, await _compute(keys)).are_served():
+            return
         if not plan.longest_recovery_s:
             return  # Without time for a recovery, nothing more is owed.
-        if run.style.checks_service:
-            called = await run.style.compute(kinds, operations, [*self._faults.values()])
-            if not await KindProbes(prober, called).are_served():
-                return
-        if plan.repeats_requests:
-            for request in self._injector.requests.values():
-                if request.has_failed_since:
-                    await repeat_request(prober, request, prober.calls(Service(WRITE, operations)))
+        called = await _compute(partial(kinds, operations, [*self._faults.values()]))
+        if not await KindProbes(prober, called).are_served():
+            return
+        for request in self._injector.requests.values():
+            if request.has_failed_since:
+                await repeat_request(prober, request, prober.calls(Service(WRITE, operations)))
 
     async def measure_folders(self, recovery: Recovery) -> None:
         """Looks whether the faults of the disks have reached the data."""
         spec = self._run.plan.spec
-        if not self._run.style.real_time:
+        if not is_real_time():
             return
         if result := await data_reach(self._injector, spec, recovery.since_ns):
             self._journal.publish(Measured(result))
@@ -222,6 +223,11 @@ class Phases:
     def require_no_shortage(self) -> None:
         """Raises EnvironmentFailure if a server has ended for lack of memory or space."""
         self._exits.require_no_shortage()
+
+
+async def _compute(work: Callable[[], T]) -> T:
+    """Does work that may take seconds. In real time, agents get their heartbeats meanwhile."""
+    return await asyncio.to_thread(work) if is_real_time() else work()
 
 
 async def _cancel_all(tasks: Sequence[asyncio.Task[None]]) -> None:

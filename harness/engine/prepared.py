@@ -22,10 +22,12 @@ from harness.core.run import RunRecord
 from harness.core.simulation import OwnsEventLoop
 from harness.core.traits import WorkloadTraits
 from harness.engine.clients.fresh_clients import StartClients
+from harness.engine.clients.scripts import Scripted
 from harness.engine.clients.worker import Pacing
 from harness.engine.faults.injection import Injector
 from harness.engine.liveness.repairs import KnownFailures
-from harness.engine.style import REAL, SIMULATED, Style
+
+USUAL_STOP_S = 2.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -49,7 +51,7 @@ class PreparedRun:
     """A plan with the runtime, target, workload and nemeses that it names.
 
     It can be run only once, because the workload keeps its state. ``on_load`` is called before the
-    first call and the first fault. ``own_style`` replaces the runtime's usual style.
+    first call and the first fault.
     """
 
     plan: Plan
@@ -58,9 +60,12 @@ class PreparedRun:
     workload: Workload
     nemeses: Mapping[str, Nemesis]
     on_load: Callable[[Load], None] | None = None
-    own_style: Style | None = None
     rehearsed: Sequence[Sequence[Operation]] = ()
     """The rehearsal of an earlier run, which replaces that of this run."""
+    stop_s: float = field(default=USUAL_STOP_S, kw_only=True)
+    """How long a server may take to stop at the end, before it is killed."""
+    checks_live: bool = field(default=True, kw_only=True)
+    """Whether a check during the load can end the load at a violation."""
     when_ready: Callable[[], PreparedRun] | None = field(default=None, kw_only=True)
     """Returns the run that takes over the started servers. So seeds can share a set-up."""
     on_start: Callable[[float], None] | None = field(default=None, kw_only=True)
@@ -82,17 +87,17 @@ class PreparedRun:
         return self.plan.checkers or self.workload.checkers
 
     @property
-    def style(self) -> Style:
-        """How the engine conducts the run."""
-        return self.own_style or (SIMULATED if self.simulated else REAL)
-
-    @property
     def simulated(self) -> bool:
         """Whether the run is simulated.
 
         A simulated run uses only this process, and always has the same result.
         """
         return isinstance(self.runtime, OwnsEventLoop)
+
+    @property
+    def has_exact_script(self) -> bool:
+        """Whether a simulation repeats a script, which already has each retry at its node."""
+        return self.simulated and isinstance(self.workload, Scripted)
 
     def client(self, cluster: Cluster, node: str, process: int) -> Client:
         """A client with which process ``process`` calls ``node``."""

@@ -28,9 +28,8 @@ from harness.engine.journal import Journal
 from harness.engine.liveness.process_watch import timing_logs
 from harness.engine.load import Watch
 from harness.engine.phases import Phases
-from harness.engine.prepared import PreparedRun
+from harness.engine.prepared import USUAL_STOP_S, PreparedRun
 from harness.engine.set_up import SetUp, fresh_clients, provisioned, set_up, watching_clients
-from harness.engine.style import REAL
 
 LOCAL_LOGS = ("netns", "docker", "maelstrom")
 """The runtimes whose servers write to files on this machine. Other logs arrive too late."""
@@ -105,7 +104,7 @@ async def run_phases(
             if recording.origin_ns is not None:
                 recording.duration_ns, recording.unused_disks = journal.now(), phases.unused_disks
                 journal.phase("tear-down")
-                await stop_servers(fresh.cluster, run.target, run.style.stop_s)
+                await stop_servers(fresh.cluster, run.target, run.stop_s)
         phases.require_no_shortage()
     return recording
 
@@ -142,7 +141,7 @@ async def _started(
             journal.publish(Measured(result))
 
 
-async def stop_servers(cluster: Cluster, target: Target, limit_s: float = REAL.stop_s) -> None:
+async def stop_servers(cluster: Cluster, target: Target, limit_s: float = USUAL_STOP_S) -> None:
     """Stops the harness's own servers with SIGTERM, so that their logs and traces are complete."""
 
     async def stop(node: str) -> None:

@@ -33,6 +33,7 @@ from harness.core.protocols import (
 from harness.core.results.settings import Settings
 from harness.core.traits import ClusterTraits, NemesisTraits
 from harness.core.units import SECOND
+from harness.core.util.clock import is_real_time
 from harness.core.util.tasks import shielded, task_group
 from harness.engine.clients.client_evidence import ClientEvidence
 from harness.engine.clients.fresh_clients import Clients, FreshClients
@@ -86,7 +87,7 @@ async def set_up(run: PreparedRun, cluster: Cluster, journal: Journal) -> SetUp:
         await target.check_client(cluster)
     single_client = run.rehearsal(cluster)
     rehearsal = await single_client.run() if single_client else run.rehearsed
-    settings = await ask_settings(target, cluster, simulated=not run.style.real_time)
+    settings = await ask_settings(target, cluster)
     if run.when_ready is not None:
         run = run.when_ready()
     planned, run = run.plan, with_time_to_recover(run, start_s, journal.note)
@@ -262,7 +263,7 @@ async def _fail_if_server_exits(cluster: Cluster, note: Callable[[str], None]) -
 @asynccontextmanager
 async def watching_clients(run: PreparedRun, journal: Journal) -> AsyncIterator[None]:
     """Watches the drivers. If the cluster is never ready, they may be the reason."""
-    if not (run.style.real_time and run.fresh_clients()):
+    if not (is_real_time() and run.fresh_clients()):
         yield
         return
     with (watch := ClientWatch(run.plan.spec.operation_timeout_s)).watching():
@@ -281,6 +282,6 @@ def fresh_clients(run: PreparedRun, cluster: Cluster, journal: Journal) -> Fresh
     async def await_ready(cluster: Cluster, limit_s: float) -> None:
         await run.target.await_ready(cluster, limit_s)  # Fresh clients replace this method.
 
-    start_clients = run.fresh_clients() if run.style.real_time else None
+    start_clients = run.fresh_clients() if is_real_time() else None
     evidence = ClientEvidence(journal, run.plan.spec.operation_timeout_s, ClientWatch.current())
     return FreshClients(cluster, Clients(run.client, await_ready), evidence, start_clients)

@@ -11,13 +11,14 @@ from typing import Any
 from harness.core.cluster import Cluster
 from harness.core.results.settings import ADVICE, LIMIT_S, Settings, has_settings
 from harness.core.traits import TargetTraits
+from harness.core.util.clock import is_real_time
 
 POLL_S = 0.005
 CLEAN_UP_S = 1.5
 """How long a question that took too long may take to close its client."""
 
 
-async def ask_settings(target: Any, cluster: Cluster, *, simulated: bool) -> Settings:
+async def ask_settings(target: Any, cluster: Cluster) -> Settings:
     """The settings of the target, followed by those of its client."""
     found = Settings(advice=ADVICE.format("target"))
 
@@ -27,7 +28,7 @@ async def ask_settings(target: Any, cluster: Cluster, *, simulated: bool) -> Set
     if has_settings(target) and inspect.iscoroutinefunction(target.settings):
         found |= await _in_task(own)
     elif has_settings(target):
-        found |= await _in_thread(target.settings, simulated=simulated)
+        found |= await _in_thread(target.settings)
     if ask := TargetTraits.of(target).client_settings:
         found |= await _in_task(lambda: ask(cluster))
     return found
@@ -53,7 +54,7 @@ async def _in_task(ask: Callable[[], Awaitable[Settings]]) -> Settings:
     return _too_slow()
 
 
-async def _in_thread(ask: Callable[[], object], *, simulated: bool) -> Settings:
+async def _in_thread(ask: Callable[[], object]) -> Settings:
     """Calls an ordinary method in a daemon thread, because it may never return.
 
     A simulation waits without its event loop. So the call takes no simulated time, and does not
@@ -69,7 +70,7 @@ async def _in_thread(ask: Callable[[], object], *, simulated: bool) -> Settings:
 
     thread = threading.Thread(target=guarded, name="settings", daemon=True)
     thread.start()
-    if simulated:
+    if not is_real_time():
         thread.join(LIMIT_S)
     else:
         clock = asyncio.get_running_loop().time

@@ -278,7 +278,7 @@ class Job:
     def make(self, run: PreparedRun, out: Path, deadline: Deadline) -> RunRecord:
         """Makes a run that is not simulated."""
         if not isinstance(run.target, HasTrace):
-            run = replace(run, own_style=replace(run.style, stop_s=STOP_S))
+            run = replace(run, stop_s=STOP_S)
         return run_quietly(run, out, deadline.observe, stop=deadline)
 
     def complete(self, _record: RunRecord, tried: RunSummary) -> RunSummary:

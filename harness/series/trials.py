@@ -176,9 +176,8 @@ class _TrialJob(Job):
         try:
             run = going_on(prepare_again(parse(file.read_bytes(), Plan, file.name)), self.accepted)
             if not run.simulated:  # The live check of a short run costs more than it saves.
-                stop_s = run.style.stop_s if isinstance(run.target, HasTrace) else STOP_S
-                style = replace(run.style, checks_live=False, stop_s=stop_s)
-                run = replace(run, own_style=style, on_load=deadline.on_load)
+                stop_s = run.stop_s if isinstance(run.target, HasTrace) else STOP_S
+                run = replace(run, checks_live=False, stop_s=stop_s, on_load=deadline.on_load)
             record = run_quietly(run, file.with_suffix(""), deadline.observe, stop=deadline)
         except Exception as raised:
             return without_run(spec, raised)

@@ -30,7 +30,7 @@ def digest(folder: Path) -> str:
     The hash covers the history, the faults, the status samples, and the nodes' traces and clock
     readings. A missing file counts as an empty one. The hash equals the digest in the run's
     verdict, unless the files have changed. A simulated run has the same hash when you replay it on
-    any machine.
+    any machine with the same versions.
 
     Raises:
         OSError: a file cannot be read.
@@ -40,19 +40,11 @@ def digest(folder: Path) -> str:
         stored = load_judgement(folder)
         if stored and stored.digest and stored.digest == _hash(folder, every_byte=True):
             return stored.digest
-    return comparable_digest(folder)
-
-
-def comparable_digest(folder: Path) -> str:
-    """The digest that this version gives a run, whichever version stored it.
-
-    Sentences about faults are left out. So are their effects and the messages in traces, because
-    earlier versions wrote none.
-    """
     return _hash(folder, every_byte=False)
 
 
 def _hash(folder: Path, *, every_byte: bool) -> str:
+    """Usually leaves out sentences, effects and messages, as the stored digests of runs do."""
     files = {name: folder / name for name in (HISTORY, FAULTS, SAMPLES)}
     files |= {f"trace/{node}": path for node, path in find_traces(folder).items()}
     files |= {f"clock/{it.parent.name}": it for it in (folder / NODES).glob(f"*/{READINGS}")}

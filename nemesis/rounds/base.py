@@ -62,6 +62,7 @@ from harness.nemesis.rounds.pace import (
     LONGEST_S,
     REAL_LATENCY_MS,
     ask_s,
+    is_paced,
     patience_s,
     work_s,
     writes_again,
@@ -91,8 +92,7 @@ Late = Callable[[], bool]
 
 def is_disturbed(context: FaultContext) -> bool:
     """Whether another fault is active."""
-    # These references outlast their faults. Stored simulations count them, and must repeat.
-    past = (MAY_EXIT, MAY_EXIT_LATER, DAMAGED) if context.seen.sets_pace else ()
+    past = MAY_EXIT, MAY_EXIT_LATER, DAMAGED  # These references outlast their faults.
     return bool(context.claims.kinds(context.id) - {STEERING, *past})
 
 
@@ -263,7 +263,7 @@ class SteeringFault(RoundsFault):
         self.before = await context.cluster.network.shaped()
         loop, left_s = asyncio.get_running_loop(), context.left_s
         self._began = loop.time()
-        if context.seen.sets_pace:
+        if is_paced(context):
             self.latency_ms, self._work_s = max(self.latency_ms, REAL_LATENCY_MS), work_s(context)
             context = replace(context, left_s=lambda: min(left_s(), self._deadline - loop.time()))
         self.tasks.append(asyncio.create_task(self._rounds(context, leader)))
@@ -296,7 +296,7 @@ class SteeringFault(RoundsFault):
             self.counts["rounds"] += 1
             await self._release(context)
             await self.start(context, self.order)
-            if context.seen.sets_pace:
+            if is_paced(context):
                 await self.written(context, self.order)
             leader = None
             await asyncio.sleep(rng.uniform(0, 0.06))
@@ -337,7 +337,7 @@ class SteeringFault(RoundsFault):
     async def started(self, context: FaultContext) -> None:
         """Waits until restarted real servers listen, which can take longer than any election."""
         network, loop = context.cluster.network, asyncio.get_running_loop()
-        if not (self.starting and context.seen.sets_pace and isinstance(network, SeesConnections)):
+        if not (self.starting and is_paced(context) and isinstance(network, SeesConnections)):
             return
 
         async def silent() -> list[str]:
@@ -363,7 +363,7 @@ class SteeringFault(RoundsFault):
 
     async def served(self, context: FaultContext, leader: str, hops: float) -> None:
         """Waits until a new leader has served clients. That takes ``hops`` in the simulation."""
-        await (self.written(context, (leader,)) if context.seen.sets_pace else self.hops(hops))
+        await (self.written(context, (leader,)) if is_paced(context) else self.hops(hops))
 
     @contextmanager
     def only_reads(self, context: FaultContext) -> Iterator[None]:
@@ -424,7 +424,7 @@ class SteeringFault(RoundsFault):
         self._deadline = asyncio.get_running_loop().time() + limit_s
 
         async def has_reached_goal() -> bool:
-            return not (self.goal and context.seen.sets_pace) or self.counts[self.goal] > 0
+            return not (self.goal and is_paced(context)) or self.counts[self.goal] > 0
 
         await until(has_reached_goal, limit_s / 2)
         await self.finish()

@@ -43,6 +43,7 @@ from harness.nemesis.rounds.base import (
 )
 from harness.nemesis.rounds.pace import (
     ask_s,
+    is_paced,
     patience_s,
 )
 from harness.nemesis.selectors import majority
@@ -55,7 +56,7 @@ RIVAL_S = 0.5
 
 
 def _commit_s(context: FaultContext) -> float:
-    return patience_s(context) if context.seen.sets_pace else COMMIT_S
+    return patience_s(context) if is_paced(context) else COMMIT_S
 
 
 class RivalsFault(SteeringFault):
@@ -181,7 +182,7 @@ class RivalsFault(SteeringFault):
     ) -> None:
         """Asks the leader for one or two changes, without waiting for their commit."""
         remove, round_trip_s = membership_of(context).remove_member, self.latency_ms / 400
-        for node in away[: 2 if context.seen.sets_pace else rng.randint(1, 2)]:
+        for node in away[: 2 if is_paced(context) else rng.randint(1, 2)]:
             with suppress(*REFUSED):
                 await remove(context.cluster, node, round_trip_s)
             self.counts["requests"] += 1
@@ -203,7 +204,7 @@ class RivalsFault(SteeringFault):
     async def end(self, context: FaultContext) -> Proof:
         """Releases all links, restarts killed servers, and makes all nodes voters again."""
         try:
-            if self.changed and context.seen.sets_pace:
+            if self.changed and is_paced(context):
                 # A restarted server that is no member knows no leader, and so seems not to serve.
                 await self.stop_rounds(context)
                 await self.start(context, self.order)

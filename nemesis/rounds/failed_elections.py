@@ -18,6 +18,7 @@ from harness.nemesis.rounds.base import (
 )
 from harness.nemesis.rounds.pace import (
     ELECTION_S,
+    is_paced,
     patience_s,
     writes_again,
 )
@@ -47,7 +48,7 @@ class StalemateFault(SteeringFault):
             statuses = await _statuses(context, nodes[:quorum])
             return any(it.role == "leader" and it.term > leader.term for it in statuses)
 
-        done = writes_again(context, nodes[:quorum]) if context.seen.sets_pace else has_leader
+        done = writes_again(context, nodes[:quorum]) if is_paced(context) else has_leader
         self.counts["elections"] += await self.require(context, nodes[quorum:], done)
         await self.hops(rng.uniform(0, 6))
 

@@ -30,6 +30,7 @@ from harness.nemesis.rounds.base import (
     logs_of,
     transfer,
 )
+from harness.nemesis.rounds.pace import is_paced
 
 RESUME_S = 7.0
 """How long a fault waits for the next write. The availability check allows less time."""
@@ -84,7 +85,7 @@ class HandoverFault(SteeringFault):
         async def resumed() -> bool:
             return await ends() > before
 
-        if context.seen.sets_pace or not isinstance(context.target, ReportsLogs):
+        if is_paced(context) or not isinstance(context.target, ReportsLogs):
             self.counts["resumed"] += await self.written(context, self.order)
         else:
             self.counts["resumed"] += await await_system(context, resumed, RESUME_S, 4 * POLL_S)

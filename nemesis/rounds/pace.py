@@ -27,9 +27,17 @@ REAL_LATENCY_MS = 12
 SLOWEST_WORK_S = 0.05
 
 
+def is_paced(context: FaultContext) -> bool:
+    """Whether a round waits for what it observes of the load.
+
+    Simulated links change in no time, so a round can aim at single messages. That finds more bugs.
+    """
+    return context.seen.sets_pace and not context.seen.repeats_exactly
+
+
 def ask_s(context: FaultContext) -> float:
     """The time limit for a status or an operator's request."""
-    return REAL_ASK_S if context.seen.sets_pace else ASK_S
+    return REAL_ASK_S if is_paced(context) else ASK_S
 
 
 def patience_s(context: FaultContext, simulated_s: float = ELECTION_S) -> float:
@@ -38,7 +46,7 @@ def patience_s(context: FaultContext, simulated_s: float = ELECTION_S) -> float:
     If no other fault has measured a failover, the rounds' own elections count.
     """
     seen, limit_s = context.seen, simulated_s
-    if seen.sets_pace:
+    if is_paced(context):
         usual_s = median(seen.failovers_s or [seen.election_s or LONGEST_S])
         limit_s = min(LONGEST_S, max(ELECTION_S, FAILOVERS * usual_s * seen.fails_over))
     return min(limit_s, context.left_s())

@@ -26,6 +26,7 @@ from harness.nemesis.network.shapes import around, between
 from harness.nemesis.rounds.base import Late, Steering, SteeringFault
 from harness.nemesis.rounds.pace import (
     ask_s,
+    is_paced,
 )
 
 SPEEDS = (0.0, 0.0, 0.1, 0.3)
@@ -99,7 +100,7 @@ class ShuffleFault(SteeringFault):
                     await self.hold(
                         context, [it for it in sorted(speeds) if rng.random() >= speeds[it]]
                     )
-                if context.seen.sets_pace and self.over:
+                if is_paced(context) and self.over:
                     break
                 heir = rng.choice((focus, rng.choice(self.order)))
                 await self._act(context, rng, rates, heir, victim)

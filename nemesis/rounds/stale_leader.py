@@ -20,6 +20,7 @@ from harness.nemesis.rounds.base import (
     successor,
     transfer,
 )
+from harness.nemesis.rounds.pace import is_paced
 from harness.nemesis.selectors import majority
 
 TRANSFER_S = 0.4
@@ -50,7 +51,7 @@ class UnawareFault(SteeringFault):
     achieved = "leaders that had not noticed their successor: {unaware}"
 
     async def round(self, context: FaultContext, rng: Random, leader: NodeStatus) -> None:
-        if rng.random() < 0.1 and not context.seen.sets_pace:  # Only availability judges this.
+        if rng.random() < 0.1 and not is_paced(context):  # Only availability judges this.
             if rng.random() < 0.5:
                 await self._fail_to_transfer(context, rng, leader)
             await self.hold(context, between(self.order, (leader.node,)))
@@ -63,7 +64,7 @@ class UnawareFault(SteeringFault):
         (heir, *voters), near = followers[:quorum], followers[quorum:]
         far, minority = (heir, *voters), (old, *near)
         unheard = between((*voters, *near) if fresh else (), (old,))
-        if isinstance(context.target, HasTransfer) and context.seen.sets_pace:
+        if isinstance(context.target, HasTransfer) and is_paced(context):
             # A real request is too slow to hold the heir's packets afterwards. So the leader must
             # know before that the heir has all entries.
             with self.only_reads(context):

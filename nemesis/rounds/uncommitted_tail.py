@@ -15,6 +15,7 @@ from harness.core.protocols import FaultContext, HasCompaction, NodeStatus, Vari
 from harness.nemesis.faults import until
 from harness.nemesis.network.shapes import between
 from harness.nemesis.rounds.base import POLL_S, Steering, SteeringFault, compact, follows
+from harness.nemesis.rounds.pace import is_paced
 
 HEARTBEAT_S = 0.15
 """How long a restarted follower may take to hear the commit index. The leader steps down soon."""
@@ -36,7 +37,7 @@ class BacklogFault(SteeringFault):
             await self.hops(2)
         for deliver in answers:  # The leader commits only the first writes.
             deliver()
-        if context.seen.sets_pace and isinstance(network := context.cluster.network, HoldsPackets):
+        if is_paced(context) and isinstance(network := context.cluster.network, HoldsPackets):
             for link in sorted(self.held):
                 await network.let_go(link, rng.randint(1, 4))
         if node != leader.node and rng.random() < 0.6:

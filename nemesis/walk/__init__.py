@@ -97,7 +97,7 @@ class Walk(Family):
     capability = "kill"
     least_nodes = 3
     injection = WalkFault
-    needs_probes = True
+    deletes_keys = True
     loses_unsynced = True
     variants: Mapping[str, Variant] = {
         "power": Variant("all steps, with power losses and disk errors", by_name=True),

@@ -160,7 +160,7 @@ class WalkFault:
         self._situations[step.situation(walker)] += 1
         began_ns, walker.episode, walker.owed = walker.now(), step.episode, {*step.owed}
         walker.context.seen.has_added |= ADD in step.owed
-        if self.steps is not None and walker.context.seen.sets_pace:
+        if self.steps is not None and not walker.context.seen.repeats_exactly:
             self._orders.append((number, tuple(walker.order)))
         async with walker.scene(number):
             taken = await step.take(walker) or step

@@ -160,7 +160,7 @@ def test_a_slower_system_gets_the_time_for_as_many_writes(run, monkeypatch, bugs
 
 def test_a_frequent_defect_does_not_raise_the_rate_of_a_rare_one(tmp_path):
     options = "--runtime=sim --nodes=3 --nemesis=partition:leader --time-limit=4 --keep-going"
-    options += " --rate=40 --seed=1 --bug=early-ack --bug=local-read-follower"
+    options += " --workload=set --rate=40 --seed=1 --bug=early-ack --bug=local-read-follower"
     harness("run", *options.split(), cwd=tmp_path)
     run = (tmp_path / "runs" / "latest").resolve()
     assert confirmed(run)["failed"] == 10

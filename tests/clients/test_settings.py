@@ -45,7 +45,7 @@ class AsyncStore(Store):
 def ask(target: Any) -> Settings:
     async def run() -> Settings:
         async with Unmanaged().provision(Provision("test", ("n1", "n2"), Path())) as cluster:
-            return await ask_settings(target, cluster, simulated=False)
+            return await ask_settings(target, cluster)
 
     return asyncio.run(run())
 
@@ -172,7 +172,7 @@ def test_the_settings_of_a_sql_database_are_those_of_its_primary():
 
     async def run():
         async with database(Server(read_only=True), primary, isolation="read-committed") as made:
-            return await ask_settings(*made, simulated=False)
+            return await ask_settings(*made)
 
     found = asyncio.run(run()).values
     assert (found["isolation"], found["server"]) == ("read-committed", "PostgreSQL 18.0")

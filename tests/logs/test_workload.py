@@ -115,7 +115,7 @@ def history(
         )
         await asyncio.gather(*(it.run(load_s) for it in workers))
         final = FinalReads(UNUSED, UNUSED, workload, journal, NODES, 1, make_client=make)
-        final.recovery_s, final.reuse = recovery_s, True
+        final.recovery_s = recovery_s
         await final.run()
         return History(sorted(journal.operations, key=lambda it: it.index))
 

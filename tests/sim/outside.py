@@ -1,8 +1,9 @@
 """Simulated runs in which the harness sees and can do only what it can on a user's real nodes."""
 
 from dataclasses import replace
+from unittest.mock import patch
 
-from harness.engine.style import Style
+from harness.engine.prepared import PreparedRun
 from harness.nemesis.majority import Unsynced
 from harness.nemesis.rounds import base, failed_transfer, lagging_follower, minimal_quorum, shuffle
 from harness.runs.execute import run_quietly
@@ -39,4 +40,5 @@ def run(out, **options):
     """Makes a run whose checks read only the history."""
     made = prepared(**options)
     plan = replace(made.plan, checkers=("append", "linearizable", "order-hints"))
-    return run_quietly(replace(made, plan=plan, own_style=Style(real_time=False)), out)
+    with patch.object(PreparedRun, "simulated", False):
+        return run_quietly(replace(made, plan=plan), out)

@@ -20,7 +20,6 @@ from harness.debug.shrink import shrink as search
 from harness.debug.shrink.smallest import Smallest
 from harness.debug.wanted import wanted_of
 from harness.engine.prepared import PreparedRun
-from harness.engine.style import Style
 from harness.runs.execute import run_quietly
 from harness.runs.plan.options import spec_from
 from harness.runs.plan.prepare import prepare, prepare_again
@@ -35,7 +34,6 @@ STALE = {"bug": "local-read-leader", "time_limit": 6, "keep_going": True}
 @pytest.fixture(scope="module", autouse=True)
 def real() -> Iterator[None]:
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(PreparedRun, "style", Style(real_time=False))
         patch.setattr(PreparedRun, "simulated", False)
         yield
 

@@ -75,11 +75,11 @@ def words(record: RunRecord) -> str:
             "read-before-applied",
             "reorder,slow",
             "append",
-            6,
+            15,
             ids.LAGGING_FOLLOWER,
             "await-read-index",
         ),
-        ("retry-applied-twice", "churn", "append", 1, ids.APPLIED_TWICE, "session"),
+        ("retry-applied-twice", "churn", "append", 2, ids.APPLIED_TWICE, "session"),
         (
             "fails-then-commits",
             "churn:message,transfer",
@@ -98,7 +98,7 @@ def test_the_cause_is_that_of_the_bug(
     assert (likely_cause(record).id, name in broken(record)) == (cause, True), words(record)
 
 
-@pytest.mark.parametrize(("workload", "seed"), [("append", 9), ("cas-register", 4)])
+@pytest.mark.parametrize(("workload", "seed"), [("append", 9), ("cas-register", 14)])
 def test_a_false_refusal_is_not_blamed_on_the_follower(
     workload: str, seed: int, tmp_path: Path
 ) -> None:
@@ -106,7 +106,7 @@ def test_a_false_refusal_is_not_blamed_on_the_follower(
     assert likely_cause(record).id == ids.APPLIED_TWICE and "duplicated" in broken(record)
 
 
-@pytest.mark.parametrize("seed", [2, 5])
+@pytest.mark.parametrize("seed", [5, 11])
 def test_a_copy_that_is_committed_after_the_wrong_result(seed: int, tmp_path: Path) -> None:
     record = failed(tmp_path, "forward-taken-twice", "shuffle", "cas-register", seed, "sessions=no")
     assert likely_cause(record).id == ids.APPLIED_TWICE, words(record)
@@ -123,7 +123,7 @@ def test_a_read_index_from_a_node_that_does_not_lead(
         step(self, sender, message)
 
     monkeypatch.setattr(Raft, "step", always_answer)
-    record = failed(tmp_path, "", "shuffle", "append", 3)
+    record = failed(tmp_path, "", "shuffle", "append", 8)
     assert "no-leader" in broken(record)
 
 

@@ -58,6 +58,6 @@ def test_a_hop_inside_a_change_of_the_members_must_serve_too(failed, tmp_path):
 
 def test_an_aim_that_the_failed_run_has_missed_too_is_not_required(tmp_path):
     steps = [hop(1, 2, limit_ms=1), *STEPS[1:]]
-    failed = walked(tmp_path, steps, bug="log-not-fsynced", **OPTIONS)
+    failed = walked(tmp_path, steps, bug="log-not-fsynced", failover="off", **OPTIONS)
     assert wanted_of(failed).course.misses == ((1, "the majority did not serve"),)
     assert again(failed, tmp_path, steps).shown is Shown.PASSED

@@ -94,7 +94,7 @@ def test_overlapping_faults_begin_after_the_failover(tmp_path):
 
 
 def test_a_node_stays_cut_off_while_the_others_restart_and_accept_writes(tmp_path):
-    plan = prepared(nemesis="partition:leader,kill:all", time_limit=8).plan
+    plan = prepared(nemesis="partition:leader,kill:all", time_limit=8, rate=30).plan
     cut, kill = plan.schedule[:2]
     schedule = cut, replace(kill, at_ns=cut.at_ns + SECOND // 2, duration_ns=SECOND // 2)
     record = run_quietly(prepare_again(replace(plan, schedule=schedule, adapts=True)), tmp_path)

@@ -57,7 +57,8 @@ def test_faults_wait_for_a_leader_only_during_the_load(
     monkeypatch.setattr("harness.nemesis.admin.transfer.leader_of", lambda _: None)
     record = run(tmp_path, *(step(f"X{it}", it, 0.5, kind, **params) for it in (1, 2, 3)))
     assert [(it.id, it.is_too_late, it.began_ns) for it in record.faults] == [("X1", True, None)]
-    assert record.duration_ns < 7 * SECOND
+    (final_reads,) = (phase for phase in record.phases if phase.name == "final reads")
+    assert final_reads.start < 7 * SECOND
     assert record.ending.exit_code is ExitCode.INADEQUATE
 
 

@@ -243,7 +243,7 @@ def test_the_three_interleavings_occur_inside_the_servers() -> None:
 
 
 def test_rare_file_operations_get_crashes_like_frequent_ones(tmp_path: Path) -> None:
-    record = run(replace(SPEC, nemeses=("crash",), time_limit_s=10, seed=2), tmp_path)
+    record = run(replace(SPEC, nemeses=("crash",), time_limit_s=10, seed=3), tmp_path)
     crashes: Counter[str] = Counter()
     for fault in record.faults:
         points = fault.took_effect.figures["points"]

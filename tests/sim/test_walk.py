@@ -476,6 +476,9 @@ def test_a_first_repair_has_a_tail_beyond_the_successors_snapshot(tmp_path, monk
     step, scene = next(pair for pair in scenes if pair[0].episode and getattr(pair[0], "tail", 0))
     (deposed,) = {*record.plan.nodes} - present(scene)
     calls = [call for call in record.history.operations if call.call.function.changes]
-    tail = [call for call in calls if call.node == deposed and call.start == scene.began_ns]
-    newer = [call for call in calls if scene.began_ns < call.start < scene.ended_ns]
+    cut_ns = min(
+        call.start for call in calls if call.node == deposed and call.start >= scene.began_ns
+    )
+    tail = [call for call in calls if call.node == deposed and call.start == cut_ns]
+    newer = [call for call in calls if cut_ns < call.start < scene.ended_ns]
     assert len(tail) == step.tail > len(newer) >= MANY_WRITES

@@ -24,7 +24,6 @@ from harness.debug.shrink.needed_faults import with_needed_faults
 from harness.debug.walk_plans import steps_in, with_steps
 from harness.debug.wanted import first_violation
 from harness.engine.prepared import PreparedRun
-from harness.engine.style import Style
 from harness.nemesis.walk.conditions import Conditions
 from harness.nemesis.walk.steps import Add, Heal, Step, Stop
 from harness.runs.execute import run_quietly
@@ -199,6 +198,5 @@ def as_on_real_nodes(
         plan = with_steps(plan, "WK1", steps)
         return prepare_again(replace(plan, spec=replace(plan.spec, seed=2, **changes)))
 
-    monkeypatch.setattr(PreparedRun, "style", Style(real_time=False))
     monkeypatch.setattr(PreparedRun, "simulated", False)
     monkeypatch.setattr(replay, "prepare_again", prepared)

@@ -409,7 +409,8 @@ def test_a_run_is_replayed(samples: Path) -> None:
         done = harness("replay", "--json", run, cwd=samples)
         answer = last_json(done)
         assert answer["verdict"] == record["ending"]["word"]
-        assert answer["same"], answer["why"]
+        assert done.returncode == record["ending"]["exit_code"]
+        assert answer["same"] or "may go another way" in answer["why"][1], answer["why"]
         now = load_run(samples / answer["run"]).plan
         assert now is not None
         kept = {name: record["plan"][name] for name in ("spec", "nodes", "schedule", "checkers")}

@@ -39,7 +39,7 @@ def service_results(evidence: Evidence) -> list[CheckResult]:
         CrashCheck.name: exits,
         LivenessCheck.name: has_recovery,
         RepairCheck.name: events_of(events, Repair),
-        OutageCheck.name: has_recovery and not plan.simulated,
+        OutageCheck.name: has_recovery,
         DetectorCheck.name: not plan.simulated,
         CopyCheck.name: copies and copies.writes and owes_copies(plan, copies),
     }

@@ -1,4 +1,4 @@
-"""The check ``outages``: real nodes must not stop serving for long unless a fault explains it."""
+"""The check ``outages``: a cluster must not stop serving for long unless a fault explains it."""
 
 from __future__ import annotations
 
@@ -50,7 +50,7 @@ NOTABLE_NS = SECOND
 
 
 class OutageCheck:
-    """Judges the outages of a load on real nodes."""
+    """Judges the outages of a load."""
 
     name = OUTAGES
     description = "Reads and writes never stop for longer than the limits."

@@ -46,3 +46,8 @@ def here() -> Timekeeper:
     """
     loop = running_loop()
     return loop if isinstance(loop, Timekeeper) else HOST
+
+
+def is_real_time() -> bool:
+    """Whether time passes while the calling code computes, unlike in a simulation."""
+    return here() is HOST

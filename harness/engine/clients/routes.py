@@ -1,4 +1,4 @@
-"""Chooses the node for each call of a client thread, in runs on real nodes.
+"""Chooses the node for each call of a client thread.
 
 Followers of many systems refuse all calls, or all changes. If threads stayed at such nodes, few
 calls would succeed. If they all stayed at the leader, a partition would leave one side without

@@ -37,23 +37,18 @@ def script_of(plan: Plan, history: History) -> Script:
 def _threads(plan: Plan, history: History) -> tuple[tuple[str, ...], dict[int, int]]:
     """The node of each thread of a script, and the thread of each operation by its index.
 
-    On real nodes, and for faults that ask for calls, a thread calls several nodes, and its calls
-    may overlap. A thread of a script has only one node and one sequence of calls. So one thread of
-    a run may become several.
+    A thread of a run calls several nodes, and its calls may overlap. A thread of a script has only
+    one node and one sequence of calls. So one thread of a run may become several.
     """
     clients, threads = [*plan.clients], dict[int, int]()
     own = defaultdict(list, {pair: [pair[0]] for pair in enumerate(clients)})
     free_ns: defaultdict[int, float] = defaultdict(float)
-    away = (
-        it.node != clients[it.process % len(clients)] for it in history.operations if not it.final
-    )
-    moves = plan.script is None and (not plan.simulated or any(away))
     for it in history.operations:
         if it.final:
             continue
         thread = it.process % len(plan.clients)
         node = (it.node or "").removesuffix(OR_PEER)
-        if moves and node in plan.nodes:
+        if plan.script is None and node in plan.nodes:
             some = own[thread, node]
             thread = next((one for one in some if free_ns[one] <= it.start), len(clients))
             if thread == len(clients):

@@ -37,7 +37,7 @@ FAILURE_PAUSE_S = 0.05
 otherwise flood the history with failures."""
 
 CONFLICTS = 8
-"""On real nodes, this number of calls may fail without a pause after a change has succeeded.
+"""This number of calls may fail without a pause after a change has succeeded.
 
 Such failures are usually conflicts, and many bugs need many conflicts.
 """
@@ -45,7 +45,7 @@ Such failures are usually conflicts, and many bugs need many conflicts.
 POLL_S = 0.01
 """How long a thread waits before it checks again whether clients may call its node.
 
-On real nodes, the pauses grow up to :data:`NAP_S`, because each check costs processor time.
+The pauses grow up to :data:`NAP_S`, because each check costs processor time.
 """
 
 NAP_S = 0.5
@@ -147,9 +147,6 @@ class ReadAfterWrite:
 
     If the system may return old data to other clients, the client that changed the key reads it
     itself. This shows whether clients read their own writes.
-
-    Simulated clients do not need this. Simulation is so fast that many more runs are possible, and
-    some of them find stale reads anyway.
     """
 
     def __init__(self, *, own: bool = False) -> None:
@@ -462,9 +459,7 @@ class Worker:
 
     async def _send(self, session: _Session, node: str, call: Call) -> Completion:
         client = self._client(session, node)
-        # Other timers could change the order of events in stored simulations.
-        limit = session.limit if self.route else None
-        done = await self._perform(client, session.process, node, call, limit)
+        done = await self._perform(client, session.process, node, call, session.limit)
         self.workload.ended(call, done)
         read_by = call.function.read_by
         if self.pairs and done.outcome is Outcome.OK and read_by in self.workload.functions:

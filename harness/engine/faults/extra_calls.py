@@ -24,16 +24,11 @@ RECENT = 500
 """How many of the last operations are searched for changed keys."""
 
 
-@dataclass(frozen=True, slots=True)
 class ExtraCalls:
-    """Makes only bursts, as a simulation needs. Without ``workers`` it makes no calls."""
-
-    workers: Sequence[Worker]
+    """Makes no calls, because there is no load, or its script already contains them."""
 
     def burst(self, node: str, clients: int, calls: int = 1) -> None:
         """See :attr:`FaultContext.burst`."""
-        if self.workers:
-            self.workers[0].burst(node, clients, calls)
 
     def write(self, node: str) -> None:
         """See :attr:`Observations.write`."""
@@ -61,22 +56,22 @@ class ExtraCalls:
         """Is called shortly before a fault is undone."""
 
 
-NO_CALLS = ExtraCalls(())
+NO_CALLS = ExtraCalls()
 
 
 @dataclass(frozen=True, slots=True)
 class Probes(ExtraCalls):
     """Starts additional clients in ``tasks``. They are processes of the first ``workers``."""
 
+    workers: Sequence[Worker]
     tasks: asyncio.TaskGroup
     records: Mapping[str, FaultRecord]
     stack: AsyncExitStack
     """Closes the clients that stay connected."""
-    first_reads: FirstReads | None = None
+    first_reads: FirstReads
 
     def server_starting(self, node: str, may_call: Callable[[], bool]) -> None:
-        if self.first_reads:
-            self.first_reads.starting(node, may_call)
+        self.first_reads.starting(node, may_call)
 
     def own_calls(self, entry: Callable[[str], str]) -> OwnCalls:
         return SteadyClients(self._writer(), self.tasks, self.stack, entry)

@@ -99,6 +99,7 @@ class Injector:
 
     Attributes:
         paced: see :attr:`Observations.sets_pace`.
+        repeats_exactly: see :attr:`Observations.repeats_exactly`.
         records: the record of each fault that has begun or failed, by the fault's id.
         wholes: the ids of the faults that have begun to inject parts.
         done: whether all faults are over.
@@ -118,6 +119,7 @@ class Injector:
     nemeses: Mapping[str, Nemesis]
     journal: Journal
     paced: bool = False
+    repeats_exactly: bool = field(default=False, kw_only=True)
     visits: Mapping[str, int] = field(default_factory=dict, kw_only=True)
     records: dict[str, FaultRecord] = field(default_factory=dict)
     wholes: set[str] = field(default_factory=set, init=False)
@@ -184,6 +186,7 @@ class Injector:
             journal.operations,
             journal.now,
             self.paced,
+            repeats_exactly=self.repeats_exactly,
             open=journal.open,
             read_back=lambda nodes, keys: extra.read_back(self._seen.called_for(nodes), keys),
             write=lambda node: extra.write(self._entry(node)),

@@ -11,7 +11,6 @@ from harness.core.transactions import TXN
 from harness.core.units import SECOND
 from harness.core.verdict import AT_LEAST_ONCE, EVENTUAL, FRESH_READS
 from harness.engine.clients.fresh_clients import FreshClients
-from harness.engine.clients.scripts import Scripted
 from harness.engine.final_reads.eventual_rules import QUIET
 from harness.engine.final_reads.reader import FinalReads
 from harness.engine.liveness.recovery import (
@@ -27,7 +26,7 @@ AGREE_S = 2.0
 
 async def read_all(run: PreparedRun, fresh: FreshClients, *, is_stuck: bool) -> None:
     """Makes the final reads. ``is_stuck`` means that the cluster has not recovered in time."""
-    plan, target, style = run.plan, run.target, run.style
+    plan, target = run.plan, run.target
     cluster, journal, since_ns = fresh.cluster, fresh.journal, fresh.journal.now()
     journal.phase("final reads")
     if plan.spec.promise == EVENTUAL:
@@ -37,8 +36,7 @@ async def read_all(run: PreparedRun, fresh: FreshClients, *, is_stuck: bool) -> 
     lags = weaker or TXN in run.workload.functions
     # Outdated lists are not recognised, so a loss at one node would look like a total one.
     is_thorough = lags or "append" in run.workload.functions or "dataset" in plan.spec.given
-    may_hurry = plan.spec.filling_s and style.reads_everywhere and not is_thorough
-    is_stuck &= style.real_time
+    may_hurry = plan.spec.filling_s and not is_thorough
     # A driver may need seconds for each call to a server that does not start.
     gone = await exited_nodes(cluster) if is_stuck else ()
     gave_up = await FinalReads(
@@ -48,17 +46,16 @@ async def read_all(run: PreparedRun, fresh: FreshClients, *, is_stuck: bool) -> 
         journal,
         [node for node in plan.called_nodes if node not in gone] or plan.called_nodes,
         plan.spec.operation_timeout_s,
-        exact=style.exact and isinstance(run.workload, Scripted),
-        everywhere=weaker or style.reads_everywhere,
+        exact=run.has_exact_script,
+        everywhere=True,
         hurry_ns=journal.now() + THOROUGH_S * SECOND if may_hurry else FOREVER,
         lag_s=plan.spec.recovery_timeout_s if lags else 0.0,
         agree_s=plan.spec.recovery_timeout_s if plan.spec.promise == EVENTUAL else AGREE_S,
-        settles=style.reads_everywhere,
+        settles=True,
         recovery_s=plan.longest_recovery_s,
         quiet_s=QUIET * plan.spec.recovery_timeout_s,
-        insist_s=plan.longest_recovery_s if style.checks_service else 0.0,
-        reuse=style.reads_everywhere,
-        at_once=style.reads_everywhere,
+        insist_s=plan.longest_recovery_s,
+        at_once=True,
         drains=plan.spec.promise == AT_LEAST_ONCE,
         make_client=run.client,
         is_stuck=is_stuck,

@@ -80,7 +80,6 @@ class FinalReads:
         recovery_s: how long a workload's ``catch_up`` or an application's eventual rules may wait.
         insist_s: for how long a key that no node has returned is asked again.
         quiet_s: the longest wait before eventual rules are confirmed.
-        reuse: whether one client makes all calls at a node. A real client may take long to start.
         at_once: whether the nodes get the same read at the same time. A read may take as long as
             a write, and a walk leaves many keys.
         drains: whether to dequeue until each queue is empty. The workload cannot count the
@@ -109,7 +108,6 @@ class FinalReads:
     recovery_s: float = 0.0
     insist_s: float = field(default=0.0, kw_only=True)
     quiet_s: float = field(default=inf, kw_only=True)
-    reuse: bool = False
     at_once: bool = field(default=False, kw_only=True)
     drains: bool = field(default=False, kw_only=True)
     make_client: MakeClient | None = None
@@ -122,6 +120,7 @@ class FinalReads:
     _processes: Iterator[int] = field(default_factory=lambda: count(FIRST_FINAL))
     _owners: dict[str, int] = field(default_factory=dict)
     _clients: dict[str, Client] = field(default_factory=dict)
+    """One client makes all calls at a node, because a client may take long to start."""
     _calls: dict[Value, Value] = field(default_factory=dict)
     _unanswered: list[str] = field(default_factory=list)
     """The nodes of the calls since the last answer."""
@@ -311,7 +310,7 @@ class FinalReads:
         client = self._client(process, node)
         client = WithCalls(client, self._calls) if call.function.eventual else client
         done = await perform(self.journal, client, process, node, call, self.timeout_s)
-        if done.outcome is Outcome.INFO or not self.reuse:
+        if done.outcome is Outcome.INFO:
             await self._clients.pop(node).close()
         self.workload.ended(call, done)
         if call.f == TAKING and is_answer(done.outcome, done.error):

@@ -40,7 +40,7 @@ async def recover(
         await supervised.await_restarts()
     began_ns = journal.now()
     not_back = {node for record in records for node in record.not_back}
-    was_dead = injector.paced and not supervised and await _is_dead(cluster, not_back)
+    was_dead = not supervised and await _is_dead(cluster, not_back)
     try:
         await _start_again(cluster, {*exited, *not_back})
         await injector.undo_rest()
@@ -182,12 +182,12 @@ async def _with_dead_servers(failed: Recovery, exits: Exits) -> Recovery:
     """Starts the servers that do not run, the one that failed first before the others."""
     injector = exits.injector
     cluster, now = injector.cluster, injector.journal.now
-    # A real server that may refuse damaged data must not hide one that has no such reason.
-    damaged = injector.claims.of(MAY_EXIT_LATER).of_others("") if injector.paced else ()
+    # A server that may refuse damaged data must not hide one that has no such reason.
+    damaged = injector.claims.of(MAY_EXIT_LATER).of_others("")
     # A service may only fail because of one for which it waits.
     waiting = {node for one in injector.aiming.spec.services if one.after for node in one.nodes}
     limit_s = min(failed.limit_s, injector.aiming.spec.recovery_timeout_s)
-    start_s = watch_s(limit_s) if injector.paced else RESTART_S
+    start_s = watch_s(limit_s)
     suspects = sorted(cluster.nodes, key=exits.failing_since_ns)
     for node in sorted(suspects, key=lambda node: (node in waiting, node in damaged)):
         if not await _is_gone(cluster, node):

@@ -365,7 +365,6 @@ class Steps:
                 settles=True,
                 recovery_s=spec.recovery_timeout_s if self.is_patient else self.wait_s,
                 quiet_s=0,  # Each of thousands of crash states would have to wait.
-                reuse=True,
                 drains=spec.promise == AT_LEAST_ONCE,
                 make_client=self.servers.run.client,
                 is_stuck=True,

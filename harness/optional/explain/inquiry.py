@@ -36,7 +36,7 @@ from harness.runs.triage.steps import triage
 from harness.runtime.sim import SimCluster
 from harness.runtime.sim.tap import Tap
 from harness.store.codec import to_json
-from harness.store.digest import comparable_digest
+from harness.store.digest import digest
 from harness.store.layout import EXPLANATION
 
 MOMENTS = 20
@@ -183,7 +183,7 @@ def _watch(run: PreparedRun, record: RunRecord, anomaly: Anomaly) -> Timeline:
 
     with TemporaryDirectory(prefix="harness-") as scratch:
         again = run_quietly(replace(run, on_load=on_load), Path(scratch), checkers=())
-    if completed(again).digest != comparable_digest(record.folder):
+    if completed(again).digest != digest(record.folder):
         raise UsageError(
             f"The run does not repeat exactly. `{folder_command('replay', record.folder)}` says "
             "why, and makes a new run that you can explain."

@@ -31,7 +31,6 @@ from harness.core.units import SECOND
 from harness.core.util.tasks import task_group
 from harness.engine import PreparedRun, Recording, run_phases
 from harness.engine.prepared import Load
-from harness.engine.style import REAL
 from harness.engine.variation import generators, vary
 from harness.optional.vm import init, node_command
 from harness.optional.vm.exported.runtime import ExportedRuntime
@@ -111,8 +110,8 @@ class Guest:
         self._folder = RunFolder(FOLDER, self._folder.meta)  # The set-up begins now.
         self._folder.save_plan(plan, WorkloadTraits.of(run.workload).defines)
         # A slow shutdown is expensive here, and only a trace must be complete.
-        style = REAL if isinstance(run.target, HasTrace) else replace(REAL, stop_s=0.1)
-        return replace(run, when_ready=self._with_load, own_style=style)
+        stop_s = run.stop_s if isinstance(run.target, HasTrace) else 0.1
+        return replace(run, when_ready=self._with_load, stop_s=stop_s)
 
     def _of_nodes(self, *names: str) -> list[str]:
         return [f"{layout.NODES}/{node}/{name}" for node in self._plan.nodes for name in names]

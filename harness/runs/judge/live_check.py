@@ -7,8 +7,7 @@ A simulated run has its live check in the process of the harness. It cannot dela
 because virtual time does not pass during a search.
 
 A violation stops the run. If it comes before one of the requested faults, the run continues until
-each has happened, so that a stale read cannot hide a loss. Simulated and emulated runs stop at
-once.
+each has happened, so that a stale read cannot hide a loss. Emulated runs stop at once.
 """
 
 from __future__ import annotations
@@ -42,7 +41,7 @@ def live_checker(run: PreparedRun, history: Path) -> Watch | None:
     """The live check of a run that is in the current event loop. None if its workload has none."""
     model, keep_going = judged_live(run.workload, run.checkers), run.plan.spec.keep_going
     model = model or _application_file(run)
-    if model is None or not run.style.checks_live:
+    if model is None or not run.checks_live:
         return None
     if isinstance(asyncio.get_running_loop(), Timekeeper):
         return InlineLiveChecker(model, keep_going, isolation_level(run.checkers))

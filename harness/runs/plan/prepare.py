@@ -136,8 +136,8 @@ class SystemRun(PreparedRun):
 
         traits = WorkloadTraits.of(workload_kind(spec))
         if spec.dataset != LARGE or not traits.has_payloads:
-            asks = any(NemesisTraits.of(one).needs_probes for one in self.nemeses.values())
-            may_delete = asks and traits.overwrite
+            deletes = any(NemesisTraits.of(one).deletes_keys for one in self.nemeses.values())
+            may_delete = deletes and traits.overwrite
             return (lambda *where: LargeValues(wrapped(*where), None)) if may_delete else wrapped
         # A client program names its type of values only after its start.
         return lambda *where: LargeValues(wrapped(*where), _payloads(spec, self.target))
@@ -238,7 +238,8 @@ def without_marks(run: PreparedRun, refusal: str) -> SystemRun:
         again,
         on_start=run.on_start,
         on_load=run.on_load,
-        own_style=run.own_style,
+        stop_s=run.stop_s,
+        checks_live=run.checks_live,
         visits=run.visits,
     )
 
@@ -307,7 +308,6 @@ def _plan(
         simulated=system.simulated,
         searches_crashes=searches,
         patience=spec.patience,
-        repeats_requests=True,
         promises=promises_of(system, spec),
     )
     every = {**make_nemeses(spec.lasting), **nemeses}

@@ -148,7 +148,6 @@ class CheckedCalls:
             lag_s=spec.recovery_timeout_s if may_lag else 0,
             agree_s=spec.recovery_timeout_s if spec.promise == EVENTUAL else 0,
             recovery_s=spec.recovery_timeout_s,
-            reuse=True,
             drains=spec.promise == AT_LEAST_ONCE,
             make_client=self._make_client,
         ).run()

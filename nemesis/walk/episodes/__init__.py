@@ -94,7 +94,7 @@ class Episodes:
         """
         walker, tally, learnt = self.walker, self.walker.tally, self.walker.learnt
         count, took, failover = (f"{name} on {len(walker.order)} nodes" for name in _OF_OPENINGS)
-        if learnt[count] and walker.context.seen.sets_pace:
+        if learnt[count] and not walker.context.seen.repeats_exactly:
             walker.spared.update(walker.order)
             tally.failover_ns = learnt[failover] * MILLISECOND // learnt[count]
             return learnt[took] * MILLISECOND // learnt[count]

@@ -118,7 +118,7 @@ class Hop(Step, frozen=True, kw_only=True, tag="hop"):
 
     async def take(self, walker: Walker) -> Self | None:
         await _Hopping(self, walker).run()
-        if not walker.context.seen.sets_pace:  # A simulation repeats its elections anyway.
+        if walker.context.seen.repeats_exactly:  # It repeats its elections anyway.
             return None
         is_led = walker.leader in walker.nodes_at(self.nodes)
         return self.but(winner=walker.order.index(walker.leader) if is_led else None)

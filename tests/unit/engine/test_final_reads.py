@@ -154,7 +154,7 @@ def test_only_reads_go_to_all_nodes_at_once(monkeypatch, f, overlapping):
 
 def test_a_client_is_replaced_only_after_an_unknown_outcome() -> None:
     target = Nodes(lambda _: OK, of=lambda node, call: {"n1": OK, "n2": REFUSED}.get(node, SILENT))
-    asked(target, each(4), everywhere=True, reuse=True)
+    asked(target, each(4), everywhere=True)
     assert Counter(node for node, *_ in target.clients) == {"n1": 1, "n2": 1, "n3": 4}
     assert all(client.closed == 1 for *_, client in target.clients)
 
