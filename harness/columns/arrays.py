@@ -43,25 +43,26 @@ def spread(sizes: Numbers) -> tuple[Numbers, Numbers]:
 
 def ranked(items: Numbers) -> tuple[Numbers, int]:
     """Numbers the different items from 0, in ascending order. Also returns how many there are."""
-    if not len(items):
-        return items, 0
-    low, high = int(items.min()), int(items.max())
-    if high - low > _DENSE * len(items):
-        distinct, ranks = np.unique(items, return_inverse=True)
-        return ranks, len(distinct)
-    places = items - low
-    present = np.zeros(high - low + 1, np.bool_)
-    present[places] = True
-    counted = np.cumsum(present, dtype=np.int32)  # This table is the peak of a check's memory.
-    return np.subtract(counted[places], 1, dtype=np.int64), int(counted[-1])
+    distinct, ranks = distinct_of(items)
+    return ranks, len(distinct)
 
 
 def distinct_of(items: Numbers) -> tuple[Numbers, Numbers]:
     """The different items in ascending order, and the place of each item among them."""
-    ranks, count = ranked(items)
-    distinct = np.empty(count, np.int64)
-    distinct[ranks] = items
-    return distinct, ranks
+    low, high = (int(items.min()), int(items.max())) if len(items) else (0, 0)
+    if low == high:
+        return items[:1].astype(np.int64), np.zeros(len(items), np.int64)
+    if high - low > _DENSE * len(items):
+        distinct, ranks = np.unique(items, return_inverse=True)
+        return distinct.astype(np.int64, copy=False), ranks
+    places = np.subtract(items, low, dtype=np.int64)
+    present = np.zeros(high - low + 1, np.bool_)
+    present[places] = True
+    distinct = np.flatnonzero(present)
+    table = np.empty(len(present), np.int32)  # This table is the peak of a check's memory.
+    table[distinct] = np.arange(len(distinct))
+    places[:] = table.take(places)
+    return distinct + low, places
 
 
 def grouped(first: Numbers, *others: Numbers) -> tuple[Numbers, int]:

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterable, Sequence, Sized
 from contextlib import suppress
-from itertools import count, repeat
+from itertools import count, filterfalse
 from typing import cast
 
 from harness.columns.arrays import Flags, Numbers, numbers
@@ -105,15 +105,14 @@ class Codes:
 
     def encode_texts(self, texts: Sequence[str]) -> Numbers:
         """Like :meth:`encode`, but faster for texts."""
-        found = numbers(map(self._known.get, texts, repeat(ABSENT)), len(texts))
-        places = np.flatnonzero(found == ABSENT)
-        unknown = [*map(texts.__getitem__, places.tolist())]
+        with suppress(KeyError):
+            return numbers(map(self._known.__getitem__, texts), len(texts))
+        unknown = filterfalse(self._known.__contains__, texts)
         first = len(self.others) << _TAG_BITS | _OTHER
         new = dict(zip(dict.fromkeys(unknown), count(first, 1 << _TAG_BITS)))
         self._known.update(new)
         self.others += new
-        found[places] = numbers(map(new.__getitem__, unknown), len(unknown))
-        return found
+        return numbers(map(self._known.__getitem__, texts), len(texts))
 
     def value(self, code: int) -> Value:
         """The inverse of :meth:`code`."""

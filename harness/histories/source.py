@@ -15,6 +15,7 @@ from io import BufferedReader, BytesIO, RawIOBase
 from pathlib import Path
 from typing import Any, BinaryIO, NamedTuple
 
+from harness.columns.lazy import np
 from harness.core.errors import FormatError, HarnessError, UsageError
 from harness.histories.memory_cap import room
 
@@ -66,9 +67,8 @@ class Text(NamedTuple):
         """The part from an offset on."""
         line_end = self.content.rfind(b"\n", 0, at)
         column = self.column + at if line_end < 0 else at - line_end
-        return Text(
-            self.content[at:], self.path, self.line + self.content.count(b"\n", 0, at), column
-        )
+        lines = np.count_nonzero(np.frombuffer(self.content, np.uint8)[:at] == ord("\n"))
+        return Text(self.content[at:], self.path, self.line + int(lines), column)
 
     def error(self, at: int, words: str) -> FormatError:
         """The exception for an error at an offset."""

@@ -11,9 +11,10 @@ from harness.checker.search.limits import Budget
 from harness.checker.transactions.flaws import FlawKind, Flaws
 from harness.checker.transactions.joins import (
     Index,
-    as_lists,
+    OnDemand,
     changes,
     last_flagged,
+    lists_on_demand,
     matching,
     padded,
 )
@@ -83,10 +84,11 @@ class Chains:
     readers: Numbers
 
     @cached_property
-    def objects(self) -> Sequence[Chain]:
+    def objects(self) -> OnDemand[Chain]:
         """The chains as Python objects, for the search."""
-        readers = as_lists(self.chain_read, len(self.key), self.readers)
-        return [*map(Chain, self.key.tolist(), self.first.tolist(), self.last.tolist(), readers)]
+        key, first, last = self.key.item, self.first.item, self.last.item
+        readers = lists_on_demand(self.chain_read, len(self.key), self.readers)
+        return OnDemand(lambda chain: Chain(key(chain), first(chain), last(chain), readers[chain]))
 
 
 class Facts:

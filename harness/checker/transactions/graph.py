@@ -12,7 +12,7 @@ from itertools import accumulate
 
 from harness.checker.transactions.components import ROUNDS, sort_graph
 from harness.checker.transactions.facts import Edge, Edges, Facts
-from harness.checker.transactions.joins import as_lists
+from harness.checker.transactions.joins import lists_on_demand
 from harness.checker.transactions.levels import (
     MISSES,
     PREDICATE_RW,
@@ -24,7 +24,7 @@ from harness.checker.transactions.levels import (
     Level,
     Order,
 )
-from harness.columns.arrays import Numbers, numbers
+from harness.columns.arrays import Numbers, numbers, sorted_places
 from harness.columns.lazy import np
 from harness.core.isolation import PREFIX
 
@@ -115,9 +115,9 @@ class Adjacency:
 
     def __init__(self, graph: Graph, edges: Numbers) -> None:
         self._graph = graph
-        self._edges = edges[graph.later[edges].argsort(kind="stable")]
+        self._edges = edges[sorted_places(graph.later[edges])]
         self._later = graph.later[self._edges]
-        self.before = as_lists(self._later, len(graph.order), graph.earlier[self._edges])
+        self.before = lists_on_demand(self._later, len(graph.order), graph.earlier[self._edges])
 
     def reason(self, earlier: int, later: int) -> Edge | None:
         """The plainest dependency between two nodes, if there is one."""

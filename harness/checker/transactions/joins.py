@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from itertools import pairwise
+from typing import TypeVar
 
-from harness.columns.arrays import Flags, Numbers, spread
+from harness.columns.arrays import Flags, Numbers, offsets, sorted_places, spread
 from harness.columns.lazy import np
 
+_Item = TypeVar("_Item")
 _CHUNK = 1 << 17
 """About this number of pairs are made at once. So they fit into the cache and the memory limit."""
 
@@ -63,6 +65,22 @@ def as_lists(groups: Numbers, count: int, items: Numbers) -> list[list[int]]:
     ordered = items[groups.argsort(kind="stable")].tolist()
     ends = np.bincount(groups, minlength=count).cumsum().tolist()
     return [ordered[first:last] for first, last in pairwise([0, *ends])]
+
+
+class OnDemand(dict[int, _Item]):
+    """Makes each item when it is first needed, because a search visits only a few of them."""
+
+    def __init__(self, make: Callable[[int], _Item]) -> None:
+        self._make = make
+
+    def __missing__(self, number: int) -> _Item:
+        return self.setdefault(number, self._make(number))
+
+
+def lists_on_demand(groups: Numbers, count: int, items: Numbers) -> OnDemand[list[int]]:
+    """Like :func:`as_lists`."""
+    ordered, bounds = items[sorted_places(groups)], offsets(np.bincount(groups, minlength=count))
+    return OnDemand(lambda group: ordered[bounds[group] : bounds[group + 1]].tolist())
 
 
 class Index:

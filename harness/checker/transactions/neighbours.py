@@ -7,35 +7,52 @@ from collections.abc import Iterable, Sequence
 from heapq import heappop, heappush
 from typing import TypeAlias
 
-from harness.checker.transactions.facts import Chain
+from harness.checker.transactions.facts import Chain, Chains
+from harness.checker.transactions.joins import changes, lists_on_demand
+from harness.columns.arrays import Numbers, numbers, sorted_places
+from harness.columns.lazy import np
 
 Pair: TypeAlias = tuple[Chain, Chain]
 """The first chain comes before the second one."""
 
 
 class Neighbours:
-    """The chains of each group in the order of their first commits. A chain has a number.
+    """The chains of each key and of each gap in the order of their first commits.
 
-    ``place`` has the place of each node, and a transaction has ``width`` nodes. ``passed`` counts
-    the chains that were checked at least once.
+    A chain has a number, and a transaction has ``width`` nodes. ``place`` has the place of each
+    node. ``passed`` counts the chains that were checked at least once.
     """
 
-    def __init__(self, groups: Sequence[Sequence[Chain]], place: list[float], width: int) -> None:
-        self._place, self._width = place, width
-        self._chains = [chain for group in groups for chain in group]
-        self._at = self._first_commits()
-        self._group: list[list[int]] = []
-        """For each chain, the chains of its group in their order."""
-        for group in groups:
-            numbers = range(len(self._group), len(self._group) + len(group))
-            self._group += [sorted(numbers, key=self._at.__getitem__)] * len(group)
-        self._begun_by: dict[int, list[int]] = {}
-        for number, chain in enumerate(self._chains):
-            self._begun_by.setdefault(chain.first, []).append(number)
-        self._waiting = sorted(range(len(self._at)), key=self._at.__getitem__)
+    def __init__(
+        self, chains: Chains, gaps: Sequence[Sequence[Chain]], place: Numbers, width: int
+    ) -> None:
+        self.place: list[float] = place.astype(float).tolist()
+        self._width = width
+        self._chains = chains.objects
+        of_gaps = [chain for gap in gaps for chain in gap]
+        self._chains.update(enumerate(of_gaps, len(chains.key)))
+        self._first = np.append(chains.first, numbers(chain.first for chain in of_gaps))
+        count = len(self._first)
+        is_first = [chain is gap[0] for gap in gaps for chain in gap]
+        group = np.append(changes(chains.key), np.array(is_first, bool)).cumsum()
+        commits = place[width - 1 :: width]
+        waiting = sorted_places(commits[self._first])
+        self._at: list[float] = commits[self._first].astype(float).tolist()
+        self._group_of: list[int] = group.tolist()
+        self._groups = lists_on_demand(group[waiting], count + 1, waiting)
+        self._begun_by = lists_on_demand(self._first, len(commits), np.arange(count))
+        self._waiting: list[int] = waiting.tolist()
+
+        ends = np.append(commits[chains.last], np.full(len(of_gaps), len(place)))
+        np.maximum.at(ends, chains.chain_read, commits[chains.readers])
+        order = waiting[sorted_places(group[waiting])]
+        is_apart = np.zeros(count, bool)
+        is_apart[order[1:]] = ends[order[:-1]] < place[self._first[order[1:]] * width]
+        self._is_apart: list[bool] = is_apart.tolist()
+        """Whether a chain is known to start after all transactions of its predecessor."""
         self._doubted: list[tuple[float, int]] = []
         """A heap of chains that were passed, but may now overlap with their predecessors."""
-        self._is_unchecked = [True] * len(self._at)
+        self._is_unchecked = [True] * count
         self.passed = 0
 
     def unchecked(self) -> Pair | None:
@@ -47,15 +64,17 @@ class Neighbours:
                 chain = self._waiting[self.passed]
                 self.passed += 1
             self._is_unchecked[chain] = False
-            if rank := self._rank(chain):
-                return self._chains[self._group[chain][rank - 1]], self._chains[chain]
+            if not self._is_apart[chain]:
+                group, rank = self._located(chain)
+                if rank:
+                    return self._chains[group[rank - 1]], self._chains[chain]
         return None
 
     def moved(self, node: int) -> None:
         """Records that a node now comes earlier. Only a chain that it begins can then overlap."""
-        at, place = self._at, self._place[node]
-        for chain in self._begun_by.get(node // self._width, ()):
-            group, rank = self._group[chain], self._rank(chain)
+        at, place = self._at, self.place[node]
+        for chain in self._begun_by[node // self._width]:
+            group, rank = self._located(chain)
             self._doubt(group[rank : rank + 2])
             if (node + 1) % self._width == 0:
                 at[chain] = place
@@ -65,9 +84,11 @@ class Neighbours:
                     group.insert(rank, chain)
                     self._doubt(group[rank + 1 : rank + 2])
 
-    def renumbered(self) -> None:
-        """Records that all nodes have new places in the same order."""
-        self._at = self._first_commits()
+    def renumber(self) -> None:
+        """Gives all nodes whole numbers as places, in the same order."""
+        place = np.unique(self.place, return_inverse=True)[1].astype(float)
+        self.place[:] = place.tolist()
+        self._at = place[self._width - 1 :: self._width][self._first].tolist()
         self._doubted = sorted((self._at[it], it) for _, it in self._doubted)
 
     def check_again(self, pair: Pair) -> None:
@@ -75,16 +96,14 @@ class Neighbours:
         for chain in pair:
             self._doubt(self._begun_by[chain.first])
 
-    def _first_commits(self) -> list[float]:
-        commits = self._place[self._width - 1 :: self._width]
-        return [commits[it.first] for it in self._chains]
-
-    def _rank(self, chain: int) -> int:
-        group, at = self._group[chain], self._at
-        return group.index(chain, bisect_left(group, at[chain], key=at.__getitem__))
+    def _located(self, chain: int) -> tuple[list[int], int]:
+        """The chains of the same key or gap in their order, and the place of this one."""
+        group, at = self._groups[self._group_of[chain]], self._at
+        return group, group.index(chain, bisect_left(group, at[chain], key=at.__getitem__))
 
     def _doubt(self, chains: Iterable[int]) -> None:
         for chain in chains:
+            self._is_apart[chain] = False
             if not self._is_unchecked[chain]:
                 self._is_unchecked[chain] = True
                 heappush(self._doubted, (self._at[chain], chain))

@@ -5,8 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 from enum import Enum, auto
 from functools import cached_property
-from itertools import chain, groupby
-from operator import attrgetter
+from itertools import chain
 
 from harness.checker.transactions.cycles import CycleSearch
 from harness.checker.transactions.facts import INITIAL, Chain, Chains, Edge, Facts
@@ -129,8 +128,7 @@ class Prover:
 
     def _search(self, graph: Graph, effort: int) -> Numbers | Impossible | None:
         chains, gaps = self._unordered(graph.level)
-        groups = [[*it] for _, it in groupby(chains.objects, attrgetter("key"))]
-        return WriteOrderSearch(graph, [*groups, *gaps]).run(effort, self._suspect(chains))
+        return WriteOrderSearch(graph, chains, gaps).run(effort, self._suspect(chains))
 
     def _suspect(self, chains: Chains) -> tuple[Chain, Chain] | None:
         if self.sessions_only or self.facts.transactions.lists is not None:

@@ -13,7 +13,7 @@ from itertools import pairwise
 from typing import NamedTuple, TypeAlias
 
 from harness.checker.transactions.cycles import dependencies_of
-from harness.checker.transactions.facts import Chain, Edge
+from harness.checker.transactions.facts import Chain, Chains, Edge
 from harness.checker.transactions.graph import Adjacency, Graph
 from harness.checker.transactions.levels import PREDICATE_RW, RW, WR, WW
 from harness.checker.transactions.neighbours import Neighbours, Pair
@@ -54,14 +54,14 @@ class _Step(NamedTuple):
 
 
 class WriteOrderSearch:
-    """One search in a graph without a cycle. The chains of each group must be put in order."""
+    """One search in a graph without a cycle. It orders the chains of each key and of each gap."""
 
-    def __init__(self, graph: Graph, groups: Sequence[Sequence[Chain]]) -> None:
+    def __init__(self, graph: Graph, chains: Chains, gaps: Sequence[Sequence[Chain]]) -> None:
         self._graph, self._edges = graph, Adjacency(graph, np.arange(len(graph.later)))
         self._sides = {kind: graph.sides(kind) for kind in (WW, WR, RW, PREDICATE_RW)}
         self._before = self._edges.before
-        self._place: list[float] = inverse(graph.order).astype(float).tolist()
-        self._neighbours = Neighbours(groups, self._place, graph.width)
+        self._neighbours = Neighbours(chains, gaps, inverse(graph.order), graph.width)
+        self._place = self._neighbours.place
         self._steps: list[_Step] = []
         self._added_by: dict[_Link, _Step] = {}
         self._cycle = _Cycle([], {})
@@ -183,8 +183,7 @@ class WriteOrderSearch:
                     lowest = at
         gap = (limit - lowest) / (len(moved) + 1)
         if gap < 1e-9:  # Floats would soon be too coarse.
-            place[:] = np.unique(place, return_inverse=True)[1].astype(float).tolist()
-            self._neighbours.renumbered()
+            self._neighbours.renumber()
             self._effort += 2 * len(place)
             return self._move_before(node, target)
         self._effort += _EFFORT_OF_MOVE * len(moved)

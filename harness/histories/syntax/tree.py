@@ -9,8 +9,13 @@ from __future__ import annotations
 
 from array import array
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import suppress
+from functools import reduce
 from itertools import chain
+from operator import iadd
 from typing import Any
+
+import msgspec
 
 from harness.columns.arrays import (
     Flags,
@@ -32,8 +37,8 @@ from harness.core.values import Record, Value, freeze, show
 SCALAR, LIST, SET, MAP, FLOAT, LARGE = range(6)
 """The kinds of values. The items of a map are its names and values in turn."""
 _NODE = 3
-_TYPES = (int, str, type(None), bool, float, list, tuple, dict)
-_TYPE_NUMBERS = {kind: number for number, kind in enumerate(_TYPES)}
+_TYPES = (int, str, bool, float, list, tuple, dict)
+_LISTS_OF = {int: list[int], str: list[str]}
 _SHORT = 3
 _BATCH = 1 << 19
 """The number of items for which Python objects are made at once."""
@@ -42,17 +47,18 @@ _BATCH = 1 << 19
 class _Growing:
     """An array of whole numbers that grows without a second copy in memory."""
 
-    def __init__(self) -> None:
-        self._items = array("q", [0])
+    def __init__(self, type_code: str) -> None:
+        self._items = array(type_code, [0])
 
     def __len__(self) -> int:
         return len(self._items)
 
     def __getitem__(self, places: Numbers) -> Numbers:
-        return np.frombuffer(self._items, np.int64)[places]
+        found: Numbers = np.frombuffer(self._items, self._items.typecode).take(places)
+        return found
 
     def add(self, items: Numbers) -> None:
-        self._items.frombytes(np.ascontiguousarray(items, np.int64).view(np.uint8).data)
+        self._items.frombytes(np.ascontiguousarray(items, self._items.typecode).view(np.uint8).data)
 
 
 class Tree:
@@ -62,10 +68,10 @@ class Tree:
         self.codes = Codes()
         self.sets: list[Value] = []
         # Node 0 stands for all scalars. A number has its 64 bits in place of its first item.
-        self._kind = _Growing()
-        self._first = _Growing()
-        self._size = _Growing()
-        self._items = _Growing()
+        self._kind = _Growing("b")
+        self._first = _Growing("q")
+        self._size = _Growing("q")
+        self._items = _Growing("q")
 
     def next_codes(self, count: int) -> Numbers:
         """The codes that the next nodes will get."""
@@ -90,14 +96,18 @@ class Tree:
 
     def encode(self, values: Sequence[Any]) -> Numbers:
         """The codes of decoded JSON."""
-        if len(present := {*map(type, values)}) == 1:
-            return self._encode_all(present.pop(), values)
-        types = bytes(map(_TYPE_NUMBERS.__getitem__, map(type, values)))
-        found = np.full(len(values), NIL)
+        if not values:
+            return numbers(())
+        if (kind := type(values[0])) in _LISTS_OF:
+            with suppress(msgspec.ValidationError):  # This is the fastest test of all types.
+                return self._encode_all(kind, msgspec.convert(values, _LISTS_OF[kind]))
+        types = np.fromiter(map(type, values), object, len(values))
+        # An array of objects holds their addresses, which NumPy can compare.
+        addresses = np.frombuffer(types.tobytes(), np.intp)
         objects = np.fromiter(values, object, len(values))
-        for number, kind in enumerate(_TYPES):
-            if kind in present and kind is not type(None):
-                places = np.flatnonzero(np.frombuffer(types, np.uint8) == number)
+        found = np.full(len(values), NIL)
+        for kind in _TYPES:
+            if len(places := np.flatnonzero(addresses == id(kind))):
                 found[places] = self._encode_all(kind, objects[places].tolist())
         return found
 
@@ -109,7 +119,7 @@ class Tree:
         if kind is float:
             return self._add_nodes(FLOAT, np.array(values, np.float64).view(np.int64), 0)
         if kind is list or kind is tuple:
-            sizes, items = numbers(map(len, values), len(values)), [*chain.from_iterable(values)]
+            sizes, items = numbers(map(len, values), len(values)), reduce(iadd, values, list[Any]())
             # In lists like `[key value]`, each place has mostly one type, which is faster.
             step = int(sizes[0]) if 0 < sizes[0] <= _SHORT and (sizes == sizes[0]).all() else 1
             places = [self.encode(items[place::step]) for place in range(step)]
@@ -149,10 +159,9 @@ class Tree:
 
     def item(self, codes: Numbers, place: int) -> Numbers:
         """One item of each list. It is nil if there is none."""
-        found = np.full(len(codes), NIL)
-        long = np.flatnonzero(self.sizes(codes) > place)
-        found[long] = self._items[self._first[_nodes(codes[long])] + place]
-        return found
+        nodes = _nodes(codes)
+        is_long = (self._kind[nodes] == LIST) & (self._size[nodes] > place)
+        return np.where(is_long, self._items[(self._first[nodes] + place) * is_long], NIL)
 
     def items(self, codes: Numbers) -> tuple[Numbers, Numbers]:
         """The number of items in each value, and all these items."""
@@ -181,7 +190,7 @@ class Tree:
 
     def frozen(self, codes: Numbers) -> Numbers:
         """The codes of :attr:`codes`, which are equal for equal values."""
-        places = np.flatnonzero(codes & _NODE == _NODE)
+        places = np.flatnonzero(_are_nodes(codes))
         if not len(places):
             return codes
         found = codes.copy()
@@ -253,7 +262,7 @@ class Tree:
     def each(self, codes: Numbers, number: Callable[[Any], int]) -> Numbers:
         """A number for each value. The function is called once for each different value."""
         distinct, ranks = distinct_of(self.frozen(codes))
-        return numbers(map(number, self.codes.decode(distinct)), len(distinct))[ranks]
+        return numbers(map(number, self.codes.decode(distinct)), len(distinct)).take(ranks)
 
     def where(self, codes: Numbers, wanted: Callable[[Any], object]) -> Flags:
         """Which values are ``wanted``."""
@@ -265,7 +274,7 @@ class Tree:
 
     def are_texts(self, codes: Numbers) -> Flags:
         """Which values are texts."""
-        others = np.where((codes & _NODE == _NODE) | is_integer(codes), NIL, codes)
+        others = np.where(_are_nodes(codes) | is_integer(codes), NIL, codes)
         return self.where(others, str.__instancecheck__)
 
 
@@ -285,7 +294,14 @@ def column_of(count: int, rows: Numbers, values: Numbers) -> Numbers:
 
 
 def _nodes(codes: Numbers) -> Numbers:
-    return np.where(codes & _NODE == _NODE, as_integers(codes), 0)
+    nodes = as_integers(codes)
+    nodes *= _are_nodes(codes)
+    return nodes
+
+
+def _are_nodes(codes: Numbers) -> Flags:
+    found: Flags = codes.astype(np.uint8) & _NODE == _NODE
+    return found
 
 
 def _as_name(name: Value) -> str:
