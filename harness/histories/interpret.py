@@ -13,7 +13,6 @@ from harness.core.operations import FIRST_FINAL, History
 from harness.histories.guesses import kafka
 from harness.histories.guesses.doubts import usual_meanings
 from harness.histories.guesses.order import of_operations
-from harness.histories.guesses.versions import noted_versions
 from harness.histories.jsonl import Header
 from harness.histories.meaning import (
     answers,
@@ -105,7 +104,7 @@ class Interpretation:
         if history.completions_only:
             words = "the calls are missing, so only the order within each process is known"
             calls.assume("no-calls", words)
-        history, assumed = of_operations(history, noted_versions(calls))
+        history, assumed = of_operations(history, calls)
         calls.assumptions += (*assumed, *usual_meanings(calls))
         if calls.is_home_made:
             other_fields.ask_about_fields(calls)

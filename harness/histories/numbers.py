@@ -22,6 +22,11 @@ EQUAL = Assumption(
     "text-numbers",
     'numbers were written and read in different types (5 and "5"): they count as equal',
 )
+_DIFFERENT = Assumption(
+    "exact-numbers",
+    'numbers were written and read in different types (5 and "5"): in this format they differ. '
+    "If they should not, record them in one type",
+)
 _NEED_NUMBERS = frozenset({"increment", "inc", "acquire"})
 
 
@@ -57,7 +62,9 @@ def equal_numbers(reading: Reading) -> Iterator[Assumption]:
     wanted = _wanted(_distinct(codes, table.written), _distinct(codes, results))
     if wanted is None or ("append" in called and str in map(type, _distinct(codes, results))):
         return
-    if _are_enough(reading, codes.decode(distinct_of(results)[0])):
+    if _is_exact(reading):
+        yield _DIFFERENT
+    else:
         is_cas = rows.labelled(lambda label: label.f == "cas")
         equal = replace(
             table,
@@ -80,7 +87,10 @@ def equal_steps(reading: Reading) -> Iterator[Assumption]:
     """Does the work of :func:`equal_numbers` for the steps of transactions."""
     operations = reading.history.operations
     wanted = _wanted(*_values_of_steps(reading.table(), operations))
-    if wanted is None or not _are_enough(reading, _answers(operations)):
+    if wanted is None:
+        return
+    if _is_exact(reading):
+        yield _DIFFERENT
         return
 
     def step(item: Value) -> Value:
@@ -133,15 +143,9 @@ def _wanted(arguments: Iterable[Value], results: Iterable[Value]) -> Notation | 
     return None if found in given or wanted in read else wanted
 
 
-def _are_enough(reading: Reading, results: Iterable[Value]) -> bool:
-    """Whether these results show that the system converts all numbers.
-
-    Clients in Clojure convert values on purpose, so there a single number does not show it.
-    """
-    different = {*filter(notation, results)}
-    elements = {it for one in different if isinstance(one, tuple) for it in filter(notation, one)}
-    least = 1 if reading.is_home_made or reading.format == "jsonl" else 2
-    return max(len(different), len(elements)) >= least
+def _is_exact(reading: Reading) -> bool:
+    """Whether a number differs from its text by the definition of the format."""
+    return not reading.is_home_made and reading.format != "jsonl"
 
 
 def _only_numbers(reading: Reading) -> Iterator[Assumption]:

@@ -8,8 +8,8 @@ The reason can also come from the other fields of the completion. There are four
 
 - The value differed (``mismatch``, ``PreconditionFailed``, ``[:cas-failed 2]``, ``expected 3, got
   2``, or a field like ``:current 2``). The key had another value.
-- The version differed (``BadVersion``, ``etag mismatch``, ``412``). This proves another value only
-  if no other write overlapped the call, and the expected value was written only once.
+- The version differed (``BadVersion``, ``etag mismatch``, ``412``). The value may still be the
+  expected one, so a warning names the call if it matters.
 - There was another reason (``not-leader``, ``timeout``, ``txn-conflict``, ``aborted``, or an
   unclear error that reads or writes get too). The call says nothing about the data.
 - The reason is unclear (``conflict``, ``409``, ``not-found``, unknown words, or no error). The call

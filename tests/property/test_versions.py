@@ -9,17 +9,23 @@ from __future__ import annotations
 import json
 import random
 from dataclasses import dataclass, field, replace
+from pathlib import Path
 from typing import Any
 
 from hypothesis import assume, example, given
 from hypothesis import strategies as st
 
-from harness.checker import check
 from harness.checker.checks.versions import VersionCheck
 from harness.core.operations import History, Outcome
 from harness.core.protocols import Evidence, Limits
+from harness.core.results.outcome import RunOutcome
+from harness.core.run import Ending
 from harness.core.verdict import CheckResult, Verdict
+from harness.histories.meanings import Meanings
+from harness.runs.judge.history import judge_history
+from harness.runs.judge.run_checks import Choices
 from tests.support.recorded import read_text
+from tests.unit.runs.home_made import options_in
 
 Event = dict[str, Any]
 
@@ -167,10 +173,20 @@ def judged(history: History) -> CheckResult:
 @example(Style("key", "store", "new", "expected", "pair", deletes=True, values=3), 1817)
 @example(Style("key", "store", "store", "expected", "pair", deletes=True), 2666)
 @example(Style("key", "store", "store", "expected", "map", deletes=True, values=3), 2730)
-def test_a_correct_store_passes(style: Style, seed: int) -> None:
-    history = read(run(style, seed))
-    assert judged(history).verdict is Verdict.VALID, judged(history).anomalies[0].sentence
-    assert check(history, "kv:initial=any").verdict is Verdict.VALID
+def test_a_correct_store_passes_at_the_latest_with_the_advised_option(
+    style: Style, seed: int
+) -> None:
+    text = "\n".join(map(json.dumps, run(style, seed)))
+
+    def ending(meanings: Meanings) -> Ending:
+        recorded = read_text(text, "h.json", "json", **meanings.given)
+        return judge_history(Path("h.json"), recorded, Choices("kv:initial=any")).record.ending
+
+    found = ending(Meanings())
+    if found.outcome is RunOutcome.UNDECIDED:
+        (_, advised), _ = options_in({"sentence": found.sentence})
+        found = ending(Meanings.parse([advised]))
+    assert found.outcome is RunOutcome.PASSED, found.sentence
 
 
 COMMON = st.builds(

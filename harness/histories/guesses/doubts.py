@@ -15,26 +15,33 @@ from itertools import pairwise
 from typing import Any
 
 from harness.columns.arrays import Numbers
-from harness.core.history.columns import having, of_form, samples, unwritten
+from harness.core.history.columns import by_key, having, of_form, samples, unwritten
 from harness.core.history.steps import as_steps, steps_of
-from harness.core.operations import READS, History, Operation, Outcome
-from harness.core.transactions import APPEND, READ
-from harness.core.values import show
-from harness.histories.guesses.fences import may_name_owners, without_tokens
+from harness.core.operations import History, Operation, Outcome, written
+from harness.core.transactions import APPEND
+from harness.core.values import Record, Value, show
+from harness.histories.guesses.fences import without_tokens
 from harness.histories.guesses.function_names import known_functions
+from harness.histories.guesses.spellings import is_nil
+from harness.histories.guesses.streams import streams_of
 from harness.histories.meaning.calls import FAIL, Calls, Question
 from harness.histories.meaning.completions import MAYBE
-from harness.histories.meanings import IGNORE, option
-from harness.histories.names import names_expiry, usual_name
-from harness.histories.reading import Assumption, Doubt, OtherReading, Reading, with_operations
+from harness.histories.meanings import IGNORE, Meanings, option
+from harness.histories.names import FINDS, names_expiry, usual_name
+from harness.histories.reading import (
+    Assumption,
+    Doubt,
+    OtherReading,
+    Reading,
+    is_home_made,
+    with_operations,
+)
 from harness.histories.statuses import is_error, is_phrase
+from harness.histories.text_numbers import notation
 
 _FENCE = re.compile(r"\bfenc(e|ing)", re.IGNORECASE)
-_FENCED = ("fenced-lock", "lease")
-_SORTED = (
-    "the sets that reads returned are sorted lists",
-    "A set has no order. Record each read as a vector, in the order of the list.",
-)
+_RESULTS, _OLD_DATA = "completion.value", "old data"
+"""The names by which ``--map`` confirms that results are plain data, and that keys began empty."""
 
 
 def usual_meanings(calls: Calls) -> Iterator[Assumption]:
@@ -51,7 +58,6 @@ def usual_meanings(calls: Calls) -> Iterator[Assumption]:
     readings: dict[str, OtherReading] = {"no-queue": _queue, "one-lock": _named_locks}
     if tree.sets:
         readings["sets-are-ordered"] = partial(_unordered_reads, tree.sets)
-        readings["sets-are-lists"] = partial(_unordered_lists, tree.sets)
     if "acquire" in map(usual_name, calls.functions()):
         texts = (*calls.records.columns, *tree.codes.others)
         if not any(isinstance(text, str) and _FENCE.search(text) for text in texts):
@@ -62,9 +68,18 @@ def usual_meanings(calls: Calls) -> Iterator[Assumption]:
             name for name, codes in fields if names_expiry(name) and _has_time(calls, codes)
         ]
         if expiring:
-            readings["no-expiry"] = partial(_expiry, expiring, "tokens-grow" in readings)
-        readings |= {"results-are-data": _errors_as_results, "amounts": _increments_of_one}
+            readings["no-expiry"] = partial(_expiry, expiring)
+        readings["amounts"] = _increments_of_one
     return (Assumption(id, "", other_reading) for id, other_reading in readings.items())
+
+
+def about_results(format: str, meanings: Meanings) -> Iterator[Assumption]:
+    """The assumptions that results are plain data, and that calls of the history wrote them."""
+    if _RESULTS not in meanings.fields:
+        yield Assumption("results-are-data", "", partial(_strange_results, is_home_made(format)))
+        yield Assumption("streams-are-data", "", _encoded_streams)
+    if _OLD_DATA not in meanings.fields:
+        yield Assumption("no-old-data", "", _old_data)
 
 
 def _has_time(calls: Calls, codes: Numbers) -> bool:
@@ -74,81 +89,95 @@ def _has_time(calls: Calls, codes: Numbers) -> bool:
 
 def _unordered_reads(listed: Sequence[Any], history: History) -> Iterator[Doubt]:
     """A set has no order, but the syntax gives it one. A violation may come from that order."""
-    operations = history.operations
-    if not any(f == APPEND for it in samples(operations) for f, _, _ in steps_of(it.call)):
+    operations, sets = history.operations, {members for members in listed if len(members) > 1}
+    steps = (f for it in samples(operations) for f, _, _ in steps_of(it.call))
+    if not sets or (APPEND not in history.called() and APPEND not in steps):
         return
-    sets = {members for members in listed if len(members) > 1}
-
-    def without_sets(it: Operation) -> Operation:
-        steps = as_steps(it.result)
-        kept = tuple(step for step in steps if step[0] != READ or step[2] not in sets)
-        return it if kept == steps else replace(it, call=replace(it.call, value=kept), result=kept)
-
-    if sets and (others := [*map(without_sets, operations)]) != [*operations]:
-        yield Doubt(*_SORTED, with_operations(history, others))
-
-
-def _unordered_lists(listed: Sequence[Any], history: History) -> Iterator[Doubt]:
-    """The same without transactions. If all reads are sets, they must still have all elements."""
-    operations, called = history.operations, history.called().keys()
-    if APPEND not in called or not (sets := {*listed}):
-        return
-    if called <= {APPEND, *READS} and all(op.result in sets for op in operations if op.result):
-        adds = [
-            replace(op, call=replace(op.call, f="add")) if op.call.f == APPEND else op
-            for op in operations
-        ]
-        yield Doubt(*_SORTED, with_operations(history, adds), model="set")
-    else:
-        several = [members for members in sets if len(members) > 1]
-        yield Doubt(
-            *_SORTED, with_operations(history, having(operations, "result", several, not_=True))
-        )
+    answers = (step[2] for it in operations for step in as_steps(it.result))
+    if not sets.isdisjoint((*answers, *(it.result for it in operations))):
+        advice = "A set has no order. Record each read as a vector, in the order of the list."
+        yield Doubt("the sets that reads returned are sorted lists", advice, None)
 
 
 def _owner_tokens(history: History) -> Iterator[Doubt]:
     """A token may only identify the holder, as with Redis, unless the file calls it a fence."""
     if "acquire" not in map(usual_name, history.called()):
         return
-    if may_name_owners(operations := _renamed(history).operations):
+    reading = Reading("", history)
+    for _ in known_functions(reading):
+        pass
+    operations = reading.history.operations
+    if any(it.call.f == "acquire" and it.result is not None for it in samples(operations)):
         advice = (
             "If they must, pass --model fenced-lock. If they only name the holder, remove them."
         )
         mutex = with_operations(history, without_tokens(operations))
-        yield Doubt("the tokens must grow", advice, mutex, model="mutex", settled_by=_FENCED)
-
-
-def _renamed(history: History) -> History:
-    reading = Reading("", history=history)
-    for _ in known_functions(reading):
-        pass
-    return reading.history
-
-
-def _errors_as_results(history: History) -> Iterator[Doubt]:
-    """Successful reads may have failed if their results look like errors and were never written."""
-    operations = history.operations
-    texts = of_form(operations, lambda it: isinstance(it.result, str))
-    if not texts or "append" in history.called():
-        return
-    strange = unwritten(texts, operations)
-    if errors := [it for it in strange if is_error(it.result) or is_phrase(it.result)]:
-        other = with_operations(
-            history, having(operations, "index", [it.index for it in errors], not_=True)
+        yield Doubt(
+            "the tokens must grow",
+            advice,
+            mutex,
+            model="mutex",
+            settled_by=("fenced-lock", "lease"),
         )
-        advice = "If it is one, record the read as failed."
-        yield Doubt(f"the result {show(errors[0].result):.40} is no error", advice, other)
+
+
+def _strange_results(doubts_texts: bool, history: History) -> Iterator[Doubt]:
+    """A result that no call wrote may be an error, or another form of a written value."""
+    called = {*map(usual_name, history.called())}
+    reads = of_form(history.operations, lambda it: usual_name(it.call.f) in FINDS)
+    reads = of_form(reads, lambda it: it.result not in (None, ""))
+    if not reads or "append" in called:
+        return
+    strange = unwritten(reads, history.operations)
+    counts = Counter(it.call.key for it in strange)
+    unreadable = {key for key, some in by_key(reads).items() if len(some) == counts[key]}
+    has_lists = not called.isdisjoint(("add", "transfer"))
+    values = {*map(written, history.operations)} if unreadable else set()
+
+    def is_suspect(read: Operation) -> bool:
+        if not isinstance(result := read.result, str):
+            is_compound = isinstance(result, tuple | Record) and not has_lists
+            is_subset = isinstance(result, tuple) and values.issuperset(result)
+            return is_compound and not is_subset and read.call.key in unreadable
+        is_encoded = read.call.key in unreadable and not (notation(result) or is_nil(result))
+        return doubts_texts and (is_encoded or is_error(result) or is_phrase(result))
+
+    if suspects := [*filter(is_suspect, strange)]:
+        others = having(history.operations, "index", [it.index for it in suspects], not_=True)
+        yield _other_form(suspects[0].result, with_operations(history, others))
+
+
+def _encoded_streams(history: History) -> Iterator[Doubt]:
+    for stream in streams_of(history).values():
+        yield from (_other_form(text, None) for text in stream.encoded()[:1])
+
+
+def _old_data(history: History) -> Iterator[Doubt]:
+    for key, stream in streams_of(history).items():
+        if stream.begins_with_old_data():
+            assumption = f"key {show(key)} had no data before the test"
+            advice = "If it had, use new keys."
+            yield Doubt(assumption, advice, None, confirmed_by={_OLD_DATA: IGNORE})
+
+
+def _other_form(result: Value, otherwise: History | None) -> Doubt:
+    assumption = f"the result {show(result):.40} is data in the form in which calls write it"
+    advice = "If it is not, record the value as it was written, or the read as failed."
+    return Doubt(assumption, advice, otherwise, confirmed_by={_RESULTS: "result"})
 
 
 def _increments_of_one(history: History) -> Iterator[Doubt]:
-    """The values of increments may be their results, if they differ and most follow another one."""
+    """The values of a key's increments may be their results, if they differ and two adjoin."""
     operations = history.operations
-    increments = of_form(operations, lambda it: usual_name(it.call.f) == "increment")
-    numbers = [(it.call.key, it.call.value) for it in increments if isinstance(it.call.value, int)]
-    known = {*numbers}
-    following = sum((key, number - 1) in known for key, number in numbers)
-    if len(known) == len(numbers) < 2 * following:
-        ones = {it.index: replace(it, call=replace(it.call, value=1)) for it in increments}
+    ones: dict[int, Operation] = {}
+    for calls in by_key(
+        of_form(operations, lambda it: usual_name(it.call.f) == "increment")
+    ).values():
+        numbers = [it.call.value for it in calls if isinstance(it.call.value, int)]
+        known = {*numbers}
+        if len(known) == len(numbers) and any(number - 1 in known for number in numbers):
+            ones |= {it.index: replace(it, call=replace(it.call, value=1)) for it in calls}
+    if ones:
         other = with_operations(history, [ones.get(it.index, it) for it in operations])
         advice = "If it is, name the function `add`. Otherwise, name the field `result`."
         yield Doubt("the value of an increment is its amount", advice, other, unlikely=True)
@@ -187,39 +216,12 @@ def _named_locks(history: History) -> Iterator[Doubt]:
         yield Doubt("the values do not name different locks", advice, other, unlikely=True)
 
 
-def _expiry(names: Sequence[str], may_be_owners: bool, history: History) -> Iterator[Doubt]:
+def _expiry(names: Sequence[str], history: History) -> Iterator[Doubt]:
     """Keys or locks with a time to live may have expired."""
     ignored = dict.fromkeys(names, IGNORE)
-    renamed = _renamed(history)
-    if "acquire" in renamed.called():
+    if "acquire" in map(usual_name, history.called()):
         advice = "If one did, pass --model lease to judge the fencing tokens."
-        yield Doubt("no lock expired", advice, renamed, model="lease", confirmed_by=ignored)
-        if may_be_owners and any(_owner_tokens(history)):  # Then nothing is left to judge.
-            yield Doubt(
-                "no lock expired, or the tokens must grow",
-                advice,
-                None,
-                settled_by=_FENCED,
-                confirmed_by=ignored,
-            )
+        yield Doubt("no lock expired", advice, None, settled_by=("lease",), confirmed_by=ignored)
     else:
         advice = "If one did, record each expiry as a delete."
-        yield Doubt("no key expired", advice, _with_expiry(renamed), confirmed_by=ignored)
-
-
-def _with_expiry(history: History) -> History:
-    """The history without what it proves only if values do not expire."""
-
-    def found_nothing(it: Operation) -> bool:
-        return it.call.f in READS and it.result in (None, "")
-
-    def weakened(it: Operation) -> Operation:
-        match it.call.f, it.call.value, it.outcome:
-            case "cas", _, Outcome.FAIL:
-                return replace(it, error="refused")
-            case "cas", (None, new), _:
-                return replace(it, call=replace(it.call, f="write", value=new))
-        return it
-
-    kept = [weakened(it) for it in history.operations if not found_nothing(it)]
-    return replace(history, operations=kept, versions={}, sums={})
+        yield Doubt("no key expired", advice, None, confirmed_by=ignored)

@@ -9,17 +9,13 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
-from itertools import pairwise
 
-from harness.core.history.columns import by_key, of_form, samples
+from harness.core.history.columns import samples
 from harness.core.operations import MISMATCH, Operation, Outcome
 from harness.core.values import Record, Value
 from harness.histories.reading import Assumption, Reading, unanswered
-from harness.histories.text_numbers import converted
 
 _TOKENS = (":fence", "fence", ":token", "token")
-_LEAST_JUMP = 100
-"""Tokens that usually differ by less may come from a counter that other objects share."""
 
 
 @dataclass(slots=True)
@@ -60,41 +56,16 @@ def tokens(reading: Reading) -> Iterator[Assumption]:
         return
     if all(it.result == it.call.value for it in acquires):
         words = "acquires return their arguments, which are not taken as fencing tokens"
-    elif results == {0} and len(acquires) > 1:
+    elif results == {0}:
         words = "all fences are 0, so the lock has no fencing tokens"
     else:
         given = {_token(it.call.value) for it in plain if it.call.f == "release"}
-        if given - results or len({(it.process, it.result) for it in acquires}) < len(acquires):
+        holds = {(it.process, it.call.key, it.result) for it in acquires}
+        if given - results or len(holds) < len(acquires):
             yield from _holders(reading)
         return
     reading.change(operations=[replace(it, result=None) for it in plain])
     yield Assumption("no-tokens", words)
-
-
-def may_name_owners(operations: Sequence[Operation]) -> bool:
-    """Whether the tokens look like random numbers or ids of clients, and not like a faulty counter.
-
-    A counter goes back rarely, or by little. Random numbers often jump across much of their range.
-    """
-    acquires = of_form(operations, lambda op: op.call.f == "acquire" and op.result is not None)
-    steps: list[int] = []
-    largest = 0
-    for calls in by_key(acquires).values():
-        numbers = (converted(call.result, "number") for call in calls)
-        granted = [token for token in numbers if isinstance(token, int)]
-        steps += (later - token for token, later in pairwise(granted))
-        largest = max([largest, *map(abs, granted)])
-    holders = {(call.process, call.result) for call in acquires}
-    different = len({token for _, token in holders})
-    if 1 < different == len(holders) == len(dict(holders)) < len(acquires) - 1:
-        return True
-    if (
-        not steps
-        or 4 * sum(step < 0 for step in steps) < len(steps)
-        or different < 0.8 * len(acquires)
-    ):
-        return False
-    return sorted(map(abs, steps))[len(steps) // 2] > max(_LEAST_JUMP, largest // 20)
 
 
 def without_tokens(operations: Sequence[Operation]) -> list[Operation]:

@@ -28,8 +28,6 @@ _SUBTRACTS = frozenset({"decrement", "dec", "decr", "decrby"})
 """Names of functions that subtract a number. They count as additions of the opposite number."""
 _KNOWN = frozenset({"write", "put", "read", "get", "add", "increment", "inc"})
 """Names that the models have."""
-_REPLACE = frozenset({"update", "upsert", "create"})
-"""Names of functions that can mean a write."""
 _OF_SETS = frozenset({"add", "read"})
 """The functions of the model of a set. Some clients add an element with ``write``."""
 _OF_QUEUES = frozenset({"enqueue", "dequeue"})
@@ -48,8 +46,6 @@ def known_functions(reading: Reading) -> Iterator[Assumption]:
     )
     reading.change_table(_renamed(reading.table(), names))
     yield Assumption("synonyms", words)
-    if "create" in names:
-        yield Assumption("create", "it is not judged whether a key existed before its create")
     if "acquire" in names.values():
         yield from tokens(reading)
 
@@ -98,7 +94,7 @@ def _name(f: str, history: History, known: Set[str] | None) -> str:
         return "add" if {*map(type, values)} <= {int, type(None)} else f
     if plain_function(f) == "setnx" and (known is None or "cas" in known):
         return "cas"
-    usual = "write" if _replaces(f, history) else USUAL.get(plain_function(f))
+    usual = USUAL.get(plain_function(f))
     if usual is None or f in (_KNOWN if known is None else known):
         return f
     if usual == "cas" and not all(map(is_pair, values)):
@@ -119,24 +115,6 @@ def _in_model(usual: str, known: Set[str]) -> str | None:
 
 def _subtracts(f: str) -> bool:
     return plain_function(f) in _SUBTRACTS
-
-
-def _replaces(f: str, history: History) -> bool:
-    """Whether a function replaces the value. Reads return its argument, or it has a version."""
-    if plain_function(f) not in _REPLACE:
-        return False
-    functions = history.called()
-    calls = [item for item in history.operations if plain_function(item.call.f) in _REPLACE]
-    if any(_is_list(item.call.value) for item in calls):
-        return False
-    if any(item.call.f == f and item.index in history.versions for item in calls):
-        return True
-    if plain_function(f) == "update" and any(
-        USUAL.get(plain_function(name)) == "delete" for name in functions
-    ):
-        return False  # An update of a deleted object may succeed without an effect, as in SQL.
-    values = {item.call.value for item in calls} - {None}
-    return any(it.call.f in PLAIN_READS and it.result in values for it in history.operations)
 
 
 def _sets_what_reads_return(history: History) -> bool:

@@ -50,10 +50,10 @@ _REBALANCES = "rebalance-log"
 
 
 def is_kafka(calls: Calls) -> bool:
-    """Whether the first call with a list of lists sends or polls."""
+    """Whether any call with a list of lists begins with a step that sends or polls."""
     tree = calls.tree
     names = tree.item(tree.item(calls.argument[calls.of((SEND, POLL, "txn").__contains__)], 0), 0)
-    return any(tree.value(name) in _STEPS for name in names[names != NIL][:1])
+    return bool(tree.where(names, _STEPS.__contains__).any())
 
 
 def add_answers(calls: Calls, printed: Calls) -> None:

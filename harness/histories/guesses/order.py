@@ -15,35 +15,34 @@ from harness.histories.guesses import (
     drains,
     fences,
     function_names,
-    refusals,
     spellings,
     streams,
     transactions,
     versions,
 )
+from harness.histories.meaning.calls import Calls
 from harness.histories.reading import Assumption, Reading, Recorded
 
 Stage: TypeAlias = Literal["names", "values", "numbers", "answers", "steps", "logs", "streams"]
 _GUESSES: Mapping[Stage, Sequence[Callable[[Reading], Iterable[Assumption] | None]]] = {
     "names": (function_names.known_functions,),
-    "values": (spellings.plain_results, numbers.cells, numbers.different_keys),
+    "values": (spellings.words_as_nil, numbers.cells, numbers.different_keys),
     "numbers": (numbers.equal_numbers,),
-    "answers": (transactions.reads_without_answers,),
-    "steps": (transactions.empty_texts, numbers.equal_steps),
+    "answers": (transactions.require_answers,),
+    "steps": (numbers.equal_steps,),
     "logs": (streams.plain_calls,),
     "streams": (streams.plain_values,),
 }
 """The guesses that depend on the model. The caller that knows it chooses among the stages."""
 
 
-def of_operations(history: History, noted: versions.Noted) -> tuple[History, list[Assumption]]:
+def of_operations(history: History, calls: Calls) -> tuple[History, list[Assumption]]:
     """Makes the guesses that need no model."""
     reading = Reading("", history)
     assumed = [
         *drains.single_dequeues(reading),
         *fences.locks(reading),
-        *versions.clear_versions(reading, noted),
-        *refusals.outdated_versions(reading, noted),
+        *versions.take_versions(reading, calls),
     ]
     if reading.history.operations is not history.operations:
         reading.change_table(reading.table())

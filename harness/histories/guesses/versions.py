@@ -1,244 +1,218 @@
-"""Finds out what the versions in a history mean.
+"""Takes the versions of a file: the revisions, indexes or etags that stores return with values.
 
-A version is the number or the text that many stores return with a value: a revision, an index, an
-etag. The file does not say what the version in an event means. In a call, it can be a condition, as
-in ``put(key, value, version)``, or the version that the client gives to the value. In the answer to
-a write, it can be the new version, or that of the call again. The other events show it. If they do
-not, the versions are left out with a warning.
+A version in an answer belongs to the value. One in the call of a write is its condition, as in
+``put(key, value, version)``. Stores also count in other ways. So the user is asked about a
+violation that needs versions which the reads of their key do not confirm.
 
 As a condition, 0 and ``if_none_match`` with ``*`` mean that the object must not exist, and a
-negative number means any version. A string, or a number of 10,000,000 or more, may be a hash, so it
-is compared only for equality.
+negative number means any version. A string, or a number of 10,000,000 or more, may be a hash, so
+the versions of its key are compared only for equality.
 """
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
-from typing import TypeAlias
+from functools import partial
+from typing import NamedTuple, TypeAlias
 
 from harness.columns.codes import NIL
 from harness.columns.lazy import np
-from harness.core.operations import (
-    MISMATCH,
-    PLAIN_READS,
-    Call,
-    Operation,
-    Outcome,
-    Versions,
-    written,
-)
+from harness.core.history.watches import WATCH
+from harness.core.operations import PLAIN_READS, History, Operation, Outcome, Versions, written
 from harness.core.values import Value
+from harness.histories.meaning.assembly import NO_OBJECT
 from harness.histories.meaning.calls import OK, Calls
-from harness.histories.meaning.completions import WRONG_VERSION
 from harness.histories.meaning.fields import is_given
-from harness.histories.meaning.nesting import WRITES, plain_version
+from harness.histories.meanings import IGNORE, option
 from harness.histories.names import WITHOUT_ARGUMENT, is_pair
-from harness.histories.reading import Assumption, Reading
+from harness.histories.reading import Assumption, Doubt, Reading
 
-Version: TypeAlias = int | str
-_Writers: TypeAlias = dict[tuple[Value, Value], list[int]]
+Version: TypeAlias = int | str | None
 _COUNTERS = 10_000_000
-"""Numbers from here on may be hashes or contain a time. So only their equality has a meaning."""
-Noted: TypeAlias = dict[int, tuple[Value, Value, Value]]
-"""Index → the versions of an operation in the file: in the call, in the answer, and a condition."""
+_FOUND, _SENT, _ZERO = "completion.version", "call.version", "version 0"
+"""The names by which ``--map`` confirms or ignores these versions."""
+_ASSUMED = {
+    _FOUND: ("version", "the version in an answer is that of its value"),
+    _SENT: ("expected_version", "the version in the call of a write is its condition"),
+    _ZERO: ("expected_version", "the condition 0 requires that the key does not exist"),
+}
 
 
-def _cas_as_writes(operations: Sequence[Operation], noted: Noted) -> list[Operation]:
-    """Replaces each compare-and-set that compares only versions by a conditional write.
+class _Noted(NamedTuple):
+    """An operation with the versions in its call and its answer, and with its stated condition."""
 
-    Its argument is the new value, or ``[version new]``. Changes ``noted`` for the latter.
-    """
-    swaps = [it for it in operations if it.call.f == "cas"]
-    values = {_value(it) for it in operations}
-    versions = {answer for _, answer, _ in noted.values()}
-    expected = {pair[0] for pair in (it.call.value for it in swaps) if is_pair(pair)}
-    by_version = bool(expected & versions) and not expected & values
-    changed = []
-    for it in operations:
-        value = it.call.value
-        if it.call.f == "cas" and is_pair(value) and by_version:
-            noted[it.index] = *noted.get(it.index, (None, None))[:2], value[0]
-            value = value[1]
-        if it.call.f == "cas" and not isinstance(value, tuple):
-            it = replace(it, call=Call("write", it.call.key, value))
-        changed.append(it)
-    return changed
+    operation: Operation
+    sent: Version
+    found: Version
+    condition: Version
+
+    @property
+    def is_read(self) -> bool:
+        return self.operation.call.f in PLAIN_READS
+
+    @property
+    def value(self) -> Value:
+        return self.operation.result if self.is_read else written(self.operation)
 
 
-def not_judged(reason: str, which: str = "versions are") -> Assumption:
-    """The assumption that some versions prove nothing."""
+_Doubtful: TypeAlias = Mapping[str, set[int]]
+"""A name of :data:`_ASSUMED` → the indexes of the operations for which nothing confirms it."""
+
+
+def take_versions(reading: Reading, calls: Calls) -> Iterator[Assumption]:
+    """Adds the versions to the history."""
+    is_unclear = calls.are_records and not (
+        calls.has_versions_in_answers or is_given(calls.condition)
+    )
+    if is_unclear and is_given(calls.version[~calls.of(WITHOUT_ARGUMENT.__contains__)]):
+        yield _not_judged("a record does not show whether a write sent or received its version")
+        return
+    if not (keys := _noted_by_key(reading, calls)):
+        return
+    every = [one for noted in keys for one in noted]
+    asking = [one for one in every if one.is_read and (one.sent, one.condition) != (None, None)]
+    if asking and len({*(one.sent for one in every), *(one.found for one in every)} - {None}) == 1:
+        yield _not_judged("all events have the same one")
+        return
+    given = calls.meanings.fields
+    if any(0 in (one.sent, one.condition) and one.found != 0 for one in asking):
+        given = {_ZERO: IGNORE, **given}
+        yield _not_judged("reads have it too", "version 0 in calls is")
+    versions: dict[int, Versions] = {}
+    doubtful: _Doubtful = {name: set() for name in _ASSUMED}
+    chosen = [_add_versions(noted, given, versions, doubtful) for noted in keys]
+    if any(chosen):
+        yield _not_judged("the clients seem to choose them", "versions in calls are")
+    reading.change(versions=dict(sorted(versions.items())))
+    if any(map(_replaces_object, keys)):
+        doubtful[_ZERO].update(one.operation.index for one in every if _condition(one) == 0)
+    stated = {*given, *([_FOUND] if "version" in given.values() else [])}
+    doubtful = {name: found for name, found in doubtful.items() if found and name not in stated}
+    yield Assumption("versions", "", partial(_doubts, keys, doubtful))
+
+
+def _not_judged(reason: str, which: str = "versions are") -> Assumption:
     return Assumption("versions", f"{which} not judged, because {reason}")
 
 
-def noted_versions(calls: Calls) -> Noted:
-    """The versions in a file. Empty if records have some for writes, but no condition."""
-    found = np.where(calls.outcome == OK, calls.version, NIL)
-    is_change = ~calls.of(WITHOUT_ARGUMENT.__contains__)
-    is_unclear = is_given(calls.version[is_change]) and not calls.has_versions_in_answers
-    if calls.are_records and is_unclear and not is_given(calls.condition):
-        reason = "a record does not show whether a write sent or received its version"
-        calls.assumptions.append(not_judged(reason))
-        return {}
-    rows = np.flatnonzero((calls.sent_version != NIL) | (found != NIL) | (calls.condition != NIL))
-    columns = (
-        calls.tree.values(codes[rows]) for codes in (calls.sent_version, found, calls.condition)
-    )
-    return dict(zip(calls.index[rows].tolist(), zip(*columns, strict=True), strict=True))
+def _noted_by_key(reading: Reading, calls: Calls) -> list[list[_Noted]]:
+    """All operations, if any has a version. A ``cas`` with only a new value becomes a write."""
+    columns = calls.sent_version, np.where(calls.outcome == OK, calls.version, NIL), calls.condition
+    if not any(map(is_given, columns)):
+        return []
+    plain = (map(_plain, calls.tree.values(codes)) for codes in columns)
+    of_index = dict(zip(calls.index.tolist(), zip(*plain, strict=True), strict=True))
+    operations = [
+        replace(op, call=replace(op.call, f="write"))
+        if op.call.f == "cas" and not isinstance(op.call.value, tuple)
+        else op
+        for op in reading.history.operations
+    ]
+    reading.change(operations=operations)
+    keys: dict[Value, list[_Noted]] = {}
+    for op in operations:
+        keys.setdefault(op.call.key, []).append(_Noted(op, *of_index.get(op.index, (None,) * 3)))
+    return [*keys.values()]
 
 
-def clear_versions(reading: Reading, noted: Noted) -> Iterator[Assumption]:
-    """Adds the versions whose meaning is clear to the history."""
-    if noted:
-        reading.change(operations=_cas_as_writes(reading.history.operations, noted))
-        yield from _interpret(reading, noted)
+def _plain(version: Value) -> Version:
+    """A version as a number or a text. None if there is none, or if any version will do."""
+    match version:
+        case bool() | "" | "*":
+            return None
+        case str():
+            return int(version) if version.isdecimal() and len(version) < 19 else version
+        case _:
+            return version if isinstance(version, int) and version >= 0 else None
 
 
-def _interpret(reading: Reading, noted: Noted) -> Iterator[Assumption]:
-    calls, answers, conditions = _plain_versions(noted)
-    known = [it for it in reading.history.operations if it.index in noted]
-    reads = {it.index for it in known if it.call.f in PLAIN_READS} & calls.keys()
-    if reads and len({*calls.values(), *answers.values()}) == 1:
-        yield not_judged("all events have the same one")
-        return
-    zero_is_default = any(calls[it] == 0 != answers.get(it) for it in reads)
-    for index in reads:
-        del calls[index]
-    for index, _ in calls.items() & answers.items():
-        del answers[index]  # The answer repeats the call.
-    signs = _signs_of_conditions(known, calls, answers)
-    if signs and 2 * sum(signs) <= len(signs):
-        yield not_judged("the clients seem to choose them")
-        return
-    answers, assumed = _clear_answers(reading.history.operations, answers)
-    yield from assumed
-    if signs:
-        conditions = calls | conditions
-    elif calls:
-        yield not_judged("they may not be conditions", "versions in calls are")
-    if _zero_is_no_condition(known, conditions, is_default=zero_is_default):
-        conditions = {index: version for index, version in conditions.items() if version != 0}
-        yield not_judged("it may mean no condition", "version 0 in calls is")
-    indexes = sorted(conditions.keys() | answers.keys())
-    reading.change(versions={it: Versions(conditions.get(it), answers.get(it)) for it in indexes})
+def _condition(one: _Noted) -> Version:
+    return None if one.is_read else one.sent if one.condition is None else one.condition
 
 
-def _plain_versions(noted: Noted) -> tuple[dict[int, Version], ...]:
-    """The versions in calls, in answers and in conditions, each by the index of the operation.
-
-    They are whole numbers if all of them are counters. Otherwise they are texts.
-    """
-    fields = ({index: plain_version(it[at]) for index, it in noted.items()} for at in range(3))
-    known = [{index: it for index, it in field.items() if it is not None} for field in fields]
-    if all(isinstance(it, int) and it < _COUNTERS for field in known for it in field.values()):
-        return tuple(known)
-    return tuple({index: str(it) for index, it in field.items()} for field in known)
-
-
-def _value(operation: Operation) -> Value:
-    return operation.result if operation.call.f in PLAIN_READS else written(operation)
-
-
-def _clear_answers(
-    operations: Sequence[Operation], answers: dict[int, Version]
-) -> tuple[dict[int, Version], list[Assumption]]:
-    """The versions in answers that belong to the values: all, only those of reads, or none."""
-    answered = [it for it in operations if it.index in answers]
-    if len({*map(_value, answered)} - {None}) > 1 and len({*answers.values()}) == 1:
-        return {}, [not_judged("all of them are the same", "versions in answers are")]
-    reads = [it for it in answered if it.call.f in PLAIN_READS]
-    share, confirmed = _confirmed(reads, _writers(operations), answers)
-    if share <= 0.5:
-        return {}, [not_judged("reads do not confirm them", "versions in answers are")]
-    # If a missing key has several versions, reads return that of the whole store.
-    missing = {(it.call.key, answers[it.index]) for it in reads if it.result is None}
-    # Two versions may agree by chance.
-    confirmed = confirmed and share >= 0.9 and len(missing) == len(dict(missing))
-    if confirmed or len(reads) in (0, len(answers)):
-        return answers, []
-    assumed = not_judged("reads do not confirm them", "versions in answers to writes are")
-    return {it.index: answers[it.index] for it in reads}, [assumed]
-
-
-def _confirmed(
-    reads: Sequence[Operation], writers: _Writers, answers: Mapping[int, Version]
-) -> tuple[float, bool]:
-    """The share of the reads with the right version, and whether one confirms that of a write.
-
-    Each read of a value must return its version. This is the version in the answer to its write. If
-    there is none, it is that of the first read.
-    """
-    versions = {value: {answers.get(it) for it in wrote} for value, wrote in writers.items()}
-    matches: list[bool] = []
-    repeated = False
-    confirmed = False  # whether a read returned the version in the answer to a write
-    shown: set[tuple[Value, Value]] = set()
-    for it in reads:
-        value, version = (it.call.key, it.result), answers[it.index]
-        number = len(writers.get(value, ()))
-        known = versions.get(value, {None})
-        if None not in known:
-            matches.append(version in known)
-            repeated = repeated or number > 1
-            if number < 2 and value not in shown:
-                confirmed = confirmed or version in known
-        elif number == 1 or (number == 0 and it.result not in (None, "")):
-            versions[value] = {version}
-            shown.add(value)
-    # If values return, a text may be a hash that returns as well.
-    hashes = repeated and any(isinstance(it, str) for it in answers.values())
-    return sum(matches) / len(matches) if matches else 1, confirmed and not hashes
-
-
-def _writers(operations: Sequence[Operation]) -> _Writers:
-    """The writes that may have written each value of a key, by their indexes."""
-    writers: _Writers = {}
-    for it in operations:
-        if it.call.f in WRITES and it.outcome is not Outcome.FAIL:
-            writers.setdefault((it.call.key, written(it)), []).append(it.index)
-    return writers
-
-
-def _signs_of_conditions(
-    operations: Sequence[Operation], calls: Mapping[int, Version], answers: Mapping[int, Version]
-) -> list[bool]:
-    """What shows whether the versions in calls are conditions.
-
-    They are conditions if an operation could fail because of them, or if another value had the same
-    version. They are the versions of the new values if reads of these values return them.
-    """
-    writers = _writers(operations)
-    signs: list[bool] = []
-    values: dict[tuple[Value, Version], set[Value]] = {}
-    for it in operations:
-        if it.call.f in PLAIN_READS and it.index in answers:
-            values.setdefault((it.call.key, answers[it.index]), set()).add(it.result)
-            wrote = writers.get((it.call.key, it.result), [])
-            if len(wrote) == 1 and wrote[0] in calls:
-                signs.append(calls[wrote[0]] != answers[it.index])
-    for it in operations:
-        if it.index in calls:
-            had = values.get((it.call.key, calls[it.index]))
-            replaced = had is not None and had != {written(it)}
-            if it.call.f == "cas" or it.index in answers or _was_refused(it) or replaced:
-                signs.append(True)
-    return signs
-
-
-def _was_refused(it: Operation) -> bool:
-    mismatch = it.error == MISMATCH or WRONG_VERSION.fullmatch(it.error or "") is not None
-    return it.outcome is Outcome.FAIL and mismatch
-
-
-def _zero_is_no_condition(
-    operations: Sequence[Operation], conditions: Mapping[int, Version], *, is_default: bool
+def _add_versions(
+    noted: Sequence[_Noted],
+    given: Mapping[str, str],
+    versions: dict[int, Versions],
+    doubtful: _Doubtful,
 ) -> bool:
-    """Whether version 0 is never refused, and is a default or succeeds again and again."""
-    zeros = [it for it in operations if conditions.get(it.index) == 0]
-    ended: dict[Value, int] = {}
-    again = 0
-    for it in zeros:
-        if it.outcome is Outcome.OK and it.end is not None:
-            again += ended.get(it.call.key, it.start) < it.start
-            ended[it.call.key] = min(it.end, ended.get(it.call.key, it.end))
-    return (is_default or again > 1) and not any(map(_was_refused, zeros))
+    """Adds the versions of one key. Returns whether reads return the versions in calls."""
+    # The answer to a write may repeat its call.
+    answers = [one for one in noted if one.found is not None and (one.is_read or one.sent is None)]
+    writes = [one for one in noted if not one.is_read and one.operation.outcome is not Outcome.FAIL]
+    times = Counter(one.value for one in writes)
+    reads = {one.value: one.found for one in answers if one.is_read and times[one.value] == 1}
+    kept = {
+        one.sent == reads[one.value]
+        for one in writes
+        if one.sent is not None and one.value in reads
+    }
+    are_chosen = kept == {True} and _SENT not in given
+    is_watched = any(one.operation.call.f == WATCH.name for one in noted)  # Watches have revisions.
+    if not (are_confirmed := is_watched or _are_confirmed(answers, times)):
+        doubtful[_FOUND].update(one.operation.index for one in answers)
+    if not are_confirmed or kept != {False}:
+        doubtful[_SENT].update(one.operation.index for one in writes if one.sent is not None)
+    found = {one.operation.index: one.found for one in answers if given.get(_FOUND) != IGNORE}
+    pairs = {}
+    for one in noted:
+        condition = one.condition if are_chosen or given.get(_SENT) == IGNORE else _condition(one)
+        if condition == 0 and given.get(_ZERO) == IGNORE:
+            condition = None
+        pair = 0 if condition == NO_OBJECT else condition, found.get(one.operation.index)
+        if pair != (None, None):
+            pairs[one.operation.index] = pair
+    used = {version for pair in pairs.values() for version in pair if version is not None}
+    are_counters = all(isinstance(version, int) and version < _COUNTERS for version in used)
+    spelled = {version: version if are_counters else str(version) for version in used}
+    versions |= {index: Versions(*map(spelled.get, pair)) for index, pair in pairs.items()}  # type: ignore[arg-type]
+    return are_chosen
+
+
+def _are_confirmed(answers: Sequence[_Noted], times: Counter[Value]) -> bool:
+    """Whether versions and values belong together, and reads repeat the answers to writes."""
+    pairs = {(one.found, one.value) for one in answers}
+    counts = Counter(value for _, value in pairs)
+    has_too_many = any(counts[value] > max(1, times[value]) for value in counts)
+    if has_too_many or counts[None] > 1 or len(dict(pairs)) < len(pairs):
+        return False
+    writes = [(one.found, one.value) for one in answers if not one.is_read]
+    answered = Counter(value for _, value in writes)
+    reads = {(one.found, one.value) for one in answers if one.is_read}
+    compared = {(found, value) for found, value in reads if answered[value] >= max(1, times[value])}
+    return not writes or (compared <= {*writes} and any(times[value] == 1 for _, value in compared))
+
+
+def _replaces_object(noted: Sequence[_Noted]) -> bool:
+    """Whether a write on the condition 0 succeeded after another write had ended."""
+    done = [one for one in noted if not one.is_read and one.operation.outcome is Outcome.OK]
+    first = min((one.operation.end or 0 for one in done), default=0)
+    return any(_condition(one) == 0 and one.operation.start > first for one in done)
+
+
+def _doubts(
+    keys: Sequence[Sequence[_Noted]], doubtful: _Doubtful, history: History
+) -> Iterator[Doubt]:
+    if doubtful:
+        conditions = doubtful.get(_SENT, set()) | doubtful.get(_ZERO, set())
+        certain = {
+            index: Versions(
+                None if index in conditions else both.expected,
+                None if index in doubtful.get(_FOUND, ()) else both.found,
+            )
+            for index, both in history.versions.items()
+        }
+        yield Doubt(
+            ", and ".join(_ASSUMED[name][1] for name in doubtful),
+            f"If that is wrong, pass {option(dict.fromkeys(doubtful, IGNORE))}.",
+            replace(history, versions=certain),
+            confirmed_by={name: _ASSUMED[name][0] for name in doubtful},
+        )
+    for noted in keys:
+        versions = {one.found for one in noted} - {one.value for one in noted} - {None}
+        swaps = (one.operation.call.value for one in noted if one.operation.call.f == "cas")
+        if any(is_pair(pair) and pair[0] in versions for pair in swaps):
+            advice = "If it compares versions, record a write with the field `expected_version`."
+            yield Doubt("a cas compares values", advice, None, settled_by=("cas-register",))

@@ -22,6 +22,8 @@ from harness.histories.meaning.fields import Fields, is_given
 from harness.histories.names import plain_function, usual_name
 from harness.histories.syntax.tree import first_given
 
+NO_OBJECT = "no object"
+"""The condition of a write with a flag like ``if_absent``."""
 _CAS = ("cas", "compareandset", "compareandswap")
 
 
@@ -74,7 +76,9 @@ def assembled(fields: Fields, found: Found, again: Again) -> Calls:
         position=no_positions(len(row)),
         sent_version=fields["sent_version"][row] if "sent_version" in fields else nothing,
         version=answered(fields["version"]) if "version" in fields else nothing,
-        condition=np.where(is_absent, 0, in_either("expected_version")),
+        condition=np.where(
+            is_absent, fields.tree.codes.code(NO_OBJECT), in_either("expected_version")
+        ),
         token=in_either("token"),
     )
     for name, codes in fields.others.items():

@@ -144,10 +144,6 @@ class Fields:
         self.names.setdefault(role, name)
         return True
 
-    def change_role(self, old: str, new: str) -> None:
-        """Gives a field another role."""
-        self._take(new, *self._remove(old))
-
     def _remove(self, role: str) -> tuple[str, Numbers]:
         return self.names.pop(role), self._roles.pop(role)
 

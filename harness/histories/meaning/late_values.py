@@ -3,21 +3,19 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Set
-from dataclasses import replace
 from functools import partial
 
 from harness.columns.codes import NIL
 from harness.columns.lazy import np
-from harness.core.operations import History, Operation, Outcome, written
+from harness.core.operations import History, Outcome, written
 from harness.core.values import Value
 from harness.histories.meaning.calls import OK, Calls
 from harness.histories.names import is_pair, usual_name
-from harness.histories.reading import Assumption, Doubt, unanswered, with_operations
+from harness.histories.reading import Assumption, Doubt
 from harness.histories.statuses import Status, is_word, status_of
 from harness.histories.syntax.tree import LIST, SET
 
 _STORING = frozenset({"write", "cas", "add", "append", "enqueue"})
-_ADVICE = "Record the value of each write in its call, as the field `value`."
 
 
 def take_late_values(calls: Calls) -> None:
@@ -51,31 +49,10 @@ def _is_data(f: str, answer: Value) -> bool:
 def _other_values(f: str, late: Set[int], history: History) -> Iterator[Doubt]:
     """The answers may be versions, and a call without an answer may have written anything."""
     operations = history.operations
-    known = {None, *map(written, operations)}
-
-    def seen(operation: Operation) -> set[Value]:
-        result, argument = operation.result, operation.call.value
-        if operation.outcome is not Outcome.OK:
-            return set()
-        if usual_name(operation.call.f) == "cas" and is_pair(argument):
-            return {argument[0]}
-        return {*result} if isinstance(result, tuple) and result not in known else {result}
-
-    others = [op for op in operations if op.call.f != f or usual_name(f) == "cas"]
-    returned = {value for op in others for value in seen(op)} - {None}
-    assumption = f"the answer to a {f} is its value"
-    if returned and returned.isdisjoint(known):
-        yield Doubt(assumption, _ADVICE, None)
-    rest = [op for op in operations if op.call.f == f and op.index not in late]
-    if any(op.call.value is not None for op in rest):
-        as_called = [
-            replace(op, call=replace(op.call, value=None)) if op.index in late else op
-            for op in operations
-        ]
-        yield Doubt(assumption, _ADVICE, with_operations(history, as_called), unlikely=True)
-    if any(op.call.value is None and op.outcome is not Outcome.FAIL for op in rest):
-        values = [written(op) for op in operations if op.index in late]
-        explained = [op if seen(op) <= known else unanswered(op) for op in operations]
-        # If values repeat, such a call may also have written an old one again.
-        other = with_operations(history, explained) if len({*values}) == len(values) else None
-        yield Doubt(f"each {f} without any value wrote nothing", _ADVICE, other)
+    others = (op for op in operations if op.call.f == f and op.index not in late)
+    results = (op.result for op in operations if op.call.f != f)
+    returned = {item for one in results for item in (one if isinstance(one, tuple) else (one,))}
+    is_unwritten = not returned <= {None, *map(written, operations)}
+    if is_unwritten or any(op.outcome is not Outcome.FAIL for op in others):
+        advice = "Record the value of each write in its call, as the field `value`."
+        yield Doubt(f"a {f} without a value wrote its answer, or nothing", advice, None)

@@ -12,7 +12,7 @@ from typing import Any
 from harness.columns.arrays import Flags, Numbers, grouped, order_of_groups, place_in, ranked
 from harness.columns.codes import NIL, as_integers, is_integer, of_integers
 from harness.columns.lazy import np
-from harness.core.operations import BUILT_IN, PLAIN_READS
+from harness.core.operations import BUILT_IN
 from harness.core.transactions import INIT, TXN
 from harness.core.values import Value
 from harness.histories.meaning.advice import why_no_operation
@@ -27,7 +27,7 @@ from harness.histories.meaning.calls import (
     Calls,
     is_among,
 )
-from harness.histories.meaning.fields import CALL_WORDS, Fields, Sign, is_given
+from harness.histories.meaning.fields import CALL_WORDS, Fields, Sign
 from harness.histories.meaning.steps import are_transactions
 from harness.histories.meanings import Meanings, as_word
 from harness.histories.names import usual_name
@@ -176,7 +176,6 @@ class Layout:
         is_event &= ~self._is_left_out
         self._invent_processes(np.flatnonzero(is_event & (self.process == NIL)))
         self._split_drains(is_event)
-        self._take_index_as_version(is_call)
         index = self._indexes(np.flatnonzero(is_event))
         row, end_row = self._paired(np.flatnonzero(is_event), index)
         calls = self._calls(row, end_row, index[row])
@@ -262,14 +261,6 @@ class Layout:
             elif f == drain and process in itemised:
                 is_event[[row] if called is None else [row, called]] = False
                 itemised.discard(process)
-
-    def _take_index_as_version(self, is_call: Flags) -> None:
-        """Numbers of events are in all events. Consul's ``index`` is in no call of a read."""
-        fields = self.fields
-        if fields.is_home_made and "index" in fields and "version" not in fields:
-            reads = is_call & self.tree.where(self.f, PLAIN_READS.__contains__)
-            if reads.any() and not is_given(fields["index"][reads]):
-                fields.change_role("index", "version")
 
     def _indexes(self, rows: Numbers) -> Numbers:
         """The index of each record. Without usable ones, it is the place among the events."""

@@ -8,9 +8,7 @@ it uses, but its calls show it.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from enum import IntEnum
-from itertools import pairwise
 from typing import TypeAlias
 
 from harness.columns.arrays import Flags, Numbers
@@ -26,7 +24,6 @@ from harness.histories.syntax.tree import MAP, Tree, column_of, first_given
 
 _TAKING = frozenset({"write", "put", "set", "add", "append", "insert", "enqueue", "cas"})
 """Functions that need an argument. The call of another one may have only a key: ``[key nil]``."""
-WRITES = frozenset({"write", "put", "set", "cas"})
 
 
 class Shape(IntEnum):
@@ -60,8 +57,7 @@ def take_nested_values(calls: Calls, *, keyed: bool | None) -> None:
     _refuse_whole_maps(calls)
     if keyed is False or (keyed is None and is_bank):
         return
-    is_typical = np.ones(len(calls), np.bool_)
-    shapes = _shapes(calls, is_typical)
+    shapes = _shapes(calls, np.ones(len(calls), np.bool_))
     if keyed is None and _are_keyed(calls, shapes):
         keyed = True
         if (asking := _asking(shapes)) - {Shape.WHOLE} and Shape.KEY not in asking:
@@ -76,19 +72,18 @@ def take_nested_values(calls: Calls, *, keyed: bool | None) -> None:
         if keyless:
             words = f"values are [key value], but some of {', '.join(sorted(keyless))} have no key"
             calls.assume("keyed", f"{words}: these are judged as one more object")
-        is_typical = _has_key(calls)
-        _take_keys(calls, is_typical)
-        shapes = _shapes(calls, is_typical)
+        has_key = _has_key(calls)
+        _take_keys(calls, has_key)
+        shapes = _shapes(calls, has_key)
     held = {shape for f, shape in shapes if usual_name(f) != "cas"} - {Shape.NOTHING}
     if Shape.STEPS in held:
         return
     asked = _asking(shapes) - {Shape.NOTHING}
     is_wrapped = _are_wrapped(calls)
     if held == {Shape.VERSION} or (held, asked) == ({Shape.VERSION, Shape.PAIR}, {Shape.VERSION}):
-        calls.argument, calls.sent_version = _split(tree, calls.argument, calls.sent_version, 1)
-        _take_versions(calls, 1)
-    elif (place := _place_of_value(calls, is_typical)) is not None:
-        _take_versions(calls, place)
+        calls.argument, calls.sent_version = _split(tree, calls.argument, calls.sent_version)
+        calls.result, calls.version = _split(tree, calls.result, calls.version)
+        calls.assume("versioned", "values are taken as [version value]")
     if is_wrapped:
         _unwrap(calls)
 
@@ -166,67 +161,11 @@ def _take_keys(calls: Calls, has_key: Flags) -> None:
     calls.key = first_given(calls.key, key)
 
 
-def _split(tree: Tree, codes: Numbers, versions: Numbers, place: int) -> tuple[Numbers, Numbers]:
-    """The values and the versions in pairs. ``place`` is that of the value."""
+def _split(tree: Tree, codes: Numbers, versions: Numbers) -> tuple[Numbers, Numbers]:
+    """The values and the versions in pairs of ``[version value]``."""
     pairs = np.where(tree.sizes(codes) == 2, codes, NIL)
-    values = np.where(pairs == NIL, codes, tree.item(pairs, place))
-    return values, first_given(versions, tree.item(pairs, 1 - place))
-
-
-def _take_versions(calls: Calls, place: int) -> None:
-    calls.result, calls.version = _split(calls.tree, calls.result, calls.version, place)
-    calls.assume(
-        "versioned", f"values are taken as [{'version value' if place else 'value version'}]"
-    )
-
-
-def _place_of_value(calls: Calls, is_typical: Flags) -> int | None:
-    """The place of the value in the pairs that reads return: 0 for ``[value version]``, or 1.
-
-    None if reads return anything else. The other place must have a version in every pair. If both
-    places can be the value, it is the one with more written values, or the one that goes back more
-    often.
-    """
-    tree = calls.tree
-    is_read = calls.of(PLAIN_READS.__contains__)
-    results = calls.result[is_read & (calls.outcome == OK) & (calls.result != NIL)]
-    if not len(results) or (tree.sizes(results) != 2).any():
-        return None
-    is_list = (tree.sizes(calls.argument) >= 0) & (calls.f != calls.code("cas"))
-    if (is_typical & (is_list | ~(is_read | calls.of(WRITES.__contains__)))).any():
-        return None
-    arguments = calls.argument[is_typical]
-    scalars = arguments[tree.sizes(arguments) < 0]
-    given = {None, *tree.distinct(scalars), *tree.distinct(tree.items(arguments)[1])}
-    sides = [tree.values(tree.item(results, place)) for place in (0, 1)]
-    if all(one != two and one in given and two in given for one, two in zip(*sides, strict=True)):
-        return None  # These may be lists of written values.
-    scores: list[tuple[int, int, int]] = []
-    for place in (0, 1):
-        known = sum(value in given for value in sides[place])
-        if known and None not in map(plain_version, sides[1 - place]):
-            scores.append((known, -_steps_back(sides[1 - place]), place))
-    return max(scores)[-1] if scores else None
-
-
-def _steps_back(versions: Sequence[Value]) -> int:
-    pairs = pairwise(versions)
-    return sum(isinstance(one, int) and isinstance(two, int) and one > two for one, two in pairs)
-
-
-def plain_version(version: Value) -> int | str | None:
-    """A version as a number or a text. None if there is none, or if any version will do."""
-    match version:
-        case bool() | "" | "*":
-            return None
-        case str() if version.isdecimal() and len(version) < 19:
-            return int(version)
-        case str():
-            return version
-        case int() if version >= 0:
-            return version
-        case _:
-            return None
+    values = np.where(pairs == NIL, codes, tree.item(pairs, 1))
+    return values, first_given(versions, tree.item(pairs, 0))
 
 
 def _has_field(tree: Tree, codes: Numbers, aliases: str) -> Flags:

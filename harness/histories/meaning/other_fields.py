@@ -78,7 +78,7 @@ def take_key(calls: Calls) -> None:
         if (
             is_named
             and (codes != NIL).all()
-            and _is_shared(calls, keys := as_keys(calls.tree, codes))
+            and _looks_like_key(calls, keys := as_keys(calls.tree, codes))
         ):
             calls.key = keys
             calls.requests.pop(name, None)
@@ -145,13 +145,13 @@ def _after_pass(calls: Calls, _: History) -> Iterator[Doubt]:
     for name, codes in _values(calls):
         questions = [*_vacancies(calls, name, codes)]
         # In a file with keys, any label would be in doubt.
-        if not _has_keys(calls) and _is_shared(calls, codes):
+        if not _has_keys(calls) and _looks_like_key(calls, codes):
             questions.append(_question(name, "key", unlikely=False))
         is_refusal = status_of(last_name(name)) in (Status.REFUSED, Status.FAILED)
         if is_refusal and _is_flag(codes) and (codes[is_done] == TRUE).any():
             questions.append(_question(name, "outcome", {name: "fail"}, unlikely=True))
         errors = tree.distinct(codes[is_silent & (codes != NIL)])
-        if any(reason_of(error) in (Reason.VALUE, Reason.VERSION) for error in errors):
+        if any(reason_of(error) is Reason.VALUE for error in errors):
             questions.append(_question(name, "error", unlikely=True))
         given = codes != NIL
         if (
@@ -182,7 +182,8 @@ def _after_violation(calls: Calls, _: History) -> Iterator[Doubt]:
             questions.append(_question(name, "result", unlikely=True))
         elif tried := _as_outcome(calls, name, answers, is_read):
             questions.append(_question(name, "outcome", tried, unlikely=False))
-        if _is_shared(calls, codes) and not _has_statuses(calls, codes):
+        is_counter = _has_keys(calls) and _counts_calls(calls, codes)
+        if _is_shared(calls, codes) and not (is_counter or _has_statuses(calls, codes)):
             place = len(questions) if _has_keys(calls) else 0
             questions.insert(place, _question(name, "key", unlikely=True))
         for question in questions:
@@ -224,25 +225,32 @@ def _has_keys(calls: Calls) -> bool:
 
 
 def _is_shared(calls: Calls, codes: Numbers) -> bool:
-    """Whether a field can name the objects. Ids of requests and counters of calls cannot."""
+    """Whether a field can name the objects, because different functions share a value.
+
+    Ids of requests cannot.
+    """
     done = calls.outcome == OK
     if (codes[done] == NIL).any() or (calls.tree.kinds(codes) == MAP).any():
         return False
     values, count = ranked(calls.tree.frozen(codes[done]))
-    if count < 2:
-        return False
-    functions = ranked(calls.f[done])[0]
-    pairs, size = grouped(values, functions)
-    of_pair = np.zeros(size, np.int64)
-    of_pair[pairs] = values
-    is_shared = np.bincount(of_pair)[values] > 1
-    if not (2 * np.bincount(functions, is_shared) >= np.bincount(functions)).any():
-        return False
+    return 1 < count < grouped(values, calls.f[done])[1]
+
+
+def _counts_calls(calls: Calls, codes: Numbers) -> bool:
+    """Whether a field grows with each call of a process."""
     earlier, later = calls.successions()
-    grows = (
-        is_integer(codes).all() and (as_integers(codes[later]) > as_integers(codes[earlier])).all()
-    )
-    return not (grows and len(earlier) > (0 if _has_keys(calls) else 2))
+    grows = as_integers(codes[later]) > as_integers(codes[earlier])
+    return bool(len(earlier) and is_integer(codes).all() and grows.all())
+
+
+def _looks_like_key(calls: Calls, codes: Numbers) -> bool:
+    """Whether a field is shared, and each read that found data has the value of some change."""
+    if not _is_shared(calls, codes) or _counts_calls(calls, codes):
+        return False
+    tree, is_read = calls.tree, calls.of(lambda f: usual_name(f) in FINDS)
+    is_blank = np.isin(calls.result, (NIL, 0, calls.code(""))) | (tree.sizes(calls.result) == 0)
+    keys = tree.frozen(codes)
+    return bool(is_among(keys[is_read & ~is_blank], keys[~is_read]).all())
 
 
 def _has_statuses(calls: Calls, codes: Numbers) -> bool:

@@ -19,9 +19,9 @@ from harness.core.operations import MISMATCH
 from harness.core.transactions import TXN
 from harness.histories.meaning import word_questions
 from harness.histories.meaning.answers import reads
-from harness.histories.meaning.calls import FAIL, INFO, OK, UNSTATED, Calls, is_among
+from harness.histories.meaning.calls import FAIL, INFO, OK, UNSTATED, Calls, Question, is_among
 from harness.histories.meaning.fields import Sign, is_given, last_name
-from harness.histories.meanings import OUTCOMES, Meanings
+from harness.histories.meanings import IGNORE, OUTCOMES, Meanings, option
 from harness.histories.names import FINDS, WITHOUT_ARGUMENT, usual_name
 from harness.histories.reasons import Reason, reason_of
 from harness.histories.statuses import (
@@ -42,6 +42,8 @@ _FLAGS = ("ok", "changed")
 _DATA = object()
 """Stands for each result that can be no status."""
 _NAMED = 5
+_OF_SWAPS = "cas.result"
+"""The name by which ``--map`` explains what a compare-and-set returns."""
 
 
 class _Said(NamedTuple):
@@ -131,14 +133,14 @@ def decide_outcomes(calls: Calls, signs: Sequence[Sign]) -> None:
         _apply(calls.meanings, answer)  # The comparison must know the successes.
     for group in alike.values():
         _add_missing_signs(calls, group)
-        _compare_results(group)
+        _compare_results(calls, group)
     for answer in answers:
         if answer.f == "cas":
             _add_comparison(answer)
         _apply(calls.meanings, answer)
     for group in alike.values():
         unknown = [answer for answer in group if answer.decisive.status is Status.OTHER]
-        if sum(answer.count for answer in unknown) > 1 and not any(one.succeeded for one in group):
+        if unknown and not any(one.succeeded for one in group):
             first = np.argmax(groups == answers.index(unknown[0]))
             words = [one.decisive.word for one in answers if one.decisive.status is Status.OTHER]
             raise calls.refusal(first, word_questions.unknown_statuses(words))
@@ -314,7 +316,7 @@ def _add_missing_signs(calls: Calls, answers: Sequence[_Answer]) -> None:
         word_questions.ask_about_missing_flag(calls, word)
 
 
-def _compare_results(answers: Sequence[_Answer]) -> None:
+def _compare_results(calls: Calls, answers: Sequence[_Answer]) -> None:
     """Adds what the results of changes say beside the other results of the same function.
 
     For example, a result of nil means nothing if all results are nil. If the others are ``OK``, the
@@ -329,7 +331,7 @@ def _compare_results(answers: Sequence[_Answer]) -> None:
     # The first fencing tokens can be 0 and 1, but in this order.
     are_flags = is_conditional and {*given} == {0, 1} and (f != "acquire" or given[0] == 1)
     are_codes = f not in ("increment", "add", "acquire") and _HTTP.issuperset(given)
-    are_old_values = f == "cas" and not are_flags and _returns_old_values(answers)
+    are_old_values = f == "cas" and _returns_old_values(calls, done)
     # Beside OK or a count, any other word is an error.
     counts = f in ("increment", "decrement", "decr", "decrby", "delete")
     is_strict = any(one.has_word and status_of(one.result) is Status.SUCCESS for one in done) or (
@@ -357,12 +359,18 @@ def _compare_results(answers: Sequence[_Answer]) -> None:
             answer.replacement = "nil"
 
 
-def _returns_old_values(swaps: Iterable[_Answer]) -> bool:
-    """Whether each compare-and-set returns the value that it found, as in processors."""
-    answered = [swap for swap in swaps if swap.result is not None]
-    same = sum(swap.count for swap in answered if swap.is_expected)
-    has_data = any(swap.result not in (0, 1) for swap in answered)
-    return has_data and 4 * same >= sum(swap.count for swap in answered)
+def _returns_old_values(calls: Calls, swaps: Iterable[_Answer]) -> bool:
+    """Whether the user says that each compare-and-set returns the value that it found.
+
+    The user is asked if this would explain a violation.
+    """
+    meaning = calls.meanings.fields.get(_OF_SWAPS)
+    if meaning is None and any(swap.result is _DATA and not swap.is_expected for swap in swaps):
+        tried = {_OF_SWAPS: "expected"}
+        advice = f"If it is, pass {option(tried)}."
+        assumption = "the result of a cas is not the value that it found"
+        calls.ask("violation", Question(assumption, advice, tried, {_OF_SWAPS: IGNORE}, True))
+    return meaning == "expected"
 
 
 def _add_comparison(answer: _Answer) -> None:
@@ -428,7 +436,7 @@ def _complete(calls: Calls, answers: Sequence[_Answer], groups: Numbers) -> None
     for replacement, codes in (("nil", NIL), ("beside", calls.beside)):
         is_replaced = np.array([answer.replacement == replacement for answer in answers])[groups]
         calls.result = np.where(is_replaced, codes, calls.result)
-    for word, count in unclear.most_common(_NAMED):
+    for word, count in sorted(unclear.items())[:_NAMED]:
         text = f"operations with the status {quoted(word)} may have taken effect: {count}"
         calls.assume("unclear-status", text)
     word_questions.ask_about_words(calls, words)

@@ -109,7 +109,7 @@ def _share_steps(calls: Calls, has_steps: Flags) -> Flags:
 
 
 def _unrecorded_answers(history: History) -> Iterator[Doubt]:
-    """A script probably records no answers if several transactions miss earlier commits."""
+    """A script probably records no answers if a transaction misses earlier commits."""
     committed: dict[Value, int] = {}
     missed = 0
     for operation in history.operations:
@@ -118,7 +118,7 @@ def _unrecorded_answers(history: History) -> Iterator[Doubt]:
         missed += any(committed[key] < operation.start for key in keys)
         for key in (key for f, key, _ in steps if f not in READING):
             committed.setdefault(key, operation.end or 0)
-    if missed > 1:
+    if missed:
         yield Doubt(_NIL_READS, "Record the answers, or repeat the steps as the `result`.", None)
 
 

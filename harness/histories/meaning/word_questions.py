@@ -13,7 +13,7 @@ from harness.histories.statuses import quoted
 _MOST_WORDS = 50
 """An option has at most this number of words."""
 _FEW = 3
-"""If changes return more different words, these are rather ids than outcomes."""
+"""A sentence names at most this number of words."""
 
 
 @dataclass(slots=True)
@@ -54,8 +54,11 @@ def ask_about_words(calls: Calls, words: Words) -> None:
                 "violation", Question(assumption, advice, tried, {"0": "info", "1": "ok"}, True)
             )
     ask_about_absences(calls, words.absences)
-    if 1 < len({*words.results}) <= _FEW:
-        for word in _unexplained(calls, words.results):
+    results = {
+        word for word in words.results if not any(map(str.isdigit, word))
+    }  # Ids have digits.
+    if len(results) > 1:
+        for word in _unexplained(calls, sorted(results)):
             assumption = f"the result {word} means that the call took effect"
             advice = (
                 f"Pass {option({word: 'fail'})} if such a call had no effect, or "

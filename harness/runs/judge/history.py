@@ -51,9 +51,9 @@ from harness.core.verdict import (
     Verdict,
     gravest,
 )
+from harness.histories.guesses.doubts import about_results
 from harness.histories.guesses.kafka import KAFKA
 from harness.histories.guesses.order import for_model
-from harness.histories.guesses.streams import earlier_data
 from harness.histories.jsonl import Header
 from harness.histories.memory_cap import within_memory
 from harness.histories.reading import Assumption, Doubt, Recorded
@@ -81,6 +81,8 @@ def judge_history(path: Path, recorded: Recorded, choices: Choices) -> Judged:
     choices = replace(choices, promise=OTHER_NAMES.get(choices.promise or "", choices.promise))
     with within_memory(path):
         recorded = for_model(recorded, "answers")
+        if not recorded.header.origin_monotonic_ns:  # A run records plain values, on new keys.
+            recorded = recorded.assuming(*about_results(recorded.format, choices.meanings))
         judged = _judge_readings(path, recorded, choices)
         if judged.outcome is RunOutcome.PASSED:
             return _if_certain(_if_tested(judged), recorded, choices)
@@ -253,29 +255,14 @@ def _require_log(history: History) -> None:
 
 
 def _judge_stream(recorded: Recorded, check: Callable[[Recorded], Judged]) -> Judged:
-    """Checks logs or watches. Other tools may spell values differently, and use old keys."""
+    """Checks logs or watches. Other tools may return numbers as texts."""
     judged = check(recorded)
-    if judged.outcome is not RunOutcome.BROKEN:
+    # The guess takes as long as the check, and explains only values that no call had written.
+    kinds = {anomaly.kind for result in judged.record.results for anomaly in result.anomalies}
+    if kinds.isdisjoint((UNSENT_RECORD, PHANTOM.id)):
         return judged
-    # The guesses take as long as the check, and explain only values that no call had written.
-    kinds = {anomaly.kind for anomaly in judged.record.results[0].anomalies}
-    if kinds & {UNSENT_RECORD, PHANTOM.id}:
-        if (plain := for_model(recorded, "streams")).assumptions != recorded.assumptions:
-            judged = check(recorded := plain)
-    elif judged.model == logs.LOG:  # In a watch, another violation may hide old data.
-        return judged
-    if judged.outcome is not RunOutcome.BROKEN or recorded.header.origin_monotonic_ns:
-        return judged
-    if (earlier := earlier_data(recorded.history)) is None:
-        return judged
-    assumed = Assumption("earlier-data", f"assumed that {earlier.words}")
-    other = check(replace(recorded, history=earlier.history).assuming(assumed))
-    if earlier.certain or other.outcome is RunOutcome.BROKEN:
-        return other
-    return judged.undecided(
-        f"There is a violation unless {earlier.words}. Use new keys, or read the old data before "
-        "the first write."
-    )
+    plain = for_model(recorded, "streams")
+    return judged if plain.assumptions == recorded.assumptions else check(plain)
 
 
 def _judge_log(path: Path, recorded: Recorded, choices: Choices) -> Judged:

@@ -256,10 +256,10 @@ def test_the_answer_to_a_send_may_be_no_offset(tmp_path, answer):
     ]
 
 
-def test_a_read_shows_what_a_watched_key_held_at_first(tmp_path):
-    events = [*call(2, "read", result=9), *FIRST, *call(3, "watch", 0, result=[[1, 9], [2, 4]])]
-    assert [check(tmp_path, as_json(some))["exit_code"] for some in (events, events[2:])] == [2, 3]
-    assert check(tmp_path, as_json(events), "--model", "register:initial=any")["exit_code"] == 0
+def test_a_watched_key_may_have_held_data_at_first(tmp_path):
+    text = as_json([*FIRST, *call(3, "watch", 0, result=[[1, 9], [2, 4]])])
+    assert "had no data before the test" in check(tmp_path, text)["sentence"]
+    assert check(tmp_path, text, "--map", "old data=ignore")["exit_code"] == 1
 
 
 def watched(*more, events=((1, 4), (2, 5))):

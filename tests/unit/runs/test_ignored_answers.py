@@ -174,7 +174,7 @@ def test_further_fields_mean_nothing_in_a_defined_format(tmp_path, write, fields
         ([], None, BROKEN),
         ([], "other", UNDECIDED),
         (call(2, "read", result=2) + call(2, "write", type="info"), 3, UNDECIDED),
-        (call(2, "write", type="info"), 1, BROKEN),
+        (call(2, "write", type="info"), 1, UNDECIDED),
         (call(2, "cas", result=[2, 3]), 3, PASSED),
     ],
 )

@@ -145,7 +145,6 @@ def test_an_unknown_status_of_all_writes_is_refused(verdict):
         ("result", "OK", None),
         ("result", "STORED", "EXISTS"),
         ("result", "UPDATE 1", "UPDATE 0"),
-        ("result", "a", "b"),
         ("result", {"[applied]": True}, {"[applied]": False}),
         ("swapped", True, False),
         ("rows_affected", 1, 0),
@@ -155,6 +154,14 @@ def test_a_refused_cas(field, yes, no, verdict):
     steps = put("a"), op("cas", value=["a", "b"], **{field: yes})
     found = [verdict(*steps, op("cas", value=["a", "c"], **{field: it})) for it in (no, yes)]
     assert found == ["valid", "invalid"]
+
+
+def test_a_cas_may_return_the_value_that_it_found(record, verdict):
+    first = put("a"), op("cas", value=["a", "b"], result="a")
+    right, wrong = ((*first, op("cas", value=["a", "c"], result=it)) for it in "ba")
+    assert "--map cas.result=expected" in record(*right).ending.sentence
+    assert verdict(*right, map=["cas.result=expected"]) == "valid"
+    assert verdict(*right, map=["cas.result=ignore"]) == verdict(*wrong) == "invalid"
 
 
 @pytest.mark.parametrize(("yes", "no"), [("OK", None), ("acquired", "busy"), (1, 0)])
@@ -167,17 +174,18 @@ def test_a_refused_lock(yes, no, verdict):
 @pytest.mark.parametrize(
     "encode",
     [
-        "{}\n".format,
         lambda it: str(it.encode()),
         lambda it: base64.b64encode(it.encode()).decode(),
-        json.dumps,
         lambda it: [[it]],
     ],
 )
-def test_encoded_results(encode, record):
-    steps = put("a"), get(encode("a")), put("b")
-    assert record(*steps, get(encode("b"))).ending.word == "valid"
-    assert "old data" in record(*steps, get(encode("a"))).ending.sentence
+def test_encoded_results_get_a_question(encode, record, verdict):
+    steps = put("a"), get(encode("a")), put("b"), get(encode("b"))
+    assert "is data in the form in which calls write it" in record(*steps).ending.sentence
+    assert [verdict(*steps, map=it) for it in ((), ["completion.value=result"])] == [
+        "unknown",
+        "invalid",
+    ]
 
 
 @pytest.mark.parametrize(
@@ -273,7 +281,7 @@ COUNTED = [op("incr", result=it) for it in (1, 2, 3)]
         ([put(10), get(10), op("decr", value=-1)], get(9), get(11)),
         ([put(1), get("1"), op("cas", value=["1", 2])], get("2"), get("1")),
         ([op("push", value=1)], op("pop", value=1), op("pop", status="empty")),
-        ([op("lock", token=8), op("unlock", token=8)], op("lock", token=9), op("lock", token=7)),
+        ([op("lock", fence=8), op("unlock", fence=8)], op("lock", fence=9), op("lock", fence=7)),
         (
             [put(1), put(2, client=7)],
             get(1, client=8, start=15),
@@ -314,7 +322,10 @@ def test_events_whose_type_does_not_say_the_outcome(status, word, tmp_path):
 def test_locks_with_a_time_to_live(verdict):
     assert verdict(*LEASED) == "unknown"
     assert verdict(*LEASED, model="lease") == "valid"
-    assert verdict(*LEASED, LEASED[0]) == verdict(*LEASED, LEASED[0], model="lease") == "invalid"
+    assert [verdict(*LEASED, LEASED[0], model=it) for it in (None, "lease")] == [
+        "unknown",
+        "invalid",
+    ]
     assert verdict(*(op("setnx", value=it, ttl=1) for it in "ab")) == "unknown"
 
 

@@ -12,6 +12,7 @@ from harness.checker.causes.likely import likely_cause
 from harness.core.errors import UsageError
 from harness.core.results.outcome import RunOutcome
 from harness.core.values import Value
+from harness.histories.meanings import Meanings
 from harness.runs.judge.path import judge
 from harness.runs.judge.run_checks import Choices, Judged
 
@@ -40,8 +41,6 @@ def judged(calls: list[tuple[str, Value]], folder: Path, model: str | None = Non
         ("1", "2", [("get", "0"), ("incr", None), ("incr", None), ("decr", None)]),
         (3, 7, [("get", 0), ("incrby", 5), ("decrby", 2)]),
         (4, 3, [("write", 3), ("update", [3, 4])]),
-        (4, 3, [("create", 3), ("get", 3), ("update", 4)]),
-        (4, 3, [("upsert", 3), ("get", 3), ("delete", None), ("create", 4)]),
         ([1, 2], [3], [("broadcast", 1), ("broadcast", 2), ("read", [1, 2])]),
     ],
 )
@@ -57,6 +56,14 @@ def test_usual_names_and_numbers_as_text(
 def test_names_are_replaced_for_a_given_model(tmp_path: Path) -> None:
     calls: list[tuple[str, Value]] = [("set", 1), ("get", 1)]
     assert judged(calls, tmp_path, "cas-register").record.ending.outcome is RunOutcome.PASSED
+
+
+@pytest.mark.parametrize("f", ["create", "update", "upsert"])
+def test_a_function_that_may_be_a_write_needs_its_meaning(f: str, tmp_path: Path) -> None:
+    with pytest.raises(UsageError, match=f"is a '{f}'"):
+        judged([(f, 3), ("get", 3)], tmp_path)
+    mapped = Choices(meanings=Meanings({f: "write"}))
+    assert judge(tmp_path / "history.json", mapped).outcome is RunOutcome.PASSED
 
 
 def test_an_update_after_a_delete_may_have_no_effect(tmp_path: Path) -> None:
@@ -205,7 +212,11 @@ def test_versions_in_records_of_operations(
 ) -> None:
     path = tmp_path / "operations.csv"
     path.write_text(VERSIONED.format(one=one, two=two, expected=expected))
-    ending = judge(path, Choices()).record.ending
+    meanings = {}
+    if one == two:  # Versions that contradict each other may mean something else.
+        assert "--map completion.version=version" in judge(path, Choices()).record.ending.sentence
+        meanings = {"completion.version": "version"}
+    ending = judge(path, Choices(meanings=Meanings(meanings))).record.ending
     assert ending.outcome is (RunOutcome.BROKEN if words else RunOutcome.PASSED), ending.sentence
     assert (words or "") in ending.sentence
 

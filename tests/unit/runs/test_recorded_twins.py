@@ -74,23 +74,23 @@ def outcome(record):
         # Values come back in another spelling.
         (f'{SENT}; poll 0 >[[4,"1"],[5,"2"]]', PASSED),
         (f'{SENT}; poll 0 >[[5,"2"]]', findings.LOST_RECORD),
-        (f'{WROTE}; watch 0 >[[4,"MQ=="],[5,"Mg=="]]', PASSED),
+        (f'{WROTE}; watch 0 >[[4,"MQ=="],[5,"Mg=="]]', UNDECIDED),
         (f'{WROTE}; watch 0 >[[5,"2"]]', "missed event"),
         (f'{WROTE}; watch 0 >[[4,1],[5,"2"]]', "phantom event"),
         ('put "1"; 1@listen >[1]; put "2"; 1@listen >[2]', PASSED),
         ('set 1; set 2; 1@listen >["2"]; 1@listen >["1"]', "events out of order"),
         ("put 1; del; put 2; watch 0 >[[1,1],[2,null],[3,2]]", PASSED),
         ("put 1; del; put 2; watch 0 >[[1,1],[3,2]]", "missed event"),
-        # The key had data at first.
-        (f"watch 0 >[[1,9],[2,null]]; {WROTE}; watch 2 >[[4,1],[5,2]]", PASSED),
-        (f"watch 0 >[[1,1],[2,2]]; {WROTE}; watch 2 >[[4,1],[5,2]]", PASSED),
-        (f"watch 0 >[[1,9]]; {WROTE}; watch 1 >[[5,2]]", "missed event"),
+        # The key may have had data at first.
+        (f"watch 0 >[[1,9],[2,null]]; {WROTE}; watch 2 >[[4,1],[5,2]]", UNDECIDED),
+        (f"watch 0 >[[1,1],[2,2]]; {WROTE}; watch 2 >[[4,1],[5,2]]", UNDECIDED),
+        (f"watch 0 >[[1,9]]; {WROTE}; watch 1 >[[5,2]]", UNDECIDED),
         (f"{WROTE}; watch 0 >[[1,9],[4,1],[5,2]]", UNDECIDED),
         (f"{WROTE}; watch 0 >[[1,1],[4,9],[5,2]]", "phantom event"),
-        ("1@listen >[9]; write 1; 1@listen >[1]", PASSED),
-        ("1@listen >[9]; write 1; 1@listen >[1,9]", "phantom event"),
+        ("1@listen >[9]; write 1; 1@listen >[1]", UNDECIDED),
+        ("1@listen >[9]; write 1; 1@listen >[1,9]", UNDECIDED),
         ("write 1; 1@listen >[1]; delete; 1@listen >[9]", "phantom event"),
-        (f"poll 0 >[[0,9]]; {SENT}; poll 1 >[[4,1],[5,2]]", PASSED),
+        (f"poll 0 >[[0,9]]; {SENT}; poll 1 >[[4,1],[5,2]]", UNDECIDED),
         (f"{SENT}; poll 0 >[[4,9],[5,2]]", findings.LOST_RECORD),
         # Offsets and revisions in acknowledgements.
         ("send 1 >0; send 2 >-1; poll 0 >[[0,1],[1,2]]", PASSED),
@@ -126,11 +126,6 @@ def outcome(record):
         (f"{HALF}; {read(1, [5])}; {read(2, [6])}", PASSED),
         (f"{HALF}; {read(2, [])}; {read(1, [5])}", PASSED),
         (f"{HALF}; {read(1, [5])}; {read(2, [])}; {read(2, [])}", INCONCLUSIVE),
-        # Reads found nothing.
-        (f'txn [["r",1,null]]; txn [["append",1,5]]; {read(1, [5])}', PASSED),
-        (f'txn [["r",1,null],["append",1,5]] >[["append",1,5]]; {read(1, [5])}', PASSED),
-        (f'txn [["w",1,5]]; {read(1, 5)}; txn [["r",1,null]]', UNDECIDED),
-        (f'txn [["r",1,null]] >[["r",1,""]]; txn [["append",1,5]]; {read(1, [5])}', PASSED),
     ],
 )
 def test_all_formats_agree(calls, expected, checked):
@@ -161,9 +156,22 @@ def test_a_named_model_needs_reads_too(checked):
     assert outcome(checked("add 1; !read", "edn", "counter")) == INCONCLUSIVE
 
 
-def test_transactions_without_any_answers_are_refused(checked):
-    with pytest.raises(UsageError):
-        checked('txn [["append",1,5]]; txn [["r",1,null]]', "edn")
+@pytest.mark.parametrize(
+    ("calls", "words"),
+    [
+        ('txn [["append",1,5]]; txn [["r",1,null]]', "leaves out a read"),
+        (
+            f'txn [["r",1,null],["append",1,5]] >[["append",1,5]]; {read(1, [5])}',
+            "leaves out a read",
+        ),
+        (f'txn [["w",1,5]]; {read(1, 5)}; txn [["r",1,null]]', "leaves out a read"),
+        (f'txn [["r",1,null]] >[["r",1,""]]; txn [["append",1,5]]; {read(1, [5])}', "empty text"),
+    ],
+)
+@pytest.mark.parametrize("syntax", ["edn", "json", "csv", "jsonl"])
+def test_reads_without_proper_answers_are_refused(calls, words, syntax, checked):
+    with pytest.raises(UsageError, match=words):
+        checked(calls, syntax)
 
 
 @pytest.mark.parametrize(
@@ -210,8 +218,8 @@ def test_an_event_at_the_end_of_time(checked):
         ([81234, 9051, 55310, 70002], "", "fenced-lock", BROKEN),
         ([81234, 9051, 55310, 70002], "; acquire >4711; acquire >90210", None, BROKEN),
         ([7, 8, 9, 7, 8], "", None, UNDECIDED),
-        ([7, 8, 9, 1, 2], "", None, BROKEN),
-        ([90_000, 90_800, 90_300, 91_000], "", None, BROKEN),
+        ([7, 8, 9, 1, 2], "", None, UNDECIDED),
+        ([7, 8, 9, 1, 2], "", "fenced-lock", BROKEN),
     ],
 )
 def test_tokens_may_only_name_the_holder(tokens, more, model, code, checked):

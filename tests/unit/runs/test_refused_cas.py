@@ -9,7 +9,16 @@ import pytest
 
 from harness.core.values import freeze
 from harness.histories.reasons import Reason, reason_of
-from tests.unit.runs.home_made import FORMATS, HOME_MADE, as_edn, as_json, call, check, timed
+from tests.unit.runs.home_made import (
+    FORMATS,
+    HOME_MADE,
+    as_edn,
+    as_json,
+    call,
+    check,
+    options_in,
+    timed,
+)
 
 ERRORS = {
     Reason.VALUE: [
@@ -81,7 +90,6 @@ def refused(*, held=3, f="cas", more=(), **fields):
     [
         {"error": "precondition", "current": 2},
         {"error": ["cas-failed", 2], "f": "compare-and-set"},
-        {"error": "BadVersion"},
     ],
     ids=str,
 )
@@ -94,7 +102,6 @@ def test_a_wrong_refusal_is_a_violation(tmp_path, write, fields):
 @pytest.mark.parametrize(
     ("fields", "option"),
     [
-        ({"status": 412}, "--map status=error"),
         ({"message": "PreconditionFailed"}, "--map message=error"),
         ({"error": "conflict", "actual": 2}, "--model cas-register:initial=any,mismatch=conflict"),
     ],
@@ -105,6 +112,15 @@ def test_a_refusal_in_another_field_needs_an_option(tmp_path, write, fields, opt
     assert (found["exit_code"], option in found["sentence"]) == (3, True)
     texts = (write(refused(held=held, **fields)) for held in (3, 2))
     assert [check(tmp_path, text, *option.split())["exit_code"] for text in texts] == [1, 0]
+
+
+@pytest.mark.parametrize("write", FORMATS)
+@pytest.mark.parametrize("error", ["BadVersion", 412])
+def test_a_wrong_version_is_named_with_the_option_that_judges_it(tmp_path, write, error):
+    text = write(refused(error=error))
+    found = check(tmp_path, text)
+    (option,) = options_in({"sentence": found["warnings"][-1]})
+    assert [found["exit_code"], check(tmp_path, text, *option)["exit_code"]] == [0, 1]
 
 
 @pytest.mark.parametrize("kind", ["ok", "error", "return"])
@@ -172,7 +188,6 @@ def test_a_version_may_change_without_the_value(tmp_path, rival):
     ("fields", "code"),
     [
         ({"error": "cas failed"}, 1),
-        ({"status": 412}, 1),
         ({"status": "fail", "error": "ConditionalCheckFailed"}, 1),
         ({"ok": False, "error": "value differs"}, 1),
         ({"swapped": False}, 1),
