@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+from array import array
+from collections import defaultdict
 from collections.abc import Iterable
+from itertools import count as counter
 from itertools import pairwise
-from typing import TYPE_CHECKING, TypeAlias
+from typing import TYPE_CHECKING, TypeAlias, TypeVar
 
 from harness.columns.lazy import np
 
@@ -17,15 +20,44 @@ Flags: TypeAlias = "NDArray[np.bool_]"
 LOWEST = -(2**63)
 """A number below all others."""
 
+_Item = TypeVar("_Item")
 _MANY = 1_000
 _DENSE = 8
 """Numbers are dense if their range is at most this many times their count. A table then replaces
 sorting."""
 
 
+class Growing:
+    """An array of whole numbers that grows without a second copy in memory."""
+
+    def __init__(self, type_code: str, items: Iterable[int] = ()) -> None:
+        self._items = array(type_code, items)
+
+    def __len__(self) -> int:
+        return len(self._items)
+
+    def __getitem__(self, places: Numbers) -> Numbers:
+        return self.whole().take(places)
+
+    def whole(self) -> Numbers:
+        """All items. The array cannot grow while the result exists."""
+        return np.frombuffer(self._items, self._items.typecode)
+
+    def add(self, items: Numbers) -> None:
+        """Appends some items."""
+        self._items.frombytes(np.ascontiguousarray(items, self._items.typecode).view(np.uint8).data)
+
+
 def numbers(items: Iterable[int], count: int = -1) -> Numbers:
     """An array of whole numbers. It is made faster if their ``count`` is known."""
     return np.fromiter(items, np.int64, count)
+
+
+def numbered(items: Iterable[_Item]) -> tuple[list[_Item], Numbers]:
+    """The different objects as they appear, and the place of each item among them."""
+    known: dict[_Item, int] = defaultdict(counter().__next__)
+    places = numbers(map(known.__getitem__, items))
+    return [*known], places
 
 
 def offsets(sizes: Numbers) -> Numbers:

@@ -12,7 +12,7 @@ from harness.histories.source import Source, Text
 
 OPENING = b"[{("
 CLOSING = b"]})"
-_IS_MARK = bytes(byte in OPENING + CLOSING + b'"' for byte in range(256))
+_IS_BRACKET = bytes(byte in OPENING + CLOSING for byte in range(256))
 _STEP = bytes(1 if byte in OPENING else 255 if byte in CLOSING else 0 for byte in range(256))
 
 
@@ -26,11 +26,13 @@ class Batch(NamedTuple):
 
 def brackets(content: bytes) -> tuple[Numbers, Numbers]:
     """The offset of each bracket outside of quotes, and the depth after it."""
-    marks = np.flatnonzero(np.frombuffer(content.translate(_IS_MARK), np.bool_))
-    steps = np.frombuffer(_STEP, np.int8).take(np.frombuffer(content, np.uint8).take(marks))
-    is_quote = steps == 0
-    outside = np.flatnonzero(~(is_quote | np.logical_xor.accumulate(is_quote)))
-    return marks[outside], np.cumsum(steps[outside], dtype=np.int32)
+    view = np.frombuffer(content, np.uint8)
+    marks = np.flatnonzero(np.frombuffer(content.translate(_IS_BRACKET), np.bool_))
+    if len(marks) and b'"' in content:
+        quotes = np.add.reduceat((view == ord('"')).view(np.uint8), np.append(0, marks), dtype="u1")
+        marks = marks[quotes[:-1].cumsum(dtype=np.uint8) & 1 == 0]
+    steps = np.frombuffer(_STEP, np.int8).take(view.take(marks))
+    return marks, np.cumsum(steps, dtype=np.int32)
 
 
 def batches(source: Source, hide: Callable[[bytes], bytes]) -> Iterator[Batch]:

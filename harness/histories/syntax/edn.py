@@ -138,7 +138,7 @@ def forms_of(text: Text, tree: Tree) -> Forms:
             raise text.error(int(places[~is_right].min()), words)
 
     opens, closes = kinds < FIRST_CLOSING, (kinds >= FIRST_CLOSING) & (kinds < DISCARD)
-    depth = np.cumsum(opens.view(np.int8) - closes.view(np.int8), dtype=np.int64)
+    depth = np.cumsum(opens.view(np.int8) - closes.view(np.int8), dtype=np.int32)
     require(depth <= MAX_DEPTH, starts, TOO_DEEP)
     require(np.append(depth[:-1] >= 0, depth[-1:] == 0), starts, "a bracket has no partner")
     levels = depth - opens
@@ -151,10 +151,10 @@ def forms_of(text: Text, tree: Tree) -> Forms:
 
     # In this order, the items of each collection are together, and follow those of the last.
     elements = np.flatnonzero(is_kept & ~closes)
-    elements = elements[_by_level(levels[elements])]
+    elements = elements.take(_by_level(levels.take(elements)))
     parents = opening[is_kept[opening]]
-    order = levels[elements] * len(codes) + elements
-    first = np.searchsorted(order, (levels[parents] + 1) * len(codes) + parents)
+    order = levels.take(elements) * np.int64(len(codes)) + elements
+    first = np.searchsorted(order, (levels[parents] + 1) * np.int64(len(codes)) + parents)
     sizes = np.diff(first, append=len(elements))
     collections = np.array(_KIND_OF)[kinds[parents]]
     is_even = (collections != MAP) | (sizes % 2 == 0)
@@ -162,9 +162,11 @@ def forms_of(text: Text, tree: Tree) -> Forms:
     top = int(np.count_nonzero(levels[parents] == 0))
     inner = top + sizes[:top].sum()
     codes[parents[top:]] = tree.next_codes(len(parents) - top)
-    tree.add(collections[top:], sizes[top:], codes[elements[inner:]])
+    tree.add(collections[top:], sizes[top:], codes.take(elements[inner:]))
     outermost = opening[levels[opening] == 0]
-    return Forms(is_kept[outermost], collections[:top], sizes[:top], codes[elements[top:inner]])
+    return Forms(
+        is_kept[outermost], collections[:top], sizes[:top], codes.take(elements[top:inner])
+    )
 
 
 def _by_level(levels: Numbers) -> Numbers:

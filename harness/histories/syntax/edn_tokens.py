@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import re
-from collections import defaultdict
 from collections.abc import Sequence
 from decimal import Decimal
-from itertools import chain, count, repeat
+from functools import reduce
+from itertools import chain, repeat
 from typing import Any, NamedTuple
 
-from harness.columns.arrays import Flags, Numbers, members, numbers
+from harness.columns.arrays import Flags, Numbers, members, numbered
 from harness.columns.lazy import np
 from harness.core.values import Value
 from harness.histories.source import Text
@@ -52,7 +52,7 @@ class Tokens(NamedTuple):
     """The offset of each token, its kind, and its code if it is a value."""
 
     starts: Numbers
-    kinds: Numbers
+    kinds: Any
     codes: Numbers
 
 
@@ -80,32 +80,31 @@ def tokens_of(text: Text, tree: Tree) -> Tokens:
     starts = np.flatnonzero(begins)
     view = np.frombuffer(plain, np.uint8)
     first = view.take(starts)
-    found = Tokens(
-        starts, np.frombuffer(_KINDS, np.uint8).take(first).astype(np.int64), np.empty_like(starts)
-    )
+    kinds = np.frombuffer(bytearray(first).translate(_KINDS), np.uint8)
+    found = Tokens(starts, kinds, np.empty_like(starts))
     atoms = np.flatnonzero(is_atom.take(starts))
-    sizes = np.flatnonzero(is_atom[:-1] & ~is_atom[1:]) + 1 - starts[atoms]
+    begin = starts.take(atoms)
+    sizes = np.flatnonzero(is_atom[:-1] > is_atom[1:]) + 1 - begin
 
-    is_natural = (first[atoms] - np.uint8(ord("0")) < 10) & (sizes <= _EXACT_DIGITS)
-    places = np.flatnonzero(is_natural)
-    naturals, is_natural[places] = _naturals(view, starts[atoms[places]], sizes[places])
-    found.codes[atoms[places]] = tree.integers(naturals)
+    is_natural = (first.take(atoms) - np.uint8(ord("0")) < 10) & (sizes <= _EXACT_DIGITS)
+    some = np.flatnonzero(is_natural)
+    naturals, is_natural[some] = _naturals(view, begin.take(some), sizes.take(some))
+    found.codes[atoms.take(some)] = tree.integers(naturals)
 
-    is_short = ~is_natural & (sizes <= _WORD)
-    short = atoms[is_short]
-    words = np.ndarray(len(view) - _WORD + 1, "<u8", view, strides=(1,))[starts[short]]
-    words &= np.array([256**size - 1 for size in range(_WORD + 1)], np.uint64)[sizes[is_short]]
-    distinct = np.unique(words)
+    some = np.flatnonzero(~is_natural & (sizes <= _WORD))
+    words = np.ndarray(len(view) - _WORD + 1, "<u8", view, strides=(1,))[begin.take(some)]
+    masks = np.array([256**size - 1 for size in range(_WORD + 1)], np.uint64)
+    words &= masks.take(sizes.take(some))
+    ordered = np.sort(words)
+    distinct = np.append(ordered[:1], ordered[1:][ordered[1:] != ordered[:-1]])
     names = distinct.astype("<u8").view(f"S{_WORD}").tolist()
-    _set_values(found, short, names, np.searchsorted(distinct, words), text, tree)
+    _set_values(found, atoms.take(some), names, np.searchsorted(distinct, words), text, tree)
 
-    is_long = ~is_natural & ~is_short
-    begin = starts[atoms[is_long]]
-    long = map(plain.__getitem__, map(slice, begin.tolist(), (begin + sizes[is_long]).tolist()))
-    known: dict[bytes, int] = defaultdict(count().__next__)
-    ranks = numbers(map(known.__getitem__, chain(long, quoted)))
-    others = np.append(atoms[is_long], np.flatnonzero(first == ord('"')))
-    _set_values(found, others, [*known], ranks, text, tree)
+    some = np.flatnonzero(~is_natural & (sizes > _WORD))
+    ends = (begin[some] + sizes[some]).tolist()
+    long = [plain[start:end] for start, end in zip(begin[some].tolist(), ends, strict=True)]
+    others = np.append(atoms[some], np.flatnonzero(first == ord('"')))
+    _set_values(found, others, *numbered(chain(long, quoted)), text, tree)
     return found
 
 
@@ -115,11 +114,10 @@ def _naturals(text: Any, starts: Numbers, sizes: Numbers) -> tuple[Numbers, Flag
     is_right = np.ones(len(starts), np.bool_)
     for size, rows in enumerate(members(sizes, _EXACT_DIGITS + 1)):
         if len(rows):
-            digits = np.lib.stride_tricks.sliding_window_view(text, size)[starts[rows]] - np.uint8(
-                ord("0")
-            )
-            found[rows] = digits @ 10 ** np.arange(size - 1, -1, -1)
-            is_right[rows[np.flatnonzero(digits > 9) // size]] = False
+            digits = np.ndarray(len(text) - size + 1, f"V{size}", text, strides=(1,))[starts[rows]]
+            places = digits.view(np.uint8).reshape(-1, size).T - np.uint8(ord("0"))
+            found[rows] = reduce(lambda sums, digit: sums * 10 + digit, places, np.int64(0))
+            is_right[rows[np.flatnonzero(places.T > 9) // size]] = False
     return found, is_right & (found >= 0)
 
 
@@ -134,9 +132,8 @@ def _set_values(
     except ValueError as error:
         raise text.error(int(found.starts[places[ranks == len(values)][0]]), str(error)) from None
     is_skipped = np.array([value is _NO_VALUE for value in values], np.bool_)
-    found.codes[places] = tree.encode([None if value is _NO_VALUE else value for value in values])[
-        ranks
-    ]
+    codes = tree.encode([None if value is _NO_VALUE else value for value in values])
+    found.codes[places] = codes.take(ranks)
     if is_skipped.any():
         found.kinds[places[is_skipped[ranks]]] = SKIPPED
 

@@ -14,18 +14,19 @@ Their order differs between Jepsen's versions (``log-op`` in ``jepsen/src/jepsen
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from contextlib import suppress
 from io import StringIO
-from itertools import compress
+from typing import NamedTuple
 
-from harness.columns.arrays import Flags, Numbers, numbers, offsets
+from harness.columns.arrays import Numbers, numbered, numbers, offsets
 from harness.columns.lazy import np
 from harness.core.errors import FormatError
 from harness.histories.reading import CUT_OFF
 from harness.histories.source import TOO_LONG, Source, Text, is_too_long
 from harness.histories.syntax.edn import forms_of
 from harness.histories.syntax.records import Records
+from harness.histories.syntax.tree import column_of
 
 OPEN_END = "open-end"
 """The assumption that a last line without a line end is complete."""
@@ -38,14 +39,15 @@ _LOGGER = r"(?:\S++[ \t]++)*?(?>[\w$-]++\.)++[\w$-]++(?:\ ?[-:])?[ \t]++"
 
 It ends with the name of a logger, which is a Clojure namespace.
 """
-_OPERATION = (
-    rf"^(?P<head>{_LOGGER})?(?P<process>:?[\w.+-]+)[ \t]+:(?P<type>{_TYPE})[ \t]+"
+_WORDS = re.compile(
+    rf"(?P<process>:?[\w.+-]+)[ \t]+:(?P<type>{_TYPE})[ \t]+"
     r""":?"?(?P<f>[^\s"\[\](){};:,]++|\[[^\]\n]*+\])"?(?!\S)[ \t]*+"""
 )
+_OPERATION = f"^(?P<head>{_LOGGER})?{_WORDS.pattern}"
 _LOGGED = r"^[^\n\"]{0,100}?\b(?:TRACE|DEBUG|INFO|WARN|ERROR|FATAL)\b"
 OPERATION = re.compile(_OPERATION, re.MULTILINE)
 LOGGED = re.compile(_LOGGED)
-_RECORD = re.compile(f"({_OPERATION}|{_LOGGED})", re.MULTILINE)
+_RECORD = re.compile(f"{_OPERATION}|{_LOGGED}", re.MULTILINE)
 """The beginning of a record. A record lasts until the next one begins."""
 _BROKEN_LOGGED = re.compile(
     rf"^.*{_JEPSEN}(?:[^\n\"\[{{]*:{_TYPE}\b|(?:\ ?[-:])?[ \t]+(?:\d+|:nemesis)[ \t]+:[a-z])",
@@ -60,8 +62,9 @@ If such a line cannot be read as an event, the file is damaged. This pattern is 
 contain only events. ``_BROKEN_LOGGED`` is for logs.
 """
 _TOKEN = re.compile(r'#?[\[({]|[\])}]|"(?:[^"\\]|\\.)*+"|"|\\.|[^\s,\[\](){}"\\]++', re.DOTALL)
-_SIMPLE = re.compile(r'[^\s"#\\;,\[\](){}]++\n|\[[^\t\n"\\;\[\]]*+\]\n')
+_SIMPLE = re.compile(r'[^\s"#\\;,\[\](){}]++|\[[^\t"\\;\[\]]*+\]')
 """Matches the rest of most lines, which is one value without an error."""
+_ZEROS = bytes.maketrans(b"123456789", b"000000000")
 _OPENING = frozenset({"[", "(", "{", "#{", "#("})
 _CLOSING = frozenset({"]", ")", "}"})
 _FILLED = re.compile(r"^[^\n]*\S", re.MULTILINE)
@@ -102,6 +105,22 @@ def _last_record(content: str) -> int:
     return end
 
 
+class _Shape(NamedTuple):
+    """Where the parts of a line begin. An offset is -1 if the line has no such part."""
+
+    size: int
+    process: int = -1
+    value: int = -1
+    is_simple: bool = False
+
+
+def _shape_of(line: str) -> _Shape:
+    if not (found := _RECORD.match(line)):
+        return _Shape(len(line))
+    is_simple = _SIMPLE.fullmatch(line, found.end()) is not None
+    return _Shape(len(line), found.start("process"), found.end(), is_simple)
+
+
 class _Log:
     """Adds the pieces of a log to the records.
 
@@ -122,43 +141,55 @@ class _Log:
         if self.is_plain is None and (first := OPERATION.search(content)):
             self.is_plain = first["head"] is None
         self._content = content = content[:stop]
-        before, *parts = _RECORD.split(content)
-        beginnings, heads, processes, types, functions, rests = (parts[at::6] for at in range(6))
-        sizes = numbers(map(len, beginnings))
-        starts = len(before) + offsets(sizes + numbers(map(len, rests)))
-        is_event = _are_given(processes) & (_are_given(heads) | bool(self.is_plain))
-        strays = self._strays(0, len(before), allowed=not self.is_plain)
-        errors = [""] * len(rests)
-        for row in np.flatnonzero(~(is_event & _are_given(map(_SIMPLE.fullmatch, rests)))).tolist():
-            at, end = int(starts[row] + sizes[row]), int(starts[row + 1])
+        # Lines that differ only in their digits have the same shape.
+        lines, ranks = numbered(content.encode().translate(_ZEROS).decode().split("\n"))
+        sizes, process, value, is_simple = np.array([*map(_shape_of, lines)], np.int64).T
+        line_starts = offsets((sizes + 1).take(ranks))
+        rows = np.flatnonzero((value >= 0).take(ranks))
+        process, value, is_simple = (part[ranks[rows]] for part in (process, value, is_simple))
+        bounds = np.append(line_starts[rows], len(content))
+        starts, ends = bounds[:-1], bounds[1:]
+        is_event = process >= (0 if self.is_plain else 1)
+        is_usual = is_event & (is_simple == 1) & (ends == line_starts[rows + 1])
+        value_starts, value_ends = starts + value, ends.copy()
+        strays = self._strays(0, int(bounds[0]), allowed=not self.is_plain)
+        errors: dict[int, str] = {}
+        for row in np.flatnonzero(~is_usual).tolist():
+            start, at, end = starts.item(row), value_starts.item(row), ends.item(row)
             if not is_event[row]:
-                strays += self._strays(int(starts[row]), end, allowed=True)
+                strays += self._strays(start, end, allowed=True)
                 continue
-            rest, size = rests[row], _first_form(rests[row])
+            rest = content[at:end]
+            size = _first_form(rest)
             length = rest.find("\n", size) + 1 or len(rest)
-            rests[row], errors[row] = rest[:size], rest[size:length].strip()
+            value_ends[row] = at + size
+            errors[row] = rest[size:length].strip()
             # An error may continue in further lines.
             strays += self._strays(at + length, end, allowed=not self.is_plain or bool(errors[row]))
-            if types[row] == "invoke" and errors[row]:
+            if errors[row] and _words(content[start + process[row] : at])[1] == "invoke":
                 raise self.error(at, f"expected one value, found {rest.strip()[:40]!r}")
-        line_ends = np.flatnonzero(
-            np.frombuffer(content.encode("utf-32-le"), np.uint32) == ord("\n")
-        )
-        if any(wanted := is_event.tolist()):
-            fields = {"process": processes, "type": types, "f": functions}
-            columns = {
-                name: self._records.tree.encode([*compress(texts, wanted)])
-                for name, texts in fields.items()
-            }
-            columns["value"] = self._values(
-                [*compress(rests, wanted)], (starts[:-1] + sizes)[is_event].tolist()
-            )
-            columns["error"] = self._errors([*compress(errors, wanted)])
-            lines = self._line + np.searchsorted(line_ends, starts[:-1][is_event])
-            self._records.add(self._path, columns, lines, np.ones(len(lines), np.int64))
-        self._records.left_out += (self._line + np.searchsorted(line_ends, strays)).tolist()
-        self._line += len(line_ends)
+        if len(events := np.flatnonzero(is_event)):
+            places = value_starts[events].tolist()
+            words = self._parts((starts + process)[events].tolist(), places)
+            columns = self._word_columns(words)
+            values = self._parts(places, value_ends[events].tolist())
+            columns["value"] = self._values(values, places)
+            codes = self._errors([*errors.values()])
+            columns["error"] = column_of(len(rows), numbers(errors), codes)[events]
+            self._records.add(self._path, columns, self._line + rows[events], np.ones_like(events))
+        left_out = self._line + np.searchsorted(line_starts[1:], strays, "right")
+        self._records.left_out += left_out.tolist()
+        self._line += len(ranks) - 1
         return stop
+
+    def _parts(self, starts: Sequence[int], ends: Sequence[int]) -> list[str]:
+        content = self._content
+        return [content[start:end] for start, end in zip(starts, ends, strict=True)]
+
+    def _word_columns(self, texts: Sequence[str]) -> dict[str, Numbers]:
+        distinct, ranks = numbered(texts)
+        columns = zip(_WORDS.groupindex, zip(*map(_words, distinct), strict=True), strict=True)
+        return {name: self._records.tree.encode(words)[ranks] for name, words in columns}
 
     def add_open_line(self, line: str) -> None:
         """A last line without a line end counts if it is a whole event."""
@@ -223,8 +254,11 @@ class _Log:
         return numbers(map(known.__getitem__, texts), len(texts))
 
 
-def _are_given(items: Iterable[object]) -> Flags:
-    return np.frombuffer(bytes(map(bool, items)), np.bool_)
+def _words(text: str) -> tuple[str, ...]:
+    """The process, the type and the function of an event."""
+    found = _WORDS.match(text)
+    assert found is not None
+    return found.groups()
 
 
 def _first_form(rest: str) -> int:

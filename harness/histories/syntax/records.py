@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Mapping
 from copy import copy
 
-from harness.columns.arrays import Numbers
+from harness.columns.arrays import Growing, Numbers
 from harness.columns.codes import NIL
 from harness.columns.lazy import np
 from harness.core.errors import FormatError
@@ -36,8 +37,8 @@ class Records:
         self.line = self.column = self.file
         self.assumptions: list[Assumption] = []
         self.left_out: list[int] = []
-        self._parts: dict[str, dict[int, Numbers]] = {}
-        self._places: list[Numbers] = [np.empty((3, 0), np.int32)]
+        self._added: dict[str, Growing] = defaultdict(lambda: Growing("q"))
+        self._places = (Growing("i"), Growing("i"), Growing("i"))
 
     def __len__(self) -> int:
         return len(self.line)
@@ -48,12 +49,19 @@ class Records:
         """Adds some records. They become visible with :meth:`finish`."""
         if self.paths[-1:] != [path]:
             self.paths.append(path)
-        for name, codes in columns.items():
-            self._parts.setdefault(name, {})[len(self._places)] = codes
-        if len(self._parts) > MOST_FIELDS:
+        if len(self._added.keys() | columns.keys()) > MOST_FIELDS:
             raise FormatError(f"{path}:{line[0]}:1: {TOO_MANY_FIELDS}")
+        for name, codes in columns.items():
+            self._filled(name).add(codes)
         file = np.full(len(line), len(self.paths) - 1)
-        self._places.append(np.array((file, line, column), np.int32))
+        for places, more in zip(self._places, (file, line, column), strict=True):
+            places.add(more)
+
+    def _filled(self, name: str) -> Growing:
+        """A column with nil for the last records, if these lack its field."""
+        column = self._added[name]
+        column.add(np.full(len(self._places[0]) - len(column), NIL))
+        return column
 
     def add_at(self, text: Text, starts: Numbers, columns: Mapping[str, Numbers]) -> None:
         """Adds records that begin at some offsets of a text."""
@@ -64,17 +72,9 @@ class Records:
 
     def finish(self) -> None:
         """Joins the added records."""
-        counts = [places.shape[1] for places in self._places]
-        for name in [*self._parts]:
-            parts = self._parts.pop(name)
-            self.columns[name] = np.concatenate(
-                [
-                    parts[at] if at in parts else np.full(count, NIL)
-                    for at, count in enumerate(counts)
-                ]
-            )
-        self.file, self.line, self.column = np.concatenate(self._places, axis=1)
-        self._places = []
+        self.columns = {name: self._filled(name).whole() for name in self._added}
+        self.file, self.line, self.column = (places.whole() for places in self._places)
+        self._added = {}
 
     def some(self, rows: Numbers) -> Records:
         """A copy with only some of the records."""

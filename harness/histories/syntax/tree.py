@@ -7,7 +7,6 @@ is a *node*, whose code has the tag that no scalar has. So equal nodes have diff
 
 from __future__ import annotations
 
-from array import array
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from functools import reduce
@@ -19,6 +18,7 @@ import msgspec
 
 from harness.columns.arrays import (
     Flags,
+    Growing,
     Numbers,
     distinct_of,
     first_of_each,
@@ -44,23 +44,6 @@ _BATCH = 1 << 19
 """The number of items for which Python objects are made at once."""
 
 
-class _Growing:
-    """An array of whole numbers that grows without a second copy in memory."""
-
-    def __init__(self, type_code: str) -> None:
-        self._items = array(type_code, [0])
-
-    def __len__(self) -> int:
-        return len(self._items)
-
-    def __getitem__(self, places: Numbers) -> Numbers:
-        found: Numbers = np.frombuffer(self._items, self._items.typecode).take(places)
-        return found
-
-    def add(self, items: Numbers) -> None:
-        self._items.frombytes(np.ascontiguousarray(items, self._items.typecode).view(np.uint8).data)
-
-
 class Tree:
     """The values of one history. ``sets`` has the sets among those that were frozen."""
 
@@ -68,10 +51,10 @@ class Tree:
         self.codes = Codes()
         self.sets: list[Value] = []
         # Node 0 stands for all scalars. A number has its 64 bits in place of its first item.
-        self._kind = _Growing("b")
-        self._first = _Growing("q")
-        self._size = _Growing("q")
-        self._items = _Growing("q")
+        self._kind = Growing("b", [0])
+        self._first = Growing("q", [0])
+        self._size = Growing("q", [0])
+        self._items = Growing("q", [0])
 
     def next_codes(self, count: int) -> Numbers:
         """The codes that the next nodes will get."""
