@@ -138,7 +138,7 @@ def forms_of(text: Text, tree: Tree) -> Forms:
             raise text.error(int(places[~is_right].min()), words)
 
     opens, closes = kinds < FIRST_CLOSING, (kinds >= FIRST_CLOSING) & (kinds < DISCARD)
-    depth = np.cumsum(opens.view(np.int8) - closes.view(np.int8), dtype=np.int32)
+    depth = np.cumsum(opens.view(np.int8) - closes.view(np.int8), dtype="i4")
     require(depth <= MAX_DEPTH, starts, TOO_DEEP)
     require(np.append(depth[:-1] >= 0, depth[-1:] == 0), starts, "a bracket has no partner")
     levels = depth - opens
