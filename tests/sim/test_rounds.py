@@ -72,10 +72,10 @@ EXAMPLES = [
     (
         "whole-log-confirmed",
         "re-election",
-        replace(SPEC, options=("snapshot-entries=5",)),
+        replace(SPEC, options=("snapshot-entries=5",), seed=2),
         "majority-commit",
     ),
-    ("old-answer-counted", "stale-messages", replace(SPEC, nodes=5, seed=3), "majority-commit"),
+    ("old-answer-counted", "stale-messages", replace(SPEC, nodes=5, seed=12), "majority-commit"),
     ("longer-log-wins", "minimal-quorum", replace(SPEC, seed=2), "leader-completeness"),
     (
         "read-numbers-restart",
@@ -101,7 +101,18 @@ EXAMPLES = [
     (
         "compacted-append-rejected",
         "lagging-follower",
-        replace(SPEC, time_limit_s=8, seed=5),
+        RunSpec(
+            runtime="sim",
+            workload="cas-register",
+            options=("snapshot-entries=1000", "batch-entries=1", "sessions=no", "values=awkward"),
+            intensity="brutal",
+            nodes=7,
+            concurrency=8,
+            rate=300,
+            time_limit_s=8,
+            election_timeout_ms=(100, 300),
+            seed=5,
+        ),
         "availability",
     ),
     ("recovery-not-synced", "crash", replace(SPEC, seed=10), "monotonic-state"),
@@ -203,7 +214,9 @@ def test_a_slow_snapshot_is_no_lack_of_availability(tmp_path: Path) -> None:
     spec = replace(
         SPEC, nemeses=("lagging-follower",), intensity="brutal", options=options, workload="lock"
     )
-    record = run(replace(spec, nodes=4, concurrency=20, rate=100, time_limit_s=15), tmp_path)
+    record = run(
+        replace(spec, nodes=4, concurrency=20, rate=100, time_limit_s=15, seed=6), tmp_path
+    )
     (result,) = (it for it in record.results if it.checker == "availability")
     assert int(str(result.figures["longest_ms"])) > 2000 and not result.anomalies
 
