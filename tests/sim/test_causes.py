@@ -158,7 +158,7 @@ def test_a_removed_segment_that_was_still_needed(
 
 @pytest.mark.soak
 def test_the_place_of_a_torn_tail(tmp_path: Path) -> None:
-    record = failed(tmp_path, "torn-tail-refused", "crash:power", "append", 1)
+    record = failed(tmp_path, "torn-tail-refused", "crash:power", "append", 2)
     assert "torn" in broken(record)
 
 
