@@ -184,18 +184,21 @@ def _increments_of_one(history: History) -> Iterator[Doubt]:
 
 
 def _queue(history: History) -> Iterator[Doubt]:
-    """It may be a queue if gets returned each of several values once, and then nothing."""
-    done = of_form(history.operations, lambda it: it.outcome is Outcome.OK)
-    found = of_form(done, lambda it: it.call.f == "get" and it.result is not None)
-    if not found or len(found) != len(of_form(done, lambda it: it.call.f == "put")):
+    """It may be a queue if the gets of a key returned each value once, and then nothing."""
+
+    def was_emptied(calls: Sequence[Operation]) -> bool:
+        last = next((it for it in reversed(calls) if it.call.f == "get"), None)
+        if last is None or last.result is not None:
+            return False
+        put = Counter(it.call.value for it in calls if it.call.f == "put")
+        taken = Counter(it.result for it in calls if it.result is not None)
+        # If each get follows its put, this is a register that has lost its last value.
+        return put == taken and ("put", "put") in pairwise(it.call.f for it in calls)
+
+    if history.called().keys() != {"put", "get"}:
         return
-    put = Counter((it.call.key, it.call.value) for it in done if it.call.f == "put")
-    gets = [it for it in done if it.call.f == "get"]
-    taken = Counter((it.call.key, it.result) for it in found)
-    # If each get follows its put, this is a register that has lost its last value.
-    calls = pairwise(it.call for it in done)
-    waited = any(one.f == two.f == "put" and one.key == two.key for one, two in calls)
-    if waited and put == taken and gets[-1].result is None:
+    done = of_form(history.operations, lambda it: it.outcome is Outcome.OK)
+    if any(map(was_emptied, by_key(done).values())):
         advice = "If they are, pass --model fifo-queue. Otherwise, name them write and read."
         queue = "put and get are not the functions of a queue"
         yield Doubt(queue, advice, history, unlikely=True, model="fifo-queue")

@@ -328,8 +328,7 @@ def _compare_results(calls: Calls, answers: Sequence[_Answer]) -> None:
     done = [answer for answer in answers if answer.succeeded]
     given = [answer.result for answer in done if answer.result is not None]
     is_conditional = f in ("cas", "setnx", "acquire") or answers[0].is_conditional
-    # The first fencing tokens can be 0 and 1, but in this order.
-    are_flags = is_conditional and {*given} == {0, 1} and (f != "acquire" or given[0] == 1)
+    are_flags = is_conditional and {*given} == {0, 1}
     are_codes = f not in ("increment", "add", "acquire") and _HTTP.issuperset(given)
     are_old_values = f == "cas" and _returns_old_values(calls, done)
     # Beside OK or a count, any other word is an error.
