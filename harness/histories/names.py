@@ -113,10 +113,15 @@ _UNIMPORTANT = re.compile(r"(latency|duration|elapsed|took|time|timestamp|ts|lev
 _EXPIRY = re.compile(r"ttl\w*|expires?(in|after)?@?|expiry@?|expiration@?|exptime|exp@|ex|px")
 
 
+def words_of(name: str) -> list[str]:
+    """The words and numbers in a name or a message, in lower case."""
+    return [word.lower() for word in _WORD.findall(name)]
+
+
 @lru_cache(maxsize=10_000)
 def plain_name(name: str) -> str:
     """The form of a name in :data:`Roles`: ``client`` for ``Client ID`` and ``clientId``."""
-    words = [word.lower() for word in _WORD.findall(name)]
+    words = words_of(name)
     words = [word for word in words if not _UNIT.fullmatch(word)] or words
     if len(words) > 1:
         words = [word for word in words if word != "id"]
@@ -156,7 +161,7 @@ def is_unimportant(name: str) -> bool:
 
 def names_time(name: str) -> bool:
     """Whether a name consists of words for a time and its unit, like ``t_ns`` and ``wallClock``."""
-    words = [word.lower() for word in _WORD.findall(name)]
+    words = words_of(name)
     return bool(words) and all(word in _CLOCK or _UNIT.fullmatch(word) for word in words)
 
 
@@ -199,6 +204,11 @@ def plain_function(f: str) -> str:
 def usual_name(f: str) -> str:
     """The most usual name of a function, such as ``write`` for ``put``."""
     return USUAL.get(plain_function(f), f)
+
+
+def is_cas(f: str) -> bool:
+    """Whether a function is always a compare-and-set. An ``update`` may also be a write."""
+    return usual_name(f) == "cas" and plain_function(f) != "update"
 
 
 def is_pair(value: Value) -> TypeGuard[tuple[Value, Value]]:

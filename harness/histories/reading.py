@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence, Set
+from collections.abc import Callable, Iterable, Iterator, Mapping, Set
 from dataclasses import dataclass, field, replace
 from typing import Any, NamedTuple, TypeAlias
 
@@ -129,11 +129,6 @@ class Reading:
     def change_table(self, table: Table) -> None:
         """Replaces the operations."""
         self.change(operations=of_file(Rows(table), list if self.format == "jsonl" else tuple))
-
-
-def with_operations(history: History, operations: Sequence[Operation]) -> History:
-    """The history with other operations."""
-    return replace(history, operations=operations)
 
 
 def unanswered(operation: Operation) -> Operation:

@@ -25,6 +25,8 @@ from functools import lru_cache
 
 from harness.core.operations import built_in
 from harness.core.values import Record, Value
+from harness.histories.names import words_of
+from harness.histories.statuses import LONGEST
 
 CONDITIONAL = built_in(lambda it: it.refusable) - {"transfer"}
 """Functions that may answer with true or false: whether they changed anything."""
@@ -71,12 +73,9 @@ _OTHER = (
 )
 _OTHER_CODES = frozenset({"401", "403", "408", "429", "500", "502", "503", "504"})
 """Codes of HTTP that have nothing to do with the value."""
-_LONGEST = 300
-"""Only this number of characters of a message count, because it may have a stack trace."""
 _PATH = re.compile(r"(?<!\S)/\S*|^:[\w.-]+/")
 """Matches a path, and the namespace of a keyword."""
 _CLAUSE = re.compile(r"[\w\s-]+")
-_WORD = re.compile(r"[A-Z]+(?![a-z])|[A-Z]?[a-z]+")
 _WITH_DIGIT = re.compile(r"\b[^\W_]*\d\w*")
 
 
@@ -135,7 +134,7 @@ def _clauses(text: str) -> Iterator[str]:
     """
     text = _PATH.sub("", text.replace("n't", " not"))
     for clause in _CLAUSE.findall(_WITH_DIGIT.sub("", text)):
-        words = "".join(f"{word.lower()} " for word in _WORD.findall(clause))
+        words = "".join(f"{word} " for word in words_of(clause))
         yield re.sub("compare and (set|swap)", "cas", words).replace("e tag ", "etag ")
 
 
@@ -154,7 +153,7 @@ def _texts(error: Value) -> Iterator[str]:
                 yield name  # Rust writes the variant of an enum like this.
             yield from _texts(item)
     elif error is not None and not isinstance(error, bool):
-        yield str(error)[:_LONGEST]
+        yield str(error)[:LONGEST]
 
 
 def is_refusal(f: str, type: str, answer: Value, error: Value) -> bool:

@@ -56,13 +56,13 @@ _PATTERNS = {
 _PHRASES = {Status.MISSING: _NO_KEY, Status.REFUSED: _UNMET}
 """What also counts within a longer message."""
 _NOTHING = frozenset({"", "none", "null", "nil", "n-a", "undefined"})
-_LONGEST = 300
+LONGEST = 300
 """Only this number of characters of a status count, because an error may have a stack trace."""
 
 
 def status_of(data: object) -> Status | None:
     """The meaning of a status or an error. None if it is empty, such as ``<nil>`` or ``-``."""
-    return None if data is None else _status(str(data)[:_LONGEST])[0]
+    return None if data is None else _status(str(data)[:LONGEST])[0]
 
 
 def quoted(status: object) -> str:
@@ -73,12 +73,17 @@ def quoted(status: object) -> str:
 
 def is_phrase(data: object) -> bool:
     """Whether only a part of a message gives its meaning, as in ``raft log entry not found``."""
-    return _status(str(data)[:_LONGEST])[1]
+    return _status(str(data)[:LONGEST])[1]
 
 
 def is_word(result: object) -> bool:
     """Whether a result is a text with a letter."""
     return isinstance(result, str) and any(map(str.isalpha, result))
+
+
+def is_status(result: object) -> bool:
+    """Whether a result is a word with a known meaning, and so no data."""
+    return is_word(result) and status_of(result) is not Status.OTHER
 
 
 def is_error(result: object) -> bool:
@@ -88,7 +93,7 @@ def is_error(result: object) -> bool:
 
 def is_indefinite(status: object) -> bool:
     """Whether a status is a time-out or a server error, after which any outcome is possible."""
-    return re.search(r"(?i)timed?.?out|deadline|^5\d\d\b", str(status)[:_LONGEST]) is not None
+    return re.search(r"(?i)timed?.?out|deadline|^5\d\d\b", str(status)[:LONGEST]) is not None
 
 
 @lru_cache(maxsize=10_000)

@@ -36,16 +36,6 @@ def notation(value: Value) -> Notation | None:
             return None
 
 
-def with_notation(operation: Operation, wanted: Notation) -> Operation:
-    """The operation with all numbers that were read in the wanted notation."""
-    call = operation.call
-    if call.f == "cas":
-        return replace(operation, call=replace(call, value=converted(call.value, wanted)))
-    if operation.call.f not in ANSWERED or notation(operation.result) in (None, wanted):
-        return operation
-    return replace(operation, result=converted(operation.result, wanted))
-
-
 def converted(value: Value, wanted: Notation) -> Value:
     """The value with all its numbers in the wanted notation."""
     match value:
@@ -86,4 +76,4 @@ class EqualNumbers:
             self._differs = found != wanted
         if not self._differs or (self._appends and isinstance(operation.result, str)):
             return operation
-        return with_notation(operation, wanted)
+        return replace(operation, result=converted(operation.result, wanted))

@@ -34,7 +34,6 @@ from harness.histories.reading import (
     OtherReading,
     Reading,
     is_home_made,
-    with_operations,
 )
 from harness.histories.statuses import is_error, is_phrase
 from harness.histories.text_numbers import notation
@@ -111,7 +110,7 @@ def _owner_tokens(history: History) -> Iterator[Doubt]:
         advice = (
             "If they must, pass --model fenced-lock. If they only name the holder, remove them."
         )
-        mutex = with_operations(history, without_tokens(operations))
+        mutex = replace(history, operations=without_tokens(operations))
         yield Doubt(
             "the tokens must grow",
             advice,
@@ -144,7 +143,7 @@ def _strange_results(doubts_texts: bool, history: History) -> Iterator[Doubt]:
 
     if suspects := [*filter(is_suspect, strange)]:
         others = having(history.operations, "index", [it.index for it in suspects], not_=True)
-        yield _other_form(suspects[0].result, with_operations(history, others))
+        yield _other_form(suspects[0].result, replace(history, operations=others))
 
 
 def _encoded_streams(history: History) -> Iterator[Doubt]:
@@ -178,7 +177,7 @@ def _increments_of_one(history: History) -> Iterator[Doubt]:
         if len(known) == len(numbers) and any(number - 1 in known for number in numbers):
             ones |= {it.index: replace(it, call=replace(it.call, value=1)) for it in calls}
     if ones:
-        other = with_operations(history, [ones.get(it.index, it) for it in operations])
+        other = replace(history, operations=[ones.get(it.index, it) for it in operations])
         advice = "If it is, name the function `add`. Otherwise, name the field `result`."
         yield Doubt("the value of an increment is its amount", advice, other, unlikely=True)
 
@@ -214,7 +213,7 @@ def _named_locks(history: History) -> Iterator[Doubt]:
     pairs = {(it.process, it.call.value) for it in named}
     if len(pairs) not in (len({it for it, _ in pairs}), len({it for _, it in pairs})):
         keyed = [replace(it, call=replace(it.call, key=it.call.value)) for it in operations]
-        other = with_operations(history, keyed)
+        other = replace(history, operations=keyed)
         advice = "If they do, record them as the `key`."
         yield Doubt("the values do not name different locks", advice, other, unlikely=True)
 

@@ -23,7 +23,7 @@ from harness.histories.meaning.fields import (
 )
 from harness.histories.meanings import IGNORE, option
 from harness.histories.names import WITHOUT_ARGUMENT, named, plain_name, usual_name
-from harness.histories.statuses import Status, is_word, status_of
+from harness.histories.statuses import Status, is_status, status_of
 from harness.histories.syntax.tree import MAP, first_given
 
 _TAGS = {"value": "ok", "some": "ok", "nil": "nil", "null": "nil", "none": "nil"}
@@ -33,6 +33,11 @@ _TAGS = {"value": "ok", "some": "ok", "nil": "nil", "null": "nil", "none": "nil"
 def reads(calls: Calls) -> Flags:
     """Which operations have a result and no argument."""
     return calls.of(lambda f: usual_name(f) in WITHOUT_ARGUMENT)
+
+
+def written_values(calls: Calls) -> Numbers:
+    """The arguments, and the new value of each compare-and-set."""
+    return np.append(calls.argument, calls.tree.item(calls.argument, 1))
 
 
 def take_values_of_reads(calls: Calls, fields: Fields) -> None:
@@ -129,7 +134,8 @@ def _take_fields(calls: Calls, fields: Fields, inner: Columns) -> list[Sign]:
             if role == "ok" and (tree.kinds(codes) == MAP).any():
                 signs += _take_fields(calls, fields, opened(tree, path, codes))
                 codes = np.where(without_maps(tree, codes) == codes, codes, TRUE)
-            if role == "ok" and tree.where(codes, _is_data).any():
+            # `{"Ok": 3}` has a value in place of the flag.
+            if role == "ok" and not tree.where(codes, _is_flag).all():
                 calls.result = first_given(calls.result, left.pop(path))
                 continue
             taken[role] = first_given(taken.get(role, codes), codes)
@@ -148,11 +154,8 @@ def _take_fields(calls: Calls, fields: Fields, inner: Columns) -> list[Sign]:
     return signs
 
 
-def _is_data(value: Value) -> bool:
-    """Whether a value is no flag, like that in ``{"Ok": 3}``."""
-    return value not in (None, 0, 1) and not (
-        is_word(value) and status_of(value) is not Status.OTHER
-    )
+def _is_flag(value: Value) -> bool:
+    return value in (None, 0, 1) or is_status(value)
 
 
 def _statuses(calls: Calls, tags: Numbers) -> Numbers:

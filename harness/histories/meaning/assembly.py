@@ -8,6 +8,7 @@ from typing import NamedTuple
 from harness.columns.arrays import Numbers
 from harness.columns.codes import NIL, TRUE
 from harness.columns.lazy import np
+from harness.histories import names
 from harness.histories.meaning.calls import (
     INFO,
     NO_ROW,
@@ -19,12 +20,10 @@ from harness.histories.meaning.calls import (
     no_positions,
 )
 from harness.histories.meaning.fields import Fields, is_given
-from harness.histories.names import plain_function, usual_name
 from harness.histories.syntax.tree import first_given
 
 NO_OBJECT = "no object"
 """The condition of a write with a flag like ``if_absent``."""
-_CAS = ("cas", "compareandset", "compareandswap")
 
 
 class Found(NamedTuple):
@@ -96,8 +95,8 @@ def _take_swaps(calls: Calls, fields: Fields) -> None:
     """A ``cas`` may have the fields ``expected`` and ``new``. So may a write."""
     tree = fields.tree
     old, new, value = fields["expected"][calls.row], fields["new"][calls.row], calls.argument
-    is_cas = calls.of(lambda f: plain_function(f) in _CAS)
-    is_write = calls.of(lambda f: usual_name(f) in ("write", "cas")) & ~is_cas
+    is_cas = calls.of(names.is_cas)
+    is_write = calls.of(lambda f: names.usual_name(f) in ("write", "cas")) & ~is_cas
     calls.argument = np.where(is_cas, value, first_given(value, new))
     # Go writes 0 or an empty text for a field that a write does not use.
     expects = is_write & tree.where(old, bool)

@@ -12,7 +12,7 @@ from harness.core.values import Value
 from harness.histories.meaning.calls import OK, Calls
 from harness.histories.names import is_pair, usual_name
 from harness.histories.reading import Assumption, Doubt
-from harness.histories.statuses import Status, is_word, status_of
+from harness.histories.statuses import is_status
 from harness.histories.syntax.tree import LIST, SET
 
 _STORING = frozenset({"write", "cas", "add", "append", "enqueue"})
@@ -42,8 +42,7 @@ def take_late_values(calls: Calls) -> None:
 def _is_data(f: str, answer: Value) -> bool:
     if usual_name(f) == "cas":
         return is_pair(answer)
-    is_status = is_word(answer) and status_of(answer) is not Status.OTHER
-    return not (answer is None or isinstance(answer, bool) or is_status)
+    return not (answer is None or isinstance(answer, bool) or is_status(answer))
 
 
 def _other_values(f: str, late: Set[int], history: History) -> Iterator[Doubt]:

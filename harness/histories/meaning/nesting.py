@@ -15,11 +15,10 @@ from harness.columns.arrays import Flags, Numbers
 from harness.columns.codes import NIL
 from harness.columns.lazy import np
 from harness.core.operations import PLAIN_READS
-from harness.core.values import Value
 from harness.histories.meaning.calls import OK, Calls, combinations
 from harness.histories.meaning.fields import is_given
 from harness.histories.meaning.steps import are_transactions
-from harness.histories.names import VERSIONS, WITHOUT_ARGUMENT, named, usual_name
+from harness.histories.names import VERSIONS, WITHOUT_ARGUMENT, is_cas, named, usual_name
 from harness.histories.syntax.tree import MAP, Tree, column_of, first_given
 
 _TAKING = frozenset({"write", "put", "set", "add", "append", "insert", "enqueue", "cas"})
@@ -88,16 +87,12 @@ def take_nested_values(calls: Calls, *, keyed: bool | None) -> None:
         _unwrap(calls)
 
 
-def _is_cas(calls: Calls) -> Flags:
-    return calls.of(lambda f: usual_name(f) == "cas" and f != "update")
-
-
 def _has_key(calls: Calls) -> Flags:
     """Which arguments have a key. That of a cas is ``[key [old new]]`` or ``[key old new]``."""
     tree = calls.tree
     sizes = tree.sizes(calls.argument)
     has_pair = tree.sizes(tree.item(calls.argument, 1)) == 2
-    found: Flags = np.where(_is_cas(calls), (sizes == 3) | ((sizes == 2) & has_pair), sizes == 2)
+    found: Flags = np.where(calls.of(is_cas), (sizes == 3) | ((sizes == 2) & has_pair), sizes == 2)
     return found
 
 
@@ -109,15 +104,12 @@ def _shapes(calls: Calls, wanted: Flags) -> _Shapes:
         has_key, is_pair = _has_key(calls), tree.sizes(argument) == 2
         has_no_value = (second == NIL) | ((tree.sizes(second) == 2) & (tree.item(second, 0) == NIL))
         shape[has_key] = Shape.PAIR
-        shape[has_key & has_no_value & ~_is_cas(calls)] = Shape.KEY
+        shape[has_key & has_no_value & ~calls.of(is_cas)] = Shape.KEY
         shape[has_key & is_pair & (first == NIL)] = Shape.VERSION
         shape[are_transactions(tree, argument)] = Shape.STEPS
-    found = combinations(calls.f[wanted], shape[wanted])
-    return {(_name(tree.value(f)), Shape(number)) for f, number in found}
-
-
-def _name(f: Value) -> str:
-    return "cas" if usual_name(str(f)) == "cas" and f != "update" else str(f)
+    functions = np.where(calls.of(is_cas), calls.code("cas"), calls.f)
+    found = combinations(functions[wanted], shape[wanted])
+    return {(str(tree.value(f)), Shape(number)) for f, number in found}
 
 
 def _asking(shapes: _Shapes) -> set[Shape]:
@@ -151,7 +143,7 @@ def _take_keys(calls: Calls, has_key: Flags) -> None:
     tree, argument = calls.tree, calls.argument
     is_pair = tree.sizes(calls.result) == 2
     answered = tree.frozen(np.where(is_pair, tree.item(calls.result, 0), NIL))
-    is_key = ~has_key & ~calls.of(lambda f: _name(f) in _TAKING)
+    is_key = ~has_key & ~calls.of(lambda f: is_cas(f) or f in _TAKING)
     key = np.where(has_key, tree.item(argument, 0), np.where(is_key, argument, NIL))
     key = tree.frozen(np.where(argument == NIL, answered, key))
     calls.argument = np.where(has_key, tree.item(argument, 1), np.where(is_key, NIL, argument))
@@ -209,7 +201,7 @@ def _unwrap(calls: Calls) -> None:
     )
     calls.version = first_given(calls.version, _field(tree, calls.result, VERSIONS["version"]))
     calls.argument, calls.result = _unwrapped(tree, argument), _unwrapped(tree, calls.result)
-    swaps = _is_cas(calls) & (tree.sizes(argument) == 2)  # The client compares what it has read.
+    swaps = calls.of(is_cas) & (tree.sizes(argument) == 2)  # The client compares what it has read.
     old, new = (_unwrapped(tree, tree.item(argument[swaps], place)) for place in (0, 1))
     calls.argument[swaps] = tree.pairs(old, new)
     calls.assume("wrapped", "answers are maps: only their :value and version are judged")

@@ -18,6 +18,7 @@ from harness.core.operations import History
 from harness.core.transactions import TXN
 from harness.core.values import Value, show
 from harness.core.wording import counted
+from harness.histories.meaning.answers import written_values
 from harness.histories.meaning.calls import FAIL, OK, Calls, Question, is_among
 from harness.histories.meaning.fields import Columns, Fields, as_keys, is_given, last_name, leaves
 from harness.histories.meaning.order import grows_in_calls
@@ -264,16 +265,13 @@ def _is_flag(codes: Numbers) -> bool:
     return bool(np.isin(codes, (NIL, FALSE, TRUE)).all())
 
 
-def _written(calls: Calls) -> Numbers:
-    tree = calls.tree
-    return tree.frozen(np.append(calls.argument, tree.item(calls.argument, 1)))
-
-
 def _may_be_results(calls: Calls, answers: Numbers, is_read: Flags) -> bool:
     """Whether the answers of reads have data in a field: written values, or lists."""
     given = answers[(is_read | (calls.f == calls.code(TXN))) & (answers != NIL)]
     is_list = calls.tree.where(given, lambda value: isinstance(value, tuple))
-    return bool(len(given)) and bool((is_among(given, _written(calls)) | is_list).all())
+    return bool(len(given)) and bool(
+        (is_among(given, calls.tree.frozen(written_values(calls))) | is_list).all()
+    )
 
 
 def _as_outcome(calls: Calls, name: str, answers: Numbers, is_read: Flags) -> dict[str, str]:

@@ -18,7 +18,7 @@ from harness.columns.lazy import np
 from harness.core.operations import MISMATCH
 from harness.core.transactions import TXN
 from harness.histories.meaning import word_questions
-from harness.histories.meaning.answers import reads
+from harness.histories.meaning.answers import reads, written_values
 from harness.histories.meaning.calls import FAIL, INFO, OK, UNSTATED, Calls, Question, is_among
 from harness.histories.meaning.fields import Sign, is_given, last_name
 from harness.histories.meanings import IGNORE, OUTCOMES, Meanings, option
@@ -143,7 +143,7 @@ def decide_outcomes(calls: Calls, signs: Sequence[Sign]) -> None:
         if unknown and not any(one.succeeded for one in group):
             first = np.argmax(groups == answers.index(unknown[0]))
             words = [one.decisive.word for one in answers if one.decisive.status is Status.OTHER]
-            raise calls.refusal(first, word_questions.unknown_statuses(words))
+            raise calls.refusal(first, word_questions.unknown_statuses(calls, words))
     _complete(calls, answers, groups)
 
 
@@ -174,7 +174,7 @@ def _answers(calls: Calls, signs: Sequence[Sign]) -> tuple[list[_Answer], Number
     """The different answers, and the place of each operation's among them."""
     tree, result = calls.tree, calls.result
     is_read = reads(calls)
-    is_written = is_among(result, np.append(calls.argument, tree.item(calls.argument, 1)))
+    is_written = is_among(result, written_values(calls))
     is_code = ~is_read & np.isin(result, [*of_integers(numbers({*_HTTP, 0, 1})), FALSE, TRUE])
     # The reads of a text to which calls append are all different, and none was written.
     collects = not {"add", "append"}.isdisjoint(map(usual_name, calls.functions()))

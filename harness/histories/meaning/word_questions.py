@@ -91,9 +91,9 @@ def ask_about_missing_flag(calls: Calls, word: str) -> None:
     calls.ask("pass", Question(assumption, advice, {word: "fail"}, {word: "info"}))
 
 
-def unknown_statuses(statuses: Sequence[Any]) -> str:
+def unknown_statuses(calls: Calls, statuses: Sequence[Any]) -> str:
     """The message for statuses that the user must explain."""
-    words = [*dict.fromkeys(quoted(word).strip() for word in statuses)][:_MOST_WORDS]
+    words = _unexplained(calls, statuses)
     otherwise = option(dict.fromkeys(words, "info"))
     listed = _listed([*map(repr, words)])
     return f"the status {listed} is unknown. {_advice(words)} Otherwise, pass {otherwise}"
