@@ -88,9 +88,7 @@ def read_source(
     if known == "jsonl":
         return read_own(source, meanings)
     try:
-        records = Records()
-        _add_records(source, records, known, meanings)
-        records.finish()
+        records = _records(source, known, meanings)
         if known.startswith("json") and "logger_name" in records.columns:
             records, known = _logged_messages(records), known.replace("json", "jepsen-log")
         elif format == "auto" and known == "edn" and is_key_value_store(records):
@@ -99,6 +97,12 @@ def read_source(
     except FormatError as error:
         hint = f" (read as {known}; --format selects another format)" if format == "auto" else ""
         raise FormatError(f"{error}{hint}") from None
+
+
+def _records(source: Source, format: str, meanings: Meanings = NO_MEANINGS) -> Records:
+    _add_records(source, records := Records(), format, meanings)
+    records.finish()
+    return records
 
 
 def _add_records(source: Source, records: Records, format: str, meanings: Meanings) -> None:
@@ -123,10 +127,7 @@ def _logged_messages(log: Records) -> Records:
     messages = log.tree.values(log.columns.get("message", log.columns["logger_name"]))
     lines = (f"{logger}: {message}" for logger, message in zip(loggers, messages, strict=True))
     content = "".join(line.replace("\n", " ") + "\n" for line in lines)
-    records = Records()
-    read_jepsen_log(Source(BytesIO(content.encode()), log.paths[0]), records)
-    records.finish()
-    return records
+    return _records(Source(BytesIO(content.encode()), log.paths[0]), "jepsen-log")
 
 
 def _read_folder(folder: Path, format: str, meanings: Meanings) -> Recorded:
@@ -137,9 +138,7 @@ def _read_folder(folder: Path, format: str, meanings: Meanings) -> Recorded:
     if printed and any(assumption.id == UNRECORDED for assumption in recorded.assumptions):
         # Without a readable history.txt, the warning about these polls remains.
         with suppress(UsageError), opened(printed) as log, opened(found) as source:
-            read_jepsen_log(log, records := Records())
-            records.finish()
-            recorded = read_source(source, format, meanings, records)
+            recorded = read_source(source, format, meanings, _records(log, "jepsen-log"))
     if found.parent == folder:
         return recorded
     words = f"the folder has several runs: {found.parent.resolve().name} was read"

@@ -7,16 +7,17 @@ In a folder, the first of ``history.edn``, ``history.jsonl``, ``history.json``, 
 from __future__ import annotations
 
 import sys
+import zlib
 from codecs import BOM_UTF8
 from collections.abc import Iterator, Sized
-from contextlib import contextmanager, nullcontext
+from contextlib import ExitStack, contextmanager
 from importlib import import_module
-from io import BufferedReader, BytesIO, RawIOBase
+from io import BufferedReader
 from pathlib import Path
 from typing import Any, BinaryIO, NamedTuple
 
 from harness.columns.lazy import np
-from harness.core.errors import FormatError, HarnessError, UsageError
+from harness.core.errors import FormatError, UsageError
 from harness.histories.memory_cap import room
 
 STANDARD_INPUT = Path("-")
@@ -138,16 +139,33 @@ def opened(path: Path) -> Iterator[Source]:
     if path == STANDARD_INPUT and sys.stdin is None:
         raise UsageError("-: standard input is closed")
     try:
-        with nullcontext(sys.stdin.buffer) if path == STANDARD_INPUT else path.open("rb") as given:
-            head = given.read(max(map(len, _COMPRESSED)))
-            file: BinaryIO = BufferedReader(_Rejoined(head, given))
-            if start := next(filter(head.startswith, _COMPRESSED), None):
-                file = BufferedReader(_Unpacked(file, _COMPRESSED[start], path))
+        with ExitStack() as stack:
+            given = (
+                sys.stdin.buffer if path == STANDARD_INPUT else stack.enter_context(path.open("rb"))
+            )
+            # A second buffer fills itself, even if a pipe delivers its first bytes one by one.
+            file: Any = BufferedReader(given)
+            stack.callback(file.detach)
+            module = _COMPRESSED.get(next(filter(file.peek().startswith, _COMPRESSED), b""))
+            if module is not None:
+                file = stack.enter_context(_unpacked(file, module, path))
             if path != STANDARD_INPUT and path.is_file():
-                _require_room(path, _COMPRESSED.get(start or b""))
+                _require_room(path, module)
             yield Source(file, str(path))
     except OSError as error:
         raise UsageError(f"{path}: {error.strerror}") from error
+
+
+@contextmanager
+def _unpacked(file: BinaryIO | Path, name: str, path: Path) -> Iterator[BinaryIO]:
+    """A file that a module decompresses while it is read. Damage raises FormatError."""
+    module = import_module(name)
+    own = [getattr(module, error) for error in ("LZMAError", "ZstdError") if hasattr(module, error)]
+    try:
+        with module.open(file) as unpacked:
+            yield unpacked
+    except (OSError, EOFError, zlib.error, *own) as error:
+        raise FormatError(f"{path}: cannot be decompressed: {error}") from error
 
 
 def _require_room(path: Path, module: str | None) -> None:
@@ -158,43 +176,11 @@ def _require_room(path: Path, module: str | None) -> None:
             raise MemoryError
         return
     left = room()
-    with path.open("rb") as file, _Unpacked(file, module, path) as unpacked:
+    with _unpacked(path, module, path) as unpacked:
         # The reader has a better message for a file that is filled with blanks or zeros.
-        while (piece := unpacked.read(_PIECE) or b"").lstrip(b" \t\r\n\0"):
+        while (piece := unpacked.read(_PIECE)).lstrip(b" \t\r\n\0"):
             if (left := left - len(piece)) < 0:
                 raise MemoryError
-
-
-class _Rejoined(RawIOBase):
-    """A file whose first bytes were read already. A pipe cannot go back to them."""
-
-    def __init__(self, head: bytes, file: BinaryIO) -> None:
-        self._head = BytesIO(head)
-        self._file: Any = file
-
-    def readable(self) -> bool:
-        return True
-
-    def readinto(self, buffer: Any) -> int:
-        return self._head.readinto(buffer) or self._file.readinto(buffer)
-
-
-class _Unpacked(RawIOBase):
-    """A compressed file that is decompressed while it is read. Damage raises FormatError."""
-
-    def __init__(self, file: BinaryIO, module: str, path: Path) -> None:
-        self._file, self._path = import_module(module).open(file), path
-
-    def readable(self) -> bool:
-        return True
-
-    def readinto(self, buffer: Any) -> int:
-        try:
-            return int(self._file.readinto(buffer))
-        except (HarnessError, MemoryError):  # a limit
-            raise
-        except Exception as error:  # Each of these modules raises its own errors.
-            raise FormatError(f"{self._path}: cannot be decompressed: {error}") from error
 
 
 def maybe_compressed(path: Path) -> Path | None:
