@@ -62,7 +62,7 @@ def equal_numbers(reading: Reading) -> Iterator[Assumption]:
     wanted = _wanted(_distinct(codes, table.written), _distinct(codes, results))
     if wanted is None or ("append" in called and str in map(type, _distinct(codes, results))):
         return
-    if _is_exact(reading):
+    if not reading.is_home_made and reading.format != "jsonl":
         yield _DIFFERENT
     else:
         is_cas = rows.labelled(lambda label: label.f == "cas")
@@ -88,9 +88,6 @@ def equal_steps(reading: Reading) -> Iterator[Assumption]:
     operations = reading.history.operations
     wanted = _wanted(*_values_of_steps(reading.table(), operations))
     if wanted is None:
-        return
-    if _is_exact(reading):
-        yield _DIFFERENT
         return
 
     def step(item: Value) -> Value:
@@ -141,11 +138,6 @@ def _wanted(arguments: Iterable[Value], results: Iterable[Value]) -> Notation | 
     if (wanted := next(given, None)) is None or (found := next(read, None)) in (None, wanted):
         return None
     return None if found in given or wanted in read else wanted
-
-
-def _is_exact(reading: Reading) -> bool:
-    """Whether a number differs from its text by the definition of the format."""
-    return not reading.is_home_made and reading.format != "jsonl"
 
 
 def _only_numbers(reading: Reading) -> Iterator[Assumption]:

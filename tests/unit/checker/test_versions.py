@@ -3,19 +3,23 @@
 from __future__ import annotations
 
 import json
+from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
 import pytest
 
+from harness.core.run import Ending
 from harness.core.verdict import ExitCode
+from harness.histories.meanings import Meanings
 from harness.runs.judge.path import judge
 from harness.runs.judge.run_checks import Choices, Judged
+from tests.unit.runs.home_made import options_in
 
 Fields = dict[str, Any]
 
 
-def judged(folder: Path, *steps: tuple[str, Any, Any], model: str | None = None) -> Judged:
+def judged(folder: Path, *steps: tuple[str, Any, Any], options: Sequence[str] = ()) -> Judged:
     """Judges a history in JSON.
 
     Each step is a function, and the fields of its call and of its completion. Fields that are not
@@ -28,7 +32,7 @@ def judged(folder: Path, *steps: tuple[str, Any, Any], model: str | None = None)
             events.append({"process": process, "type": type, "f": f, **fields})
     path = folder / "h.json"
     path.write_text("\n".join(map(json.dumps, events)))
-    return judge(path, Choices(model))
+    return judge(path, Choices(meanings=Meanings.parse(options)))
 
 
 def put(value: str, expected: Any, name: str = "version", **answer: Any) -> tuple[str, Any, Any]:
@@ -62,11 +66,6 @@ RIGHT = {
         put("b", 8, "ModifyIndex"),
         get("b", 9, "ModifyIndex"),
     ],
-    "Consul's index": [
-        put("a", 0, "index"),
-        ("get", {}, {"value": "a", "index": 8}),
-        put("b", 8, "index"),
-    ],
     "any version in ZooKeeper": [put("a", -1, version=1), put("b", -1, version=2), get("b", 2)],
     "etags that are hashes": [
         put("a", None, etag="ea"),
@@ -89,16 +88,9 @@ RIGHT = {
         ("cas", [None, [3, 4]], [2, [3, 4]]),
         ("read", [None, None], [2, 4]),
     ],
-    "pairs only in answers": [write(3, None), ("read", None, [3, 1]), ("read", None, [3, 1])],
     "maps": [
         write({"value": 3, "version": 0}, {"value": 3, "version": 1}),
         ("read", None, {"value": 3, "version": 1}),
-    ],
-    "a cas of the version": [
-        write("a", None),
-        get("a", 5),
-        ("cas", [5, "b"], None),
-        get("b", 6),
     ],
     "a cas of the version, refused": [
         write("a", None),
@@ -176,9 +168,29 @@ WRONG = {
 }
 
 
-@pytest.mark.parametrize(("steps", "words"), WRONG.values(), ids=WRONG)
-def test_wrong_versions_are_violations(steps: list[Any], words: str, tmp_path: Path) -> None:
-    ending = judged(tmp_path, *steps).record.ending
+IN_DOUBT = (
+    "two puts on version 0",
+    "two puts on an etag that no read returned",
+    "the same value with an old version",
+    "one version of two values",
+)
+"""A correct store that counts in another way may have these histories."""
+
+
+def answers(folder: Path, steps: list[Any]) -> list[Ending]:
+    """The endings with the options of the question. The last one confirms the assumptions."""
+    asked = judged(folder, *steps).record.ending
+    assert asked.exit_code is ExitCode.UNKNOWN
+    options = options_in({"sentence": asked.sentence})
+    return [judged(folder, *steps, options=[given]).record.ending for _, given in options]
+
+
+@pytest.mark.parametrize("name", WRONG)
+def test_wrong_versions_are_violations(name: str, tmp_path: Path) -> None:
+    steps, words = WRONG[name]
+    ending = (
+        answers(tmp_path, steps)[-1] if name in IN_DOUBT else judged(tmp_path, *steps).record.ending
+    )
     assert ending.exit_code is ExitCode.VIOLATION
     assert words in ending.sentence
 
@@ -188,26 +200,13 @@ UNCLEAR = {
         [put("a", 1), ("get", {"version": 1}, {"value": "a", "version": 1}), put("b", 1)],
         "all events have the same one",
     ),
-    "no read shows what the version is": ([put("a", 3), put("b", 3)], "may not be conditions"),
     "versions that clients give to values": (
-        [put("a", 3), get("a", 3), put("b", 3), get("b", 3), put("c", 4), get("c", 4)],
+        [put("a", 3), get("a", 3), put("b", 4), get("b", 4)],
         "the clients seem to choose them",
     ),
-    "0 if there is no condition": (
-        [put("a", 0), get("a", 1), put("b", 0), put("c", 0), put("d", 0), get("d", 4)],
-        "it may mean no condition",
-    ),
-    "the times of reads": (
-        [write("a", None), get("a", 15), get("a", 13), write("b", None), get("b", 18)],
-        "reads do not confirm them",
-    ),
-    "the versions of servers": (
-        [write("a", {"version": "2.1"}), get("a", "2.0"), write("b", None), get("b", "2.0")],
-        "reads do not confirm them",
-    ),
-    "revisions of the store in writes, versions of the key in reads": (
-        [write("a", {"revision": 8}), get("a", 1), write("b", {"revision": 9}), get("b", 2)],
-        "reads do not confirm them",
+    "0 in the call of a read": (
+        [put("a", 0), ("get", {"version": 0}, {"value": "a", "version": 1}), put("b", 0)],
+        "reads have it too",
     ),
 }
 
@@ -219,3 +218,45 @@ def test_versions_without_a_clear_meaning_are_not_judged(
     record = judged(tmp_path, *steps).record
     assert record.ending.exit_code is ExitCode.VALID, record.ending.sentence
     assert any("not judged" in it and words in it for it in record.history.warnings)
+
+
+OTHER_COUNTS = {
+    "no read shows what the version is": [put("a", 3), put("b", 3), ("get", None, "b")],
+    "a client gives two values one version": [put("a", 3), get("a", 3), put("b", 3), get("b", 3)],
+    "0 if there is no condition": [put("a", 0), get("a", 1), put("b", 0), put("c", 0), get("c", 3)],
+    "the times of reads": [write("a", None), get("a", 15), get("a", 13)],
+    "the versions of servers": [
+        write("a", None),
+        get("a", "2.0"),
+        write("b", None),
+        get("b", "2.0"),
+    ],
+    "revisions in writes, versions in reads": [write("a", {"revision": 8}), get("a", 1)],
+}
+
+
+@pytest.mark.parametrize("steps", OTHER_COUNTS.values(), ids=OTHER_COUNTS)
+def test_each_option_settles_versions_in_doubt(steps: list[Any], tmp_path: Path) -> None:
+    codes = [ending.exit_code for ending in answers(tmp_path, steps)]
+    assert codes == [ExitCode.VALID, ExitCode.VIOLATION]
+
+
+@pytest.mark.parametrize(
+    ("steps", "words"),
+    [
+        ([write(3, None), ("read", None, [3, 1])], "the result [3 1] is data"),
+        ([write("a", None), get("a", 5), ("cas", [5, "b"], None)], "a cas compares values"),
+    ],
+)
+def test_versions_among_the_values_get_a_question(
+    steps: list[Any], words: str, tmp_path: Path
+) -> None:
+    ending = judged(tmp_path, *steps).record.ending
+    assert (ending.exit_code, words in ending.sentence) == (ExitCode.UNKNOWN, True)
+
+
+def test_an_index_is_a_version_only_if_it_is_mapped(tmp_path: Path) -> None:
+    steps = put("a", 0, "index"), get("a", 8, "index"), put("b", 8, "index")
+    assert "numbered by place" in judged(tmp_path, *steps).record.history.warnings[0]
+    mapped = judged(tmp_path, *steps, options=["index=version"]).record
+    assert {it.checker: it.verdict.value for it in mapped.results}["versions"] == "valid"

@@ -78,9 +78,9 @@ def test_joined_tables_without_times(ending):
     [
         ("ttl", "get,,,", RunOutcome.UNDECIDED),
         ("expires_in", "put,c,5,0", RunOutcome.UNDECIDED),
-        ("ttl", "get,a,,", RunOutcome.BROKEN),
+        ("ttl", "get,a,,", RunOutcome.UNDECIDED),
         ("size", "get,,,", RunOutcome.BROKEN),
-        ("size", "put,c,5,0", RunOutcome.BROKEN),
+        ("size", "put,c,5,1", RunOutcome.BROKEN),
     ],
 )
 def test_keys_that_expire(form, field, last, outcome, ending):
