@@ -15,6 +15,7 @@ from itertools import pairwise
 from typing import Any
 
 from harness.columns.arrays import Numbers
+from harness.columns.codes import NIL
 from harness.core.history.columns import by_key, having, of_form, samples, unwritten
 from harness.core.history.steps import as_steps, steps_of
 from harness.core.operations import History, Operation, Outcome, written
@@ -34,6 +35,7 @@ from harness.histories.reading import (
     OtherReading,
     Reading,
     is_home_made,
+    unanswered,
 )
 from harness.histories.statuses import is_error, is_phrase
 from harness.histories.text_numbers import notation
@@ -69,6 +71,8 @@ def usual_meanings(calls: Calls) -> Iterator[Assumption]:
         if expiring:
             readings["no-expiry"] = partial(_expiry, expiring)
         readings["amounts"] = _increments_of_one
+        if any(assumed.id == "open-row" for assumed in calls.records.assumptions):
+            readings["whole-row"] = partial(_cut_row, calls)
     return (Assumption(id, "", other_reading) for id, other_reading in readings.items())
 
 
@@ -84,6 +88,23 @@ def about_results(format: str, meanings: Meanings) -> Iterator[Assumption]:
 def _has_time(calls: Calls, codes: Numbers) -> bool:
     """Whether a field has a positive number or a date."""
     return any(re.match(r"[0.]*[1-9]", str(value)) for value in calls.tree.distinct(codes))
+
+
+def _cut_row(calls: Calls, history: History) -> Iterator[Doubt]:
+    """The last cell of a table without a line end may be the beginning of a value in its column."""
+    column = [*calls.records.columns.values()][-1]
+    cell = "" if column[-1] == NIL else str(calls.tree.value(column[-1]))
+    others = {*map(str, calls.tree.distinct(column[column != NIL]))} - {cell}
+    if not any(text.startswith(cell) for text in others):
+        return
+    last = len(column) - 1
+    indexes = calls.index[(calls.row == last) | (calls.end_row == last)].tolist()
+    cut = having(history.operations, "index", indexes)
+    other = None
+    if not cell or all(usual_name(it.call.f) in FINDS for it in cut):
+        operations = [unanswered(it) if it.index in indexes else it for it in history.operations]
+        other = replace(history, operations=operations)
+    yield Doubt("the last row is complete", "If it is, add a line end.", other)
 
 
 def _unordered_reads(listed: Sequence[Any], history: History) -> Iterator[Doubt]:

@@ -97,7 +97,7 @@ def test_keys_that_expire(form, field, last, outcome, ending):
         (["[1 2]"], RunOutcome.BROKEN),
         (["#{2 1}"], RunOutcome.UNDECIDED),
         (["[2 1]", "#{2 1}"], RunOutcome.UNDECIDED),
-        (["#{2 1}", "#{1}"], RunOutcome.BROKEN),
+        (["[2 1]", "#{1}"], RunOutcome.BROKEN),
     ],
 )
 def test_a_set_does_not_show_the_order_of_a_list(reads, outcome, log, ending):
