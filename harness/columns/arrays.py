@@ -156,8 +156,8 @@ def inverse(order: Numbers) -> Numbers:
 
 def order_of_groups(groups: Numbers, count: int) -> Numbers:
     """The places, sorted by their groups. Those of one group stay in order."""
-    # NumPy sorts numbers of 16 bits in linear time.
-    return np.argsort(groups.astype(np.uint16) if count <= 1 << 16 else groups, kind="stable")
+    # NumPy sorts numbers of up to 16 bits in linear time, with one pass for each byte.
+    return np.argsort(groups.astype(np.min_scalar_type(count)), kind="stable")
 
 
 def members(groups: Numbers, count: int) -> list[Numbers]:

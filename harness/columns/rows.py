@@ -8,6 +8,7 @@ from typing import Literal
 from harness.columns.arrays import (
     Flags,
     Numbers,
+    distinct_of,
     first_of_each,
     in_order_of_appearance,
     numbers,
@@ -116,7 +117,7 @@ class Rows:
         steps = self.table.steps
         assert steps is not None
         own, _ = steps.of_rows(self.places)
-        return self.table.codes.decode(np.unique(steps.key[own[steps.f[own] != READ]]))
+        return self.table.codes.decode(distinct_of(steps.key[own[steps.f[own] != READ]])[0])
 
     def distinct(self, field: Field) -> Rows:
         """The first row with each value in a field."""
@@ -131,7 +132,7 @@ class Rows:
         seen = reads.column("result")
         if listed:
             codes = self.table.codes
-            lists = (it for it in codes.decode(np.unique(seen)) if isinstance(it, tuple))
+            lists = (it for it in codes.decode(distinct_of(seen)[0]) if isinstance(it, tuple))
             seen = compared(codes.encode([*set[Value]().union(*lists)]))
         return self[np.isin(self.column("written"), seen, invert=True)]
 

@@ -123,7 +123,8 @@ class Interpretation:
         layout = Layout(fields, self._again)
         calls = layout.calls()
         calls.timed &= not is_porcupine
-        signs = layout.signs(calls)
+        signs, is_numbered = layout.signs(calls), layout.is_numbered
+        del layout  # Its columns would be part of the peak of memory.
         if calls.are_records:
             _require_whole_file(calls)
             answers.take_values_of_reads(calls, fields)
@@ -135,15 +136,15 @@ class Interpretation:
             return calls, fields
         if calls.is_home_made and not calls.are_records:
             order.take_other_clock(calls)
-        if calls.is_home_made and not layout.is_numbered:
+        if calls.is_home_made and not is_numbered:
             self._doubt_repetitions(calls)
         if calls.are_records:
             order.order_records(calls)
             return calls, fields
-        timeline = order.order_events(calls, fields, is_numbered=layout.is_numbered)
+        timeline = order.order_events(calls, fields, is_numbered=is_numbered)
         if self.separates_ties and order.separate_ties(calls, timeline):
             # The files of several clients may have been joined and sorted by time.
-            is_sure = layout.is_numbered or not (calls.is_home_made or len(records.paths) > 1)
+            is_sure = is_numbered or not (calls.is_home_made or len(records.paths) > 1)
             words = "events with equal times are taken in the order of their lines"
             calls.assumptions.append(
                 Assumption("tied", words, None if is_sure else self._concurrent)

@@ -20,7 +20,7 @@ from harness.checker.transactions.joins import (
 )
 from harness.checker.transactions.levels import PROCESS, REALTIME, RW, WW
 from harness.checker.transactions.table import Transactions
-from harness.columns.arrays import Flags, Numbers, inverse, numbers
+from harness.columns.arrays import Flags, Numbers, inverse, numbers, sorted_places
 from harness.columns.codes import NIL
 from harness.columns.lazy import np
 from harness.core.errors import UsageError
@@ -73,7 +73,7 @@ class Chain(NamedTuple):
     is_query: bool = False
 
 
-@dataclass(frozen=True)
+@dataclass(frozen=True, eq=False)
 class Chains:
     """Chains as columns, sorted by key. ``chain_read`` has the chain of each of the ``readers``."""
 
@@ -212,7 +212,7 @@ class Facts:
     def sessions(self) -> Edges:
         """The order of each process. A call with an unknown outcome may commit after later ones."""
         calls, places = self.transactions.calls, self.committed.nonzero()[0]
-        places = places[calls.process[places].argsort(kind="stable")]
+        places = places[sorted_places(calls.process[places])]
         later, last = places[1:], last_flagged(calls.acknowledged[places])[:-1]
         follows = (last >= 0) & (calls.process[places[last]] == calls.process[later])
         return Edges(PROCESS, places[last[follows]], later[follows])

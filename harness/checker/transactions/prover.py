@@ -68,6 +68,7 @@ class Prover:
         self._efforts: dict[Level, int] = {}
         """The effort with which the search for an order of writes gave up."""
         self._impossible: dict[Level, Impossible] = {}
+        self._overlaps: dict[Chains, tuple[int, int] | None] = {}
 
     @cached_property
     def weak_facts(self) -> Facts:
@@ -133,7 +134,9 @@ class Prover:
     def _suspect(self, chains: Chains) -> tuple[Chain, Chain] | None:
         if self.sessions_only or self.facts.transactions.lists is not None:
             return None
-        found = widest_overlap(chains, self.facts.transactions.calls)
+        if chains not in self._overlaps:
+            self._overlaps[chains] = widest_overlap(chains, self.facts.transactions.calls)
+        found = self._overlaps[chains]
         return found and (chains.objects[found[0]], chains.objects[found[1]])
 
     def confirms(self, level: Level, order: Numbers) -> bool:

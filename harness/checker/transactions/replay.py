@@ -13,7 +13,7 @@ from harness.checker.transactions.joins import Index, changes, last_flagged, pad
 from harness.checker.transactions.levels import Level, Order
 from harness.checker.transactions.steps import WRITES, matches, rows_of, steps_of
 from harness.checker.transactions.table import Answers, Calls, Transactions
-from harness.columns.arrays import Numbers
+from harness.columns.arrays import Numbers, sorted_places
 from harness.columns.codes import NIL
 from harness.columns.lazy import np
 from harness.core.isolation import (
@@ -75,7 +75,7 @@ def _keeps_calls(
         return False
     if level.order:
         places = runs.nonzero()[0]
-        places = places[calls.process[places].argsort(kind="stable")]
+        places = places[sorted_places(calls.process[places])]
         # The offsets separate the processes.
         offsets = changes(calls.process[places]).cumsum() * (len(order) + 1)
         answered = np.maximum.accumulate(offsets + commits[places] * calls.acknowledged[places])

@@ -10,7 +10,7 @@ from typing import NamedTuple
 
 from harness.checker.transactions.joins import changes, first_in_groups, spread_in_chunks
 from harness.checker.transactions.steps import checked, list_of, model_of, rows_of, steps_of
-from harness.columns.arrays import Flags, Numbers, numbers, spread
+from harness.columns.arrays import Flags, Numbers, numbers, sorted_places, spread
 from harness.columns.codes import NIL, Codes, compared
 from harness.columns.lazy import np
 from harness.columns.rows import Rows
@@ -267,7 +267,7 @@ def _sorted(
     is_write = steps.f[places] != READ
     kept = (is_write | calls.acknowledged[owner]).nonzero()[0]
     key_code = compared(steps.key[places])
-    position = kept[key_code[kept].argsort(kind="stable")]
+    position = kept[sorted_places(key_code[kept])]
     places, is_write = places[position], is_write[position]
     is_new = changes(key_code[position])
     key, value = is_new.cumsum() - 1, compared(steps.value[places])

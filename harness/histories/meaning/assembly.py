@@ -121,8 +121,10 @@ def _take_swaps(calls: Calls, fields: Fields) -> None:
 def take_answers(calls: Calls, fields: Fields) -> None:
     """The result of a completion is in its ``value``, or in a field such as ``result``."""
     tree = fields.tree
-    calls.end_key = calls.in_completions(fields["key"])
-    calls.sent_version = first_given(fields["sent_version"], fields["version"])[calls.row]
+    if "key" in fields:
+        calls.end_key = calls.in_completions(fields["key"])
+    if "version" in fields:
+        calls.sent_version = first_given(calls.sent_version, fields["version"][calls.row])
     value, result = (
         calls.in_completions(fields["value"]),
         calls.in_completions(fields["result"]),

@@ -87,6 +87,8 @@ class Tree:
         types = np.fromiter(map(type, values), object, len(values))
         # An array of objects holds their addresses, which NumPy can compare.
         addresses = np.frombuffer(types.tobytes(), np.intp)
+        if (addresses == id(kind)).all():
+            return self._encode_all(kind, values)
         objects = np.fromiter(values, object, len(values))
         found = np.full(len(values), NIL)
         for kind in _TYPES:
@@ -138,7 +140,9 @@ class Tree:
 
     def bits(self, codes: Numbers) -> Numbers:
         """Each integer of up to 64 bits, and the bits of each float."""
-        return np.where(is_integer(codes), as_integers(codes), self._first[_nodes(codes)])
+        found, places = as_integers(codes), np.flatnonzero(~is_integer(codes))
+        found[places] = self._first[_nodes(codes[places])]
+        return found
 
     def item(self, codes: Numbers, place: int) -> Numbers:
         """One item of each list. It is nil if there is none."""
@@ -169,7 +173,7 @@ class Tree:
         plain = (_as_name(name).removeprefix(":") for name in self.codes.decode(distinct))
         ranks = numbers(known.setdefault(name, len(known)) for name in plain)[ranks]
         for name, own in zip(known, members(ranks, len(known)), strict=True):
-            yield name, owners[own], values[own]
+            yield name, owners.take(own), values.take(own)
 
     def frozen(self, codes: Numbers) -> Numbers:
         """The codes of :attr:`codes`, which are equal for equal values."""
