@@ -17,6 +17,7 @@ from harness.columns.codes import ABSENT, FALSE, NIL, TRUE, of_integers
 from harness.columns.lazy import np
 from harness.core.operations import MISMATCH
 from harness.core.transactions import TXN
+from harness.core.values import Record
 from harness.histories.meaning import word_questions
 from harness.histories.meaning.answers import reads, written_values
 from harness.histories.meaning.calls import FAIL, INFO, OK, UNSTATED, Calls, Question, is_among
@@ -211,7 +212,8 @@ def _answers(calls: Calls, signs: Sequence[Sign]) -> tuple[list[_Answer], Number
 def _said_by(sign: Sign, data: Any, f: str) -> Iterator[_Said]:
     """What one field says about the outcome."""
     name = last_name(sign.name)
-    if (status := status_of("{}" if getattr(data, "items", None) == () else data)) is None:
+    is_empty_object = isinstance(data, Record) and not data.items
+    if (status := status_of("{}" if is_empty_object else data)) is None:
         return
     match sign.role, data:
         case "error", True if data is True:

@@ -74,12 +74,17 @@ def test_a_register_with_logical_clocks_passes_exactly_if_its_replicas_agree(ste
     assert result.verdict is (Verdict.VALID if one == other else Verdict.INVALID)
 
 
+def without_rate(run):
+    """A few calls would otherwise get a remark about the load."""
+    return replace(run, plan=replace(run.plan, spec=replace(run.plan.spec, rate=0)))
+
+
 def test_every_run_mentions_replicas_that_differ():
     final = [replace(it, process=FIRST_FINAL) for it in ends(1, 2)]
-    (remark,) = remarks(record([*CONFLICT, *final]), ())
+    (remark,) = remarks(without_rate(record([*CONFLICT, *final])), ())
     assert "2 at b and 1 at a" in remark
     again = [replace(it, process=FIRST_FINAL) for it in ends(2, 2, 31)]
-    assert not remarks(record([*CONFLICT, *final, *again]), ())
+    assert not remarks(without_rate(record([*CONFLICT, *final, *again])), ())
 
 
 @pytest.mark.parametrize(("promise", "code"), [("eventual", 1), ("monotonic-writes", 0)])
