@@ -111,7 +111,7 @@ class Phases:
     def _observers(self, repairs: Repairs | None) -> list[asyncio.Task[None]]:
         run, cluster, injector = self._run, self._cluster, self._injector
         work = {"sampler": _sample(cluster, self._delays.target, injector)}
-        if is_real_time():
+        if not run.simulated:
             work["machine"] = self._machine.run(self._journal)
         if not run.plan.spec.is_remote:
             self._exits.has_lacked_memory = self._machine.has_lacked_memory
@@ -129,7 +129,7 @@ class Phases:
             publish(repair)
         for fault, nodes in injector.claims.of(MAY_EXIT_LATER).by_fault.items():
             publish(Damage(fault, injector.started[fault.partition(".")[0]], tuple(sorted(nodes))))
-        if is_real_time():
+        if not self._run.simulated:
             publish(self._fresh.evidence.signs())
 
     async def load(self, watch: Watch | None) -> None:
@@ -209,7 +209,7 @@ class Phases:
     async def measure_folders(self, recovery: Recovery) -> None:
         """Looks whether the faults of the disks have reached the data."""
         spec = self._run.plan.spec
-        if not is_real_time():
+        if self._run.simulated:
             return
         if result := await data_reach(self._injector, spec, recovery.since_ns):
             self._journal.publish(Measured(result))

@@ -33,7 +33,6 @@ from harness.core.protocols import (
 from harness.core.results.settings import Settings
 from harness.core.traits import ClusterTraits, NemesisTraits
 from harness.core.units import SECOND
-from harness.core.util.clock import is_real_time
 from harness.core.util.tasks import shielded, task_group
 from harness.engine.clients.client_evidence import ClientEvidence
 from harness.engine.clients.fresh_clients import Clients, FreshClients
@@ -263,7 +262,7 @@ async def _fail_if_server_exits(cluster: Cluster, note: Callable[[str], None]) -
 @asynccontextmanager
 async def watching_clients(run: PreparedRun, journal: Journal) -> AsyncIterator[None]:
     """Watches the drivers. If the cluster is never ready, they may be the reason."""
-    if not (is_real_time() and run.fresh_clients()):
+    if run.simulated or not run.fresh_clients():
         yield
         return
     with (watch := ClientWatch(run.plan.spec.operation_timeout_s)).watching():
@@ -282,6 +281,6 @@ def fresh_clients(run: PreparedRun, cluster: Cluster, journal: Journal) -> Fresh
     async def await_ready(cluster: Cluster, limit_s: float) -> None:
         await run.target.await_ready(cluster, limit_s)  # Fresh clients replace this method.
 
-    start_clients = run.fresh_clients() if is_real_time() else None
+    start_clients = None if run.simulated else run.fresh_clients()
     evidence = ClientEvidence(journal, run.plan.spec.operation_timeout_s, ClientWatch.current())
     return FreshClients(cluster, Clients(run.client, await_ready), evidence, start_clients)
