@@ -215,6 +215,11 @@ class MarkWatch:
             for file in ledger.unsynced.keys() & {only} if only else [*ledger.unsynced]:
                 ledger.synced(file, at_ns)
 
+    def has_unsynced(self, syncing: Collection[Inode]) -> bool:
+        """Whether a mark has no synced copy, and is in a file that is not being synced."""
+        files = (file for ledger in self._ledgers for file in ledger.unsynced)
+        return not self._ended_ns and any(file.unsynced and file not in syncing for file in files)
+
     def read_again(self, files: Collection[Inode] | None, reason: str) -> None:
         """Looks what is left of some files, or of all, which may have lost or regained data."""
         if self._ended_ns:

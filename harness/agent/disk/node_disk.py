@@ -76,6 +76,7 @@ class NodeDisk(Device):
         self.recording: Recording | None = None
         self.repairs: Repairs | None = None
         self._marks: MarkWatch | None = None
+        self._has_lost_marks = False
         self._lost: dict[str, tuple[int, int]] = {}
         """Path → the bytes that the last power loss has undone, and the moment of the oldest."""
         self._broken: dict[Inode, str] = {}
@@ -286,9 +287,19 @@ class NodeDisk(Device):
             tree.do(Change("sync", inode, began=tree.moment if has_data else 0, has_failed=True))
         return error
 
+    def _choose_loss(self, syncing: Collection[Inode]) -> Loss:
+        """The first loss with unsynced marks takes them all, so that chance cannot spare them.
+
+        It either proves a missing sync, or shows that the server has copies that are not visible.
+        """
+        if self._marks and not self._has_lost_marks and self._marks.has_unsynced(syncing):
+            self._has_lost_marks = True
+            return next(states.data_losses(states.UNSYNCED, states.files_at_risk(self.tree)[""]))
+        return states.draw_during_sync(self.tree, self._rng, syncing)
+
     def lose_power(self, syncing: Collection[Inode] = ()) -> int:
         """Simulates a power loss during the syncs of some files. Returns the lost bytes."""
-        tree, loss = self.tree, states.draw_during_sync(self.tree, self._rng, syncing)
+        tree, loss = self.tree, self._choose_loss(syncing)
         if self.repairs:
             self.repairs.note_loss(loss)
         undone, self._lost = loss.undone(tree), {}

@@ -109,3 +109,14 @@ def test_the_search_ends_when_it_costs_too_much(disk, monkeypatch) -> None:
     create(disk, "large", FIRST + bytes(1000))
     create(disk, "log", SECOND)
     assert [one.mark for one in seen(disk)] == [MARKS[0]]
+
+
+@pytest.mark.parametrize("seed", range(20))
+def test_chance_does_not_spare_the_first_unsynced_marks(seed) -> None:
+    disk = NodeDisk(random.Random(seed))
+    disk.watch_marks()
+    requests, journal = create(disk, "requests"), create(disk, "journal")
+    disk.tree.write(requests, 0, FIRST)
+    disk.tree.write(journal, 0, b"encoded")
+    disk.lose_power([journal])
+    assert [one.removed_by for one in seen(disk)] == [POWER_LOSS]
