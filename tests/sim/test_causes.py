@@ -241,7 +241,7 @@ def test_a_snapshot_that_is_removed_before_the_next_one_exists(tmp_path, monkeyp
         save(self, snapshot)
 
     monkeypatch.setattr(Storage, "_save_snapshot", remove_first)
-    record = failed(tmp_path, "", "crash:kill", "set", 2, "limits=tiny", "snapshot-entries=5")
+    record = failed(tmp_path, "", "crash:kill", "set", 7, "limits=tiny", "snapshot-entries=5")
     assert "destroyed" in broken(record)
 
 
