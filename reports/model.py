@@ -41,6 +41,7 @@ from harness.reports import findings
 from harness.reports.commands import Command, commands_for
 from harness.reports.copies import FollowedWrite
 from harness.reports.counterexample import MOST_DRAWN, Counterexample, counterexample_of
+from harness.reports.curve import Curve
 from harness.reports.evidence import Evidence, evidence_of
 from harness.reports.figures import is_mismatch
 from harness.reports.findings import published_bug
@@ -151,7 +152,7 @@ class Report:
     others: tuple[Anomaly, ...]
     counterexample: Counterexample | None
     isolation: Isolation | None = None
-    curve: optional.Curve | None = None
+    curve: Curve | None = None
     settings: tuple[tuple[str, str], ...] = ()
     unknown_settings: str = ""
     story: Story | None = None
@@ -329,9 +330,7 @@ def build(run: RunRecord | Report) -> Report:
         lost = _lost_unnoticed(run, anomaly)
     # After a check with a weaker promise, the run may have no violation to explain.
     if (when := run.explanation) and anomaly:
-        curve = attempt(
-            "probability over time", lambda: optional.Curve.of(when, run, anomaly), None
-        )
+        curve = attempt("probability over time", lambda: Curve.of(when, run, anomaly), None)
     report = Report(
         record=run,
         headline=shorten(run.ending.sentence),

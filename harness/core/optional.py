@@ -13,7 +13,6 @@ if TYPE_CHECKING:
     from harness.optional.crashes.results import store_search
     from harness.optional.crashes.runner import Runner
     from harness.optional.crashes.suspects import suspected_syncs, undone_before_exit
-    from harness.optional.explain.curve import Curve, percent
     from harness.optional.maelstrom.workloads import MAELSTROM_WORKLOADS
     from harness.optional.raft_rules.survey import first_mistake, mistakes
     from harness.optional.sql.adapter.application import ApplicationTarget
@@ -50,8 +49,6 @@ MODULES = {
     "Runner": "crashes.runner",
     "suspected_syncs": "crashes.suspects",
     "undone_before_exit": "crashes.suspects",
-    "Curve": "explain.curve",
-    "percent": "explain.curve",
     "MAELSTROM_WORKLOADS": "maelstrom.workloads",
     "first_mistake": "raft_rules.survey",
     "mistakes": "raft_rules.survey",

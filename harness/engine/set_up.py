@@ -13,7 +13,6 @@ from typing import NamedTuple
 from harness.analysis.exits import Exited
 from harness.core.aims import NEEDS_DISKS
 from harness.core.capabilities.calls import CALLS, TrapsCalls
-from harness.core.capabilities.hidden_files import HidesFiles
 from harness.core.capabilities.power import AddsSyncs, tracker_of
 from harness.core.clients.client_watch import ClientWatch, Stuck
 from harness.core.cluster import Cluster, Provision, SeesConnections
@@ -36,6 +35,7 @@ from harness.core.units import SECOND
 from harness.core.util.tasks import shielded, task_group
 from harness.engine.clients.client_evidence import ClientEvidence
 from harness.engine.clients.fresh_clients import Clients, FreshClients
+from harness.engine.hidden_files import HidesFiles
 from harness.engine.journal import Journal
 from harness.engine.launch import launch_all, observe_services
 from harness.engine.liveness.recovery import (

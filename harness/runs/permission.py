@@ -13,10 +13,10 @@ from harness.core.capabilities.remote import OnOtherMachines
 from harness.core.errors import UsageError
 from harness.core.plan import RunSpec
 from harness.core.programs import cache_folder
-from harness.core.util.terminal import terminal
 from harness.engine import PreparedRun
 from harness.reports.words import clean
 from harness.runs.plan.conflicts import MACHINE_OPTIONS
+from harness.runs.terminal import terminal
 
 _answered: set[tuple[object, ...]] = set()
 """The machines and servers for which the user has answered yes."""

@@ -8,12 +8,12 @@ import json
 import math
 from collections.abc import Sequence
 
-from harness.core import optional
 from harness.core.faults import Effect, FaultRecord
 from harness.core.operations import Operation
 from harness.core.run import RunRecord
 from harness.core.units import MILLISECOND, SECOND
 from harness.reports.copies import copies_of, dots
+from harness.reports.curve import Curve
 from harness.reports.figures import OUTCOMES, Figures, is_mismatch
 from harness.reports.model import Report
 from harness.reports.node_states import CUT_OFF, PAUSED, absences
@@ -173,7 +173,7 @@ def pack(operations: Sequence[Operation], events: Sequence[Event], unit: int) ->
     return [base64.b64encode(gzip.compress(part, 6, mtime=0)).decode() for part in parts]
 
 
-def _curve(curve: optional.Curve) -> dict[str, object]:
+def _curve(curve: Curve) -> dict[str, object]:
     points, outline = (
         [[it.at_ns / SECOND, it.probability, it.low, it.high] for it in estimates]
         for estimates in (curve.points, curve.outline)

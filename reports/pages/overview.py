@@ -7,10 +7,10 @@ from collections.abc import Sequence
 
 from markupsafe import Markup
 
-from harness.core import optional
 from harness.core.copies import Copies
 from harness.core.units import MILLISECOND, show_ms
 from harness.reports.copies import copies_of, count_words, dots
+from harness.reports.curve import percent
 from harness.reports.figures import Figures
 from harness.reports.model import Report
 from harness.reports.pages import lanes
@@ -51,7 +51,7 @@ def probability(report: Report, name: str) -> Markup | None:
     def place(share: float) -> float:
         return HEIGHT - 6 - share * (HEIGHT - 6 - top)
 
-    picture = _plot(report, name, [(optional.percent(it), place(it)) for it in (0.0, 0.5, 1.0)])
+    picture = _plot(report, name, [(percent(it), place(it)) for it in (0.0, 0.5, 1.0)])
     for rise in curve.rises:
         left, right = frame.at(rise.start), frame.at(rise.end)
         picture.rect("jump", min(left, right - 3), top, max(right - left, 3), HEIGHT - top)

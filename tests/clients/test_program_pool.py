@@ -8,13 +8,13 @@ from types import SimpleNamespace
 
 import pytest
 
-from harness.core.clients.fresh_keys import FreshKeys
 from harness.core.clients.user_code import Mistake
 from harness.core.fresh_names import UNCHANGED
 from harness.core.operations import Call, Outcome
 from harness.core.protocols import TargetOptions
 from harness.engine.clients.worker import perform
 from harness.engine.journal import Journal
+from harness.runs.plan.fresh_keys import FreshKeys
 from harness.target.adapters.custom import program_pool
 from harness.target.adapters.custom.program_client import SETTINGS, ProgramClient
 from harness.target.adapters.custom.program_pool import ProgramPool

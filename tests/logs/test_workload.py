@@ -15,7 +15,6 @@ from hypothesis import strategies as st
 
 from harness.checker.logs.check import LogCheck
 from harness.core import findings
-from harness.core.clients.fresh_keys import with_fresh_keys
 from harness.core.errors import UsageError
 from harness.core.fresh_names import FreshNames
 from harness.core.operations import Call, History, Outcome
@@ -27,6 +26,7 @@ from harness.engine.final_reads.reader import FinalReads
 from harness.engine.journal import Journal
 from harness.reports import sequence
 from harness.runs.judge.adequacy import adequacy
+from harness.runs.plan.fresh_keys import with_fresh_keys
 from harness.runtime.sim.loop import SimLoop
 from harness.target.adapters.custom.log_client import LogClient
 from harness.target.adapters.custom.user_client import UserClient

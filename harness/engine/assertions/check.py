@@ -27,12 +27,12 @@ from harness.core.server_assertions import (
     UNREACHABLE,
     VARIABLE,
 )
-from harness.core.util.file_changes import FileWatch
 from harness.core.values import Value, freeze
 from harness.core.verdict import IDLE, REMARK, UNJUDGED, Anomaly, CheckResult, Verdict
 from harness.engine.assertions.gaps import Gap, complaint_in, figures_of
 from harness.engine.assertions.parsing import KEY, Report
 from harness.engine.assertions.reports import CHUNK_BYTES, ReportFile
+from harness.engine.file_changes import FileWatch
 from harness.engine.liveness.exits import LATE_EXIT_NS
 
 POLL_S = 0.05

@@ -26,8 +26,8 @@ from harness.core.cluster.views import view_of
 from harness.core.errors import HarnessError
 from harness.core.events import RunEvent, StepTaken, Subscriber
 from harness.core.service_events import ServerExit
-from harness.core.util.file_changes import FileWatch
 from harness.core.util.tasks import shielded
+from harness.engine.file_changes import FileWatch
 from harness.engine.liveness.exits import Exits
 from harness.engine.liveness.repairs import Repairs
 

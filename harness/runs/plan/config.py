@@ -23,12 +23,12 @@ from harness.core.cluster.service_commands import SERVICE_KEYS, as_server
 from harness.core.errors import UsageError, unknown
 from harness.core.plan import REFERENCE, RunSpec
 from harness.core.util.depth import MAX_DEPTH, TOO_DEEP, not_too_deep
-from harness.core.util.terminal import terminal
 from harness.runs.plan import plugins
 from harness.runs.plan.config_paths import beside
 from harness.runs.plan.conflicts import DETAILS, STARTS, Conflict, has_own_client
 from harness.runs.plan.options import FIELDS, spec_from, texts
 from harness.runs.plan.services import with_server
+from harness.runs.terminal import terminal
 
 FILE = "harness.toml"
 """The default file. It is read if it is in the current directory."""

@@ -24,7 +24,6 @@ from harness.core.application import is_application
 from harness.core.capabilities.process_clocks import PROCESS_CLOCKS
 from harness.core.capabilities.remote import OnOtherMachines
 from harness.core.capabilities.threads import THREADS
-from harness.core.clients.fresh_keys import with_fresh_keys
 from harness.core.cluster import Runtime
 from harness.core.cluster.services import Service, tested_disks
 from harness.core.errors import EnvironmentFailure, HarnessError, UsageError
@@ -57,6 +56,7 @@ from harness.engine.clients.moving_nodes import FollowingClient
 from harness.engine.clients.worker import MakeClient
 from harness.runs.plan import plugins
 from harness.runs.plan.conflicts import Conflict
+from harness.runs.plan.fresh_keys import with_fresh_keys
 from harness.runs.plan.hosting import Hosting, Servers
 from harness.runs.plan.plugins import variant_of
 from harness.runs.plan.requirements import Picked, as_asked, check_programs, pick_runtime

@@ -6,13 +6,13 @@ import asyncio
 
 import pytest
 
-from harness.core.clients.fresh_keys import FreshKeys
 from harness.core.fresh_names import FreshNames
 from harness.core.history.steps import read_of
 from harness.core.operations import FIRST_FINAL, Call, Completion, Operation, Outcome
 from harness.engine.clients.routes import ABORTS, Route
 from harness.engine.clients.worker import ReadAfterWrite
 from harness.engine.final_reads.outdated_reads import outdated_reads
+from harness.runs.plan.fresh_keys import FreshKeys
 from tests.unit.engine.answering_nodes import NODES, REFUSED, Nodes, asked
 from tests.unit.engine.parts import ScriptedClient
 

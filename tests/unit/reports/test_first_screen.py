@@ -16,9 +16,9 @@ from harness.core.operations import History
 from harness.core.results.explanation import Estimate, Explanation
 from harness.core.results.settings import Settings
 from harness.core.run import RunRecord
-from harness.optional.explain.curve import MOST_LABELS, Curve, percent
 from harness.reports import build, final, json_line
 from harness.reports.counterexample import counterexample_of
+from harness.reports.curve import MOST_LABELS, Curve, percent
 from harness.reports.exports import issue, junit
 from harness.reports.pages import html, lanes, overview
 from harness.runs.judge.verdict import with_doubt

@@ -7,8 +7,8 @@ from contextlib import closing
 
 import pytest
 
-from harness.core.util import file_changes
-from harness.core.util.file_changes import FileWatch
+from harness.engine import file_changes
+from harness.engine.file_changes import FileWatch
 
 
 async def some_turns() -> None:
