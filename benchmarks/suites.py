@@ -74,7 +74,7 @@ def run(
     runs, and its highest memory use after that.
     """
     (folder / "harness.toml").write_text(SUITE)
-    command = [sys.executable, "-m", "harness", "suite", "--seeds", str(seeds)]
+    command = [sys.executable, "-m", "harness", "suite", "--test-count", str(seeds)]
     began = time.perf_counter()
     suite = subprocess.Popen(
         [*command, "--scheduler", address] if address else command,

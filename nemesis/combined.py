@@ -15,7 +15,6 @@ from itertools import chain, count, islice
 from random import Random
 
 from harness.core.faults import FaultStep
-from harness.core.nemeses.names import stable_name
 from harness.core.nemeses.periods import numbered
 from harness.core.protocols import Nemesis
 from harness.core.traits import NemesisTraits
@@ -60,7 +59,7 @@ def combined(
     alone = {name: plan(name, variant) for name, variant in variants.items()}
     allowed: dict[tuple[str, str | None], Story] = {
         (name, variant): story
-        for name in sorted(variants, key=stable_name)
+        for name in sorted(variants)
         for variant, story in NemesisTraits.of(nemeses[name]).stories.items()
         if variants[name] in (None, variant) and variant in nemeses[name].variants
         if story is not Story.LEADER_IN_MINORITY or minority(nodes) > 1
@@ -88,9 +87,7 @@ def combined(
         for name, variant in variants.items()
         if allowed.get((name, variant)) in STOP_ALL or NemesisTraits.of(nemeses[name]).alone
     }
-    for names in _turns(
-        rng, sorted(variants, key=stable_name), stopping, told, periods - len(stories)
-    ):
+    for names in _turns(rng, sorted(variants), stopping, told, periods - len(stories)):
         groups.append([next(streams[name]) for name in names])
     period_ns = (last_ns - first_ns) // periods
     steps = (

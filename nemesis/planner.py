@@ -19,7 +19,6 @@ from functools import partial
 
 from harness.core.errors import UsageError
 from harness.core.faults import FaultSpec, FaultStep
-from harness.core.nemeses.names import stable_name
 from harness.core.operators import lacking
 from harness.core.protocols import Fault, Target, Variant
 from harness.core.traits import NemesisTraits
@@ -292,7 +291,7 @@ def thinned(
         families[step.fault.kind].append(step)
     if intensity == "brutal" or len(families) <= MOST_AT_ONCE:
         return tuple(every)
-    order = rng.sample(sorted(families, key=stable_name), len(families))
+    order = rng.sample(sorted(families), len(families))
     for most in range(MOST_AT_ONCE, len(families)):
         kept = _packed({name: families[name] for name in order}, most)
         if {step.fault.kind for step in kept} == set(families):

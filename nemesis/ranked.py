@@ -16,7 +16,7 @@ from random import Random
 from typing import cast
 
 from harness.core.faults import FaultStep
-from harness.core.nemeses.names import parse_fault, stable_name
+from harness.core.nemeses.names import parse_fault
 from harness.core.nemeses.periods import Period, interleave, short_period
 from harness.core.plan import RunSpec
 from harness.core.protocols import Nemesis
@@ -168,7 +168,7 @@ def _by_rank(
 
 def _shuffled(rng: Random, nemeses: Mapping[str, Nemesis]) -> list[Names]:
     """Periods with one fault of each nemesis, in a random order. The mild ones come last."""
-    order = rng.sample(sorted(nemeses, key=stable_name), len(nemeses))
+    order = rng.sample(sorted(nemeses), len(nemeses))
     mild = [name for name in order if all(how.mild for how in nemeses[name].variants.values())]
     shared = (mild[at : at + TOGETHER] for at in range(0, len(mild), TOGETHER))
     return [*([name] for name in order if name not in mild), *shared]

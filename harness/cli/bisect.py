@@ -43,7 +43,6 @@ ABORT = 128
 @click.option("--bad", metavar="COMMIT", help="A commit with the violation. Default: HEAD.")
 @click.option("--build", metavar="COMMAND", help="A shell command that builds each commit.")
 @count_option(
-    "--trials",
     None,
     "How many runs a commit must pass to count as good. Default: derived from how often the "
     f"violation repeats, or {STEP_PASSES} if `git bisect run` calls this command.",
@@ -56,7 +55,7 @@ def bisect_command(
     good: str | None,
     bad: str | None,
     build: str | None,
-    trials: int | None,
+    test_count: int | None,
     yes: bool,
     out: Path,
     as_json: bool,
@@ -72,13 +71,13 @@ def bisect_command(
     result: dict[str, object] = {}
     if good is not None:
         bisection.confirm(yes=yes)
-        found = bisection.search(good, bad or "HEAD", trials)
+        found = bisection.search(good, bad or "HEAD", test_count)
         say("", *found.lines)
         code = int(found.exit_code)
         result = {"suspects": found.suspects, "confidence": round(found.confidence, 4)}
     elif bad is None and bisection.home.is_bisecting():
         bisection.confirm(yes=yes)
-        step = bisection.step(trials or STEP_PASSES)
+        step = bisection.step(test_count or STEP_PASSES)
         if step.mark == "good":
             rate = 1 - RISK ** (1 / step.share.tried)
             say(f"  This excludes a violation that {rate:.0%} of runs have ({1 - RISK:.0%} sure).")

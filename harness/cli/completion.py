@@ -8,7 +8,6 @@ import re
 import click
 from click.shell_completion import BashComplete, CompletionItem, add_completion_class
 
-from harness.core.nemeses.names import normal_fault
 from harness.runs.plan import plugins
 
 KINDS = {"--target": "targets", "--workload": "workloads", "--runtime": "runtimes"}
@@ -23,8 +22,8 @@ def complete(_: click.Context, option: click.Parameter, typed: str) -> list[Comp
     if flag == "--nemesis":
         family, colon, _variant = last.partition(":")
         names = ["all", "none", *plugins.found("nemeses")]
-        if colon and normal_fault(family) in plugins.found("nemeses"):
-            names = [f"{family}:{name}" for name in plugins.nemesis(normal_fault(family)).variants]
+        if colon and family in plugins.found("nemeses"):
+            names = [f"{family}:{name}" for name in plugins.nemesis(family).variants]
     if f"{flag}={typed}" in os.environ.get("COMP_WORDS", "").split():
         before = f"{flag}={before}"  # Zsh and fish replace the whole word.
     items = [CompletionItem(before + comma + name) for name in names if name.startswith(last)]

@@ -57,7 +57,7 @@ def show_suite(suite: SuiteOptions, *, as_json: bool) -> int:
     seed = suite.seed
     if not explorer:
         runs = [prepare(replace(one.spec, seed=seed)) for one in made]
-        each = counted(suite.seeds, "run")
+        each = counted(suite.test_count, "run")
         about = f"The suite makes {each} of each combination, from seed {seed}."
         return show_runs(runs, suite.out, about, as_json=as_json)
     runs = [*map(prepare, islice(explorer.foresee(suite.explorer_budget_s, seed), MOST_CHOICES))]

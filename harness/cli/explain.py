@@ -44,7 +44,6 @@ RESULTS = {True: "violation", False: "not this violation", None: "no result"}
     help="The number of moments in the run at which to measure the probability of the violation.",
 )
 @count_option(
-    "--test-count",
     None,
     "The maximum number of runs per moment. "
     f"Default: {SIMULATED_COUNT} in simulation, {REAL_COUNT} on real nodes.",

@@ -82,7 +82,6 @@ GROUPS = {
 }
 """The sections of ``--help-all``. All other options are in one more section at the end."""
 
-COUNT_NAMES = ("test-count", "seeds", "trials", "tries")
 """The names of the option for the number of runs."""
 
 _HELP_ALL = help_all_option("Show all options.")
@@ -185,16 +184,9 @@ def given_options(source: ParameterSource = ParameterSource.COMMANDLINE) -> dict
     }
 
 
-def count_option(flag: str, default: int | None, help: str) -> Callable[[Command], Command]:
-    """An option for the number of runs.
-
-    Every command accepts all names of this option, such as ``--seeds`` and ``--trials``. The help
-    shows ``flag`` first.
-    """
-    others = (f"--{name}" for name in COUNT_NAMES if f"--{name}" != flag)
-    name = flag.removeprefix("--").replace("-", "_")
-    kind = click.IntRange(1)
-    return click.option(flag, *others, name, type=kind, default=default, help=help)
+def count_option(default: int | None, help: str) -> Callable[[Command], Command]:
+    """The option for the number of runs."""
+    return click.option("--test-count", type=click.IntRange(1), default=default, help=help)
 
 
 def names(text: str | tuple[str, ...]) -> tuple[str, ...]:

@@ -131,7 +131,7 @@ class FaultRecord:
         ended_ns: when the harness had undone the fault, or had given up.
         words: what was hit, for reports: ``n1 n2 | n3 n4 n5 (leader was n2)``.
         resolved: what was hit, as JSON data: ``groups``, ``nodes``, ``leader``, …
-        bit: whether the fault took effect. Read it through :attr:`took_effect`.
+        took_effect: whether the fault took effect (``took_effect.holds``), and the evidence.
         healed: whether the fault was undone.
         error: why the fault could not be injected or undone.
         effects: what the fault did to the cluster. None until they are recorded. Read them
@@ -145,7 +145,7 @@ class FaultRecord:
     ended_ns: int | None
     words: str
     resolved: Mapping[str, Value]
-    bit: Proof
+    took_effect: Proof
     healed: Proof
     error: str | None = None
     healing_ns: int | None = None
@@ -186,20 +186,15 @@ class FaultRecord:
             start_ns = it.start_ns or (first_ns if it.kind in UNTIL_UNDONE else began_ns)
             end_ns = it.end_ns or ends.get(it.kind, self.full_until_ns)
             found[place] = replace(it, start_ns=start_ns, end_ns=end_ns and max(start_ns, end_ns))
-        periods: Any = self.bit.figures.get(BARE_MAJORITY, ())
+        periods: Any = self.took_effect.figures.get(BARE_MAJORITY, ())
         for start, end, away in periods:
             found.append(EffectSpan(Effect.CONFINED, away, (), began_ns + start, began_ns + end))
         return tuple(found)
 
     @property
-    def took_effect(self) -> Proof:
-        """Whether the fault took effect (``took_effect.holds``), and the evidence."""
-        return self.bit
-
-    @property
     def only_killed(self) -> bool:
         """Whether a power loss found no files. It can lose data, but tests no disk."""
-        return NO_DATA in self.bit.figures
+        return NO_DATA in self.took_effect.figures
 
     @property
     def effective_kind(self) -> str:
@@ -209,22 +204,22 @@ class FaultRecord:
     @property
     def had_any_effect(self) -> bool:
         """Whether the fault took effect at least in part. Verdicts need :attr:`took_effect`."""
-        return self.bit.holds or self.only_killed
+        return self.took_effect.holds or self.only_killed
 
     @property
     def is_unchecked(self) -> bool:
         """Whether the run ended during the fault, so that its effect is unknown."""
-        return self.bit == UNCHECKED
+        return self.took_effect == UNCHECKED
 
     @property
     def is_too_late(self) -> bool:
         """Whether the load ended while the fault still waited for a leader or a server."""
-        return bool(self.bit.figures.get("too_late"))
+        return bool(self.took_effect.figures.get("too_late"))
 
     @property
     def proven(self) -> bool:
         """Whether the fault is known to have taken effect and to be undone."""
-        return self.bit.holds and self.healed.holds
+        return self.took_effect.holds and self.healed.holds
 
     @property
     def hit(self) -> tuple[str, ...]:

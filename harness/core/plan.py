@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, field, fields, replace
+from dataclasses import KW_ONLY, dataclass, field, fields, replace
 from pathlib import PurePath
 from typing import Any
 
@@ -621,24 +621,21 @@ class Plan:
     runtime: str
     nodes: tuple[str, ...]
     schedule: tuple[FaultStep, ...]
-    versions: Mapping[str, str] = field(default_factory=dict)
-    notes: tuple[str, ...] = ()
+    _: KW_ONLY
+    lasting: Lasting = Lasting()
     script: Script | None = None
-    shrunk_from: str = ""
     checkers: tuple[str, ...] = ()
     promise: str = ""
+    promises: Promises = field(default_factory=Promises)
+    patience: int = 1
     adapts: bool = False
     simulated: bool = False
     searches_crashes: bool = False
-    counts_copies: bool = field(default=False, kw_only=True)
-    lasting: Lasting = field(default=Lasting(), kw_only=True, repr=False)
-    added_syncs: tuple[str, ...] = field(default=(), kw_only=True, repr=False)
-    patience: int = field(default=1, kw_only=True, repr=False)
-    promises: Promises = field(default=Promises(), kw_only=True, repr=False)
-
-    def __post_init__(self) -> None:
-        if self.runtime == "sim":  # Plans of older versions have only the runtime's name.
-            object.__setattr__(self, "simulated", True)
+    counts_copies: bool = False
+    added_syncs: tuple[str, ...] = ()
+    shrunk_from: str = ""
+    versions: Mapping[str, str] = field(default_factory=dict)
+    notes: tuple[str, ...] = ()
 
     @property
     def called_nodes(self) -> tuple[str, ...]:

@@ -15,7 +15,7 @@ from hypothesis import strategies as st
 
 from harness.core.errors import EnvironmentFailure, UsageError
 from harness.core.faults import FaultStep
-from harness.core.nemeses.names import normal_fault, parse_fault, stable_name
+from harness.core.nemeses.names import normal_fault, parse_fault
 from harness.core.nemeses.values import FOR
 from harness.core.nemesis_values import parse_values
 from harness.core.plan import RunSpec, node_names
@@ -144,7 +144,7 @@ class Kind:
 
         Returns None if the fault is not possible with this number of nodes.
         """
-        rng = derive(drawing, f"nemesis/{stable_name(self.family)}")
+        rng = derive(drawing, f"nemesis/{self.family}")
         try:
             steps = self.nemesis.plan(rng, nodes, PLANNED_NS, self.variant)
         except UsageError:

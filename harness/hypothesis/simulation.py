@@ -75,7 +75,16 @@ def simulate(
         election_timeout_ms=election_timeout_ms,
     )
     notes = ("a property test",)
-    plan = Plan(spec, RUNTIME, nodes, schedule.steps, versions(), notes, script=script)
+    plan = Plan(
+        spec,
+        RUNTIME,
+        nodes,
+        schedule.steps,
+        script=script,
+        simulated=True,
+        versions=versions(),
+        notes=notes,
+    )
     run = prepare_again(plan)
     require_checks(script, operations.workload, run.workload.model)
     scratch_in = MEMORY if os.access(MEMORY, os.W_OK) else None

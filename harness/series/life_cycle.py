@@ -51,7 +51,7 @@ class SuiteOptions:
 
     config: Path
     budget: float | None
-    seeds: int
+    test_count: int
     seed: int
     fail_on: tuple[str, ...]
     fail_fast: bool
@@ -160,7 +160,7 @@ def _begin(
         number = results.begin((), options.seed, 0, tested, explorer.spec)
         results.set_hints(number, explorer.hints)
     else:
-        number = results.begin(made, options.seed, options.seeds, tested)
+        number = results.begin(made, options.seed, options.test_count, tested)
     results.set_subject(number, subject_of(code, options.config, options.typed))
     return number
 

@@ -9,7 +9,7 @@ An error names the file, what was expected and the field:
 from __future__ import annotations
 
 import dataclasses
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from enum import Enum
 from typing import Any, TypeVar
 
@@ -57,11 +57,18 @@ def to_json(thing: object, *, format: str = "", indent: bool = False) -> bytes:
     return (msgspec.json.format(raw, indent=2) if indent else raw) + b"\n"
 
 
-def parse(raw: bytes, kind: type[T], where: str, *, format: str = "") -> T:
+def parse(
+    raw: bytes,
+    kind: type[T],
+    where: str,
+    *,
+    format: str = "",
+    upgrade: Callable[[Any], Any] | None = None,
+) -> T:
     """Reads an object of the dataclass ``kind`` from JSON.
 
     ``where`` is the path that errors begin with. If ``format`` names a stored format, data of an
-    older version is converted.
+    older version is converted. ``upgrade`` then gives a JSON object today's fields.
 
     Raises:
         FormatError: this is not JSON, not a ``kind``, or of a newer version.
@@ -72,6 +79,8 @@ def parse(raw: bytes, kind: type[T], where: str, *, format: str = "") -> T:
         raise FormatError(f"{where}: expected JSON: {error}") from error
     if format and isinstance(data, dict):
         data = STORED[format].convert(data, data.get("version", 1), where)
+    if upgrade and isinstance(data, dict):
+        data = upgrade(data)
     return decode(kind, data, where)
 
 

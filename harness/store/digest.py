@@ -14,7 +14,7 @@ from harness.store.codec import parse
 from harness.store.damage import damaged, require_sizes
 from harness.store.layout import FAULTS, HISTORY, META, NODES, PLAN, SAMPLES
 from harness.store.load import find_traces, load_judgement, load_meta
-from harness.store.upgrade.names import OLD_PLANS, with_older_kinds
+from harness.store.upgrade.names import as_hashed
 from harness.traces.reader import without_messages
 
 _SENTENCE = re.compile(rb'"words":"(?:[^"\\]|\\.)*"')
@@ -53,7 +53,7 @@ def _hash(folder: Path, *, every_byte: bool) -> str:
         content = path.read_bytes() if path.exists() else b""
         if name == FAULTS and not every_byte:
             content = _SENTENCE.sub(b"", _EFFECTS.sub(rb"\1", _LESSONS.sub(b"", content)))
-            content = with_older_kinds(content) if _has_todays_names(folder) else content
+            content = as_hashed(content, _plan_version(folder))
         elif name.startswith("trace/") and not every_byte:
             content = without_messages(content)
         # Without the lengths, bytes could move from one file to the next unnoticed.
@@ -62,11 +62,10 @@ def _hash(folder: Path, *, every_byte: bool) -> str:
     return whole.hexdigest()
 
 
-def _has_todays_names(folder: Path) -> bool:
-    """In an older run, only a plug-in can have the name that a built-in fault has today."""
+def _plan_version(folder: Path) -> object:
     with suppress(FileNotFoundError, FormatError):
-        return parse((folder / PLAN).read_bytes(), dict, PLAN).get("version", 1) not in OLD_PLANS
-    return False
+        return parse((folder / PLAN).read_bytes(), dict, PLAN).get("version")
+    return None
 
 
 def require_whole(folder: Path) -> None:

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
-from typing import TypeVar
+from typing import Any, TypeVar
 
 from harness.analysis.lasting_delays import delay_doubt
 from harness.core.cluster.machine_clocks import READINGS, REMOTE_TRACE, ClockReading, MachineClock
@@ -27,7 +27,7 @@ from harness.histories.jsonl import Header
 from harness.histories.numbers import with_equal_numbers
 from harness.histories.own_format import read_header, read_own
 from harness.histories.source import opened
-from harness.store.codec import decode, parse
+from harness.store.codec import parse
 from harness.store.copies import StoredCopies
 from harness.store.damage import require_sizes
 from harness.store.events import event_of
@@ -56,6 +56,7 @@ from harness.store.roles import roles_from_samples, roles_from_traces
 from harness.store.setup import read_echoes
 from harness.store.transcripts import STATEMENTS, load_transcripts
 from harness.store.upgrade.effects import with_effects
+from harness.store.upgrade.faults import todays_fault_line
 from harness.store.upgrade.names import with_todays_kinds
 from harness.store.upgrade.plans import todays_plan
 from harness.store.upgrade.verdicts import completed
@@ -232,7 +233,8 @@ def load_faults(folder: Path, plan: Plan | None = None) -> tuple[FaultRecord, ..
     Raises:
         FormatError: the file is damaged, or of a newer version.
     """
-    records = {line.record.id: line.record for line in _lines(folder / FAULTS, FaultLine)}
+    lines = _lines(folder / FAULTS, FaultLine, todays_fault_line)
+    records = {line.record.id: line.record for line in lines}
     named = with_todays_kinds(records.values(), plan)
     faults = with_effects(sorted(named, key=lambda record: (record.asked_ns, record.id)))
     return tuple(with_todays_steps(it, plan) if plan else it for it in faults)
@@ -274,7 +276,7 @@ def parse_plan(raw: bytes, where: str) -> Plan:
     Raises:
         FormatError: it is damaged, or of a newer version.
     """
-    return decode(Plan, todays_plan(parse(raw, dict, where, format=PLAN)), where)
+    return parse(raw, Plan, where, format=PLAN, upgrade=todays_plan)
 
 
 def _plan(path: Path) -> Plan | None:
@@ -287,14 +289,14 @@ def _read(path: Path, kind: type[T], format: str = "") -> T | None:
     return None if raw is None else parse(raw, kind, str(path), format=format or path.name)
 
 
-def _lines(path: Path, kind: type[T]) -> Iterator[T]:
+def _lines(path: Path, kind: type[T], upgrade: Callable[[Any], Any] | None = None) -> Iterator[T]:
     """Reads a file that has one object on each line.
 
     A last line without a newline is ignored, because the harness died while writing it.
     """
     rows = (_content(path) or b"").split(b"\n")
     for number, row in enumerate(rows[:-1], start=1):
-        yield parse(row, kind, f"{path}:{number}", format=path.name)
+        yield parse(row, kind, f"{path}:{number}", format=path.name, upgrade=upgrade)
 
 
 def _history(folder: Path, *, whole: bool = True) -> tuple[Header, History]:

@@ -59,7 +59,7 @@ def _commit_s(context: FaultContext) -> float:
     return patience_s(context) if is_paced(context) else COMMIT_S
 
 
-class RivalsFault(SteeringFault):
+class ConcurrentReconfigFault(SteeringFault):
     """Asks a leader without a majority for changes, and its successor for other ones.
 
     A round has these steps:
@@ -227,7 +227,7 @@ class ConcurrentReconfig(Steering):
     letter = "RI"
     colour = "membership"
     weight = 6
-    injection = RivalsFault
+    injection = ConcurrentReconfigFault
     requires = HasMembership, "its members cannot be changed"
     latency_ms = (5, 9)
     variants: Mapping[str, Variant] = {

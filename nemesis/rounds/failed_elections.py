@@ -25,7 +25,7 @@ from harness.nemesis.rounds.pace import (
 from harness.nemesis.selectors import majority
 
 
-class StalemateFault(SteeringFault):
+class FailedElectionsFault(SteeringFault):
     """Cuts off a leader with a tail, and loses the votes of the next elections."""
 
     what = "elections fail, and then a bare majority with different terms has to elect a leader"
@@ -85,7 +85,7 @@ class FailedElections(Steering):
     name = "failed-elections"
     letter = "ST"
     weight = 3
-    injection = StalemateFault
+    injection = FailedElectionsFault
     latency_ms = (12, 16)
     variants: Mapping[str, Variant] = {
         "votes": Variant("the votes of one to three elections in a row are lost")

@@ -37,7 +37,7 @@ RESUME_S = 7.0
 
 
 @dataclass(kw_only=True)
-class HandoverFault(SteeringFault):
+class FailedTransferFault(SteeringFault):
     """Holds the packets of a follower, and transfers the leadership to it. There is one round.
 
     With ``how="mute"``, the follower still hears the leader, so it begins an election in vain. It
@@ -104,7 +104,7 @@ class FailedTransfer(Steering):
     name = "failed-transfer"
     letter = "I"
     weight = 3
-    injection = HandoverFault
+    injection = FailedTransferFault
     requires = (HasTransfer, "its leadership cannot be transferred")
     latency_ms = (2, 4)
     variants: Mapping[str, Variant] = {

@@ -26,7 +26,7 @@ from harness.nemesis.rounds.pace import (
 )
 
 
-class BounceFault(SteeringFault):
+class FollowerRestartFault(SteeringFault):
     """Kills a follower with many calls under way, and restarts it within 30 ms.
 
     A round does this several times to the same follower, so that its processes make about the same
@@ -68,7 +68,7 @@ class FollowerRestart(Steering):
     letter = "J"
     colour = "process"
     weight = 2
-    injection = BounceFault
+    injection = FollowerRestartFault
     latency_ms = (1, 4)
     variants: Mapping[str, Variant] = {
         "follower": Variant("a follower restarts within 30 ms, with requests under way")

@@ -51,7 +51,7 @@ If a follower does not even answer, a bare majority elects another leader, which
 """
 
 
-class LaggardFault(SteeringFault):
+class LaggingFollowerFault(SteeringFault):
     """Lets a follower fall behind, interrupts its recovery, and then needs it for the majority.
 
     A round has these steps:
@@ -182,7 +182,7 @@ class LaggingFollower(Steering):
 
     name = "lagging-follower"
     letter = "LA"
-    injection = LaggardFault
+    injection = LaggingFollowerFault
     others: Mapping[str, type[Fault]] = dict.fromkeys(("snapshot", "snapshot-crash"), InstallFault)
     latency_ms = (2, 4)
     variants: Mapping[str, Variant] = {

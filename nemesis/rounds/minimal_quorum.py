@@ -44,7 +44,7 @@ def survivors(
 
 
 @dataclass(kw_only=True)
-class SurvivorsFault(SteeringFault):
+class MinimalQuorumFault(SteeringFault):
     """Lets several leaders in a row reach only some nodes, and only for a few messages.
 
     After each leader, a bare majority without this leader stays connected and elects the next one.
@@ -132,7 +132,7 @@ class MinimalQuorum(Steering):
 
     name = "minimal-quorum"
     letter = "E"
-    injection = SurvivorsFault
+    injection = MinimalQuorumFault
     others: Mapping[str, type[Fault]] = {
         "stepwise": StepwiseFault,
         **dict.fromkeys(("witness", "witness-power", "witness-flip"), WitnessFault),

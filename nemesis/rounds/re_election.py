@@ -48,7 +48,7 @@ Systems remember requests only for a limited time, so they cannot recognise much
 """
 
 
-class ComebackFault(SteeringFault):
+class ReElectionFault(SteeringFault):
     """Cuts off a leader with many calls under way, and gives it the lead again.
 
     A round has these steps:
@@ -231,8 +231,8 @@ class ComebackFault(SteeringFault):
         return True
 
 
-class DeposedFault(ComebackFault):
-    """Like :class:`ComebackFault`, but the messages of the first term arrive in the second.
+class StaleMessagesFault(ReElectionFault):
+    """Like :class:`ReElectionFault`, but the messages of the first term arrive in the second.
 
     In some rounds, the leader is also paused until it is deposed. In others, it restarts before it
     leads again, and is then deposed a second time.
@@ -252,7 +252,7 @@ class ReElection(Steering):
     name = "re-election"
     letter = "A"
     weight = 2
-    injection = ComebackFault
+    injection = ReElectionFault
     variants: Mapping[str, Variant] = {
         "leader": Variant("a leader loses the tail of its log, and leads again at once")
     }
@@ -263,7 +263,7 @@ class StaleMessages(Steering):
 
     name = "stale-messages"
     letter = "H"
-    injection = DeposedFault
+    injection = StaleMessagesFault
     variants: Mapping[str, Variant] = {
         "leader": Variant("messages from and to a deposed leader arrive when it leads again")
     }

@@ -27,7 +27,7 @@ TRANSFER_S = 0.4
 """Most leaders give up a transfer after this time."""
 
 
-class UnawareFault(SteeringFault):
+class StaleLeaderFault(SteeringFault):
     """Hides the election of a successor from the leader, and sends clients to both.
 
     A round has these steps:
@@ -121,7 +121,7 @@ class StaleLeader(Steering):
 
     name = "stale-leader"
     letter = "UN"
-    injection = UnawareFault
+    injection = StaleLeaderFault
     latency_ms = (2, 4)
     variants: Mapping[str, Variant] = {
         "leader": Variant("a replaced leader gets calls, and then old answers of its followers")

@@ -21,7 +21,7 @@ HEARTBEAT_S = 0.15
 """How long a restarted follower may take to hear the commit index. The leader steps down soon."""
 
 
-class BacklogFault(SteeringFault):
+class UncommittedTailFault(SteeringFault):
     """Holds the answers to a leader during many writes. Then a node compacts and restarts."""
 
     what = "servers compact their logs and restart while many entries are not committed"
@@ -58,7 +58,7 @@ class UncommittedTail(Steering):
     letter = "BA"
     colour = "process"
     weight = 3
-    injection = BacklogFault
+    injection = UncommittedTailFault
     requires = HasCompaction, "it cannot be asked for a snapshot"
     latency_ms = (1, 3)
     variants: Mapping[str, Variant] = {

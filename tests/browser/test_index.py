@@ -43,7 +43,7 @@ class Served:
         place, made = next(iter(self.results.combinations(self.number).items()))
         spec = replace(made.spec, seed=seed)
         folder = RunFolder.create(self.out, spec)
-        folder.save_plan(Plan(spec, "sim", spec.node_names, ()))
+        folder.save_plan(Plan(spec, "sim", spec.node_names, (), simulated=True))
         ending = Ending("invalid", ExitCode.VIOLATION, sentence)
         save_judgement(folder.path, ending, ())
         folder.close()

@@ -72,7 +72,7 @@ def test_a_run_goes_from_red_to_green_and_reports_the_fix(tmp_path: Path) -> Non
 
 
 def test_a_suite_goes_from_red_to_green(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    suite = "suite", "--seeds=1", "--jobs=1"
+    suite = "suite", "--test-count=1", "--jobs=1"
     name = accept_as_offered(tmp_path, *suite, "--seed=1")
     summary = tmp_path / "summary.md"
     github = {"GITHUB_ACTIONS": "true", "GITHUB_STEP_SUMMARY": str(summary)}

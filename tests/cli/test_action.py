@@ -29,7 +29,7 @@ time-limit = "1s"
 nemesis = "none"
 bug = ["early-ack"]
 [suite]
-seeds = 1
+test-count = 1
 seed = 3
 json = true
 out = "results"
@@ -58,7 +58,7 @@ def test_the_lists_of_the_nightly_suite_pass(github: GitHub) -> None:
     config = ROOT / workflow["jobs"]["suite"]["steps"][-1]["with"]["config"]
     nightly = tomllib.loads(config.read_text())["suite"]
     suite = f"[suite]\nworkloads = {nightly['workloads']}\nnemeses = {nightly['nemeses']}\n"
-    job = github.job({"harness.toml": SIMULATED + suite + "seeds = 1\nseed = 1\njobs = 1\n"})
+    job = github.job({"harness.toml": SIMULATED + suite + "test-count = 1\nseed = 1\njobs = 1\n"})
     job.env["OWN_PROCESS"] = "yes"
     job.use()
     assert not job.failed, job.log

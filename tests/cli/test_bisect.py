@@ -174,7 +174,9 @@ def test_runs_use_the_files_of_each_commit_and_change_nothing(tmp_path: Path, fa
     (tmp_path / "shop.py").write_text("my work")
     (tmp_path / "notes").write_text("my notes")
     before = state(tmp_path)
-    done = harness("bisect", failed, "--good", "HEAD~4", "--trials", "1", "--json", cwd=tmp_path)
+    done = harness(
+        "bisect", failed, "--good", "HEAD~4", "--test-count", "1", "--json", cwd=tmp_path
+    )
     answer = last_json(done)
     assert (done.returncode, answer["suspects"]) == (0, [commits[3]]), done.stdout
     assert load_run(tmp_path / answer["commits"][0]["run"]).digest == load_run(Path(failed)).digest
@@ -185,7 +187,7 @@ def test_runs_use_the_files_of_each_commit_and_change_nothing(tmp_path: Path, fa
 def test_git_bisect_run_skips_a_commit_that_does_not_start(tmp_path: Path, failed) -> None:
     commits = repository(tmp_path, "shop.py", [CORRECT, CORRECT, "syntax error", CORRECT, BUGGY])
     git(tmp_path, "bisect", "start", "HEAD", "HEAD~4")
-    output = git(tmp_path, "bisect", "run", *command("bisect", failed, "--trials", "1"))
+    output = git(tmp_path, "bisect", "run", *command("bisect", failed, "--test-count", "1"))
     assert git(tmp_path, "rev-parse", "refs/bisect/bad") == commits[4]
     assert "SyntaxError" in output
     assert f"git bisect skip {commits[2]}" in git(tmp_path, "bisect", "log")
@@ -334,7 +336,7 @@ def test_docker_images_are_built_for_each_commit(tmp_path: Path) -> None:
             cwd=tmp_path,
         )
         assert failed.returncode == 1, failed.stdout + failed.stderr
-        arguments = ("bisect", "runs/latest", "--good", commits[0], "--trials", "1", "--json")
+        arguments = ("bisect", "runs/latest", "--good", commits[0], "--test-count", "1", "--json")
         done = harness_process(*arguments, cwd=tmp_path, timeout_s=900)
     finally:
         remove_built_images(tmp_path)

@@ -28,7 +28,7 @@ time-limit = "1s"
 nemesis = "none"
 bug = ["early-ack"]
 [suite]
-seeds = 1
+test-count = 1
 seed = 3
 jobs = 1
 """

@@ -46,7 +46,7 @@ def test_a_suite_repeats_a_run_without_a_verdict_and_fails_if_a_doubt_stays(
         return undecided(spec, kind) if (kind := left.pop(0)) else passed(spec)
 
     monkeypatch.setattr(Job, "__call__", make)
-    done = commands.harness("suite", *SIM, "--seeds=10", cwd=tmp_path)
+    done = commands.harness("suite", *SIM, "--test-count=10", cwd=tmp_path)
     assert (done.returncode, left) == (code, [])
     assert ("harness accept" in done.stdout) is (code is ExitCode.UNKNOWN)
 
@@ -91,8 +91,10 @@ class Shop:
 
 def test_a_suite_does_not_pass_if_one_of_its_runs_loses_all_orders(tmp_path):
     Path(tmp_path, "shop.py").write_text(SHOP)
-    options = "--runtime=none --nodes=127.0.0.1 --time-limit=0.5 --recovery-timeout=1 --seeds=3"
-    done = commands.harness("suite", "--workload=shop.py", *options.split(), cwd=tmp_path)
+    options = "--runtime=none --nodes=127.0.0.1 --time-limit=0.5 --recovery-timeout=1"
+    done = commands.harness(
+        "suite", "--workload=shop.py", "--test-count=3", *options.split(), cwd=tmp_path
+    )
     assert done.returncode in (ExitCode.VIOLATION, ExitCode.UNKNOWN), done.stdout
 
 

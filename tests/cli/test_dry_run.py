@@ -129,7 +129,7 @@ def test_secrets_are_hidden(project, command, monkeypatch) -> None:
 def test_a_suite_shows_each_combination(tmp_path) -> None:
     file = '[run]\nruntime = "sim"\n[suite]\nworkloads = ["set", "register"]\nnemeses = ["kill"]'
     (tmp_path / "harness.toml").write_text(file)
-    text, outline = shown("suite", "--seed=7", "--seeds=3", cwd=tmp_path)
+    text, outline = shown("suite", "--seed=7", "--test-count=3", cwd=tmp_path)
     summaries = [run["summary"].split(" · ")[:4] for run in outline["runs"]]
     assert summaries == [["seed 7", "raft", name, "kill"] for name in ("set", "register")]
     assert text.count("Nodes") == 1 and "3 runs of each combination" in text

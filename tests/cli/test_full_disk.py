@@ -50,7 +50,7 @@ time-limit = "0.5s"
 nemesis = "none"
 bug = {bugs}
 [suite]
-seeds = 2
+test-count = 2
 seed = 3
 jobs = 1
 """
@@ -177,7 +177,7 @@ def test_a_shrink_without_space_names_no_needed_faults(suite, monkeypatch):
 
     monkeypatch.setattr(job, "SHRUNK_EACH", 1)
     monkeypatch.setattr(shrink, "run_quietly", run_quietly)
-    (failure,) = last_json(suite("--json", "--seeds=1", bugs=["early-ack"]))["failures"]
+    (failure,) = last_json(suite("--json", "--test-count=1", bugs=["early-ack"]))["failures"]
     assert (failure["verdict"], failure["enough"]) == ("invalid", None)
 
 
@@ -198,7 +198,7 @@ def test_runs_that_could_not_run_say_nothing_about_a_bug_and_are_repeated(tmp_pa
 
 
 def test_the_report_of_a_suite_without_failures_is_written_again(suite, tmp_path):
-    assert suite("--seeds=1").returncode == ExitCode.VALID
+    assert suite("--test-count=1").returncode == ExitCode.VALID
     (tmp_path / "runs/index.html").unlink()
     done = harness("report", "runs", cwd=tmp_path)
     assert (done.returncode, done.stdout) == (0, "runs/index.html\n")
@@ -291,7 +291,7 @@ def on_small_disk(kilobytes: int, folder: Path, *arguments: str, before: str = "
 @pytest.mark.parametrize("bugs", [[], ["early-ack"]])
 def test_a_suite_on_a_small_disk(kilobytes, bugs, tmp_path):
     (tmp_path / "harness.toml").write_text(SUITE.format(bugs=json.dumps(bugs)))
-    done = on_small_disk(kilobytes, tmp_path, "suite", "--seeds=4", "--jobs=2")
+    done = on_small_disk(kilobytes, tmp_path, "suite", "--test-count=4", "--jobs=2")
     output = done.stdout + done.stderr
     is_full = ADVICE in output
     is_found = "✕ raft" in output

@@ -36,7 +36,7 @@ nemesis = "kill:all"
 time-limit = "10s"
 seed = 1
 [suite]
-seeds = 1
+test-count = 1
 """
 
 

@@ -17,7 +17,7 @@ from tests.support.audit import TOKEN, processes
 pytestmark = pytest.mark.slow
 
 QUICK = ("run", "--runtime", "sim", "--nodes", "3", "--time-limit", "8", "--rate", "50")
-ZOO = ("zoo", "--mix", "faults", "--seeds", "900")
+ZOO = ("zoo", "--mix", "faults", "--test-count", "900")
 STALE = (*QUICK, "--nemesis", "partition:leader", "--bug", "local-read-leader")
 
 

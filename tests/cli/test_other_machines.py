@@ -237,7 +237,7 @@ def test_a_file_allows_runs_only_without_a_terminal(
     code, screen = terminal(command, "n\n")
     assert (code, screen.count(QUESTION)) == (2, 1)
     assert not Path("runs").exists()
-    assert harness(f"{command} --seeds 1").returncode in RAN
+    assert harness(f"{command} --test-count 1").returncode in RAN
     assert len(calls("provision")) == 1
 
 
@@ -255,7 +255,7 @@ def test_a_suite_asks_again_when_it_is_resumed(terminal: Terminal) -> None:
     Path("harness.toml").write_text(
         f"{CONFIG}[suite]\noptions = [{{run.rate=90}}, {{run.rate=80}}]"
     )
-    harness("suite --seeds 1 --budget 1 --yes")  # The budget is too short for a run.
+    harness("suite --test-count 1 --budget 1 --yes")  # The budget is too short for a run.
     assert_refused(harness("suite --resume"))
     code, screen = terminal("suite --resume", "y\n")
     assert (code in RAN, screen.count(QUESTION), len(calls("provision"))) == (True, 1, 2)
@@ -264,7 +264,7 @@ def test_a_suite_asks_again_when_it_is_resumed(terminal: Terminal) -> None:
 def test_dask_workers_get_no_runs_on_other_machines(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.delattr("harness.series.suite.DaskExecutor")
     Path("harness.toml").write_text(CONFIG)
-    assert harness("suite --seeds 1 --scheduler unused --yes").returncode in RAN
+    assert harness("suite --test-count 1 --scheduler unused --yes").returncode in RAN
     assert calls("provision") == ["provision a b"]
 
 
@@ -293,7 +293,7 @@ def test_a_stored_run_gives_no_permission(failed: Path) -> None:
 
 
 @pytest.mark.soak
-@pytest.mark.parametrize("command", ["shrink --budget 10", "bisect --good HEAD~ --trials 1"])
+@pytest.mark.parametrize("command", ["shrink --budget 10", "bisect --good HEAD~ --test-count 1"])
 def test_one_permission_covers_a_search(terminal: Terminal, failed: Path, command: str) -> None:
     done = harness(f"{command} {failed} --yes")
     assert (done.returncode, done.stderr) == (ExitCode.VIOLATION, ""), done.stdout

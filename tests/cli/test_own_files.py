@@ -27,7 +27,7 @@ rate = 30
 {run}
 [suite]
 nemeses = ["none"]
-seeds = 1
+test-count = 1
 jobs = 1
 {suite}
 """

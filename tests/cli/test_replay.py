@@ -53,7 +53,7 @@ def replayed(run: Path, code: int, *more: str) -> dict[str, Any]:
 
 
 def test_a_simulated_run_is_repeated_to_the_byte(run: Path) -> None:
-    answer = replayed(run, 0, "--trials", "2")
+    answer = replayed(run, 0, "--test-count", "2")
     assert answer["same"] and answer["trials"] == 2 and answer["found"] == 0
     assert "repeated exactly" in answer["why"][0]
     again = load_run(run.parent / answer["run"])
@@ -139,7 +139,7 @@ def test_a_replay_in_netns_makes_the_same_calls(tmp_path: Path) -> None:
     )
     assert done.returncode == 0, done.stdout + done.stderr
     first = (tmp_path / "runs" / "latest").resolve()
-    done = conclusive(harness, "replay", str(first), "--trials", "2", "--json", cwd=tmp_path)
+    done = conclusive(harness, "replay", str(first), "--test-count", "2", "--json", cwd=tmp_path)
     answer = last_json(done)
     assert answer["trials"] == 2 and answer["exit_code"] == done.returncode == 0
     then, now = load_run(first), load_run(tmp_path / answer["run"])

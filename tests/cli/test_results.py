@@ -16,7 +16,7 @@ SIMULATED = ("run", "--runtime=sim", "--nodes=3", "--time-limit=4", "--rate=20",
 
 def test_several_runs_have_the_json_fields_of_a_single_run(tmp_path: Path) -> None:
     one = last_json(command(*SIMULATED, "--json", cwd=tmp_path))
-    two = last_json(command(*SIMULATED, "--seeds=2", "--jobs=1", "--json", cwd=tmp_path))
+    two = last_json(command(*SIMULATED, "--test-count=2", "--jobs=1", "--json", cwd=tmp_path))
     assert one.keys() <= two.keys()
     assert two["runs"] == 2
 

@@ -51,7 +51,7 @@ def test_the_correct_cluster_passes(runtime, firewall, tmp_path, monkeypatch) ->
         assert kept == {"log.txt", "log-times.txt", "trace.jsonl", "files.txt"}
     record = load_run(folder)
     assert {fault.kind for fault in record.faults} == {"partition", "kill", "clock", "resources"}
-    assert all(fault.bit.holds and fault.healed.holds for fault in record.faults)
+    assert all(fault.took_effect.holds and fault.healed.holds for fault in record.faults)
     again = harness("check", str(folder), cwd=tmp_path)
     assert again.returncode == 0, again.stdout + again.stderr
 

@@ -69,7 +69,7 @@ nemesis = "none"
 time-limit = 1
 concurrency = 2
 [suite]
-seeds = 1
+test-count = 1
 json = true
 """
 FILES = {

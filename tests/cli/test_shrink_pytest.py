@@ -100,7 +100,10 @@ def test_a_test_leaves_a_secret_in_the_file_and_fails_if_it_tests_nothing(tmp_pa
     (tmp_path / "harness.toml").write_text(f'[target]\nserver = "{server}"\n')
     assert "server" not in dict(_options(plan))
 
-    operations, idle = record.history.operations, replace(record.faults[0], bit=Proof(False, "no"))
+    operations, idle = (
+        record.history.operations,
+        replace(record.faults[0], took_effect=Proof(False, "no")),
+    )
     assert not why_untested(operations, [idle, *record.faults])
     assert "No fault took effect" in why_untested(operations, [idle])
     assert "No call got an answer" in why_untested((), record.faults)

@@ -71,7 +71,7 @@ def test_every_command_is_found(name: str, capsys: pytest.CaptureFixture[str]) -
         ("harness run --nemesis kill,stale-l", "plain,kill,stale-leader"),
         ("harness run --nemesis = kill : le", "plain,leader"),
         ("harness run --nemesis kill : all,parti", "plain,all,partition"),
-        ("harness run --nemesis unaware :", "plain,leader"),
+        ("harness run --nemesis stale-leader :", "plain,leader"),
         ("harness run --workload=ban", "plain,--workload=bank"),
         ("harness run --workload ban", "plain,bank"),
         ("harness suite --runtime net", "plain,netns"),

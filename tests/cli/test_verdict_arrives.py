@@ -184,7 +184,7 @@ def test_the_library_survives_a_check_and_a_full_disk(
 def test_the_suggested_check_has_the_same_options(folder: Path) -> None:
     command = (
         "harness check late --model list-append --format edn --promise strict-serializable "
-        "--engine python --timeout 90.5 --memory 512M"
+        "--engine wgl --timeout 90.5 --memory 512M"
     )
     done = harness(*command.replace("strict-serializable", "PL-SS").split()[1:], cwd=folder)
     assert done.returncode == 1

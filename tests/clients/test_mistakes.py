@@ -115,7 +115,7 @@ def test_a_fault_a_follower_or_a_driver_is_no_mistake(tmp_path, method, working,
         errors.raise_mistake()
 
 
-@pytest.mark.parametrize("size", [("--seeds", "50"), ("--budget", "20m")])
+@pytest.mark.parametrize("size", [("--test-count", "50"), ("--budget", "20m")])
 @pytest.mark.parametrize(("read", "code", "error"), [("None", 4, "denied"), ("valeu", 2, "valeu")])
 @without_live_check()
 @without_report()

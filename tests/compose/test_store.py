@@ -97,7 +97,7 @@ def test_containers_that_run_are_left_running(engine: Engine, tmp_path: Path) ->
     records = [json.loads(line)["record"] for line in faults.read_text().splitlines()]
     ended = {it["id"]: it for it in records}.values()
     assert {it["kind"] for it in ended} == {"kill", "partition", "pause"}
-    proofs = [it[part] for it in ended for part in ("bit", "healed")]
+    proofs = [it[part] for it in ended for part in ("took_effect", "healed")]
     assert not [it["words"] for it in proofs if not it["holds"]]
     found = engine.containers(f"com.docker.compose.project={PROJECT}")
     assert len(found) == 3 and all(it.state == "running" for it in found)

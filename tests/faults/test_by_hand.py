@@ -138,7 +138,7 @@ def test_the_property_test_ends_in_a_short_story_that_can_be_replayed(tmp_path):
     assert "1 failed" in output and "Flaky" not in output
     assert 3 <= len(re.findall(r"^E +\d+ +\d+\.\d+ s ", output, re.MULTILINE)) <= 8, output
     (folder,) = re.findall(r"(?m)^E .*again +harness replay (\S+)", output)
-    assert command("replay", folder, "--trials", "3", cwd=tmp_path).returncode == 1
+    assert command("replay", folder, "--test-count", "3", cwd=tmp_path).returncode == 1
 
 
 @pytest.mark.soak

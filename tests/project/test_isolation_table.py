@@ -20,7 +20,7 @@ promise = "serializable"
 
 [suite]
 seed = 1
-seeds = 1
+test-count = 1
 targets = [{ target.name = "raft", run.bug = "%s" }]
 nemeses = ["none", "partition"]
 """

@@ -93,6 +93,6 @@ def test_damaged_results_get_one_line_with_the_remedy(tmp_path, lost):
         results.begin((), 1, 1)
     path = tmp_path / "runs/results.sqlite"
     path.write_bytes(path.read_bytes()[:-lost])
-    done = harness("suite", "--target=raft", *SIM, "--seeds=1", cwd=tmp_path)
+    done = harness("suite", "--target=raft", *SIM, "--test-count=1", cwd=tmp_path)
     (line,) = done.stderr.splitlines()
     assert done.returncode == ExitCode.ENVIRONMENT and "is damaged. Delete it" in line

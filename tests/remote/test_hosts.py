@@ -61,7 +61,7 @@ def lab(cluster: Lab) -> Iterator[Lab]:
 
 
 def effective(cwd: Path) -> set[str]:
-    return {it["kind"] for it in faults_of(cwd) if it["bit"]["holds"]}
+    return {it["kind"] for it in faults_of(cwd) if it["took_effect"]["holds"]}
 
 
 def test_only_the_unit_is_touched_and_its_logs_arrive(lab: Lab, tmp_path: Path) -> None:

@@ -104,7 +104,7 @@ def test_a_cut_that_the_servers_bypass_is_not_proven(lab: Lab, tmp_path: Path, p
         done = partition(tmp_path)
     assert done.returncode == ExitCode.INADEQUATE, done.stdout + done.stderr
     assert "NAT or a proxy" in hosts.output(done)
-    assert not any(it["bit"]["holds"] for it in hosts.faults_of(tmp_path))
+    assert not any(it["took_effect"]["holds"] for it in hosts.faults_of(tmp_path))
 
 
 @pytest.mark.soak
@@ -121,4 +121,4 @@ def test_a_cut_that_stops_the_servers_is_proven(lab: Lab, tmp_path: Path, peers:
     with etcd_at(lab, peers):
         done = partition(tmp_path)
     hosts.assert_passed(done)
-    assert all(it["bit"]["holds"] for it in hosts.faults_of(tmp_path))
+    assert all(it["took_effect"]["holds"] for it in hosts.faults_of(tmp_path))

@@ -63,7 +63,10 @@ def test_postgresql_passes(ssh_lab: Lab, start_command: str, tmp_path: Path) -> 
     options = ("--start-command", start_command, "--nemesis", "kill,pause,restart")
     done = harness_process(*SQL, URL, *options, "--time-limit", "25", cwd=tmp_path)
     assert_passed(done)
-    assert {it["kind"] for it in faults_of(tmp_path) if it["bit"]["holds"]} >= {"kill", "pause"}
+    assert {it["kind"] for it in faults_of(tmp_path) if it["took_effect"]["holds"]} >= {
+        "kill",
+        "pause",
+    }
     assert "ready to accept connections" in (tmp_path / "runs/latest/nodes/n2/log.txt").read_text()
     assert "n2" not in damage(ssh_lab, "postgres")
 

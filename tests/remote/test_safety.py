@@ -240,7 +240,7 @@ def test_a_stalled_machine_proves_nothing(lab: Lab, tmp_path: Path, firewall: st
             since = time.time()
             assert clean_at() - since < LIMIT_S
         assert_honest(run, tmp_path)
-    assert not faults_of(tmp_path)[0]["bit"]["holds"]
+    assert not faults_of(tmp_path)[0]["took_effect"]["holds"]
 
 
 @pytest.mark.soak

@@ -31,7 +31,7 @@ def test_a_nemesis(tmp_path: Path) -> None:
     assert done.returncode == 0, done.stdout + done.stderr
     (faults,) = (tmp_path / "runs").glob("*/*/faults.jsonl")
     ended = [json.loads(line)["record"] for line in faults.read_text().splitlines()][1::2]
-    assert ended and all(it["bit"]["words"].endswith(" pauses") for it in ended)
+    assert ended and all(it["took_effect"]["words"].endswith(" pauses") for it in ended)
     assert all(it["healed"]["words"] == "all run" for it in ended)
     report = next((tmp_path / "runs").glob("*/*/report.html")).read_text()
     assert 'class="tint process"' in report

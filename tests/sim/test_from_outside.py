@@ -100,7 +100,7 @@ def test_a_short_run_ends_in_time_and_names_what_it_has_not_tested(tmp_path):
     assert named == {*record.plan.spec.nemeses} - {it.kind for it in record.faults} != set()
 
     def in_vain(number):
-        failed = (replace(it, bit=Proof(False, "")) for it in record.faults[:number])
+        failed = (replace(it, took_effect=Proof(False, "")) for it in record.faults[:number])
         return replace(record, faults=(*failed, *record.faults[number:]))
 
     assert not adequacy(in_vain(1)).reasons

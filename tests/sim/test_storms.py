@@ -103,7 +103,9 @@ def test_a_storm_shrinks_to_the_disturbance_that_matters(tmp_path, capsys, monke
     cut = Disturbance(nodes=(0, 1, 2), way="hold", at_ms=1200, for_ms=1500, loses=True)
     steps = [*STORM[:2], STORM[3], cut]
     record = walked(Path("first"), steps, bug=["early-ack"], rate=100)
-    assert main(["shrink", str(record.folder), "--trials", "1", "--budget", "600", "--json"]) == 1
+    assert (
+        main(["shrink", str(record.folder), "--test-count", "1", "--budget", "600", "--json"]) == 1
+    )
     small = load_run(Path(json.loads(capsys.readouterr().out.splitlines()[-1])["run"]))
     (needed,) = (step for step in steps_in(small.plan, "WK1") if step.kind != "heal")
     assert needed.but(number=0) == cut

@@ -131,7 +131,7 @@ def test_a_failing_walk_shrinks_to_its_needed_step(
     assert "harness shrink" in capsys.readouterr().err
     first = first_violation(record)
     assert first is not None
-    options = "--check", first.checker, "--trials", "1", "--budget", "600", "--json"
+    options = "--check", first.checker, "--test-count", "1", "--budget", "600", "--json"
     assert main(["shrink", str(record.folder), *options]) == 1
     printed = capsys.readouterr().out
     answer = json.loads(printed.splitlines()[-1])

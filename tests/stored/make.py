@@ -55,7 +55,7 @@ time-limit = "4s"
 workloads = ["register"]
 nemeses = ["kill"]
 options = [{run.bug = ["early-ack"]}, {}]
-seeds = 3
+test-count = 3
 seed = 1
 """
 APPLICATION = """
@@ -215,7 +215,7 @@ time-limit = "25s"
 recovery-timeout = "1s"
 [suite]
 nemeses = ["crash:every"]
-seeds = 1
+test-count = 1
 seed = 5
 """
 USER_FILES = {
@@ -452,7 +452,7 @@ def make_findings() -> None:
     walk = (*SMALL, "20", "--nemesis", "walk", "--time-limit")
     harness("run", *walk, "20", "--out", "storm")
     bugs = ("--bug", "early-ack", "--bug", "local-read-follower")
-    harness("suite", "--target", "raft", *walk, "12", "--seeds", "1", *bugs, "--out", "two")
+    harness("suite", "--target", "raft", *walk, "12", "--test-count", "1", *bugs, "--out", "two")
     for name, text in {"refusing.py": REFUSING, "database.py": DATABASE}.items():
         Path(name).write_text(text.lstrip())
     run = ("run", "--seed", "5", "--rate", "10", "--concurrency", "1", "--time-limit", "25")

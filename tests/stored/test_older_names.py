@@ -22,6 +22,7 @@ from harness.core.plan import RunSpec
 from harness.core.results.defects import Sighting, guessed
 from harness.store import digest, load_run
 from harness.store.accepted import accepted_for
+from harness.store.load import parse_plan
 from harness.store.results import Results
 from harness.suite_results.campaign import Combination
 from tests.cli.commands import harness, last_json
@@ -64,6 +65,13 @@ def test_in_a_new_plan_an_older_name_belongs_to_a_plug_in(run: Path) -> None:
     plan = run / "plan.json"
     plan.write_text(json.dumps(json.loads(plan.read_text()) | {"version": 4}))
     assert {fault.kind for fault in load_run(run).faults} == {"laggard", "rate"}
+
+
+def test_a_branch_of_an_older_plan_gets_todays_name(run: Path) -> None:
+    plan = json.loads((run / "plan.json").read_text()) | {"version": 4}
+    plan["spec"]["branches"] = ["900:1", "1000:2:laggard:snapshot"]
+    branches = parse_plan(json.dumps(plan).encode(), "plan.json").spec.branches
+    assert branches == ("900:1", "1000:2:lagging-follower:snapshot")
 
 
 def test_a_listed_suite_is_resumed(samples: Path) -> None:

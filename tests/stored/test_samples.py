@@ -23,7 +23,6 @@ from typing import Any
 import pytest
 
 from harness.cli import main
-from harness.core.nemeses.names import normal_fault
 from harness.core.plan import Plan
 from harness.core.results.causes import UNREPLICATED
 from harness.core.results.crash_findings import DATA_FILE
@@ -40,6 +39,7 @@ from harness.series.suite_outputs import index_of
 from harness.store import digest, load_run
 from harness.store.accepted import accepted_for
 from harness.store.results import Results
+from harness.store.upgrade.names import todays_fault
 from harness.suite_results.campaign import Combination, RunSummary
 from harness.suite_results.novelty import Novelty, Tested
 from tests.cli.commands import harness, last_json, need
@@ -100,6 +100,8 @@ def samples(request: pytest.FixtureRequest, tmp_path: Path) -> Path:
     with tarfile.open(fileobj=BytesIO(decompressed(request.param))) as archive:
         archive.extraction_filter = getattr(tarfile, "data_filter", None)  # since Python 3.11.4
         archive.extractall(tmp_path)
+    for config in tmp_path.rglob("harness.toml"):  # The changelog has this upgrade step.
+        config.write_text(config.read_text().replace("\nseeds = ", "\ntest-count = "))
     return tmp_path
 
 
@@ -117,7 +119,8 @@ def differences(then: Any, now: Any, where: str = "") -> Iterator[str]:
         case dict(), _:
             made = {"title"} if GROUPED.search(where) else set()
             for name in then.keys() - MADE_BY_READERS - made:
-                yield from differences(then[name], getattr(now, name), f"{where}.{name}")
+                value = getattr(now, "took_effect" if name == "bit" else name)
+                yield from differences(then[name], value, f"{where}.{name}")
         case list(), set() | frozenset():
             yield from differences(then, plain(now), where)
         case list(), Sequence():
@@ -134,9 +137,9 @@ def differences(then: Any, now: Any, where: str = "") -> Iterator[str]:
 def with_todays_names(data: dict[str, Any]) -> dict[str, Any]:
     """The options or the coverage of a suite, as they must be read today."""
     if "nemeses" in data:
-        data["nemeses"] = [*map(normal_fault, data["nemeses"])]
+        data["nemeses"] = [*map(todays_fault, data["nemeses"])]
     if "hints" in data:
-        data["faults"] = {normal_fault(name): count for name, count in data["faults"].items()}
+        data["faults"] = {todays_fault(name): count for name, count in data["faults"].items()}
     return data
 
 

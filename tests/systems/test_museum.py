@@ -38,7 +38,7 @@ def test_a_defect_and_its_control(name: str, runtime: str, tmp_path: Path) -> No
     for file, package in FILES[name].items():
         need_file(file, package)
     # At least 1 of 8 runs must find the bug. On a busy machine, a run has fewer faults and calls.
-    options = ("--runtime", runtime, "--tries", "8")
+    options = ("--runtime", runtime, "--test-count", "8")
     done = harness_process("museum", name, *options, cwd=tmp_path, timeout_s=1500)
     assert done.returncode == 0, done.stdout + done.stderr
     assert done.stdout.splitlines()[-1].endswith("; control: valid")

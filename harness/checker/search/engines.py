@@ -42,9 +42,7 @@ class Engine(Enum):
 
 ENGINES: Mapping[str, Engine] = {
     "auto": Engine.FASTEST,
-    "python": Engine.FASTEST,
     "antichain": Engine.SEARCH,
-    "monitor": Engine.FASTEST,
     "wgl": Engine.WGL,
 }
 

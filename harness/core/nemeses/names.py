@@ -5,27 +5,6 @@ from __future__ import annotations
 import re
 from typing import NamedTuple
 
-from harness.core.plugins import PLUGGED, declared
-
-OLDER_NAMES = {
-    "bandwidth": "rate",
-    "concurrent-reconfig": "rivals",
-    "delayed-packets": "late",
-    "failed-elections": "stalemate",
-    "failed-transfer": "handover",
-    "follower-restart": "bounce",
-    "lagging-follower": "laggard",
-    "lost-responses": "answers",
-    "minimal-quorum": "survivors",
-    "re-election": "comeback",
-    "split-vote": "steady",
-    "stale-leader": "unaware",
-    "stale-messages": "deposed",
-    "uncommitted-tail": "backlog",
-}
-"""Users can still type these, and earlier releases have stored them."""
-_TODAYS_NAMES = {older: name for name, older in OLDER_NAMES.items()}
-
 GROUPS = {
     "Searches of clusters": "walk",
     "Processes and clocks": "kill pause restart calls clock resources",
@@ -89,17 +68,5 @@ def with_joined_ports(faults: str) -> str:
 
 
 def normal_fault(fault: str) -> str:
-    """The one spelling of a fault from the user or from a file. Values come before the aim.
-
-    An older name becomes today's, unless a loaded plug-in has this name.
-    """
-    parts = parse_fault(with_joined_ports(fault))
-    family = parts.family
-    if family in _TODAYS_NAMES and family not in {*PLUGGED["nemeses"], *declared("nemeses")}:
-        family = _TODAYS_NAMES[family]
-    return str(parts._replace(family=family))
-
-
-def stable_name(family: str) -> str:
-    """What stands for a nemesis in random choices and in digests, so that a new name keeps them."""
-    return OLDER_NAMES.get(family, family)
+    """The one spelling of a fault from the user or from a file. Values come before the aim."""
+    return str(parse_fault(with_joined_ports(fault)))

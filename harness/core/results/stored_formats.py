@@ -61,7 +61,7 @@ STORED = {
     "plan.json": StoredFormat(5),
     "meta.json": StoredFormat(),
     "history.jsonl": StoredFormat(),
-    "faults.jsonl": StoredFormat(),
+    "faults.jsonl": StoredFormat(2),
     "samples.jsonl": StoredFormat(),
     "events.jsonl": StoredFormat(),
     "statements.jsonl": StoredFormat(),

@@ -248,7 +248,7 @@ def _unfit(bad: Tested, *, measured: bool) -> Conclusion | None:
     elif measured and (needed := passes_needed(bad.share)) > MOST_PASSES:
         lines = (
             f"The violation repeated in only {found} of {runs}, which is too rare for a bisection.",
-            f"Find a run that fails more often, or pass --trials {needed}.",
+            f"Find a run that fails more often, or pass --test-count {needed}.",
         )
     else:
         return None

@@ -424,7 +424,7 @@ class Injector:
                 if step.fault.for_ms and PART_OF not in facts:
                     proof = await self._for_its_time(step, active.record, proof)
                 proof = unless_contradicted(proof, self.journal.operations, since_ns, self.cluster)
-                active.record = replace(active.record, bit=proof)
+                active.record = replace(active.record, took_effect=proof)
         finally:
             self._in_force.discard(step.id)
             self._time.disturb()
@@ -447,7 +447,7 @@ class Injector:
             words = str(error) or f"no answer within {self._limit_s(BEGIN_LIMIT_S):.0f} s"
             if failed is TOO_LATE and PART_OF in record.resolved and not self._stop.is_set():
                 words = "the system did not react in time"  # A part has its own time limit.
-            record = replace(record, bit=failed, error=f"not injected: {words}")
+            record = replace(record, took_effect=failed, error=f"not injected: {words}")
         else:
             began_ns = self.journal.since_origin(resolved.at_ns)
             data = {**resolved.data, **record.resolved}
@@ -488,5 +488,5 @@ class Injector:
             self._not_undone.append((fault, context, record))
             trouble = "; ".join(filter(None, [trouble, f"not undone: {healed.words}"]))
         effect = UNCHECKED if record.took_effect is _NOT_YET else record.took_effect
-        record = replace(record, bit=effect, healed=healed, error=trouble)
+        record = replace(record, took_effect=effect, healed=healed, error=trouble)
         self._store(replace(record, ended_ns=self.journal.now()), context.effects)

@@ -26,7 +26,7 @@ def crash(
     return FaultRecord(
         *(f"G{number}", CRASH, began_ns, began_ns, ended_ns, words),
         resolved=resolved,
-        bit=Proof(True, proof),
+        took_effect=Proof(True, proof),
         healed=Proof(True, "the server was started on these files"),
         healing_ns=ended_ns,
         effects=tuple(EffectSpan(kind, nodes, (), *span_ns) for kind, nodes in effects.items()),
@@ -42,7 +42,7 @@ def absence(
     return FaultRecord(
         *(f"K{number}", "kill", began_ns, began_ns, ended_ns, f"{node} {words}"),
         resolved={"nodes": (node,)},
-        bit=Proof(True, "the server did not run"),
+        took_effect=Proof(True, "the server did not run"),
         healed=Proof(True, "the server was started again, or the life has ended"),
         healing_ns=ended_ns,
         effects=(EffectSpan(Effect.DOWN, (node,), (), *span_ns),),

@@ -89,7 +89,7 @@ For example, the entry ``"raft"`` in ``targets`` sets ``target.name``. An entry 
 which can set several keys.
 """
 
-OF_A_SUITE = ("budget", "seeds", "fail-on", "keep", "resume", "scheduler", "jobs")
+OF_A_SUITE = ("budget", "fail-on", "keep", "resume", "scheduler", "jobs")
 """Options of ``harness suite`` that only the table ``[suite]`` can have."""
 
 
@@ -206,7 +206,7 @@ def _system(options: Mapping[str, Any]) -> dict[str, str]:
 
 
 def read_suite(path: Path) -> dict[str, Any]:
-    """The options of ``harness suite`` in the table ``[suite]``: budget, seeds, …
+    """The options of ``harness suite`` in the table ``[suite]``: budget, test-count, …
 
     Without an ``out`` of its own, a suite uses that of the table ``[run]``.
 

@@ -15,7 +15,7 @@ from harness.core.cluster.services import service_names
 from harness.core.errors import EnvironmentFailure, UsageError
 from harness.core.history.payloads import LARGE, Payloads
 from harness.core.modes import mode_of, mode_of_run
-from harness.core.nemeses.names import parse_fault, stable_name
+from harness.core.nemeses.names import parse_fault
 from harness.core.operations import FIRST_FINAL
 from harness.core.plan import Plan, RunSpec
 from harness.core.protocols import Client, Nemesis, Target, Workload
@@ -335,7 +335,7 @@ def with_nemeses(spec: RunSpec, system: System) -> RunSpec:
     upgrades = any(isinstance(it, Upgrade) for it in chosen.values())
     more = [Upgrade.name] if spec.upgrade and not upgrades else []
     if "all" in spec.nemeses:
-        others = sorted(plugins.found("nemeses").keys() - {*chosen, *more}, key=stable_name)
+        others = sorted(plugins.found("nemeses").keys() - {*chosen, *more})
         added = tuple(it for it in others if not why_left_out(it, spec, system))
         more += added
         spec = replace(spec, from_all=() if system.simulated else added)

@@ -15,7 +15,7 @@ from harness.core.aims import EACH, nodes_of, sides_of, takes_turns
 from harness.core.errors import UsageError, unknown
 from harness.core.faults import FaultStep
 from harness.core.history.payloads import SMALL
-from harness.core.nemeses.names import FaultName, parse_fault, stable_name
+from harness.core.nemeses.names import FaultName, parse_fault
 from harness.core.nemeses.periods import lay_out, shifted
 from harness.core.nemesis_values import example_of, parse_values
 from harness.core.plan import RunSpec
@@ -120,7 +120,7 @@ def _timetable(
     load_ns = round(spec.time_limit_s * SECOND)
     turns = turns_of(names, spec, nemeses)
     variants = {name: turns[name].label for name in turns}
-    streams = {name: derive(spec.seed, f"nemesis/{stable_name(name)}") for name in variants}
+    streams = {name: derive(spec.seed, f"nemesis/{name}") for name in variants}
 
     def plan(name: str, variant: str | None, load_ns: int = load_ns) -> tuple[FaultStep, ...]:
         return turns[name].plan(streams[name], load_ns, variant)

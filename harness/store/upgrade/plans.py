@@ -5,18 +5,30 @@ from __future__ import annotations
 from contextlib import suppress
 from typing import Any
 
-from harness.core.nemeses.names import normal_fault
-from harness.store.upgrade.names import OLD_PLANS, rename_in_spec
+from harness.store.upgrade.names import rename_in_spec, todays_fault
 from harness.store.upgrade.walks import WALK, todays_walk
 
 
 def todays_plan(plan: Any) -> Any:
     """Damaged data stay as they are, because the decoder then names the damaged field."""
-    steps = _keep_plain_keys, _keep_plain_statements, _add_durations, _convert_walks, _rename_faults
+    steps = (
+        _mark_simulations,
+        _keep_plain_keys,
+        _keep_plain_statements,
+        _add_durations,
+        _convert_walks,
+        _rename_faults,
+        _rename_branches,
+    )
     for convert in steps:
         with suppress(AttributeError, LookupError, TypeError):
             convert(plan)
     return plan
+
+
+def _mark_simulations(plan: Any) -> None:
+    """The first plans have only the runtime's name."""
+    plan.setdefault("simulated", plan["runtime"] == "sim")
 
 
 def _keep_plain_keys(plan: Any) -> None:
@@ -47,7 +59,16 @@ def _convert_walks(plan: Any) -> None:
 
 
 def _rename_faults(plan: Any) -> None:
-    if plan.get("version", 1) in OLD_PLANS:
+    if plan.get("version", 1) < 4:
         rename_in_spec(plan["spec"])
         for fault in (step["fault"] for step in plan["schedule"]):
-            fault["kind"] = normal_fault(fault["kind"])
+            fault["kind"] = todays_fault(fault["kind"])
+
+
+def _rename_branches(plan: Any) -> None:
+    """A branch is ``TIME:SEED:FAULT``, with the name that the user has typed."""
+    if plan.get("version", 1) < 5:
+        branches = [branch.split(":", 2) for branch in plan["spec"]["branches"]]
+        plan["spec"]["branches"] = [
+            ":".join([*parts[:2], *map(todays_fault, parts[2:])]) for parts in branches
+        ]

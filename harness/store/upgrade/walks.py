@@ -43,7 +43,7 @@ def with_todays_steps(fault: FaultRecord, plan: Plan) -> FaultRecord:
     with suppress(LookupError, TypeError):  # It is no walk, was cut short, or has wrong steps.
         params = {**walks[fault.id], STEPS: thaw(fault.took_effect.figures[STEPS])}
         taken = freeze(todays_walk(params)[STEPS])
-        return replace(fault, bit=fault.took_effect.plus("", **{STEPS: taken}))
+        return replace(fault, took_effect=fault.took_effect.plus("", **{STEPS: taken}))
     return fault
 
 

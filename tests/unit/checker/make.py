@@ -101,7 +101,7 @@ def fault(
     ended: int | None = 200,
     *,
     kind: str = "partition",
-    bit: bool = True,
+    took_effect: bool = True,
     healed: bool = True,
     resolved: Mapping[str, Value] | None = None,
     error: str | None = None,
@@ -116,7 +116,9 @@ def fault(
             ended,
             "n1 | n2 n3",
             resolved or {},
-            Proof(bit, "41 packets were dropped" if bit else "no packet was dropped"),
+            Proof(
+                took_effect, "41 packets were dropped" if took_effect else "no packet was dropped"
+            ),
             Proof(healed, "packets pass" if healed else "packets are still dropped"),
             error,
         )

@@ -151,7 +151,7 @@ def test_only_the_time_with_a_bare_majority_is_judged_during_rounds(
     rounds = during(2, 12, "lagging-follower", nodes=("n1", "n2", "n3"))
     proof = PROOF.plus("", **{BARE_MAJORITY: ((SECOND, until_s * SECOND, away),)})
     assert not is_violation(3, rounds)
-    assert is_violation(3, recorded(rounds, bit=proof)) is wrong
+    assert is_violation(3, recorded(rounds, took_effect=proof)) is wrong
 
 
 def test_periods_are_not_joined_across_a_loss_of_the_majority_or_a_new_cut() -> None:
@@ -196,7 +196,7 @@ def test_a_fault_that_was_not_undone_never_ends() -> None:
 
 
 def test_a_fault_that_only_waited_for_a_leader_is_no_excuse() -> None:
-    waited = recorded(during(2, 12, "kill"), began_ns=None, bit=TOO_LATE)
+    waited = recorded(during(2, 12, "kill"), began_ns=None, took_effect=TOO_LATE)
     assert is_violation(3, waited)
     assert not is_violation(3, recorded(waited, kind="membership"))
 

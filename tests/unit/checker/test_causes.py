@@ -176,7 +176,7 @@ def test_a_crash_before_other_nodes_had_a_copy() -> None:
 @pytest.mark.parametrize(("nodes", "name"), [(("n4",), ids.NOT_ON_DISK), (NODES, ids.UNREPLICATED)])
 def test_a_write_was_acknowledged_during_a_held_sync(nodes: tuple[str, ...], name: str) -> None:
     watch = QuorumWatch("no disk could sync", ms(35_000), ms(36_000))
-    held = replace(KILL, bit=Proof(True, "", {HELD_SYNCS: 1, **asdict(watch)}))
+    held = replace(KILL, took_effect=Proof(True, "", {HELD_SYNCS: 1, **asdict(watch)}))
     run = losing("n4", 35_500, faults=[held])
     assert run.plan
     cause = likely_cause(replace(run, plan=replace(run.plan, nodes=nodes)), LOST)
@@ -628,7 +628,7 @@ def test_a_fault_at_a_call_is_blamed_only_for_the_request_that_it_hit() -> None:
         return Hit("n1", ms(at_ms), step, f"n1 was killed after {call}", "kill", (value,))
 
     def words(*hits: Hit) -> str:
-        calls = replace(KILL, bit=Proof(True, "", {HITS: freeze(hits)}))
+        calls = replace(KILL, took_effect=Proof(True, "", {HITS: freeze(hits)}))
         run = replace(records.valid(), history=History([place]), faults=(calls,))
         return (hit_at_call(run, lost) or ids.Cause()).words
 

@@ -288,7 +288,7 @@ CASES = [
 ]
 
 
-@pytest.mark.parametrize("engine", ["python", "antichain", "wgl"])
+@pytest.mark.parametrize("engine", ["auto", "antichain", "wgl"])
 @pytest.mark.parametrize("case", CASES, ids=[case.name for case in CASES])
 def test_cases(case: Case, engine: str) -> None:
     assert verdict(case.model, *case.operations, engine=engine) is case.expected
@@ -525,7 +525,7 @@ def hard_history() -> History:
     return History(tuple(too_many_orders()))
 
 
-@pytest.mark.parametrize("engine", ["python", "antichain", "wgl"])
+@pytest.mark.parametrize("engine", ["auto", "antichain", "wgl"])
 def test_a_time_limit_makes_the_verdict_unknown(engine: str) -> None:
     result = check(hard_history(), "cas-register", limits=Limits(time_s=0.05), engine=engine)
     assert result.verdict is Verdict.UNKNOWN
@@ -547,7 +547,7 @@ def test_a_violation_on_another_key_wins_over_a_limit() -> None:
     assert check(history, "cas-register", limits=Limits(time_s=0.2)).verdict is INVALID
 
 
-@pytest.mark.parametrize("engine", ["python", "antichain"])
+@pytest.mark.parametrize("engine", ["auto", "antichain"])
 def test_more_than_64_open_operations(engine: str) -> None:
     """200 writes are in progress at the same time, together with 100 unanswered writes.
 

@@ -124,7 +124,7 @@ def test_retries(read, destroyed, is_named):
         ended_ns=40,
         words="",
         resolved={},
-        bit=Proof(True, ""),
+        took_effect=Proof(True, ""),
         healed=Proof(True, "", {DESTROYED_ANSWERS: destroyed}),
         effects=(EffectSpan(Effect.ANSWERS_LOST, ("n1",), (), 8, 40),),
     )

@@ -17,7 +17,7 @@ from tests.unit.checker.faults import NODES, fault
 @pytest.mark.parametrize("proven", [True, False])
 def test_only_a_proven_cut_is_evidence(proven: bool) -> None:
     drops = freeze({"n1": ["n2", "n3"], "n2": ["n1"], "n3": ["n1"]})
-    cut = replace(fault("partition", drops=drops), bit=Proof(proven, ""))
+    cut = replace(fault("partition", drops=drops), took_effect=Proof(proven, ""))
     assert bool(isolations([cut], NODES)) is proven
     assert separates(cut, "n1", "n2") is proven
     assert any(it.since == cut.began_ns for it in windows([cut], NODES, 14 * SECOND)) is proven

@@ -57,7 +57,7 @@ targets = ["raft", {target.compose = "docker-compose.yml", target.nodes = ["a", 
 workloads = ["register", "set"]
 options = [{run.intensity = "brutal"}, {run.bug = ["early-ack"], run.rate = 5}]
 exclude = [{target.name = "raft", run.workload = "set"}]
-seeds = 3
+test-count = 3
 """
 
 

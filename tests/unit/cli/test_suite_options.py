@@ -94,7 +94,7 @@ def test_a_counted_suite_keeps_its_runs_and_says_first_and_last_what_they_lack(
     job = Mock(side_effect=lambda spec: RunSummary(spec, "valid", ExitCode.VALID, ""))
     monkeypatch.setattr(SuiteJob, "__call__", job)
     Path("harness.toml").write_text('run.runtime = "sim"')
-    assert main(["suite", "--jobs=1", "--config=harness.toml", "--seeds=10"]) == 0
+    assert main(["suite", "--jobs=1", "--config=harness.toml", "--test-count=10"]) == 0
     assert [call.args[0].nemeses for call in job.call_args_list] == [("partition",)] * 10
     first, *_, advice, _ = capsys.readouterr().out.splitlines()
     assert first == advice.strip() and first.endswith("--nemesis all.")

@@ -53,7 +53,8 @@ def test_no_cause_makes_a_worse_harm_or_an_outage_milder() -> None:
 
 def failed(kind: str, check: str = "linearizable", runtime: str = "netns") -> RunRecord:
     result = records.result(check, Verdict.INVALID, "wrong", Anomaly(kind, "", at_ns=5))
-    return replace(records.valid(), plan=replace(records.PLAN, runtime=runtime), results=(result,))
+    plan = replace(records.PLAN, runtime=runtime, simulated=runtime == "sim")
+    return replace(records.valid(), plan=plan, results=(result,))
 
 
 @pytest.mark.parametrize(

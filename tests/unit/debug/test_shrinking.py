@@ -40,7 +40,7 @@ def plan(faults: int, calls: int, clients: int = 6, nodes: int = 5) -> Plan:
     )
     spec = RunSpec(nodes=nodes, names=names, concurrency=clients, time_limit_s=30.0)
     schedule = tuple(step(number, number * 2 + 1, names) for number in range(faults))
-    return Plan(spec, "sim", names, schedule, script=script)
+    return Plan(spec, "sim", names, schedule, script=script, simulated=True)
 
 
 def size(plan: Plan) -> tuple[float, ...]:

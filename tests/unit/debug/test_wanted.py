@@ -106,7 +106,7 @@ class TestCourse:
         assert wanted.shown_in(passed(*calls[:writes])) is shown
 
     def test_the_fault_must_take_effect_again(self):
-        idle = replace(POWER, bit=Proof(False, "there was no server"))
+        idle = replace(POWER, took_effect=Proof(False, "there was no server"))
         assert wanted_of(LOSS).shown_in(passed(faults=(idle,))) is Shown.UNCLEAR
 
     @pytest.mark.parametrize(("has_it", "shown"), [(False, Shown.UNCLEAR), (True, Shown.PASSED)])

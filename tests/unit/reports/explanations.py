@@ -24,7 +24,7 @@ def estimate(at_ms: float, violations: int, runs: int = 50) -> Estimate:
 
 
 def explained(explanation: Explanation, runtime: str = "sim") -> RunRecord:
-    plan = replace(records.PLAN, runtime=runtime)
+    plan = replace(records.PLAN, runtime=runtime, simulated=runtime == "sim")
     return replace(records.stale_read(), plan=plan, explanation=explanation, settings=SETTINGS)
 
 

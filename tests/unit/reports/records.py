@@ -48,7 +48,7 @@ def fault(
             ended_ns=round(end_s * SECOND),
             words=words,
             resolved=resolved,
-            bit=Proof(True, "312 packets dropped between the groups", {"dropped": 312}),
+            took_effect=Proof(True, "312 packets dropped between the groups", {"dropped": 312}),
             healed=Proof(True, "all nodes reached each other 0.4 s later"),
         )
     )
@@ -326,7 +326,9 @@ def inadequate() -> RunRecord:
         history(*WITNESSES[:2]),
         Adequacy(reasons, {"proven": 4}),
     )
-    without_effect = replace(FAULTS[1], bit=Proof(False, "0 packets dropped between the groups"))
+    without_effect = replace(
+        FAULTS[1], took_effect=Proof(False, "0 packets dropped between the groups")
+    )
     return replace(base, faults=(FAULTS[0], without_effect, *FAULTS[2:]))
 
 
@@ -436,7 +438,7 @@ def hostile() -> RunRecord:
     )
     base = stale_read()
     faults = tuple(
-        replace(item, kind=bad, words=bad, bit=Proof(True, bad), healed=Proof(True, bad))
+        replace(item, kind=bad, words=bad, took_effect=Proof(True, bad), healed=Proof(True, bad))
         for item in FAULTS
     )
     spec = replace(PLAN.spec, target=bad, workload=bad, nemeses=(bad,), bugs=(bad,))

@@ -198,7 +198,7 @@ def test_the_panel_while_running() -> None:
 
 
 def test_the_terminal_keeps_lines_about_failed_faults() -> None:
-    without_effect = recorded(FAULTS[0], bit=Proof(False, "0 packets dropped"))
+    without_effect = recorded(FAULTS[0], took_effect=Proof(False, "0 packets dropped"))
     broken = recorded(FAULTS[1], ended_ns=None, error="nft: permission denied")
     assert "HAD NO EFFECT (0 packets dropped)" in fault_line(without_effect)
     assert fault_line(broken).endswith("FAILED: nft: permission denied")

@@ -48,7 +48,7 @@ def test_a_passed_run_begins_with_what_happened() -> None:
         ([having(Effect.PAUSED, 1, 2, "n1")], "n1 led and was paused."),
         ([having(Effect.PAUSED, 15, 17, "n3", "n5")], "n3 and n5 were paused."),
         (FAULTS[3:4], "These faults took effect: clock (1). The leader changed at least 3 times."),
-        ([replace(FAULTS[1], bit=Proof(False, "no packets"))], ""),
+        ([replace(FAULTS[1], took_effect=Proof(False, "no packets"))], ""),
     ],
 )
 def test_the_story_has_only_what_was_recorded(faults: list[FaultRecord], story: str) -> None:

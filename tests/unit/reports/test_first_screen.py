@@ -92,7 +92,9 @@ def next_step(record: RunRecord) -> str:
 
 def test_the_first_screen_has_the_one_command_that_helps_most():
     kill = records.fault("K1", "kill", 1, 2, "n1 SIGKILL")
-    unclear = with_plan(replace(records.stale_read(), roles=(), faults=(kill,)), runtime="sim")
+    unclear = with_plan(
+        replace(records.stale_read(), roles=(), faults=(kill,)), runtime="sim", simulated=True
+    )
     unclear = replace(unclear, ending=replace(unclear.ending, cause=None))
     assert next_step(unclear).startswith("harness explain ")
     explained = replace(unclear, explanation=explanations.flat().explanation)
@@ -111,7 +113,7 @@ def test_the_next_step_fits_the_reason_of_an_inconclusive_run():
     run = records.valid()
     assert "--time-limit 120" in after()
     assert "--nemesis none" in after(history=History(()))
-    in_vain = replace(run.faults[0], bit=Proof(False, "no packets"))
+    in_vain = replace(run.faults[0], took_effect=Proof(False, "no packets"))
     assert "--time-limit" not in after(faults=(in_vain,))
 
 

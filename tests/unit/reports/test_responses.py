@@ -17,7 +17,7 @@ from harness.engine.clients.worker import Pace
 from harness.reports.responses import responses
 
 SPEC = RunSpec(rate=100.0, concurrency=10)
-PLAN = Plan(SPEC, "sim", ("n1",), ())
+PLAN = Plan(SPEC, "sim", ("n1",), (), simulated=True)
 MS = 1_000_000
 
 

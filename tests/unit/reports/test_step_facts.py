@@ -45,8 +45,8 @@ def table_of(record: RunRecord) -> str:
 
 def with_figure(record: RunRecord, name: str, value: object) -> RunRecord:
     whole, *parts = record.faults
-    proof = replace(whole.bit, figures={**whole.bit.figures, name: freeze(value)})
-    return replace(record, faults=(replace(whole, bit=proof), *parts))
+    proof = replace(whole.took_effect, figures={**whole.took_effect.figures, name: freeze(value)})
+    return replace(record, faults=(replace(whole, took_effect=proof), *parts))
 
 
 def votes() -> dict[float, str]:

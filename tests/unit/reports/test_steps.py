@@ -33,7 +33,7 @@ def record(hostile: str = "late") -> RunRecord:
     spec = RunSpec(nodes=2, concurrency=2, seed=7, bugs=("early-ack",))
     return RunRecord(
         folder=Path("runs/x"),
-        plan=Plan(spec, "sim", node_names(2), (), script=Script(("n1", "n2"), ())),
+        plan=Plan(spec, "sim", node_names(2), (), script=Script(("n1", "n2"), ()), simulated=True),
         started_utc="",
         history=History(operations),
         faults=(fault,),

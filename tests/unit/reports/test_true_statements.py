@@ -60,7 +60,7 @@ def test_a_fault_ends_where_its_band_ends() -> None:
 def test_a_power_loss_without_files_can_lose_data_but_proves_nothing() -> None:
     down = EffectSpan(Effect.DOWN, PLAN.nodes, (), ms(1000), ms(5000))
     fault = records.fault("W1", "power", 1, 5, "all")
-    fault = replace(fault, bit=Proof(False, "no files", {NO_DATA: True}), effects=(down,))
+    fault = replace(fault, took_effect=Proof(False, "no files", {NO_DATA: True}), effects=(down,))
     record = replace(records.valid(), faults=(fault,), roles=())
     assert fault_summary(record) == ("1 fault", "only a kill, undone")
     assert "WAS ONLY A KILL" in fault_line(fault)

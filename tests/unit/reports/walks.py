@@ -47,7 +47,7 @@ def walked(run: RunRecord, rounds: int = 75, suffix: str = "") -> RunRecord:
         POINT_KIND: walks.SITUATION,
     }
     whole = fault("WK1", "walk", 0, len(scenes) * STEP_S, "a walk of short steps")
-    faults = [replace(whole, bit=Proof(True, "all steps were taken", figures))]
+    faults = [replace(whole, took_effect=Proof(True, "all steps were taken", figures))]
     for turn in range(rounds):
         first = 4 * turn + 1
         faults.append(_part(2 * turn + 1, "pause", "n5 was paused", first, first + 3))

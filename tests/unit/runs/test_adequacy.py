@@ -68,7 +68,11 @@ def test_a_run_that_tested_enough_passes() -> None:
             "only 10 of 200",
         ),
         ([BEFORE, DURING, AFTER], [], "no partition fault was injected"),
-        ([DURING, AFTER], [fault("F1", bit=False)], "F1 partition (n1 | n2 n3) had no effect"),
+        (
+            [DURING, AFTER],
+            [fault("F1", took_effect=False)],
+            "F1 partition (n1 | n2 n3) had no effect",
+        ),
         ([DURING, AFTER], [fault("F1", healed=False)], "was not undone"),
         (
             [DURING, AFTER],
@@ -278,7 +282,7 @@ def test_a_live_violation_that_the_final_check_cannot_decide_is_undecided() -> N
 
 def test_a_fault_may_have_no_effect_while_servers_are_killed() -> None:
     operations = [*MANY, *ENOUGH, AFTER]
-    idle, effective = fault("P2", bit=False), fault("P1", 20, 30)
+    idle, effective = fault("P2", took_effect=False), fault("P1", 20, 30)
     kill = fault("K1", kind="kill", resolved={"nodes": ("n1",)})
     assert adequacy(record(operations, [effective, idle, kill])).adequate
     earlier = fault("K1", 40, 50, kind="kill", resolved=kill.resolved)
@@ -288,7 +292,7 @@ def test_a_fault_may_have_no_effect_while_servers_are_killed() -> None:
 
 @pytest.mark.parametrize(("kind", "adequate"), [("partition", True), ("membership", False)])
 def test_other_faults_do_not_replace_a_named_nemesis(kind, adequate):
-    missing = recorded(fault("M1", bit=False), kind=kind, began_ns=None)
+    missing = recorded(fault("M1", took_effect=False), kind=kind, began_ns=None)
     run = record([*MANY, *ENOUGH, AFTER], [*(fault(f"P{it}") for it in range(12)), missing])
     assert run.plan
     assert adequacy(replace(run, plan=replace(run.plan, runtime="netns"))).adequate is adequate

@@ -58,7 +58,6 @@ def aiming_with(*leaders: str) -> Aiming:
 
 
 def test_names_keep_their_aim():
-    assert normal_fault("rate@s/db") == "bandwidth@s/db"
     assert normal_fault("bandwidth:one@s") == "bandwidth:one@s"
     assert "/" not in replace(SPEC, nemeses=("slow@s/db",)).name
 

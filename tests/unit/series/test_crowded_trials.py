@@ -19,7 +19,7 @@ def confirm_on_machine(monkeypatch, *, carries, is_overloaded):
     monkeypatch.setattr(crowding, "was_overloaded", lambda _: is_overloaded)
     passed, starved = Judged(Shown.PASSED, rounds=1), Judged(Shown.UNCLEAR)
     wanted = SimpleNamespace(judge=lambda _: passed if batches[-1] <= carries else starved)
-    plan = Plan(RunSpec(), "sim", ("n1",), ())
+    plan = Plan(RunSpec(), "sim", ("n1",), (), simulated=True)
     runs = confirmation.Repetitions(record, wanted, plan, Tally(8), lambda _: None)
     while plans := [plan for _ in range(8) if (plan := runs.next())]:
         batches.append(len(plans))

@@ -79,7 +79,7 @@ def test_fail_fast_ends_a_suite_at_its_first_finding(tmp_path, monkeypatch, caps
     monkeypatch.setattr("harness.series.job.SHRUNK_EACH", 0)
     (tmp_path / "harness.toml").write_text(
         '[run]\nruntime = "sim"\ntime-limit = 4\nbug = "local-read-follower"\n'
-        "[suite]\nseeds = 5\nfail-fast = true\n"
+        "[suite]\ntest-count = 5\nfail-fast = true\n"
     )
     assert main(["suite", "--seed=1", "--jobs=1"]) == 1
     assert "--fail-fast ended the suite" in " ".join(capsys.readouterr().out.split())

@@ -412,13 +412,13 @@ def test_a_broken_suite_is_not_called_inconclusive(suite):
 
 def test_a_listed_suite_takes_limits_and_says_what_it_leaves_out(suite):
     limits = "--ready-timeout=70", "--recovery-timeout=80", "--rate=9"
-    code, (spec,), text = suite(lambda _: 0, "--seeds=1", *limits)
+    code, (spec,), text = suite(lambda _: 0, "--test-count=1", *limits)
     assert (spec.ready_timeout_s, spec.recovery_timeout_s, spec.rate) == (70, 80, 9)
     assert code == 0 and "leaves out the walk" in text and "crash:copies" in text
 
 
 def test_no_listed_run_starts_that_would_end_after_the_budget(suite):
-    _, specs, text = suite(lambda _: 0, "--seeds=100")
+    _, specs, text = suite(lambda _: 0, "--test-count=100")
     assert len(specs) == 600 // (specs[0].time_limit_s + 20) and "--resume" in text
 
 

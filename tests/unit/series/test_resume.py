@@ -26,7 +26,7 @@ file = "client.py"
 runtime = "netns"
 [suite]
 nemeses = ["kill"]
-seeds = 1
+test-count = 1
 """
 FILES = {
     "harness.toml": CONFIG,
@@ -95,7 +95,7 @@ def test_an_edit_of_the_file_is_not_ignored(suite, old, new):
 
 
 def test_another_command_is_not_ignored(suite):
-    assert suite("--seeds 1 --nemesis kill --server 'sh start.sh'")[0] == 0
+    assert suite("--test-count 1 --nemesis kill --server 'sh start.sh'")[0] == 0
     assert suite("--resume --server 'sh start.sh'")[0] == 0
     code, _, text = suite("--resume --server 'sh start.sh --no-sync'")
     assert code == ExitCode.USAGE and "--server changed" in text

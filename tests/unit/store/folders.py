@@ -24,7 +24,9 @@ ORIGIN = 1_000_000
 BEGAN = recorded(
     FaultRecord("F1", "kill", 10, 20, None, "n1", {"nodes": ("n1",)}, *(Proof(False, "-"),) * 2)
 )
-ENDED = recorded(BEGAN, ended_ns=50, healing_ns=30, bit=Proof(True, "+"), healed=Proof(True, "+"))
+ENDED = recorded(
+    BEGAN, ended_ns=50, healing_ns=30, took_effect=Proof(True, "+"), healed=Proof(True, "+")
+)
 RESULT = CheckResult("linearizable", Verdict.VALID, "fine")
 ENDING = Ending("valid", ExitCode.VALID, "Fine.")
 LOG = "".join(f"line {number}\n" for number in range(100_000))

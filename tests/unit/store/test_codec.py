@@ -21,7 +21,9 @@ from harness.store.codec import decode, encode, parse, to_json
 SPEC = RunSpec(seed=7, nemeses=("kill", "partition:leader"), bugs=("early-ack",), rate=12.5)
 STEP = FaultStep("F1", 10, 20, FaultSpec("kill", {"nodes": 2, "deep": freeze({"a": [1, None]})}))
 THINGS: list[object] = [
-    Plan(SPEC, "docker", ("n1", "n2"), (STEP,), {"python": "3.11"}, ("picked docker",)),
+    Plan(
+        SPEC, "docker", ("n1", "n2"), (STEP,), versions={"python": "3.11"}, notes=("picked docker",)
+    ),
     FaultRecord(
         "F1",
         "kill",

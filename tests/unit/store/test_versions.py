@@ -48,8 +48,7 @@ def test_a_newer_file_is_refused(name: str, tmp_path: Path) -> None:
 def test_damage_in_an_older_file_is_one_line(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    run = run_folder(tmp_path)
-    edit(run / "plan.json", lambda data: data.pop("version"))
+    run = run_of_version_1(tmp_path)
     for name, where in (("plan.json", ""), ("history.jsonl", ":1:1"), ("faults.jsonl", ":1")):
         with monkeypatch.context() as patch:
             version_2(patch, name, lambda data: data["missing"])
@@ -98,6 +97,14 @@ def test_an_older_trace_is_converted(tmp_path: Path, monkeypatch: pytest.MonkeyP
     assert [it.node for it in read_trace(trace)] == ["converted", "converted", "n1", "n1"]
 
 
+def run_of_version_1(tmp_path: Path) -> Path:
+    run = run_folder(tmp_path)
+    edit(run / "plan.json", lambda data: data.pop("version"))
+    faults = run / "faults.jsonl"
+    faults.write_text(faults.read_text().replace(',"version":2', ""))
+    return run
+
+
 def version_2(monkeypatch: pytest.MonkeyPatch, name: str, convert: Callable[[Any], Any]) -> None:
     """Makes version 2 the current version of a stored format.
 
@@ -115,8 +122,7 @@ def test_older_files_are_converted(tmp_path: Path, monkeypatch: pytest.MonkeyPat
     def renamed(data: Any) -> Any:
         return json.loads(json.dumps(data).replace('"n2"', '"n3"').replace('"n1"', '"n2"'))
 
-    run = run_folder(tmp_path)
-    edit(run / "plan.json", lambda data: data.pop("version"))
+    run = run_of_version_1(tmp_path)
     for name in FILES:
         version_2(monkeypatch, name, renamed)
     record = load_run(run)
