@@ -277,7 +277,7 @@ def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
         {str(value) for name, value in noted if name == key} for key in (ABSENT, SHOWN)
     )
     for name in sorted(absent - shown):
-        from harness.core.results.defects import Absent
+        from harness.core.results.findings import Absent
         from harness.reports.findings import absent_words
 
         terminalreporter.write_line(absent_words(Absent(name, ""), "these tests"), yellow=True)

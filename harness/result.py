@@ -12,7 +12,7 @@ from harness.core.errors import EnvironmentFailure, HarnessError
 from harness.core.faults import FaultRecord
 from harness.core.isolation import ISOLATION_LEVELS
 from harness.core.operations import History
-from harness.core.results.defects import Defect
+from harness.core.results.findings import Finding
 from harness.core.run import Ending, RunRecord
 from harness.core.values import Value
 from harness.core.verdict import LINEARIZABLE, Anomaly, CheckResult, ExitCode, Verdict, worst
@@ -20,7 +20,8 @@ from harness.debug.needed import find_needed
 from harness.privacy.redaction import Redactor
 from harness.reports import final, steps
 from harness.reports.isolation import cycle_graph, examples
-from harness.runs.triage.steps import SINGLE, STORED, triage
+from harness.runs.follow_ups import add_absent, add_needed_faults
+from harness.runs.triage.steps import store_findings, triage
 from harness.suite_results.accepted import NOTHING, Accepted
 
 if TYPE_CHECKING:
@@ -99,12 +100,12 @@ class Result:
         return self.ending.command_exit_code is ExitCode.VALID
 
     @property
-    def findings(self) -> tuple[Defect, ...]:
+    def findings(self) -> tuple[Finding, ...]:
         """The defects that the run has shown, each with its ``id``, ``title`` and ``cause``.
 
         A defect's ``accepted`` is your reason from ``harness-accepted.toml``, or is empty.
         """
-        return self.ending.defects
+        return self.ending.findings
 
     @property
     def valid(self) -> bool:
@@ -140,8 +141,9 @@ def result_of(record: RunRecord, *, kept: bool, accepted: Accepted = NOTHING) ->
             raise HarnessError(how.sentence + Redactor(record.secrets).output(trace))
     scripted = record.plan is not None and record.plan.script is not None
     if kept or not scripted:
-        needed = None if scripted else find_needed
-        record = triage(record, accepted, SINGLE if kept else STORED, find_needed=needed)
+        record = add_needed_faults(triage(record, accepted), None if scripted else find_needed)
+    if kept:
+        record = store_findings(add_absent(record, accepted))
     report = reports.build(record) if kept or not scripted else None
     if kept and report:
         reports.write_if_possible(report)

@@ -56,8 +56,8 @@ def write(run: RunRecord | Report, folder: Path) -> Path:
         for old in files_beside(folder, name):
             if may_replace(old, REPORT):
                 old.unlink()
-    for defect in record.ending.beside:
-        _write_finding(build(record.about(defect)), folder)
+    for finding in record.ending.beside:
+        _write_finding(build(record.about(finding)), folder)
     return path
 
 

@@ -6,14 +6,14 @@ import shlex
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from harness.core.findings import BROKEN_INVARIANT, UNLIKE_THE_MODEL, Severity, finding
+from harness.core.findings import BROKEN_INVARIANT, UNLIKE_THE_MODEL, Severity, kind_of
 from harness.core.history.steps import only_reads
 from harness.core.isolation import SERIALIZABLE
 from harness.core.modes import mode_of_run
 from harness.core.operations import Outcome
 from harness.core.plan import VM, Plan, RunSpec
 from harness.core.results.crash_findings import START_FILE
-from harness.core.results.defects import doubt_as_finding
+from harness.core.results.findings import doubt_as_finding
 from harness.core.results.outcome import RunOutcome
 from harness.core.results.setup import REPLAYS
 from harness.core.run import RunRecord
@@ -47,7 +47,7 @@ def commands_for(record: RunRecord, *, has_cause: bool) -> tuple[Command, ...]:
         found = _for_further_finding(record, found)
     plan = record.plan
     how = record.ending
-    new = findings.first_new(one for one in how.defects if one is how.own or not how.focus)
+    new = findings.first_new(one for one in how.findings if one is how.own or not how.focus)
     signs = (one for one in how.doubts if one.id and not one.is_question)
     new = new or findings.first_new(map(doubt_as_finding, signs))
     if plan and not record.check_options and new:
@@ -150,7 +150,7 @@ def _offered(record: RunRecord) -> dict[str, Command]:
 def _for_further_finding(record: RunRecord, found: dict[str, Command]) -> dict[str, Command]:
     """Commands examine the finding in the run's headline, unless another check selects this one."""
     how = record.ending
-    checks = [one.violation[0] for one in how.defects if one.violation and not one.folder]
+    checks = [one.violation[0] for one in how.findings if one.violation and not one.folder]
     own = how.own.violation[0] if how.own and how.own.violation else ""
     of_headline = "confirm", "explain", "shrink"
     kept = {name: command for name, command in found.items() if name not in of_headline}
@@ -184,7 +184,7 @@ def _level_allows(record: RunRecord, level: str) -> bool:
     broken = [result for result in record.results if result.anomalies]
     kinds = {anomaly.kind for result in broken for anomaly in result.anomalies}
     if any(one.strength and one.strength.levels.get(level) is Verdict.VALID for one in broken):
-        return all(finding(kind).severity is not Severity.LOST for kind in kinds)
+        return all(kind_of(kind).severity is not Severity.LOST for kind in kinds)
     return bool(kinds) and kinds <= {BROKEN_INVARIANT, UNLIKE_THE_MODEL} and not record.faults
 
 

@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 from itertools import pairwise
 from math import inf
 
-from harness.core.findings import finding
+from harness.core.findings import kind_of
 from harness.core.plan import VM
 from harness.core.results.explanation import NARROW_NS, Estimate, Explanation, Jump
 from harness.core.run import RunRecord
@@ -89,7 +89,7 @@ class Curve:
             )
             for it in points
         )
-        kind, sentence = shorten(str(finding(explanation.kind))), explanation.sentence
+        kind, sentence = shorten(str(kind_of(explanation.kind))), explanation.sentence
         if explanation.kind != headline.kind:
             sentence += f" This was measured for another violation of the run: {kind}."
         held = [_held(one, other.at_ns, starts) for one, other in pairwise(points)]

@@ -121,7 +121,7 @@ def _findings(report: Report, room: int = sys.maxsize) -> list[str]:
     texts += [note for note in report.notes if note == UNCLEAR]
     if report.not_accepted:  # The accepted cause would only distract.
         texts = []
-    if report.defect and (status := findings.status(report.defect)):
+    if report.finding and (status := findings.status(report.finding)):
         texts.append(status)
     texts += _take_over(report)
     texts += report.further
@@ -211,9 +211,9 @@ def _next_steps(report: Report, path: Path | None) -> tuple[list[Row], list[Row]
         files.append(("Bug report to file", clean(path_words(issue))))
     if report.proof and (script := report.proof.script_file(record.folder, record.ending.focus)):
         files.append(("Repeat it by hand", clean(path_words(script))))
-    for defect in record.ending.beside:
-        if (page := record.folder / findings.file_in_run(defect, REPORT_FILE)).is_file():
-            files.append((f"Report of {clean(defect.id)}", clean(path_words(page))))
+    for finding in record.ending.beside:
+        if (page := record.folder / findings.file_in_run(finding, REPORT_FILE)).is_file():
+            files.append((f"Report of {clean(finding.id)}", clean(path_words(page))))
     # A CI log may be all that is left of a run.
     for again in report.commands[: 1 if record.plan else 0]:
         files += [] if best and best.text.startswith(again.text) else [(again.label, again.text)]
@@ -222,7 +222,7 @@ def _next_steps(report: Report, path: Path | None) -> tuple[list[Row], list[Row]
     if path is not None and record.folder.is_dir() and not path.exists():
         last = [("Write the report", folder_command("report", record.folder))]
     label = findings.accept_label(
-        sum(not one.accepted for one in record.ending.defects) or len(record.ending.open_doubts)
+        sum(not one.accepted for one in record.ending.findings) or len(record.ending.open_doubts)
     )
     accept = [(label, one.text) for one in report.commands if one.label == findings.ACCEPT]
     return files, accept + last + ([(f"Next: {best.label}", best.text)] if best else [])

@@ -8,8 +8,8 @@ from pathlib import Path
 
 from harness.core import optional
 from harness.core.results.causes import UNPROTECTED_UPSERT, Cause
-from harness.core.results.defects import Absent, Defect, doubt_as_finding
 from harness.core.results.finding_files import file_of
+from harness.core.results.findings import Absent, Finding, doubt_as_finding
 from harness.core.results.outcome import RunOutcome
 from harness.core.run import Ending
 from harness.core.verdict import ExitCode
@@ -25,40 +25,40 @@ def accept_label(new_findings: int) -> str:
     return ACCEPT if new_findings == 1 else "Accept the first"
 
 
-def accepted_words(defect: Defect) -> str:
+def accepted_words(finding: Finding) -> str:
     """An accepted finding with the user's reason."""
-    return f"Accepted finding {defect.id} ({shorten(defect.title)}): “{_reason(defect)}”"
+    return f"Accepted finding {finding.id} ({shorten(finding.title)}): “{_reason(finding)}”"
 
 
-def _reason(defect: Defect) -> str:
-    return shorten(" ".join(defect.accepted.split()))
+def _reason(finding: Finding) -> str:
+    return shorten(" ".join(finding.accepted.split()))
 
 
-def status(defect: Defect) -> str:
+def status(finding: Finding) -> str:
     """What the user's file says about a finding. Empty if it lacks the finding."""
-    if defect.accepted:
-        return accepted_words(defect)
-    return defect.outside and shorten(f"{FILE} has {defect.id}, but {defect.outside}.")
+    if finding.accepted:
+        return accepted_words(finding)
+    return finding.outside and shorten(f"{FILE} has {finding.id}, but {finding.outside}.")
 
 
-def file_in_run(defect: Defect, name: str) -> str:
+def file_in_run(finding: Finding, name: str) -> str:
     """The path of a finding's report or bug report, within the folder of its run."""
-    file = file_of(name, defect.id if defect.is_beside else "")
-    return f"{defect.folder}/{file}" if defect.folder else file
+    file = file_of(name, finding.id if finding.is_beside else "")
+    return f"{finding.folder}/{file}" if finding.folder else file
 
 
-def has_page(defect: Defect, ending: Ending) -> bool:
+def has_page(finding: Finding, ending: Ending) -> bool:
     """False for a check that has failed without naming a violation."""
-    return bool(defect.folder or not defect.is_beside or defect in ending.beside)
+    return bool(finding.folder or not finding.is_beside or finding in ending.beside)
 
 
-def further_words(defect: Defect) -> str:
+def further_words(finding: Finding) -> str:
     """A finding that is not in the headline of its run."""
-    name = f"{defect.title} ({', '.join(filter(None, (defect.id, defect.folder)))})"
-    if defect.accepted:
-        return f"{shorten(name)}, accepted: “{_reason(defect)}”"
-    words = " ".join(filter(None, (f"{name}.", defect.sentence, defect.cause)))
-    return " ".join(filter(None, (shorten(words), status(defect))))
+    name = f"{finding.title} ({', '.join(filter(None, (finding.id, finding.folder)))})"
+    if finding.accepted:
+        return f"{shorten(name)}, accepted: “{_reason(finding)}”"
+    words = " ".join(filter(None, (f"{name}.", finding.sentence, finding.cause)))
+    return " ".join(filter(None, (shorten(words), status(finding))))
 
 
 def absent_words(absent: Absent, runs: str) -> str:
@@ -91,9 +91,9 @@ def doubt_words(ending: Ending) -> list[str]:
     ]
 
 
-def first_new(defects: Iterable[Defect]) -> Defect | None:
+def first_new(findings: Iterable[Finding]) -> Finding | None:
     """The first finding that is not accepted."""
-    return next((defect for defect in defects if not defect.accepted), None)
+    return next((finding for finding in findings if not finding.accepted), None)
 
 
 def out_of(run: Path) -> Path:
@@ -103,23 +103,23 @@ def out_of(run: Path) -> Path:
     return run.parent.parent
 
 
-def accept_command(defect: Defect, out: Path) -> str:
+def accept_command(finding: Finding, out: Path) -> str:
     """The command that accepts a finding of the runs in ``out``."""
     folder = path_words(out)
     option = "" if folder == "runs" else f" --out {shlex.quote(folder)}"
-    return clean(f'harness accept {defect.id}{option} --reason "TEXT"')
+    return clean(f'harness accept {finding.id}{option} --reason "TEXT"')
 
 
-def to_data(defect: Defect) -> dict[str, object]:
+def to_data(finding: Finding) -> dict[str, object]:
     """A finding for ``--json``."""
     return {
-        "id": defect.id,
-        "title": defect.title,
-        "harm": defect.harm.value,
-        "cause": defect.cause or None,
-        "tested": defect.is_tested,
-        "accepted": defect.accepted or None,
-        "outside_scope": defect.outside or None,
+        "id": finding.id,
+        "title": finding.title,
+        "harm": finding.harm.value,
+        "cause": finding.cause or None,
+        "tested": finding.is_tested,
+        "accepted": finding.accepted or None,
+        "outside_scope": finding.outside or None,
     }
 
 

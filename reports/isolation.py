@@ -12,13 +12,13 @@ from typing import TYPE_CHECKING
 
 from harness.core import optional
 from harness.core.faults import FaultRecord
-from harness.core.findings import finding
+from harness.core.findings import kind_of
 from harness.core.history.columns import having
 from harness.core.isolation import ISOLATION_LEVELS, SESSION
 from harness.core.operations import Operation, Outcome
-from harness.core.results.defects import leading_violation
 from harness.core.results.extras import Extras
 from harness.core.results.finding_files import file_of
+from harness.core.results.findings import leading_violation
 from harness.core.run import RunRecord
 from harness.core.transactions import READ, SELECT, Dependency, ShownTransaction, Step
 from harness.core.verdict import Anomaly, CheckResult, Verdict, gravity
@@ -117,7 +117,7 @@ class Proof:
         if not self.anomaly.cycle:
             return shorten(self.anomaly.sentence)
         name = kind_words(self.anomaly.kind)
-        return f"{name[:1].upper()}{name[1:]}: {finding(self.anomaly.kind).explanation}"
+        return f"{name[:1].upper()}{name[1:]}: {kind_of(self.anomaly.kind).explanation}"
 
     @property
     def reasons(self) -> list[str]:
@@ -236,7 +236,7 @@ def _of_own_finding(record: RunRecord, result: CheckResult) -> list[Anomaly] | N
     own = leading_violation(how.own, record.results)
     if not (how.beside and own):
         return examples(result)
-    others = (one for one in how.defects if one is not how.own and not one.folder)
+    others = (one for one in how.findings if one is not how.own and not one.folder)
     taken = {seen.kind for one in others for seen in one.sightings}
     if own[0] is not result and any(anomaly.kind in taken for anomaly in result.anomalies):
         return None

@@ -20,15 +20,15 @@ from harness.core import optional
 from harness.core.aims import takes_turns
 from harness.core.effects import Effect
 from harness.core.faults import FaultRecord, called_during
-from harness.core.findings import Severity, finding
+from harness.core.findings import Severity, kind_of
 from harness.core.history.columns import between, of_form
 from harness.core.isolation import ISOLATION_LEVELS
 from harness.core.nemeses.names import FaultName
 from harness.core.operations import History, Operation
 from harness.core.plan import Plan
 from harness.core.results.causes import EXITS, UNKNOWN, Cause, sentence_about
-from harness.core.results.defects import Defect, leading_violation
 from harness.core.results.finding_files import file_of
+from harness.core.results.findings import Finding, leading_violation
 from harness.core.results.outcome import RunOutcome
 from harness.core.results.reduction import Reduction
 from harness.core.results.settings import Settings
@@ -169,7 +169,7 @@ class Report:
         return next((it for it in self.commands if it.is_next), None)
 
     @property
-    def defect(self) -> Defect | None:
+    def finding(self) -> Finding | None:
         """The finding of the violation in the headline. None in verdicts of older versions."""
         return self.record.ending.own
 
@@ -187,21 +187,21 @@ class Report:
     def cause_label(self) -> str:
         """The words before the cause, which say whether it was tested."""
         cause = self.record.ending.cause or Cause()
-        is_guess = cause.id not in ("", EXITS) and not (self.defect and self.defect.is_tested)
+        is_guess = cause.id not in ("", EXITS) and not (self.finding and self.finding.is_tested)
         if self.reduction and self.reduction.guess in cause.evidence:
             is_guess = False  # The reduced run states it.
-        return "Also seen" if self.has_small_run and not is_guess else cause_label(self.defect)
+        return "Also seen" if self.has_small_run and not is_guess else cause_label(self.finding)
 
     @property
     def short_cause(self) -> str:
         """The cause for summaries. :attr:`causes` may have further sentences."""
-        own = clean(self.defect.cause) if self.defect and not self.has_small_run else ""
+        own = clean(self.finding.cause) if self.finding and not self.has_small_run else ""
         return " ".join(self.causes) if own in self.evidence.actor else own
 
     @property
-    def others_found(self) -> tuple[Defect, ...]:
+    def others_found(self) -> tuple[Finding, ...]:
         """The findings that are not in the headline."""
-        return tuple(one for one in self.record.ending.defects if one is not self.defect)
+        return tuple(one for one in self.record.ending.findings if one is not self.finding)
 
     @property
     def further(self) -> tuple[str, ...]:
@@ -213,9 +213,9 @@ class Report:
         )
 
     @property
-    def not_accepted(self) -> tuple[Defect, ...]:
+    def not_accepted(self) -> tuple[Finding, ...]:
         """The findings that fail the run, if the one in the headline is accepted."""
-        others = self.others_found if self.defect and self.defect.accepted else ()
+        others = self.others_found if self.finding and self.finding.accepted else ()
         return tuple(one for one in others if not one.accepted)
 
     @property
@@ -379,7 +379,7 @@ def _counts_during(operations: Sequence[Operation], fault: FaultRecord) -> Count
 
 def _lost_unnoticed(record: RunRecord, anomaly: Anomaly) -> Operation | None:
     """The write of the proof of a loss, if no answer during the load has shown this loss."""
-    is_loss = finding(anomaly.kind).severity <= Severity.DIFFERENT
+    is_loss = kind_of(anomaly.kind).severity <= Severity.DIFFERENT
     is_late = 0 < record.load_ns[1] <= (anomaly.at_ns or 0)
     return write_of(record, anomaly) if is_loss and is_late and not record.crash else None
 
@@ -475,7 +475,7 @@ def strengths(record: RunRecord) -> tuple[str, ...]:
 
 
 def _pick(
-    results: tuple[CheckResult, ...], own: Defect | None
+    results: tuple[CheckResult, ...], own: Finding | None
 ) -> tuple[CheckResult | None, Anomaly | None, tuple[Anomaly, ...]]:
     """Selects the violation for the headline. Returns its check, the violation, and the others.
 
@@ -550,7 +550,7 @@ def _notes(
     unread = [f"{words}." for words in (record.ending.adequacy.unread,) if words]
     match record.ending.outcome:
         case RunOutcome.BROKEN:
-            severity = finding(anomaly.kind).severity if anomaly else Severity.OTHER
+            severity = kind_of(anomaly.kind).severity if anomaly else Severity.OTHER
             # Which node answered matters for old data. Lost or wrong data is the same on all nodes.
             # No single one of several transactions is wrong.
             single = anomaly is not None and not anomaly.transactions

@@ -10,7 +10,7 @@ from typing import NamedTuple
 
 from harness.analysis.dead_servers import exit_times
 from harness.analysis.explained_lines import unexplained
-from harness.analysis.log_entries import TRACEBACK, Entry, parse
+from harness.analysis.log_entries import TRACEBACK, LogEntry, parse
 from harness.analysis.power_losses import undone_words
 from harness.analysis.rare_lines import Chosen, Weight, choose, message_of
 from harness.core.cluster.node_logs import ESCAPE
@@ -138,7 +138,7 @@ def _logged(record: RunRecord, story: Story, focus_ns: int) -> Iterator[tuple[in
     """The times before and after the walk are periods too, because they show what is usual."""
     starts = [scene.began_ns for scene in story.scenes]
     starts.append(story.scenes[-1].ended_ns + LATE_NS)
-    entries = defaultdict[str, list[Entry]](list)
+    entries = defaultdict[str, list[LogEntry]](list)
     for node, log in (record.read_logs(focus_ns) if record.read_logs else {}).items():
         lines = [line[:LONGEST_PARSED] for line in ESCAPE.sub("", log.text).split("\n")]
         times = logs.line_times(record, node, lines, log.received_ns)
@@ -148,7 +148,7 @@ def _logged(record: RunRecord, story: Story, focus_ns: int) -> Iterator[tuple[in
             has_words = any(map(str.isalnum, entry.head)) and not entry.head.startswith(TRACEBACK)
             if entry.time is not None and has_words:
                 entries[node].append(entry)
-    periods = defaultdict[tuple[str, int], list[Entry]](list)
+    periods = defaultdict[tuple[str, int], list[LogEntry]](list)
     for node, entry in unexplained(record, entries):
         periods[node, bisect_right(starts, entry.time or 0) - 1].append(entry)
     for (node, place), chosen in choose(periods).items():

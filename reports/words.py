@@ -13,10 +13,10 @@ from pathlib import Path
 from harness.core.cluster.compose_paths import split_paths
 from harness.core.events import JudgedSoFar
 from harness.core.faults import PART_OF, FaultRecord
-from harness.core.findings import finding
+from harness.core.findings import kind_of
 from harness.core.plan import Option, Plan, RunSpec
 from harness.core.results.causes import UNKNOWN
-from harness.core.results.defects import Defect
+from harness.core.results.findings import Finding
 from harness.core.results.outcome import ACCEPTED, RunOutcome
 from harness.core.run import Noticed
 from harness.core.units import SECOND, show_ms
@@ -100,11 +100,11 @@ def main_sentence(result: CheckResult) -> str:
 TESTED, GUESSED = "Cause (tested)", "Likely cause (a guess)"
 
 
-def cause_label(defect: Defect | None) -> str:
+def cause_label(finding: Finding | None) -> str:
     """The words before the cause of a finding. A cause that was not tested is called a guess."""
-    if defect and defect.cause.startswith(UNKNOWN):
+    if finding and finding.cause.startswith(UNKNOWN):
         return "Evidence"
-    return TESTED if defect and defect.is_tested else GUESSED
+    return TESTED if finding and finding.is_tested else GUESSED
 
 
 def budget_words(seconds: float) -> str:
@@ -116,7 +116,7 @@ def budget_words(seconds: float) -> str:
 
 def kind_words(kind: str) -> str:
     """The name of a finding, with its id if that differs: ``write skew (G2-item)``."""
-    title = str(finding(kind))
+    title = str(kind_of(kind))
     return title if title in (kind, kind.replace("-", " ")) else f"{title} ({kind})"
 
 

@@ -110,9 +110,9 @@ def violation(folder: Path) -> Found | None:
         ending = json.loads(path.read_text())["ending"]
         if ending["exit_code"] != 1:
             continue
-        if not ending.get("defects"):
+        if not ending.get("findings"):
             return Found(ending["sentence"])
-        defect, cause = ending["defects"][0], (ending["cause"] or {}).get("id", "")
+        defect, cause = ending["findings"][0], (ending["cause"] or {}).get("id", "")
         cause = OF_SEARCHES.get(cause, cause)
         return Found(ending["sentence"], defect["symptom"], cause, defect["is_tested"])
     return None

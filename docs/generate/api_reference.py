@@ -54,26 +54,26 @@ USUAL_ERROR = re.compile(r"^(?:UsageError|EnvironmentFailure):.*\n?", re.MULTILI
 WIDTH = 88
 
 
-class Entry(NamedTuple):
+class ApiName(NamedTuple):
     """A definition or an assignment, and its docstring."""
 
     node: ast.stmt
     docstring: str
 
 
-def entries(body: Sequence[ast.stmt]) -> dict[str, Entry]:
+def entries(body: Sequence[ast.stmt]) -> dict[str, ApiName]:
     """What a module or a class defines. The docstring of a variable is the string after it."""
     defined = {}
     for node, following in pairwise([*body, ast.Pass()]):
         match node, following:
             case ((ast.FunctionDef() | ast.AsyncFunctionDef() | ast.ClassDef()) as definition, _):
-                defined[definition.name] = Entry(node, ast.get_docstring(definition) or "")
+                defined[definition.name] = ApiName(node, ast.get_docstring(definition) or "")
             case (
                 ast.Assign(targets=[ast.Name(id=name) | ast.Attribute(attr=name)])
                 | ast.AnnAssign(target=ast.Name(id=name) | ast.Attribute(attr=name)),
                 ast.Expr(value=ast.Constant(value=str(text))),
             ):
-                defined[name] = Entry(node, inspect.cleandoc(text))
+                defined[name] = ApiName(node, inspect.cleandoc(text))
     return defined
 
 
@@ -82,7 +82,7 @@ def source_of(module: str) -> ast.Module:
     return ast.parse(inspect.getsource(import_module(module)))
 
 
-def find(module: str, name: str) -> Entry:
+def find(module: str, name: str) -> ApiName:
     """The definition of a name, in the module itself or in the one from which it is imported."""
     tree = source_of(module)
     if entry := entries(tree.body).get(name):
@@ -123,7 +123,7 @@ def signature(name: str, function: ast.FunctionDef | ast.AsyncFunctionDef) -> st
     return f"```python\n{head}({text}){returned}\n```"
 
 
-def members(kind: ast.ClassDef) -> Iterator[tuple[str, Entry]]:
+def members(kind: ast.ClassDef) -> Iterator[tuple[str, ApiName]]:
     """The public members of a class that have a docstring, with those that ``__init__`` sets."""
     own = entries(kind.body)
     constructor = own.get("__init__")
@@ -133,7 +133,7 @@ def members(kind: ast.ClassDef) -> Iterator[tuple[str, Entry]]:
             yield name, entry
 
 
-def described(name: str, entry: Entry, level: int = 3) -> Iterator[str]:
+def described(name: str, entry: ApiName, level: int = 3) -> Iterator[str]:
     node = entry.node
     assert entry.docstring, f"{name} has no docstring."
     yield f"{'#' * level} `{name}`"
@@ -148,7 +148,7 @@ def described(name: str, entry: Entry, level: int = 3) -> Iterator[str]:
 
 
 def sections() -> Iterator[str]:
-    first_names: dict[Entry, str] = {}
+    first_names: dict[ApiName, str] = {}
     for package in PACKAGES:
         yield f"## {package}"
         if package in IN_BRIEF:

@@ -23,7 +23,7 @@ from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from math import inf
 
-from harness.core.capabilities.marks import STORING, SeenMarks, Sighting, label_of
+from harness.core.capabilities.marks import STORING, MarkPeriod, SeenMarks, label_of
 from harness.core.cluster.services import Service
 from harness.core.copies import DISKS, POWER_LOSS, Copies, Copy, WriteCopies
 from harness.core.faults import Effect, EffectSpan, FaultRecord
@@ -179,7 +179,7 @@ def _by_mark(seen: SeenMarks, nodes: Sequence[str], origin_ns: int) -> Mapping[i
     def run_time(at_ns: int | None) -> int | None:
         return None if at_ns is None else at_ns - origin_ns
 
-    def copy(node: str, one: Sighting) -> Copy:
+    def copy(node: str, one: MarkPeriod) -> Copy:
         times = one.written_ns - origin_ns, run_time(one.durable_ns), run_time(one.removed_ns)
         return Copy(node, *times, one.removed_by, one.file, one.times)
 

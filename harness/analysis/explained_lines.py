@@ -23,7 +23,7 @@ from enum import Enum, auto
 from itertools import accumulate, product
 
 from harness.analysis.dead_servers import deaths, signs_of_life
-from harness.analysis.log_entries import Entry, Level
+from harness.analysis.log_entries import Level, LogEntry
 from harness.core.effects import Effect, EffectSpan
 from harness.core.history.columns import FOREVER
 from harness.core.run import RunRecord
@@ -138,10 +138,12 @@ def _until_alive(record: RunRecord, node: str, downs: Sequence[tuple[int, int]])
     return _Periods([(start_ns, alive_ns(end_ns)) for start_ns, end_ns in downs])
 
 
-def unexplained(record: RunRecord, logs: Mapping[str, Sequence[Entry]]) -> list[tuple[str, Entry]]:
+def unexplained(
+    record: RunRecord, logs: Mapping[str, Sequence[LogEntry]]
+) -> list[tuple[str, LogEntry]]:
     """The entries that no fault explains, each after its node. They must have times."""
     absences = _Absences(record)
-    messages = defaultdict[bytes, list[tuple[str, Entry]]](list)
+    messages = defaultdict[bytes, list[tuple[str, LogEntry]]](list)
     for node, entries in logs.items():
         for entry in entries:
             # Before the load, the nodes wait for each other's first start.
@@ -158,11 +160,11 @@ def unexplained(record: RunRecord, logs: Mapping[str, Sequence[Entry]]) -> list[
     ]
 
 
-def _has_failed(entry: Entry) -> bool:
+def _has_failed(entry: LogEntry) -> bool:
     return _FAILED_CONNECTION.search(entry.head) is not None
 
 
-def _heads(node: str, entries: Sequence[Entry], hidden: set[tuple[str, int]]) -> list[Entry]:
+def _heads(node: str, entries: Sequence[LogEntry], hidden: set[tuple[str, int]]) -> list[LogEntry]:
     """The lines that only announce an explained exception. They arrive together with it."""
     return [
         above
@@ -174,7 +176,7 @@ def _heads(node: str, entries: Sequence[Entry], hidden: set[tuple[str, int]]) ->
 
 
 def _explained(
-    absences: _Absences, message: Sequence[tuple[str, Entry]]
+    absences: _Absences, message: Sequence[tuple[str, LogEntry]]
 ) -> Iterator[tuple[str, int]]:
     """The node and the place of each explained line of one message."""
     first = message[0][1]
@@ -191,7 +193,7 @@ def _explained(
                 yield node, entry.place
 
 
-def _state_of(absences: _Absences, node: str, entry: Entry, *, has_failed: bool) -> _Peer:
+def _state_of(absences: _Absences, node: str, entry: LogEntry, *, has_failed: bool) -> _Peer:
     """That of the most reachable peer that a line names."""
 
     def states(peers: set[str]) -> list[_Peer]:

@@ -92,7 +92,7 @@ class Level(IntEnum):
 
 
 @dataclass(slots=True)
-class Entry:
+class LogEntry:
     """A line of a log with its indented lines.
 
     Attributes:
@@ -146,15 +146,15 @@ def shape_of(line: str) -> bytes:
     return b" ".join(words) + data.translate(None, delete=_NOT_MARKS)
 
 
-def parse(lines: Iterable[tuple[int | None, str]]) -> list[Entry]:
+def parse(lines: Iterable[tuple[int | None, str]]) -> list[LogEntry]:
     """The entries in the lines of one log. Each line comes with its time."""
-    entries: list[Entry] = []
+    entries: list[LogEntry] = []
     levels: dict[bytes, Level] = {}
     for place, (time, line) in enumerate(lines):
         shape = shape_of(line)
         if shape not in levels:
             levels[shape] = level_of(line)
-        entry = Entry(time, levels[shape], shape, line, place, [])
+        entry = LogEntry(time, levels[shape], shape, line, place, [])
         above = entries[-1] if entries else None
         in_traceback = above is not None and above.head.startswith(TRACEBACK)
         # Some loggers indent the names of their levels.
@@ -172,7 +172,7 @@ def parse(lines: Iterable[tuple[int | None, str]]) -> list[Entry]:
     return entries
 
 
-def rank(entries: Iterable[Entry], moment: int) -> list[list[Entry]]:
+def rank(entries: Iterable[LogEntry], moment: int) -> list[list[LogEntry]]:
     """Groups entries by their shape into messages, with the most telling message first.
 
     The level decides first. Then messages that are new at ``moment`` come before the others, and
@@ -180,14 +180,14 @@ def rank(entries: Iterable[Entry], moment: int) -> list[list[Entry]]:
     counts as near, and equally near entries keep their order.
     """
 
-    def distance(entry: Entry) -> int:
+    def distance(entry: LogEntry) -> int:
         return 0 if entry.time is None else abs(entry.time - moment)
 
-    def weight(message: list[Entry]) -> tuple[Level, bool]:
+    def weight(message: list[LogEntry]) -> tuple[Level, bool]:
         first = min(message, key=lambda entry: entry.time or 0)
         return message[0].level, distance(first) <= RECENT_NS
 
-    messages: dict[bytes, list[Entry]] = {}
+    messages: dict[bytes, list[LogEntry]] = {}
     for entry in sorted(entries, key=distance):
         messages.setdefault(entry.shape, []).append(entry)
     return sorted(messages.values(), key=weight, reverse=True)

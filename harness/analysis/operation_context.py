@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from harness.analysis.reachability import isolations
 from harness.core import findings
 from harness.core.faults import Effect, FaultRecord
-from harness.core.findings import Severity, finding
+from harness.core.findings import Severity, kind_of
 from harness.core.history.columns import having, of_form
 from harness.core.history.steps import only_reads
 from harness.core.operations import Operation, Outcome, written
@@ -131,7 +131,7 @@ def write_of(record: RunRecord, anomaly: Anomaly) -> Operation | None:
     A write that this answer lacks is preferred.
     """
     culprit = culprit_of(record, anomaly)
-    is_about_order = anomaly.transactions and finding(anomaly.kind).severity > Severity.DIFFERENT
+    is_about_order = anomaly.transactions and kind_of(anomaly.kind).severity > Severity.DIFFERENT
     if culprit is None or is_about_order:
         return None
     done = (call for call in named_by(record, anomaly) if call.outcome is Outcome.OK)

@@ -18,7 +18,7 @@ from enum import IntEnum
 from itertools import pairwise
 from typing import NamedTuple
 
-from harness.analysis.log_entries import Entry, Level, rank
+from harness.analysis.log_entries import Level, LogEntry, rank
 
 MOST = 3
 """How many messages of one node are chosen in one period."""
@@ -59,13 +59,13 @@ class Chosen(NamedTuple):
         earlier: if it is out of order, the line that it conflicts with, without its time.
     """
 
-    entry: Entry
+    entry: LogEntry
     weight: Weight
     spread: int
     earlier: str
 
 
-Periods = Mapping[tuple[str, int], Sequence[Entry]]
+Periods = Mapping[tuple[str, int], Sequence[LogEntry]]
 """For a node and the number of a period, the node's entries in order."""
 
 
@@ -75,7 +75,7 @@ def choose(periods: Periods) -> dict[tuple[str, int], list[Chosen]]:
     most_spread = max(FEW, RARE_SHARE * len(periods))
     conflicts = dict(_conflicts(periods))
 
-    def weighed(node: str, entry: Entry) -> Chosen:
+    def weighed(node: str, entry: LogEntry) -> Chosen:
         is_rare = spread[entry.shape] <= most_spread
         weight = Weight.RARE if is_rare else Weight.USUAL
         if entry.level >= (Level.ERROR if is_rare else Level.FATAL):
@@ -121,7 +121,7 @@ class _Line(NamedTuple):
 
 def _conflicts(periods: Periods) -> Iterator[tuple[tuple[str, int], str]]:
     """The node and the place of each line that is out of order, with the line before it."""
-    messages = defaultdict[bytes, list[tuple[str, Entry]]](list)
+    messages = defaultdict[bytes, list[tuple[str, LogEntry]]](list)
     for (node, _), entries in periods.items():
         for entry in entries:
             messages[entry.shape].append((node, entry))
@@ -141,7 +141,7 @@ def _conflicts(periods: Periods) -> Iterator[tuple[tuple[str, int], str]]:
                 yield (new.node, new.place), old.text
 
 
-def _line(node: str, entry: Entry) -> _Line:
+def _line(node: str, entry: LogEntry) -> _Line:
     text = message_of(entry.head)
     return _Line(node, entry.place, text, _VALUE.findall(text))
 

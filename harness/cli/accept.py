@@ -21,7 +21,15 @@ from harness.reports.screen import wrapped
 from harness.reports.words import path_words, shorten
 from harness.store.accepted import accepted_for, add_entries
 from harness.store.shown_findings import Shown, shown_findings
-from harness.suite_results.accepted import ANY, FILE, Entry, entries_for, is_specific, with_rate
+from harness.suite_results.accepted import (
+    ANY,
+    FILE,
+    Accepted,
+    AcceptedEntry,
+    entries_for,
+    is_specific,
+    with_rate,
+)
 
 
 @click.command("accept")
@@ -58,26 +66,32 @@ def accept_command(
     """
     accepted = accepted_for()
     shown = _find(finding.strip("[]").lower(), out)
-    system, defect = shown.system, shown.finding
-    earlier = (entry.reason for entry in accepted.entries if entry.id == defect.id)
+    _accept(shown, accepted, reason, faults, as_json=as_json)
+
+
+def _accept(
+    shown: Shown, accepted: Accepted, reason: str, faults: tuple[str, ...], *, as_json: bool
+) -> None:
+    finding = shown.finding
+    earlier = (entry.reason for entry in accepted.entries if entry.id == finding.id)
     if not (reason := reason.strip() or next(earlier, "")):
-        raise UsageError(f'Say why {defect.id} is accepted. Pass --reason "TEXT".')
+        raise UsageError(f'Say why {finding.id} is accepted. Pass --reason "TEXT".')
     runs = shown.runs
-    if not (defect.is_doubt or any(run.sightings for run in runs)):
-        raise UsageError(f"An older version has stored {defect.id}. Make a new run.")
-    if faults and defect.is_doubt:
+    if not (finding.is_doubt or any(run.sightings for run in runs)):
+        raise UsageError(f"An older version has stored {finding.id}. Make a new run.")
+    if faults and finding.is_doubt:
         raise UsageError("A doubt is accepted in all runs of its system. Remove --faults.")
     faults = _checked(faults, shown)
     missing = [run for run in runs if faults or not accepted.judge(run).accepted]
-    made = entries_for(system, defect, missing, reason, faults)
+    made = entries_for(shown.system, finding, missing, reason, faults)
     rated = (with_rate(entry, shown.found, shown.tried) for entry in made)
     if new := [entry for entry in rated if entry not in accepted.entries]:
         add_entries(new)
         _show(new)
     else:
-        say(f"{FILE} has accepted {defect.id} already. To change its reason, edit the file.")
+        say(f"{FILE} has accepted {finding.id} already. To change its reason, edit the file.")
     if as_json:
-        say_json(exit_code=0, id=defect.id, file=FILE, added=len(new))
+        say_json(exit_code=0, id=finding.id, file=FILE, added=len(new))
 
 
 def _find(name: str, out: Path) -> Shown:
@@ -113,7 +127,7 @@ def _checked(faults: tuple[str, ...], shown: Shown) -> tuple[str, ...]:
     return names
 
 
-def _show(entries: list[Entry]) -> None:
+def _show(entries: list[AcceptedEntry]) -> None:
     say(f"Added to {FILE}:")
     for entry in entries:
         say("", *(f"  {line}" for line in entry.text().splitlines()))

@@ -14,7 +14,7 @@ from harness.cli.options import read_only_out_option
 from harness.core.errors import EnvironmentFailure, HarnessError
 from harness.reports.model import build
 from harness.reports.pages import html, index
-from harness.runs.triage.steps import triage
+from harness.runs.triage.steps import with_findings
 from harness.series.suite_outputs import index_of
 from harness.store import is_run_folder, load_run
 from harness.store.sharing import is_shared
@@ -79,7 +79,7 @@ def make_app(out: Path, *, local: bool) -> Starlette:
         if (stored := folder / "report.html").is_file():
             return HTMLResponse(stored.read_text("utf-8"), headers=HEADERS)
         try:
-            text = html.render(build(triage(load_run(folder))))
+            text = html.render(build(with_findings(load_run(folder))))
         except HarnessError as error:
             raise HTTPException(500, str(error)) from error
         return HTMLResponse(text, headers=HEADERS)

@@ -1,11 +1,11 @@
 """Every kind of violation that a check can find, in one table.
 
-A :class:`Finding` is a kind of violation. An :class:`~harness.core.verdict.Anomaly` is one
-violation in one history, and its ``kind`` is the ``id`` of a finding.
+An :class:`~harness.core.verdict.Anomaly` is one violation in one history, and its ``kind`` is the
+``id`` of a :class:`ViolationKind`.
 
-The id of a finding never changes, because suites use it to recognise a failure of an earlier suite.
-The other texts of a finding may change. A checker from a plug-in lists its own findings in an
-attribute ``findings``.
+The id of a kind never changes, because suites use it to recognise a failure of an earlier suite.
+Its other texts may change. A checker from a plug-in lists its own kinds in an attribute
+``findings``.
 
 Its ``description`` tells readers of the report what the system must do.
 """
@@ -18,7 +18,7 @@ from enum import IntEnum, StrEnum
 
 
 class Severity(IntEnum):
-    """How bad a finding is for the users' data. The lowest number is the most severe."""
+    """How bad a violation is for the users' data. The lowest number is the most severe."""
 
     LOST = 0
     """Acknowledged data is gone."""
@@ -73,15 +73,15 @@ CONTRADICTORY = "gave contradictory answers"
 
 
 @dataclass(frozen=True, slots=True)
-class Finding:
+class ViolationKind:
     """A kind of violation.
 
     Attributes:
         id: the name that is stored in results. It never changes.
-        severity: how bad the violation is. The headline of a run is about its most severe finding.
+        severity: how bad the violation is. The headline of a run is about the most severe one.
         headline: what the system did, as part of a run's headline. An example is ``lost data`` in
             ``redis lost data: …``.
-        explanation: one sentence for a reader who does not know the name of the finding.
+        explanation: one sentence for a reader who does not know the name of the kind.
         title: the name for reports, if it differs from the id.
         family: kinds with the same family count as one failure when a run is repeated. By default,
             a kind is alone in its family.
@@ -98,43 +98,46 @@ class Finding:
         return self.title or self.id
 
 
-FINDINGS: dict[str, Finding] = {}
-"""Every known finding by its id."""
+Finding = ViolationKind
+"""The name under which the templates of checkers and workloads import it."""
+
+KINDS: dict[str, ViolationKind] = {}
+"""Every known kind by its id."""
 
 
-def register(findings: Iterable[Finding]) -> None:
-    """Adds findings to the table.
+def register(kinds: Iterable[ViolationKind]) -> None:
+    """Adds kinds to the table.
 
     Raises:
-        ValueError: another finding has this id.
+        ValueError: another kind has this id.
     """
-    for it in findings:
-        if FINDINGS.setdefault(it.id, it) != it:
+    for it in kinds:
+        if KINDS.setdefault(it.id, it) != it:
             raise ValueError(f"Two different findings have the id {it.id!r}. Rename one of them.")
 
 
-def finding(id: str) -> Finding:
-    """The finding with this id.
+def kind_of(id: str) -> ViolationKind:
+    """The kind with this id.
 
-    An old result may have an id that no installed check knows. Then the finding has only the id.
+    An old result may have an id that no installed check knows. Then the kind has only the id.
     """
-    return FINDINGS.get(id) or Finding(id)
+    return KINDS.get(id) or ViolationKind(id)
 
 
 def family_of(kind: str) -> str:
     """The family of a kind of violation."""
-    return finding(kind).family or kind
+    return kind_of(kind).family or kind
 
 
 def _group(
     severity: Severity, family: str, headline: str, *rows: tuple[str, ...]
 ) -> tuple[str, ...]:
-    """Registers findings that have the same severity, family and headline. Returns their ids.
+    """Registers kinds that have the same severity, family and headline. Returns their ids.
 
     Each row has the id and the explanation, and may have a title.
     """
     for id, explanation, *title in rows:
-        register([Finding(id, severity, headline, explanation, "".join(title), family)])
+        register([ViolationKind(id, severity, headline, explanation, "".join(title), family)])
     return tuple(id for id, *_ in rows)
 
 
@@ -183,7 +186,7 @@ DIRTY_READ, VANISHED_ELEMENT = _group(
 )
 VIOLATES_EVERY_LEVEL = frozenset(
     it.id
-    for it in FINDINGS.values()
+    for it in KINDS.values()
     if it.severity is Severity.LOST or it.id in (DIRTY_READ, VANISHED_ELEMENT)
 )
 """The ids of findings that no consistency level allows, if the final reads prove them."""
@@ -637,6 +640,6 @@ for _family, _cycles in _CYCLES.items():
         ),
     )
 INVENTED = frozenset({READ_UNWRITTEN, READ_FAILED_WRITE, DUPLICATE})
-"""The ids of findings about data that no operation wrote. No consistency level allows them."""
-BUILT_IN = frozenset(FINDINGS)
-"""The ids of the findings that do not come from a plug-in."""
+"""The ids of kinds about data that no operation wrote. No consistency level allows them."""
+BUILT_IN = frozenset(KINDS)
+"""The ids of the kinds that do not come from a plug-in."""

@@ -14,10 +14,10 @@ from harness.core.operations import History
 from harness.core.plan import Plan
 from harness.core.protocols import Limits
 from harness.core.results.causes import Account, Cause
-from harness.core.results.crash_findings import CrashFinding
-from harness.core.results.defects import Absent, Defect
+from harness.core.results.crash_findings import StoredCrash
 from harness.core.results.explanation import Explanation
 from harness.core.results.extras import NOT_SHOWN, Extras
+from harness.core.results.findings import Absent, Finding
 from harness.core.results.outcome import ACCEPTED, FAILED_TO_RUN, RunOutcome, decide
 from harness.core.results.settings import Settings
 from harness.core.results.setup import Repeats, Setup
@@ -117,7 +117,7 @@ class Ending:
     remarks: tuple[str, ...] = ()
     cause: Cause | None = None
     nodes: tuple[str, ...] = ()
-    defects: tuple[Defect, ...] = ()
+    findings: tuple[Finding, ...] = ()
     absent: tuple[Absent, ...] = ()
     otherwise: ExitCode | None = None
     otherwise_sentence: str = ""
@@ -136,40 +136,40 @@ class Ending:
         return RunOutcome.of(self.exit_code)
 
     @property
-    def own(self) -> Defect | None:
+    def own(self) -> Finding | None:
         """The finding of the violation in the headline."""
-        here = (one for one in self.defects if not one.folder)
+        here = (one for one in self.findings if not one.folder)
         if self.focus:
             return next((one for one in here if one.id == self.focus), None)
         return next((one for one in here if not one.is_beside), None)
 
     @property
-    def beside(self) -> tuple[Defect, ...]:
+    def beside(self) -> tuple[Finding, ...]:
         """The further findings that have their evidence in this run, and a page of their own."""
-        here = (one for one in self.defects if one.is_beside and not one.folder)
+        here = (one for one in self.findings if one.is_beside and not one.folder)
         return tuple(one for one in here if one.violation and (one.sentence or one.account))
 
     @property
     def own_remarks(self) -> tuple[str, ...]:
         """The remarks about the violation in the headline, and those about the whole run."""
         own = self.own.account.remarks if self.own and self.own.account else ()
-        taken = {words for one in self.defects if one.account for words in one.account.remarks}
+        taken = {words for one in self.findings if one.account for words in one.account.remarks}
         remarks = *own, *(words for words in self.remarks if words not in taken)
         has_failed = any(self.otherwise is one.exit_code for one in FAILED_TO_RUN)
         if has_failed and not self.is_accepted:  # An accepted run shows this as its obstacle.
             return *remarks, f"The run did not finish: {self.otherwise_sentence}"
         return remarks
 
-    def led_by(self, defect: Defect) -> Ending:
+    def led_by(self, finding: Finding) -> Ending:
         """The ending with the headline and the cause of another one of its findings."""
-        short = Cause(defect.cause_id, evidence=(defect.cause,) if defect.cause else ())
-        account = defect.account or Account(short)  # Earlier versions did not store it.
-        sentence = account.sentence or defect.sentence
+        short = Cause(finding.cause_id, evidence=(finding.cause,) if finding.cause else ())
+        account = finding.account or Account(short)  # Earlier versions did not store it.
+        sentence = account.sentence or finding.sentence
         return replace(self, sentence=sentence, cause=account.cause, needed=(), plain_restarts=())
 
-    def about(self, defect: Defect) -> Ending:
+    def about(self, finding: Finding) -> Ending:
         """The ending as the page of a finding in :attr:`beside` shows it."""
-        return replace(self.led_by(defect), focus=defect.id)
+        return replace(self.led_by(finding), focus=finding.id)
 
     @property
     def open_doubts(self) -> tuple[Doubt, ...]:
@@ -179,7 +179,7 @@ class Ending:
     @property
     def is_accepted(self) -> bool:
         """Whether the user has accepted all that has decided the outcome."""
-        deciding = self.doubts if self.outcome is RunOutcome.UNDECIDED else self.defects
+        deciding = self.doubts if self.outcome is RunOutcome.UNDECIDED else self.findings
         return bool(deciding) and all(one.accepted for one in deciding)
 
     @property
@@ -301,18 +301,18 @@ class RunRecord:
     merged: tuple[Path, ...] = field(default=(), kw_only=True, repr=False)
     repeats: Repeats = field(default_factory=Repeats, kw_only=True)
     repeats_beside: Mapping[str, Repeats] = field(default_factory=dict, kw_only=True, repr=False)
-    crash: CrashFinding | None = field(default=None, kw_only=True, repr=False)
+    crash: StoredCrash | None = field(default=None, kw_only=True, repr=False)
     unused_disks: bool = field(default=False, kw_only=True, compare=False, repr=False)
     addresses: Mapping[str, str] = field(default_factory=dict, kw_only=True, repr=False)
     read_logs: LogReader | None = field(default=None, kw_only=True, compare=False, repr=False)
     read_copies: CopiesReader | None = field(default=None, kw_only=True, compare=False, repr=False)
 
-    def about(self, defect: Defect) -> RunRecord:
+    def about(self, finding: Finding) -> RunRecord:
         """The run as an example of one of its findings. Never store the result's ending."""
-        if defect not in self.ending.beside:
+        if finding not in self.ending.beside:
             return self
-        repeats = self.repeats_beside.get(defect.id, Repeats(finding=defect.id))
-        ending = self.ending.about(defect)
+        repeats = self.repeats_beside.get(finding.id, Repeats(finding=finding.id))
+        ending = self.ending.about(finding)
         return replace(self, ending=ending, repeats=repeats, explanation=None, noticed=None)
 
     def about_check(self, check: str) -> RunRecord:

@@ -28,7 +28,7 @@ from harness.core.capabilities.threads import ThreadControl
 from harness.core.cluster import Cluster, Place, Provision, ServerSpec
 from harness.core.cluster.services import Service
 from harness.core.faults import FaultRecord, FaultSpec
-from harness.core.findings import Finding
+from harness.core.findings import ViolationKind
 from harness.core.nemeses.names import FaultName
 from harness.core.nemeses.values import FaultValue
 from harness.core.operations import Call, Completion, Function, Operation
@@ -287,7 +287,7 @@ class CheckerTraits(_Traits):
 
     description = ""
     """What the check expects of the system, for reports."""
-    findings: Iterable[Finding] = ()
+    findings: Iterable[ViolationKind] = ()
     """The kinds of violations that it reports."""
 
 

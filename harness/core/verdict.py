@@ -7,7 +7,7 @@ from dataclasses import dataclass, field, fields
 from enum import Enum, StrEnum
 from functools import total_ordering
 
-from harness.core.findings import finding
+from harness.core.findings import kind_of
 from harness.core.history.sequences import SequenceView
 from harness.core.transactions import Dependency, ShownTransaction
 from harness.core.values import Value
@@ -94,7 +94,7 @@ class Anomaly:
     """One violation.
 
     Attributes:
-        kind: the id of a finding (:mod:`harness.core.findings`), such as ``stale read``.
+        kind: the id of a kind of violation (:mod:`harness.core.findings`), such as ``stale read``.
         sentence: explains it to a reader who does not know the run.
         operations: event indices of the operations that prove it, in order of their calls.
         culprit: the event index of the operation that cannot be linearized.
@@ -300,8 +300,8 @@ REPEATED = "repeated"
 
 
 def gravity(kind: str) -> int:
-    """The severity of a finding (:mod:`harness.core.findings`); 0 is the most severe."""
-    return finding(kind).severity
+    """The severity of a kind of violation. 0 is the most severe."""
+    return kind_of(kind).severity
 
 
 def gravest(results: Iterable[CheckResult]) -> tuple[CheckResult, Anomaly] | None:

@@ -23,7 +23,7 @@ from harness.reports import steps
 from harness.reports.words import clean, path_words
 from harness.runs.judge.descriptions import described
 from harness.runs.setup.tested_code import digest_now
-from harness.runs.triage.steps import triage
+from harness.runs.triage.steps import with_findings
 from harness.store import load_run
 from harness.store.setup import save
 from harness.suite_results.campaign import RunSummary, Suite
@@ -115,4 +115,4 @@ def _store(record: RunRecord, repeats: Repeats) -> None:
         with suppress(OSError):  # The folder may be read-only.
             save(record.folder, repeats)
             record = replace(record, repeats=repeats, results=described(record.results))
-            reports.write_if_possible(triage(record))
+            reports.write_if_possible(with_findings(record))

@@ -20,7 +20,7 @@ from harness.engine.clients.scripts import Divergence, divergence, script_of
 from harness.reports.words import instant, kind_words, outcome
 from harness.runs.execute import going_on, run_once
 from harness.runs.plan.prepare import plan_of, prepare_again
-from harness.runs.triage.steps import STORED, triage
+from harness.runs.triage.steps import triage
 from harness.runs.versions import changed
 from harness.store import digest
 from harness.store.accepted import accepted_for
@@ -48,7 +48,7 @@ class Replay(ABC):
 
     def __init__(self, then: RunRecord, plan: Plan) -> None:
         self._accepted = accepted_for(plan.spec.config)
-        self.then = triage(then, self._accepted, STORED)
+        self.then = triage(then, self._accepted)
         wanted = self.wanted = wanted_of(self.then) if worst_violation(self.then) else None
         # A lesser violation must not end the replay.
         if not self.is_exact and wanted and not wanted.is_first(self.then):

@@ -19,13 +19,13 @@ from typing import NamedTuple
 
 from harness.core.errors import UsageError
 from harness.core.plan import VM
-from harness.core.results.defects import Sighting, leading_violation
+from harness.core.results.findings import Sighting, leading_violation
 from harness.core.results.likeness import Likeness, is_milder, likeness
 from harness.core.run import RunRecord
 from harness.core.verdict import IDLE, UNJUDGED, Anomaly, ExitCode, Verdict, gravity
 from harness.debug.course import Course
 from harness.runs.triage.sightings import symptom_of
-from harness.runs.triage.steps import triage
+from harness.runs.triage.steps import with_findings
 
 
 class Shown(Enum):
@@ -91,7 +91,7 @@ class Wanted:
         own = record.ending.own
         if not own or self._likeness(Sighting(own.symptom)) < Likeness.SAME_FAMILY:
             return replace(self, course=course)
-        accepted = {one.cause_id for one in record.ending.defects if one.accepted}
+        accepted = {one.cause_id for one in record.ending.findings if one.accepted}
         return replace(
             self,
             ids=frozenset({own.id, *own.other_ids}),
@@ -133,21 +133,21 @@ class Wanted:
             return self._has_id(record)
         if not self.accepted_causes:
             return True
-        causes = {one.cause_id for one in triage(record).ending.defects}
+        causes = {one.cause_id for one in with_findings(record).ending.findings}
         return self.cause in causes or not causes <= self.accepted_causes
 
     def _has_id(self, record: RunRecord) -> bool:
         """The ids of guesses are too coarse, unless an accepted finding is to be told from it."""
         ending = record.ending
         is_search = record.plan is not None and record.plan.searches_crashes
-        ids = (name for one in ending.defects for name in (one.id, *one.other_ids))
+        ids = (name for one in ending.findings for name in (one.id, *one.other_ids))
         return (is_search or ending.is_accepted) and not self.ids.isdisjoint(ids)
 
     def _is_told_apart(self, record: RunRecord) -> bool:
         """A search tests the causes of its findings, and continues after each."""
-        defects = record.ending.defects
+        findings = record.ending.findings
         is_search = record.plan is not None and record.plan.searches_crashes
-        are_tested = bool(defects) and all(one.is_tested for one in defects)
+        are_tested = bool(findings) and all(one.is_tested for one in findings)
         return is_search and self.is_tested and are_tested
 
     def shown_as(self, kind: str) -> Shown:
@@ -279,7 +279,7 @@ def worst_violation(record: RunRecord, check: str | None = None) -> Wanted | Non
     """
     how = record.ending
     shown = leading_violation(how.own, record.results)
-    has_choice = len(how.defects) > 1 or bool(how.own and how.own.sentence)
+    has_choice = len(how.findings) > 1 or bool(how.own and how.own.sentence)
     if shown and has_choice and check in (None, shown[0].checker):
         return Wanted.like(shown[0].checker, shown[1])
     found = [pair for pair in violations(record) if check in (None, pair[0].checker)]

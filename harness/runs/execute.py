@@ -50,6 +50,7 @@ from harness.reports.terminal.console import Console
 from harness.reports.words import folder_command
 from harness.runs.copies.counting import MarksRefused
 from harness.runs.deadline import Deadline
+from harness.runs.follow_ups import add_absent, add_needed_faults, play_scripts
 from harness.runs.homes import remove, remove_damaged_files, tidy_homes
 from harness.runs.judge.descriptions import described
 from harness.runs.judge.full_disk import keep_sound, with_full_disk
@@ -65,7 +66,7 @@ from harness.runs.plan.all_faults import loses_unsynced
 from harness.runs.plan.prepare import SystemRun, without_marks
 from harness.runs.setup.recorder import SetupRecorder
 from harness.runs.triage.known_failures import known_failures
-from harness.runs.triage.steps import SCRIPTS, SERIES, SINGLE, triage
+from harness.runs.triage.steps import store_findings, triage
 from harness.store.digest import digest
 from harness.store.full_disk import reporting_full_disk
 from harness.store.layout import HISTORY
@@ -91,7 +92,8 @@ def run_once(
 ) -> RunRecord:
     """Makes a run, shows it on the console, and writes its report.
 
-    The verdict is stored and printed first. ``find_needed`` and ``original`` are for the triage.
+    The verdict is stored and printed first. ``find_needed`` adds the faults that a violation needs.
+    ``original`` is the run that this one replays.
     ``doubt`` can give a reason why a run without a violation is inconclusive.
     ``is_only`` means that no other run follows, so the link to the latest run stays true.
     If the user has ``accepted`` findings of the system, the verdict waits for the cause.
@@ -107,16 +109,11 @@ def run_once(
         if not is_due:
             console.verdict(record)
         try:
-            policy = SINGLE if is_only else SERIES
-            record = triage(
-                record,
-                accepted,
-                policy,
-                run=run,
-                stop=stop,
-                find_needed=find_needed,
-                original=original,
-            )
+            record = triage(play_scripts(record, run, stop), accepted, original)
+            record = add_needed_faults(record, find_needed)
+            if is_only:
+                record = add_absent(record, accepted)
+            store_findings(record)
             if is_due:
                 is_due = False
                 console.verdict(record)
@@ -196,7 +193,7 @@ def run_blocking(run: PreparedRun, out: Path, *, plays_scripts: bool = True) -> 
 
     def make(stop: threading.Event | None = None) -> RunRecord:
         record = run_quietly(run, out, stop=stop)
-        return triage(record, NOTHING, SCRIPTS, run=run, stop=stop) if plays_scripts else record
+        return play_scripts(record, run, stop) if plays_scripts else record
 
     if not running_loop():
         return make()
@@ -271,7 +268,7 @@ def _search(
     def judge(further: RunFolder, recorded: Recording) -> RunRecord:
         application = WorkloadTraits.of(run.workload).application
         record = _judge(run.checkers, further, recorded, lambda _: None, application, Limits())
-        record = triage(setup.at(further.path).added_to(record), NOTHING, SERIES)
+        record = store_findings(triage(setup.at(further.path).added_to(record)))
         reports.write_if_possible(record)
         return record
 

@@ -15,7 +15,7 @@ from typing import Any
 
 from harness.agent.disk.disks import PART, RECORDING_S
 from harness.core.capabilities.crash_states import CrashState, FileOperation, SavedLog
-from harness.core.capabilities.marks import DiskMarks, Sighting
+from harness.core.capabilities.marks import DiskMarks, MarkPeriod
 from harness.core.capabilities.power import LostFiles
 from harness.core.cluster import DiskCounts, DiskTrouble
 from harness.core.cluster.disks import Aim
@@ -162,7 +162,7 @@ class Disks:
 
     async def seen_marks(self, node: str) -> DiskMarks:
         seen = await self._ask(node, "seen_marks")
-        return DiskMarks(tuple(map(Sighting._make, seen["sightings"])), seen["until_ns"])
+        return DiskMarks(tuple(map(MarkPeriod._make, seen["sightings"])), seen["until_ns"])
 
     async def suspects(self, node: str) -> dict[str, str]:
         """See :meth:`harness.agent.disk.node_disk.NodeDisk.suspects`."""

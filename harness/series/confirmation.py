@@ -38,7 +38,7 @@ from harness.reports.words import budget_words, counted
 from harness.runs.permission import confirm_run
 from harness.runs.plan.prepare import plan_of, prepare_again
 from harness.runs.setup.tested_code import digest_now
-from harness.runs.triage.steps import SERIES, triage
+from harness.runs.triage.steps import store_findings, triage, with_findings
 from harness.series.crowding import Crowding
 from harness.series.driver import Budget
 from harness.series.trials import at_a_time, run_once_only, run_trials
@@ -241,7 +241,7 @@ def confirm(
     Raises:
         HarnessError: the run has no violation, or its system does not start.
     """
-    original = triage(original)
+    original = with_findings(original)
     wanted = _wanted(original)
     plan, notes, has_changed = todays_plan(_plan(original, yes=yes))
     confirm_run(prepare_again(plan))
@@ -265,7 +265,7 @@ def confirm(
     with scratch_in(out) as scratch:
         runs.run(scratch, accepted, jobs)
         if (example := runs.example or runs.other) and example.plan:
-            failed = triage(copy_run(example.folder, example.plan, out), accepted, SERIES)
+            failed = store_findings(triage(copy_run(example.folder, example.plan, out), accepted))
             reports.write_if_possible(failed)
     if not runs.is_interrupted:
         add_replays(original, runs.measured)

@@ -28,8 +28,8 @@ from harness.core.plan import RunSpec
 from harness.core.points import CRASH_POINT, visits_of
 from harness.core.protocols import HasLimits, HasTrace
 from harness.core.results.causes import Cause
-from harness.core.results.defects import Defect, leading_violation
 from harness.core.results.extras import FULL_DISK
+from harness.core.results.findings import Finding, leading_violation
 from harness.core.results.outcome import RunOutcome
 from harness.core.run import RunRecord
 from harness.core.server_assertions import satisfied
@@ -48,7 +48,7 @@ from harness.runs.judge.adequacy import MIN_WRITES
 from harness.runs.judge.load_gaps import kinds_of_call, low_rate
 from harness.runs.plan.prepare import prepare
 from harness.runs.plan.workload import workload_kind
-from harness.runs.triage.steps import SERIES, triage
+from harness.runs.triage.steps import store_findings, triage
 from harness.runs.versions import versions
 from harness.series.starts import Start, ignores_time_limit
 from harness.store import is_run_folder, load_run
@@ -102,7 +102,7 @@ def summary_of(record: RunRecord, spec: RunSpec, wall_s: float) -> RunSummary:
         interrupted=record.interrupted,
         kind=_kind(record),
         symptom=worst[1].kind if worst else "",
-        findings=how.defects,
+        findings=how.findings,
         doubt=next(iter(how.open_doubts), None),
         otherwise=how.otherwise if has_only_signs else None,
         overloaded=was_overloaded(record.results),
@@ -179,17 +179,17 @@ def _figures(record: RunRecord) -> RunFigures:
     return public(figures, redactor_for(record.plan.spec, record.secrets))
 
 
-def in_suite(record: RunRecord, defect: Defect) -> Defect:
+def in_suite(record: RunRecord, finding: Finding) -> Finding:
     """A finding of a run with its headline and its evidence, because the run may not be kept."""
-    if defect.folder and is_run_folder(record.folder / defect.folder):
-        record = load_run(record.folder / defect.folder)
-    sentence = defect.sentence or " ".join((record.ending.sentence, *record.not_shown))
-    if not (record.plan and (shown := leading_violation(defect, record.results))):
-        return replace(defect, sentence=sentence)
-    tell = partial(evidence_of, record, shown[1], defect.harm)
+    if finding.folder and is_run_folder(record.folder / finding.folder):
+        record = load_run(record.folder / finding.folder)
+    sentence = finding.sentence or " ".join((record.ending.sentence, *record.not_shown))
+    if not (record.plan and (shown := leading_violation(finding, record.results))):
+        return replace(finding, sentence=sentence)
+    tell = partial(evidence_of, record, shown[1], finding.harm)
     lines = record.extras.attempt("evidence", tell, Evidence())
     evidence = public(tuple(filter(None, lines)), redactor_for(record.plan.spec, record.secrets))
-    return replace(defect, sentence=sentence, evidence=evidence)
+    return replace(finding, sentence=sentence, evidence=evidence)
 
 
 @dataclass(frozen=True, slots=True)
@@ -250,12 +250,12 @@ class Job:
             return without_run(spec, raised)
         wall_s = clock() - began
         is_due = self.accepted.concerns(run.plan.spec) or record.ending.doubts
-        if is_due and not record.ending.defects:
-            record = triage(record, self.accepted, SERIES)
+        if is_due and not record.ending.findings:
+            record = store_findings(triage(record, self.accepted))
         tried, how = summary_of(record, spec, wall_s), record.ending
         if run.simulated and isinstance(run.target, HasLimits):
             tried = replace(tried, limits=run.target.limits)
-        if any(one.accepted for one in (*how.defects, *how.doubts)):  # type: ignore[attr-defined]
+        if any(one.accepted for one in (*how.findings, *how.doubts)):  # type: ignore[attr-defined]
             tried = replace(tried, judged=how)
         if deadline.has_cut() and not run.simulated:
             tried = replace(tried, interrupted=tried.interrupted and not deadline.is_over())
@@ -392,8 +392,8 @@ class SuiteJob(Job):
                 tried = replace(tried, packed=pack(record.folder))
             return replace(tried, sentence=tried.sentence + "".join(levels))
         shape = "" if tried.is_accepted else self._needed_faults(record, tried)
-        if not (record.ending.defects or record.ending.doubts):
-            record = triage(record, NOTHING, SERIES)
+        if not (record.ending.findings or record.ending.doubts):
+            record = store_findings(triage(record))
         record.missing.pop(FULL_DISK, None)  # The suite reports a full disk once.
         return replace(
             tried,
@@ -401,7 +401,7 @@ class SuiteJob(Job):
             cause=(record.ending.cause or Cause()).id,
             shape=shape,
             packed=pack(record.folder),
-            findings=tuple(in_suite(record, one) for one in record.ending.defects),
+            findings=tuple(in_suite(record, one) for one in record.ending.findings),
         )
 
     def _needed_faults(self, record: RunRecord, tried: RunSummary) -> str:

@@ -195,8 +195,8 @@ def _note_pulled_images(results: Results, number: int, specs: list[RunSpec]) -> 
 
 def _with_absent(found: Suite, accepted: Accepted) -> Suite:
     """While a suite has other violations, these may have hidden an accepted finding."""
-    if any(failure.defect for failure in found.failures):
+    if any(failure.finding for failure in found.failures):
         return found
     tested = [made.spec for made in found.combinations for _ in range(made.conclusive)]
-    absent = accepted.absent((one.defect for one in found.accepted), tested) if tested else []
+    absent = accepted.absent((one.finding for one in found.accepted), tested) if tested else []
     return replace(found, absent=tuple(absent))

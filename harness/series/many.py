@@ -17,8 +17,8 @@ from tempfile import TemporaryDirectory, gettempdir
 from harness import reports
 from harness.core.errors import DiskFull
 from harness.core.plan import VM, RunSpec
-from harness.core.results.defects import Absent, Defect
 from harness.core.results.extras import FULL_DISK
+from harness.core.results.findings import Absent, Finding
 from harness.core.run import RunRecord
 from harness.core.util.processors import cores
 from harness.core.verdict import ExitCode, worst_exit
@@ -28,7 +28,7 @@ from harness.runs.execute import completed, going_on, run_once, run_quietly
 from harness.runs.judge.descriptions import described
 from harness.runs.judge.verdict import of_seeds, that_count_in_a_search
 from harness.runs.plan.prepare import prepare
-from harness.runs.triage.steps import SERIES, triage
+from harness.runs.triage.steps import store_findings, triage
 from harness.series.driver import run_series
 from harness.series.executors.side_by_side import on_real_nodes
 from harness.series.executors.worker_pool import on_all_cores
@@ -117,7 +117,7 @@ class Many:
             run = going_on(prepare(failed.spec), self.accepted)
             try:
                 if self.kept:
-                    record = triage(run_quietly(run, out), self.accepted, SERIES)
+                    record = store_findings(triage(run_quietly(run, out), self.accepted))
                     reports.write_if_possible(record)
                 else:
                     record = run_once(run, out, find_needed, accepted=self.accepted)
@@ -144,7 +144,7 @@ class Many:
         return [run for run in self.runs if run.exit_code in FAILED]
 
     @property
-    def shown(self) -> list[Defect]:
+    def shown(self) -> list[Finding]:
         """The accepted findings that have shown, each once."""
         return [*{one.id: one for run in self.runs for one in run.accepted}.values()]
 

@@ -11,7 +11,7 @@ from statistics import median
 
 from harness.core import optional
 from harness.core.plan import Plan
-from harness.core.results.defects import Defect
+from harness.core.results.findings import Finding
 from harness.core.run import RunRecord
 from harness.core.verdict import ExitCode
 from harness.debug.course import WRITTEN, Course
@@ -56,11 +56,11 @@ class Order:
 
     original: RunRecord
     wanted: Wanted
-    finding: Defect | None = None
+    finding: Finding | None = None
     began: datetime | None = None
 
     @property
-    def known(self) -> Defect | None:
+    def known(self) -> Finding | None:
         """The finding as the user knows it."""
         return self.finding or self.original.ending.own
 
@@ -282,7 +282,7 @@ class Reducer:
     def _count(self, trial: WalkTrial, shown: Shown, record: RunRecord | None) -> None:
         found = None
         if record and self._is_example(record):
-            causes = {"", *(defect.cause_id for defect in record.ending.defects)}
+            causes = {"", *(finding.cause_id for finding in record.ending.findings)}
             trial.is_other = self._cause not in causes
             if not trial.is_other:
                 found = failure_of(self.wanted, trial.plan, record)

@@ -10,7 +10,7 @@ from pathlib import Path
 from harness.checker.causes.likely import known_facts, shared_guess
 from harness.core.findings import Family, family_of
 from harness.core.plan import VM, Plan
-from harness.core.results.defects import Defect, Harm
+from harness.core.results.findings import Finding, Harm
 from harness.core.results.reduction import Reduction, SmallStep
 from harness.core.results.setup import Repeats
 from harness.core.run import RunRecord
@@ -32,7 +32,7 @@ from harness.privacy.public import public, redactor_for
 from harness.reports.model import build
 from harness.reports.told_steps import proof_events, told_steps
 from harness.reports.words import joined, path_words
-from harness.runs.triage.steps import SERIES, triage
+from harness.runs.triage.steps import store_findings, triage
 from harness.series.driver import Budget
 from harness.series.reducer import OVERTIME, Effort, Order, Reducer
 from harness.series.trials import run_trials
@@ -173,19 +173,19 @@ def _with_story(
 
 def _with_finding(record: RunRecord, order: Order, accepted: Accepted) -> RunRecord:
     """Guesses vary between runs, so the reduced run keeps the id that the user already knows."""
-    record = replace(record, ending=replace(record.ending, cause=None, defects=()))
-    record = triage(record, accepted, SERIES)
+    record = replace(record, ending=replace(record.ending, cause=None, findings=()))
+    record = store_findings(triage(record, accepted))
     own, known = record.ending.own, order.known
     if own and known and not own.is_tested and _are_alike(known, own):
         other_ids = tuple(sorted({own.id, *own.other_ids} - {known.id}))
         same = replace(own, id=known.id, other_ids=other_ids)
-        others = (one for one in record.ending.defects if one.id not in (own.id, known.id))
-        record = replace(record, ending=replace(record.ending, defects=(same, *others)))
+        others = (one for one in record.ending.findings if one.id not in (own.id, known.id))
+        record = replace(record, ending=replace(record.ending, findings=(same, *others)))
         save_judgement(record.folder, record.ending, record.results, record.digest)
     return record
 
 
-def _are_alike(known: Defect, own: Defect) -> bool:
+def _are_alike(known: Finding, own: Finding) -> bool:
     return Wanted("", known.symptom).shown_as(own.symptom) is Shown.SAME
 
 

@@ -16,7 +16,7 @@ from harness.suite_results.subject import Subject
 
 def check_still_accepted(suite: Suite, accepted: Accepted) -> None:
     """The stored runs count as they were judged, so a deleted entry could not fail them."""
-    for name in {one.defect.id for one in suite.accepted} - {one.id for one in accepted.entries}:
+    for name in {one.finding.id for one in suite.accepted} - {one.id for one in accepted.entries}:
         raise UsageError(f"The finding {name} is no longer accepted. Remove --resume.")
 
 

@@ -11,7 +11,7 @@ from pathlib import Path
 
 from harness.core.errors import HarnessError
 from harness.core.plan import VM, RunSpec
-from harness.core.results.defects import Defect, leading_violation
+from harness.core.results.findings import Finding, leading_violation
 from harness.core.results.reduction import Reduction
 from harness.core.run import RunRecord
 from harness.core.units import SECOND
@@ -31,7 +31,7 @@ from harness.store.load import load_faults, load_run
 from harness.store.reductions import SmallRun
 from harness.store.results import Results
 from harness.suite_results.accepted import Accepted
-from harness.suite_results.campaign import Failure
+from harness.suite_results.campaign import SuiteFailure
 
 LIMIT_S = 55.0
 """The usual time for the trials of one finding."""
@@ -58,10 +58,10 @@ class SmallRuns:
         """Afterwards, the link ``latest`` names the reduced run that the summary shows first."""
         suite = self.results.suite(self.suite)
         began = datetime.fromisoformat(suite.began)
-        unreduced = defaultdict[RunSpec, list[tuple[Failure, RunRecord]]](list)
+        unreduced = defaultdict[RunSpec, list[tuple[SuiteFailure, RunRecord]]](list)
         for failure in suite.failures:
             is_done = failure.has_rate or (failure.reduction and not failure.reduction.obstacle)
-            if is_done or not failure.defect:
+            if is_done or not failure.finding:
                 continue
             if run := self._run_of(failure):
                 small = self._reduce(failure, *run, began)
@@ -77,20 +77,20 @@ class SmallRuns:
         if folder := next((one.folder for one in reductions if one and one.folder), ""):
             point_to_latest(self.out, self.out / folder)
 
-    def _run_of(self, failure: Failure) -> tuple[RunRecord, Defect] | None:
+    def _run_of(self, failure: SuiteFailure) -> tuple[RunRecord, Finding] | None:
         """A kept run with the finding. Steps explain most, and a search has reduced its own."""
-        if not failure.defect or failure.defect.is_tested:
+        if not failure.finding or failure.finding.is_tested:
             return None
-        ids = {defect.id for defect in failure.shown}
+        ids = {finding.id for finding in failure.shown}
         folders = (self.out / folder for folder in failure.folders)
         for folder in sorted(folders, key=lambda folder: not walks_of(load_faults(folder))):
             record = load_run(folder)
-            shown = [defect for defect in record.ending.defects if defect.id in ids]
+            shown = [finding for finding in record.ending.findings if finding.id in ids]
             if shown and is_reducible(record):
                 return record.about(shown[0]), shown[0]
         return None
 
-    def _measure(self, found: list[tuple[Failure, RunRecord]]) -> None:
+    def _measure(self, found: list[tuple[SuiteFailure, RunRecord]]) -> None:
         """Measures the rate of a run that is not reduced. The findings of a search share it."""
         records = [record for _, record in found]
         plan = records[0].plan
@@ -114,12 +114,12 @@ class SmallRuns:
                 self.results.add_small_run(self.suite, failure, SmallRun(None))
 
     def _reduce(
-        self, failure: Failure, run: RunRecord, defect: Defect, began: datetime
+        self, failure: SuiteFailure, run: RunRecord, finding: Finding, began: datetime
     ) -> SmallRun:
-        if self.is_interrupted or not (shown := leading_violation(defect, run.results)):
+        if self.is_interrupted or not (shown := leading_violation(finding, run.results)):
             return SmallRun(Reduction(INTERRUPTED))
         self.say(f"Reducing “{title(failure)}”. This takes up to a minute, and Ctrl-C skips it.")
-        order = Order(run, Wanted.like(shown[0].checker, shown[1]), failure.defect, began)
+        order = Order(run, Wanted.like(shown[0].checker, shown[1]), failure.finding, began)
         try:
             effort = Effort(LIMIT_S, self.jobs, yes=True)
             reduced = reduce_run(order, effort, self.out, self.accepted)

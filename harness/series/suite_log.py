@@ -17,8 +17,8 @@ from harness.core.errors import DiskFull
 from harness.core.findings import Family, family_of
 from harness.core.modes import COPY_SEARCH
 from harness.core.plan import RunSpec
-from harness.core.results.defects import Defect
 from harness.core.results.extras import FULL_DISK
+from harness.core.results.findings import Finding
 from harness.core.results.outcome import RunOutcome
 from harness.core.verdict import Doubt, ExitCode, Sign, worst_exit
 from harness.core.walks import load_s
@@ -32,7 +32,7 @@ from harness.store import load_run
 from harness.store.full_disk import reporting_full_disk
 from harness.store.results import Results, unpack
 from harness.suite_results.accepted import NOTHING, Accepted, fix_of
-from harness.suite_results.campaign import AcceptedFinding, Combination, Failure, RunSummary
+from harness.suite_results.campaign import AcceptedRuns, Combination, RunSummary, SuiteFailure
 from harness.suite_results.grouping import each_id_once, gist, group
 
 
@@ -92,7 +92,7 @@ class SuiteLog:
     _full_disk: str = ""
     _waiting: list[tuple[RunSummary, int]] = field(default_factory=list)
     """The runs whose folders did not fit on the disk, each with the number of its combination."""
-    _seen: dict[str, dict[Hashable, Defect]] = field(default_factory=dict)
+    _seen: dict[str, dict[Hashable, Finding]] = field(default_factory=dict)
     """The findings of each system, by their gist."""
     _shown: set[str] = field(default_factory=set)
     """The ids of the accepted findings that have shown."""
@@ -108,9 +108,9 @@ class SuiteLog:
             self._count(made.spec, self.results.visits(number))
             self._words.update(made.words)
         suite = self.results.suite(self.number)
-        earlier: list[Failure | AcceptedFinding] = [*suite.failures, *suite.accepted]
+        earlier: list[SuiteFailure | AcceptedRuns] = [*suite.failures, *suite.accepted]
         for found in earlier:
-            self._learn_syncs(found.first.spec, [found.defect])
+            self._learn_syncs(found.first.spec, [found.finding])
         self._read_failures()
 
     @property
@@ -136,9 +136,9 @@ class SuiteLog:
         total.update(visits)
         self.visits[scope_of(spec)] = total
 
-    def _learn_syncs(self, spec: RunSpec, defects: Iterable[Defect | None]) -> None:
+    def _learn_syncs(self, spec: RunSpec, findings: Iterable[Finding | None]) -> None:
         known = self.syncs.get(spec.target, frozenset())
-        found = {name for defect in defects if defect for name in fix_of(defect)}
+        found = {name for finding in findings if finding for name in fix_of(finding)}
         if new := sorted(found - known - self.accepted.added_syncs(spec)):
             self.syncs[spec.target] = known.union(new)
             words = f"Later runs with power losses simulate this fix: “{'; '.join(new)}”."
@@ -180,9 +180,9 @@ class SuiteLog:
         new = []
         if run.exit_code is ExitCode.VIOLATION:
             new = [one for one in run.unaccepted if self._is_new(run.spec.target, one)]
-            for defect in new:
+            for finding in new:
                 self._read_failures()
-                words = f"{label(combination)}, seed {run.spec.seed}: {defect.sentence}"
+                words = f"{label(combination)}, seed {run.spec.seed}: {finding.sentence}"
                 self.progress.log(public(words, redactor_for(run.spec)))
         elif run.wall_s > (loaded_s := load_s(run.spec.time_limit_s, run.tally)) and not run.judged:
             self._extra_s.append(run.wall_s - loaded_s)
@@ -211,13 +211,13 @@ class SuiteLog:
         """Like :meth:`add`, for a run of a combination that the user has listed."""
         return self.add(run, self.made[self.numbers[replace(run.spec, seed=0)]])
 
-    def _is_new(self, system: str, defect: Defect) -> bool:
+    def _is_new(self, system: str, finding: Finding) -> bool:
         """Notes a finding, and says whether it is a further failure."""
         seen = self._seen.setdefault(system, {})
-        if gist(defect) in seen:
+        if gist(finding) in seen:
             return False
         before = len(each_id_once(group(seen.values())))
-        seen[gist(defect)] = defect
+        seen[gist(finding)] = finding
         return len(each_id_once(group(seen.values()))) > before
 
     def _settle_copies(self) -> None:
@@ -239,7 +239,7 @@ class SuiteLog:
 
     def _without_accepted(self, run: RunSummary) -> RunSummary:
         """One folder is enough for an accepted finding."""
-        ids = {defect.id for defect in run.accepted}
+        ids = {finding.id for finding in run.accepted}
         is_repeated = run.is_accepted and ids <= self._shown
         self._shown |= ids
         return replace(run.without_accepted(), packed=b"" if is_repeated else run.packed)

@@ -23,7 +23,7 @@ from harness.store.full_disk import reporting_full_disk
 from harness.store.layout import PLAN
 from harness.store.results import Results, is_written
 from harness.store.suite_files import UNDER_WAY
-from harness.suite_results.campaign import Failure
+from harness.suite_results.campaign import SuiteFailure
 
 INDEX_FILE = "index.html"
 
@@ -113,7 +113,7 @@ class SuiteOutputs:
             self._emitted = {*map(_name, found.failures)}
 
 
-def _name(failure: Failure) -> str:
+def _name(failure: SuiteFailure) -> str:
     """Stays the same when the failure gets further runs."""
-    defect = failure.defect or failure.doubt
-    return f"{failure.system} {defect.id if defect else failure.word}"
+    finding = failure.finding or failure.doubt
+    return f"{failure.system} {finding.id if finding else failure.word}"

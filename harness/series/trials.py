@@ -23,7 +23,7 @@ from harness.debug.calm_run import calm_plan, damage_words, inherits_damage
 from harness.runs.deadline import Deadline
 from harness.runs.execute import going_on, run_quietly
 from harness.runs.plan.prepare import prepare_again
-from harness.runs.triage.steps import SERIES, triage
+from harness.runs.triage.steps import store_findings, triage
 from harness.series.driver import UNLIMITED, Budget, run_series
 from harness.series.executors.side_by_side import on_real_nodes
 from harness.series.job import STOP_S, Job, without_run
@@ -182,7 +182,7 @@ class _TrialJob(Job):
         except Exception as raised:
             return without_run(spec, raised)
         is_cut = deadline.has_cut() or deadline.is_set()
-        how = triage(record, self.accepted, SERIES).ending
+        how = store_findings(triage(record, self.accepted)).ending
         return RunSummary(
             spec,
             how.word,

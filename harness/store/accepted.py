@@ -11,12 +11,12 @@ from pathlib import Path
 from typing import Any
 
 from harness.core.errors import UsageError, unknown
-from harness.core.results.defects import ID_LENGTH, Defect, Harm
+from harness.core.results.findings import ID_LENGTH, Finding, Harm
 from harness.core.results.stored_formats import STORED
 from harness.core.util.files import replace_file
 from harness.core.verdict import Anomaly
 from harness.store.upgrade.names import todays_faults
-from harness.suite_results.accepted import FILE, SCOPE, Accepted, Entry, Named
+from harness.suite_results.accepted import FILE, SCOPE, Accepted, AcceptedEntry, Named
 
 ID = re.compile(f"[0-9a-f]{{{ID_LENGTH}}}")
 MAX_BYTES = 1_000_000
@@ -24,7 +24,7 @@ HEAD = """\
 # Findings that do not fail `harness run` and `harness suite`. Commit this file.
 # To stop accepting a finding, delete its entries.
 """
-_KEYS = {field.name.replace("_", "-"): field.name for field in fields(Entry)}
+_KEYS = {field.name.replace("_", "-"): field.name for field in fields(AcceptedEntry)}
 _OF_FAULTS = ("faults", "nemeses", "found-with", "avoid")
 _IDS = ("id", "guess", "tested-cause")
 
@@ -40,7 +40,7 @@ def accepted_for(config: Path | str = "") -> Accepted:
     return Accepted(tuple(dict.fromkeys(entries)))
 
 
-def add_entries(entries: Sequence[Entry]) -> None:
+def add_entries(entries: Sequence[AcceptedEntry]) -> None:
     """Appends entries to the file in the current folder. Its comments and line ends stay.
 
     Raises:
@@ -61,14 +61,14 @@ def add_entries(entries: Sequence[Entry]) -> None:
     replace_file(path.resolve(), text.encode())
 
 
-def judged(accepted: Accepted, found: Sequence[Named]) -> list[Defect]:
+def judged(accepted: Accepted, found: Sequence[Named]) -> list[Finding]:
     """The findings of a run, each with the user's reason or with what its scope lacks."""
     from harness.store.upgrade import entries  # Runs without a finding start sooner.
 
     return entries.judged(accepted, found)
 
 
-def with_symptom(entry: Entry, anomaly: Anomaly, symptom: str) -> Entry:
+def with_symptom(entry: AcceptedEntry, anomaly: Anomaly, symptom: str) -> AcceptedEntry:
     """An entry that has the symptom of a violation, if it has it in the words of any release."""
     from harness.store.upgrade import entries  # Runs without a finding start sooner.
 
@@ -92,7 +92,7 @@ def _text(path: Path) -> str:
         raise UsageError(f"{path}: The file is not in UTF-8. Save it in this encoding.") from None
 
 
-def _entries(text: str, path: Path) -> list[Entry]:
+def _entries(text: str, path: Path) -> list[AcceptedEntry]:
     try:
         tables = tomllib.loads(text.removeprefix("\ufeff"))
     except (ValueError, RecursionError) as error:
@@ -107,7 +107,7 @@ def _entries(text: str, path: Path) -> list[Entry]:
     return [_entry(table, f"{path}: entry {number}") for number, table in enumerate(listed, 1)]
 
 
-def _entry(table: Mapping[str, Any], where: str) -> Entry:
+def _entry(table: Mapping[str, Any], where: str) -> AcceptedEntry:
     """An unknown key is an error, because a misspelt limit would accept too much."""
     values: dict[str, Any] = {}
     for key, value in table.items():
@@ -130,7 +130,7 @@ def _entry(table: Mapping[str, Any], where: str) -> Entry:
         raise UsageError(f"{where}: {unknown('harm', values['harm'][:40], harms)}")
     if "rate" in values and not _is_rate(values["rate"]):
         raise UsageError(f'{where}: rate must be a share of runs, such as "2/5".')
-    return Entry(**values)
+    return AcceptedEntry(**values)
 
 
 def _is_rate(text: str) -> bool:

@@ -9,14 +9,14 @@ from dataclasses import dataclass, replace
 from functools import lru_cache
 
 from harness.core.plan import RunSpec
-from harness.core.results.defects import Defect
+from harness.core.results.findings import Finding
 from harness.core.results.outcome import RunOutcome
 from harness.privacy.public import public_spec
 from harness.store.codec import parse
 from harness.store.findings import Row, rows
 from harness.store.upgrade.results import was_stored_as
-from harness.suite_results.campaign import Combination, Example, Failure, Share
-from harness.suite_results.grouping import Group, each_id_once, gist, group
+from harness.suite_results.campaign import Combination, Example, Share, SuiteFailure
+from harness.suite_results.grouping import FindingGroup, each_id_once, gist, group
 from harness.suite_results.novelty import Tally, Tested, origin
 
 RUNS = "from runs r join combinations c on c.number = r.combination"
@@ -58,19 +58,25 @@ class _Failed:
     at: str
     shape: str
     found_s: float
-    defect: Defect | None = None
+    finding: Finding | None = None
 
     def showing(self, row: Row) -> _Failed:
         """Only the finding in the headline was shrunk."""
-        example, shape = row.example(self.spec), "" if row.defect.place else self.shape
-        return replace(self, example=example, kind=row.kind, shape=shape, defect=row.defect)
+        example, shape = row.example(self.spec), "" if row.finding.place else self.shape
+        return replace(self, example=example, kind=row.kind, shape=shape, finding=row.finding)
 
     def rank(self, cause: str) -> tuple[bool, bool, int, bool, str]:
         """The best example is lowest. Its report must state the same cause as the suite."""
-        if not (defect := self.defect):
+        if not (finding := self.finding):
             return not self.example.folder, False, 0, False, self.at
-        has_other_cause = defect.cause_id != cause
-        return not self.example.folder, has_other_cause, defect.harm.rank, defect.is_beside, self.at
+        has_other_cause = finding.cause_id != cause
+        return (
+            not self.example.folder,
+            has_other_cause,
+            finding.harm.rank,
+            finding.is_beside,
+            self.at,
+        )
 
 
 @dataclass(frozen=True, slots=True)
@@ -78,7 +84,7 @@ class _Found:
     """The runs with one failure, each of them once. Only violations have a ``group``."""
 
     runs: Sequence[_Failed]
-    group: Group | None = None
+    group: FindingGroup | None = None
 
     def continues(self, earlier: _Found, *, is_same_release: bool) -> bool:
         if not (self.group and earlier.group):
@@ -120,13 +126,13 @@ class _Suite:
 
 def failures(
     db: sqlite3.Connection, suite: int, combinations: Mapping[int, Combination]
-) -> Iterator[Failure]:
+) -> Iterator[SuiteFailure]:
     """Yields the failures of a suite, which has these ``combinations``."""
     query = "select number, tested from suites where number <= ? order by number"
     *earlier, now = (_read(db, *row) for row in db.execute(query, (suite,)).fetchall())
     ran = {spec for it in earlier for spec in it.conclusive}
     for found in now.failures:
-        runs, defect = found.runs, found.group.defect if found.group else None
+        runs, finding = found.runs, found.group.finding if found.group else None
         numbers = {it.combination for it in runs}
         specs = {it.spec for it in runs}
         # If old options show the failure too, then new options are not its reason.
@@ -134,15 +140,15 @@ def failures(
         tallies = [it.tally(it.runs_of(found, now.tested), specs) for it in earlier]
         cause = found.group.cause if found.group else ""
         ranked = sorted(runs, key=lambda run: run.rank(cause))
-        first, defects = ranked[0], [run.defect for run in runs if run.defect]
+        first, findings = ranked[0], [run.finding for run in runs if run.finding]
         alike = (run for run in runs if run.rank(cause)[2] == first.rank(cause)[2])
         shapes = Counter(run.shape for run in alike if run.shape)
-        yield Failure(
+        yield SuiteFailure(
             system=first.system,
             word=first.word,
-            title=defect.title if defect else "",
+            title=finding.title if finding else "",
             cause=cause,
-            symptoms=dict(Counter(one.symptom for one in defects if defect).most_common()),
+            symptoms=dict(Counter(one.symptom for one in findings if finding).most_common()),
             kind=first.kind,
             shape=max(shapes, key=shapes.__getitem__, default=""),
             seen=tuple(place for place, it in enumerate(combinations) if it in numbers),
@@ -150,8 +156,8 @@ def failures(
             origin=origin([*tallies, now.tally(runs, specs)]),
             first=first.example,
             quickest=min(runs, key=lambda it: (not it.shape, it.found_s)).example,
-            defect=defect,
-            shown=tuple(found.group.shown if found.group else defects[:1]),
+            finding=finding,
+            shown=tuple(found.group.shown if found.group else findings[:1]),
             folders=tuple(run.example.folder for run in ranked if run.example.folder),
         )
 
@@ -173,7 +179,7 @@ def _such_runs(word: str, failed: set[int], combinations: Mapping[int, Combinati
 
 def _name(run: _Failed) -> tuple[str, str, str]:
     """Runs without a violation are one failure if they have the same outcome and the same doubt."""
-    return run.system, run.word, run.defect.id if run.defect else ""
+    return run.system, run.word, run.finding.id if run.finding else ""
 
 
 def _failed_runs(db: sqlite3.Connection, suite: int) -> Iterator[_Failed]:
@@ -194,10 +200,10 @@ def _failed_runs(db: sqlite3.Connection, suite: int) -> Iterator[_Failed]:
 
 def _grouped(runs: Sequence[_Failed]) -> Iterator[_Found]:
     """The violations of one system. If a run shows a failure twice, its worst finding counts."""
-    shown = [(gist(run.defect), run.defect, run) for run in runs if run.defect]
-    firsts: dict[object, Defect] = {}
-    for key, defect, _ in shown:
-        firsts.setdefault(key, defect)
+    shown = [(gist(run.finding), run.finding, run) for run in runs if run.finding]
+    firsts: dict[object, Finding] = {}
+    for key, finding, _ in shown:
+        firsts.setdefault(key, finding)
     for failure in each_id_once(group(firsts.values())):
         gists, worst = {*map(gist, failure.shown)}, dict[tuple[int, int], _Failed]()
         for run in (run for key, _, run in shown if key in gists):
@@ -212,7 +218,7 @@ def _read(db: sqlite3.Connection, suite: int, tested: str) -> _Suite:
         defaultdict[object, list[_Failed]](list),
     )
     for run in _failed_runs(db, suite):
-        is_violation = run.word == _BROKEN and run.defect
+        is_violation = run.word == _BROKEN and run.finding
         (violations[run.system] if is_violation else others[_name(run)]).append(run)
     found = [one for runs in violations.values() for one in _grouped(runs)]
     found += map(_Found, others.values())

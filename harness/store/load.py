@@ -16,7 +16,7 @@ from harness.core.faults import Effect, FaultRecord
 from harness.core.operations import History, register
 from harness.core.plan import Plan
 from harness.core.protocols import Evidence
-from harness.core.results.crash_findings import CRASH_FILE, CrashFinding
+from harness.core.results.crash_findings import CRASH_FILE, StoredCrash
 from harness.core.results.explanation import Explanation
 from harness.core.results.finding_files import files_beside
 from harness.core.results.outcome import RunOutcome
@@ -59,7 +59,7 @@ from harness.store.upgrade.effects import with_effects
 from harness.store.upgrade.faults import todays_fault_line
 from harness.store.upgrade.names import with_todays_kinds
 from harness.store.upgrade.plans import todays_plan
-from harness.store.upgrade.verdicts import completed
+from harness.store.upgrade.verdicts import completed, todays_verdict
 from harness.store.upgrade.walks import with_todays_steps
 
 HEADER_BYTES = 1 << 20
@@ -132,7 +132,7 @@ def load_run(folder: Path) -> RunRecord:
         settings=meta.settings,
         addresses=meta.addresses,
         setup=setup,
-        crash=_read(folder / CRASH_FILE, CrashFinding),
+        crash=_read(folder / CRASH_FILE, StoredCrash),
         secrets=tuple(read_echoes(folder, setup)) if setup else (),
         repeats=_read(folder / REPEATS, Repeats) or Repeats(),
         repeats_beside=_repeats_beside(folder),
@@ -179,7 +179,10 @@ def load_judgement(folder: Path) -> Judgement | None:
     Raises:
         FormatError: the file is damaged, or of a newer version.
     """
-    return _read(folder / VERDICT, Judgement)
+    path = folder / VERDICT
+    if (raw := _content(path)) is None:
+        return None
+    return parse(raw, Judgement, str(path), format=VERDICT, upgrade=todays_verdict)
 
 
 def load_evidence(folder: Path, record: RunRecord | None = None) -> Evidence:

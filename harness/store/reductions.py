@@ -8,10 +8,10 @@ from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from math import inf
 
-from harness.core.results.defects import Defect
+from harness.core.results.findings import Finding
 from harness.core.results.reduction import Reduction
 from harness.store.codec import parse, to_json
-from harness.suite_results.campaign import Example, Failure, Share
+from harness.suite_results.campaign import Example, Share, SuiteFailure
 
 REDUCTIONS = """
 create table if not exists reductions (
@@ -33,45 +33,49 @@ class SmallRun:
 
     reduction: Reduction | None
     sentence: str = ""
-    defect: Defect | None = None
+    finding: Finding | None = None
 
 
-def add_small_run(db: sqlite3.Connection, suite: int, failure: Failure, small: SmallRun) -> None:
+def add_small_run(
+    db: sqlite3.Connection, suite: int, failure: SuiteFailure, small: SmallRun
+) -> None:
     """Stores the reduction of a violation. It replaces an earlier attempt."""
-    assert failure.defect
-    row = suite, failure.system, failure.defect.id, to_json(small).decode()
+    assert failure.finding
+    row = suite, failure.system, failure.finding.id, to_json(small).decode()
     db.execute("insert or replace into reductions values (?, ?, ?, ?)", row)
 
 
-def with_small_runs(db: sqlite3.Connection, suite: int, found: Iterable[Failure]) -> list[Failure]:
+def with_small_runs(
+    db: sqlite3.Connection, suite: int, found: Iterable[SuiteFailure]
+) -> list[SuiteFailure]:
     """The failures with their reduced runs. Those that then have the same id become one."""
     rows = db.execute("select system, id, small_run from reductions where suite = ?", (suite,))
     stored = {(system, name): text for system, name, text in rows}
-    joined: dict[object, Failure] = {}
+    joined: dict[object, SuiteFailure] = {}
     for number, failure in enumerate(found):
-        if failure.defect and (text := stored.get((failure.system, failure.defect.id))):
+        if failure.finding and (text := stored.get((failure.system, failure.finding.id))):
             failure = _reduced(failure, parse(text.encode(), SmallRun, "results.sqlite"))
-        key = (failure.system, failure.defect.id) if stored and failure.defect else number
+        key = (failure.system, failure.finding.id) if stored and failure.finding else number
         joined[key] = _both(*_comparable(joined[key], failure)) if key in joined else failure
     return [*joined.values()]
 
 
-def _reduced(failure: Failure, small: SmallRun) -> Failure:
-    known, has_rate = failure.defect, not (small.reduction and small.reduction.obstacle)
+def _reduced(failure: SuiteFailure, small: SmallRun) -> SuiteFailure:
+    known, has_rate = failure.finding, not (small.reduction and small.reduction.obstacle)
     failure = replace(failure, reduction=small.reduction, has_rate=has_rate)
-    if not (small.defect and small.reduction and known):
+    if not (small.finding and small.reduction and known):
         return failure
-    folder, evidence = small.reduction.folder, small.defect.evidence
+    folder, evidence = small.reduction.folder, small.finding.evidence
     first = Example(failure.first.spec, small.sentence, folder, evidence=evidence)
-    failure = replace(failure, first=first, shown=(*failure.shown, small.defect))
-    harm = min(small.defect.harm, known.harm, key=lambda harm: harm.rank)
-    return replace(failure, defect=replace(small.defect, harm=harm), title=small.defect.title)
+    failure = replace(failure, first=first, shown=(*failure.shown, small.finding))
+    harm = min(small.finding.harm, known.harm, key=lambda harm: harm.rank)
+    return replace(failure, finding=replace(small.finding, harm=harm), title=small.finding.title)
 
 
-def _comparable(one: Failure, other: Failure) -> tuple[Failure, Failure]:
+def _comparable(one: SuiteFailure, other: SuiteFailure) -> tuple[SuiteFailure, SuiteFailure]:
     """A reduced run that has not failed again gives way to one that has."""
 
-    def has_rate(failure: Failure) -> bool:
+    def has_rate(failure: SuiteFailure) -> bool:
         return failure.reduction is not None and failure.reduction.failed > 0
 
     if has_rate(one) == has_rate(other):
@@ -79,14 +83,14 @@ def _comparable(one: Failure, other: Failure) -> tuple[Failure, Failure]:
     return (one, replace(other, reduction=None)) if has_rate(one) else _comparable(other, one)
 
 
-def _rank(failure: Failure) -> tuple[int, float]:
+def _rank(failure: SuiteFailure) -> tuple[int, float]:
     """The worse harm is the better example, and then the shorter reduced run."""
-    assert failure.defect
+    assert failure.finding
     small = failure.reduction
-    return failure.defect.harm.rank, len(small.steps) if small and not small.obstacle else inf
+    return failure.finding.harm.rank, len(small.steps) if small and not small.obstacle else inf
 
 
-def _both(one: Failure, other: Failure) -> Failure:
+def _both(one: SuiteFailure, other: SuiteFailure) -> SuiteFailure:
     is_apart = {*one.seen}.isdisjoint(other.seen)
     tried = sum((one.share.tried, other.share.tried)) if is_apart else 0
     tried = max(tried, one.share.tried, other.share.tried)

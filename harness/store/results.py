@@ -69,10 +69,10 @@ from harness.suite_results.campaign import (
     Combination,
     Covered,
     Example,
-    Failure,
     RunSummary,
     Share,
     Suite,
+    SuiteFailure,
 )
 from harness.suite_results.figures import Outages, outages_by_fault
 from harness.suite_results.novelty import Tested
@@ -362,7 +362,7 @@ class Results:
         self._db.execute("insert into turns values (?, ?)", (suite, text))
 
     @_transaction
-    def add_small_run(self, suite: int, failure: Failure, small: SmallRun) -> None:
+    def add_small_run(self, suite: int, failure: SuiteFailure, small: SmallRun) -> None:
         """Stores the reduction of a finding."""
         add_small_run(self._db, suite, failure, small)
 
@@ -448,7 +448,7 @@ class Results:
     def kept(self, suite: int, run: RunSummary) -> int:
         """The number of kept folders of runs that failed in the same way as ``run``."""
         if run.unaccepted:
-            return min(kept(self._db, suite, defect) for defect in run.unaccepted)
+            return min(kept(self._db, suite, finding) for finding in run.unaccepted)
         query = f"select count(*) {RUNS} where r.folder != '' and (suite, system, kind) = (?, ?, ?)"
         values = suite, run.spec.target, run.kind
         return int(self._db.execute(query, values).fetchone()[0]) if run.kind else 0
@@ -534,7 +534,7 @@ class Results:
             with_small_runs(self._db, number, failures(self._db, number, combinations)),
             key=lambda it: (
                 it.word != "invalid",
-                it.defect.harm.rank if it.defect else 0,
+                it.finding.harm.rank if it.finding else 0,
                 not it.new,
                 -it.share.found,
             ),

@@ -33,7 +33,7 @@ from harness.core.modes import mode_of
 from harness.core.plan import RunSpec
 from harness.core.results.causes import RACE
 from harness.core.results.crash_findings import Diagnosis
-from harness.core.results.defects import Absent, Defect, Harm, Sighting, id_of
+from harness.core.results.findings import Absent, Finding, Harm, Sighting, id_of
 from harness.core.results.likeness import Likeness, is_milder, likeness
 from harness.core.run import RunRecord
 from harness.core.util.chances import chance_of_none
@@ -50,13 +50,13 @@ _LOSE_UNSYNCED = frozenset({"crash", "disk", "power"})
 
 
 @dataclass(frozen=True, slots=True)
-class Entry:
+class AcceptedEntry:
     """A table ``[[finding]]`` of the file (docs/suite-reference.md). Entries can share an id.
 
     The module explains the keys that do not limit it.
 
     Attributes:
-        harm: the worst harm that is accepted, as :class:`~.results.defects.Harm` names it.
+        harm: the worst harm that is accepted, as :class:`~.results.findings.Harm` names it.
     """
 
     id: str
@@ -79,21 +79,21 @@ class Entry:
     nodes: tuple[int, ...] = ()
     isolation: tuple[str, ...] = ()
 
-    def misses(self, defect: Defect, seen: Sighting) -> str:
+    def misses(self, finding: Finding, seen: Sighting) -> str:
         """Why the entry does not cover a sighting of its finding, as a clause. Empty if it does."""
-        if self._is_exceeded_by(defect):
-            return f"it was accepted for “{self.harm}”, and now shows “{defect.harm.value}”"
-        if not (is_specific(defect, seen) or (self.symptoms and (self.faults or self.nemeses))):
+        if self._is_exceeded_by(finding):
+            return f"it was accepted for “{self.harm}”, and now shows “{finding.harm.value}”"
+        if not (is_specific(finding, seen) or (self.symptoms and (self.faults or self.nemeses))):
             return "its entry states no scope, which only a tested repair can replace"
-        if self.tested_cause and defect.tested_id:
-            if self.tested_cause not in (defect.id, *defect.other_ids):
+        if self.tested_cause and finding.tested_id:
+            if self.tested_cause not in (finding.id, *finding.other_ids):
                 return "it was accepted for another tested cause"
         elif self.symptoms and not any(stands_for(one, seen) for one in self.symptoms):
             return f"its scope lacks the symptom “{seen.symptom}”"
         if self.rules and seen.rule not in ("", *self.rules):
             return f"its scope lacks the rule “{seen.rule}”"
         # A search has only its own crash, but its test says which other faults can do the same.
-        able = defect.faults if self.id != defect.tested_id and seen.exit_message else ()
+        able = finding.faults if self.id != finding.tested_id and seen.exit_message else ()
         if self.faults and {*self.faults}.isdisjoint((ANY, *seen.faults, *able)):
             return f"its scope needs the fault {' or '.join(self.faults)}"
         limits: dict[str, tuple[object, Sequence[object]]] = {
@@ -107,8 +107,8 @@ class Entry:
                 return f"its scope lacks --{option} {value}".rstrip()
         return ""
 
-    def _is_exceeded_by(self, defect: Defect) -> bool:
-        return bool(self.harm) and defect.harm.rank < Harm(self.harm).rank
+    def _is_exceeded_by(self, finding: Finding) -> bool:
+        return bool(self.harm) and finding.harm.rank < Harm(self.harm).rank
 
     @property
     def ids(self) -> set[str]:
@@ -158,9 +158,9 @@ class Entry:
 class Accepted:
     """The entries of the user's file. Objects of this class can be sent to another process."""
 
-    entries: tuple[Entry, ...] = ()
+    entries: tuple[AcceptedEntry, ...] = ()
 
-    def of_system(self, spec: RunSpec) -> list[Entry]:
+    def of_system(self, spec: RunSpec) -> list[AcceptedEntry]:
         """The entries that may be about the system of a run."""
         return [entry for entry in self.entries if entry.is_about(spec)]
 
@@ -172,23 +172,23 @@ class Accepted:
         """The syncs that simulate the fixes of the accepted findings of a run's system."""
         return {name for entry in self.of_system(spec) for name in entry.added_syncs}
 
-    def judge(self, defect: Defect) -> Defect:
+    def judge(self, finding: Finding) -> Finding:
         """The finding with the user's reason, or else with what its scope lacks."""
-        defect = replace(defect, accepted="", outside="")
-        ids = {defect.id, *defect.other_ids}
+        finding = replace(finding, accepted="", outside="")
+        ids = {finding.id, *finding.other_ids}
         entries = [entry for entry in self.entries if ids & entry.ids]
         covering = []
-        for seen in defect.sightings if entries else ():
-            misses = [entry.misses(defect, seen) for entry in entries]
+        for seen in finding.sightings if entries else ():
+            misses = [entry.misses(finding, seen) for entry in entries]
             if all(misses):
-                is_named = defect.id in entries[-1].ids
-                return replace(defect, outside=misses[-1] if is_named else "")
+                is_named = finding.id in entries[-1].ids
+                return replace(finding, outside=misses[-1] if is_named else "")
             covering.append(entries[misses.index("")])
         if not covering:
-            return defect
+            return finding
         first = covering[0]
-        title = first.title if first.guess and first.title else defect.title
-        return replace(defect, id=first.id, title=title, accepted=first.reason)
+        title = first.title if first.guess and first.title else finding.title
+        return replace(finding, id=first.id, title=title, accepted=first.reason)
 
     def reason_for(self, doubt: Doubt, spec: RunSpec) -> str:
         """Why a doubt is accepted. Empty if it is not. An accepted loss explains missing copies."""
@@ -197,9 +197,9 @@ class Accepted:
             entries += (entry for entry in self.of_system(spec) if entry.harm == Harm.LOST.value)
         return entries[0].reason if entries else ""
 
-    def absent(self, shown: Iterable[Defect], tested: Sequence[RunSpec]) -> list[Absent]:
+    def absent(self, shown: Iterable[Finding], tested: Sequence[RunSpec]) -> list[Absent]:
         """The accepted findings that some conclusive runs have not shown."""
-        ids = {defect.id for defect in shown}
+        ids = {finding.id for finding in shown}
         present = {entry.id for entry in self.entries if ids & entry.ids}
         sought, gone = set[str](), set[str]()
         for entry in self.entries:
@@ -216,7 +216,7 @@ class Accepted:
             if name not in present
         ]
 
-    def _can_show(self, entry: Entry, spec: RunSpec) -> bool:
+    def _can_show(self, entry: AcceptedEntry, spec: RunSpec) -> bool:
         """The simulated fix of one entry may also remove the failure of another one."""
         if not entry.can_show_in(spec):
             return False
@@ -236,7 +236,7 @@ class Named:
         origin: the finding of the same run from which it follows.
     """
 
-    defect: Defect
+    finding: Finding
     record: RunRecord
     anomaly: Anomaly
     diagnosis: Diagnosis | None = None
@@ -248,17 +248,17 @@ def system_of(spec: RunSpec) -> str:
     return spec.stable_name or spec.target
 
 
-def is_specific(defect: Defect, seen: Sighting) -> bool:
+def is_specific(finding: Finding, seen: Sighting) -> bool:
     """Whether the id of a finding stands for one repair. All races have the same id."""
-    return defect.is_tested and seen.cause != RACE
+    return finding.is_tested and seen.cause != RACE
 
 
-def fix_of(defect: Defect) -> tuple[str, ...]:
+def fix_of(finding: Finding) -> tuple[str, ...]:
     """The syncs that other runs add, so that they do not show a finding again.
 
     If only a new node has suffered, a worse harm must still show.
     """
-    return defect.missing_syncs if defect.is_tested and defect.harm is not Harm.NEW_NODE else ()
+    return finding.missing_syncs if finding.is_tested and finding.harm is not Harm.NEW_NODE else ()
 
 
 def nemesis_of(spec: RunSpec) -> str:
@@ -284,19 +284,19 @@ def stands_for(symptom: str, seen: Sighting) -> bool:
 
 
 def entries_for(
-    system: str, finding: Defect, shown: Sequence[Defect], reason: str, faults: Sequence[str] = ()
-) -> list[Entry]:
+    system: str, finding: Finding, shown: Sequence[Finding], reason: str, faults: Sequence[str] = ()
+) -> list[AcceptedEntry]:
     """The narrowest entries that cover what runs have ``shown`` of a finding.
 
     ``faults`` is the user's scope for the runs without a tested cause.
     """
     if finding.is_doubt:
-        return [Entry(finding.id, system, finding.title, reason)]
-    merged: dict[Entry, Entry] = {}
+        return [AcceptedEntry(finding.id, system, finding.title, reason)]
+    merged: dict[AcceptedEntry, AcceptedEntry] = {}
     for defect in sorted(shown, key=lambda defect: (not defect.is_tested, defect.id != finding.id)):
         guess = "" if defect.id == finding.id else defect.id
         harm = min(finding.harm, defect.harm, key=lambda harm: harm.rank)
-        blank = Entry(finding.id, system, finding.title, reason, harm.value, guess)
+        blank = AcceptedEntry(finding.id, system, finding.title, reason, harm.value, guess)
         if defect.is_tested and harm is not Harm.NEW_NODE:
             syncs = fix_of(defect)
             blank = replace(blank, added_syncs=syncs, avoid=() if syncs else defect.faults)
@@ -314,7 +314,9 @@ def entries_for(
     return [*merged.values()]
 
 
-def with_rate(entry: Entry, found: Sequence[RunSpec], tried: Sequence[RunSpec]) -> Entry:
+def with_rate(
+    entry: AcceptedEntry, found: Sequence[RunSpec], tried: Sequence[RunSpec]
+) -> AcceptedEntry:
     """An entry with its rate in the conclusive runs of a suite, of which some have ``found`` it."""
     hits, runs = (sum(map(entry.can_show_in, specs)) for specs in (found, tried))
     return replace(entry, rate=f"{hits}/{runs}") if 0 < hits <= runs else entry
@@ -324,7 +326,7 @@ _MERGED = ("found_with", "symptoms", "rules", "faults", "workloads", "nodes")
 """Entries that differ only in these fields become one."""
 
 
-def _with_scope(entry: Entry, seen: Sighting, faults: Sequence[str]) -> Entry:
+def _with_scope(entry: AcceptedEntry, seen: Sighting, faults: Sequence[str]) -> AcceptedEntry:
     """A likely cause or a message is part of the id. Otherwise only the run's options are known."""
     kind = seen.symptom.partition(": ")[0]
     needs_workload = family_of(kind) == Family.APPLICATION or not (
@@ -343,7 +345,7 @@ def _with_scope(entry: Entry, seen: Sighting, faults: Sequence[str]) -> Entry:
     return replace(entry, found_with=(), nemeses=(seen.nemesis,), nodes=(seen.nodes,))
 
 
-def _union(one: Entry, other: Entry) -> Entry:
+def _union(one: AcceptedEntry, other: AcceptedEntry) -> AcceptedEntry:
     both = {name: (*getattr(one, name), *getattr(other, name)) for name in _MERGED}
     entry = replace(one, **{name: tuple(sorted({*values})) for name, values in both.items()})  # type: ignore[arg-type]
     return replace(entry, faults=(ANY,)) if ANY in entry.faults else entry

@@ -10,7 +10,7 @@ from pathlib import Path
 from statistics import median
 
 from harness.core.plan import RunSpec
-from harness.core.results.defects import Absent, Defect, doubt_as_finding
+from harness.core.results.findings import Absent, Finding, doubt_as_finding
 from harness.core.results.outcome import ACCEPTED, FAILED_TO_RUN, RunOutcome, decide
 from harness.core.results.reduction import Reduction
 from harness.core.run import Ending
@@ -107,7 +107,7 @@ class RunSummary:
     points: Mapping[str, Mapping[str, int]] = field(default_factory=dict, kw_only=True)
     checks: tuple[tuple[str, str, str], ...] = field(default=(), kw_only=True)
     tally: Tally | None = field(default=None, kw_only=True)
-    findings: tuple[Defect, ...] = field(default=(), kw_only=True)
+    findings: tuple[Finding, ...] = field(default=(), kw_only=True)
     judged: Ending | None = field(default=None, kw_only=True)
     doubt: Doubt | None = field(default=None, kw_only=True)
     lacks_writes: bool = field(default=False, kw_only=True)
@@ -115,13 +115,13 @@ class RunSummary:
     figures: RunFigures | None = field(default=None, kw_only=True)
 
     @property
-    def accepted(self) -> tuple[Defect, ...]:
+    def accepted(self) -> tuple[Finding, ...]:
         """The findings that the user has accepted."""
         doubts = map(doubt_as_finding, self.judged.doubts if self.judged else ())
         return tuple(one for one in (*self.findings, *doubts) if one.accepted)
 
     @property
-    def unaccepted(self) -> tuple[Defect, ...]:
+    def unaccepted(self) -> tuple[Finding, ...]:
         """The findings that fail a suite. Without a violation, this may be an open doubt."""
         if self.doubt and self.exit_code is ExitCode.UNKNOWN:
             return (replace(doubt_as_finding(self.doubt), sentence=str(self.doubt)),)
@@ -335,7 +335,7 @@ class Example:
 
 
 @dataclass(frozen=True, slots=True)
-class Failure:
+class SuiteFailure:
     """A failure that a suite found, in one run or in several.
 
     Attributes:
@@ -370,14 +370,14 @@ class Failure:
     origin: Origin
     first: Example
     quickest: Example
-    defect: Defect | None = None
-    shown: tuple[Defect, ...] = ()
+    finding: Finding | None = None
+    shown: tuple[Finding, ...] = ()
     reduction: Reduction | None = None
     folders: tuple[str, ...] = ()
     has_rate: bool = False
 
     @property
-    def doubt(self) -> Defect | None:
+    def doubt(self) -> Finding | None:
         """The open doubt of undecided runs."""
         return next((one for one in self.shown if one.is_doubt), None)
 
@@ -398,7 +398,7 @@ class Failure:
 
 
 @dataclass(frozen=True, slots=True)
-class AcceptedFinding:
+class AcceptedRuns:
     """An accepted finding that has shown in a suite.
 
     Attributes:
@@ -406,7 +406,7 @@ class AcceptedFinding:
         first: the earliest run with it. Runs with a folder are preferred.
     """
 
-    defect: Defect
+    finding: Finding
     runs: int
     seen: tuple[int, ...]
     first: Example
@@ -451,7 +451,7 @@ class Suite:
     began: str
     ended: str
     combinations: tuple[Combination, ...]
-    failures: tuple[Failure, ...]
+    failures: tuple[SuiteFailure, ...]
     again: tuple[Example, ...] = ()
     """The latest runs that were repeated because this machine had a problem.
 
@@ -467,7 +467,7 @@ class Suite:
     """The number of crash states that the searches have tried."""
     promises: tuple[Promise, ...] = ()
     """Broken ones come first."""
-    accepted: tuple[AcceptedFinding, ...] = ()
+    accepted: tuple[AcceptedRuns, ...] = ()
     """They are not among the failures."""
     absent: tuple[Absent, ...] = ()
     """The accepted findings that did not show. They are not stored."""

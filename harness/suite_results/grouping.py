@@ -19,9 +19,9 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 
 from harness.core import findings
-from harness.core.findings import Severity, finding
+from harness.core.findings import Severity, kind_of
 from harness.core.results import causes
-from harness.core.results.defects import Defect, Harm, Sighting
+from harness.core.results.findings import Finding, Harm, Sighting
 from harness.core.results.likeness import (
     Likeness,
     depth_of,
@@ -40,13 +40,13 @@ _OF_ANY_EXIT = (causes.EXITS, causes.PERHAPS, findings.SERVER_CRASHED)
 
 
 @dataclass(slots=True)
-class Group:
+class FindingGroup:
     """The findings of one system that are one failure. ``cause`` is empty if none has shown it."""
 
     cause: str
-    shown: list[Defect] = field(default_factory=list)
+    shown: list[Finding] = field(default_factory=list)
 
-    def takes(self, new: Defect) -> bool:
+    def takes(self, new: Finding) -> bool:
         """Whether a finding can belong to this failure, if its own guess is left aside."""
         if self._has_other_message(new):
             return False
@@ -61,23 +61,23 @@ class Group:
             return not self._is_ruled_out(new)
         return self.likeness_of(new) >= Likeness.FOLLOWS
 
-    def _has_other_message(self, new: Defect) -> bool:
+    def _has_other_message(self, new: Finding) -> bool:
         """Whether the servers of this failure have died, and none as that of a finding."""
         known = [own.first for own in self.shown if own.first.exit_message]
         if not (known and new.first.exit_message):
             return False
         return all(has_other_detail(seen, new.first) for seen in known)
 
-    def _is_ruled_out(self, new: Defect) -> bool:
+    def _is_ruled_out(self, new: Finding) -> bool:
         """Whether a server has a new message, after a power loss that has undone other things."""
-        tested = self.defect.missing_syncs
+        tested = self.finding.missing_syncs
         if not (tested and new.missing_syncs):
             return False
         known = {seen.symptom for own in self.shown for seen in own.sightings}
         is_known = any(seen.symptom in known for seen in new.sightings)
         return not is_known and {*tested}.isdisjoint(new.missing_syncs)
 
-    def likeness_of(self, new: Defect) -> Likeness:
+    def likeness_of(self, new: Finding) -> Likeness:
         """How close the symptom of a finding is to the nearest one of this failure."""
         symptoms = {own.symptom for own in self.shown}
         if self.cause != causes.EXITS:  # A run would have noticed a server that exits.
@@ -87,13 +87,13 @@ class Group:
         known = (Sighting(symptom, self.cause) for symptom in symptoms)
         return max(likeness(seen, Sighting(new.symptom)) for seen in known)
 
-    def _may_damage_data(self, new: Defect) -> bool:
+    def _may_damage_data(self, new: Finding) -> bool:
         """If the test has only stopped a server, the run's own guess must point at files too."""
         if not self._is_of_files:
             return False
-        return self.defect.harm is not Harm.NO_SERVICE or new.cause_id in _OF_ANY_FILE
+        return self.finding.harm is not Harm.NO_SERVICE or new.cause_id in _OF_ANY_FILE
 
-    def is_repeated_in(self, other: Group) -> bool:
+    def is_repeated_in(self, other: FindingGroup) -> bool:
         """Whether another group has a violation of the same family."""
         return any(
             self.likeness_of(new) >= Likeness.SAME_FAMILY and not self._has_other_message(new)
@@ -105,10 +105,10 @@ class Group:
 
         If all runs with its cause have some faults in common, only these count.
         """
-        if (defect := self.defect).is_tested:
-            if defect.harm is Harm.NEW_NODE:  # Other runs inject no fault so early.
+        if (finding := self.finding).is_tested:
+            if finding.harm is Harm.NEW_NODE:  # Other runs inject no fault so early.
                 return False
-            return not defect.faults or not faults.isdisjoint(defect.faults)
+            return not finding.faults or not faults.isdisjoint(finding.faults)
         if self.cause == causes.RACE or is_of_followers(self.shown[0].first):
             return True
         proven = [_faults(own) for own in self.shown if own.cause_id]
@@ -118,9 +118,9 @@ class Group:
 
     @property
     def _is_of_files(self) -> bool:
-        return self.defect.is_tested and bool(self.defect.faults)
+        return self.finding.is_tested and bool(self.finding.faults)
 
-    def replaces(self, new: Defect) -> bool:
+    def replaces(self, new: Finding) -> bool:
         """Whether this failure is a better explanation than the guess of a finding."""
         if new.cause_id == causes.HELD:
             return self.cause == causes.RACE and self.takes(new)
@@ -128,22 +128,22 @@ class Group:
             return is_of_followers(self.shown[0].first) and self.takes(new)
         return self._is_of_files and new.cause_id in _OF_ANY_FILE and self.takes(new)
 
-    def continues(self, earlier: Group) -> bool:
+    def continues(self, earlier: FindingGroup) -> bool:
         """Whether this is the failure that an earlier suite found."""
         if self.worst.first.exit_message and earlier.worst.first.exit_message:
-            is_same_test = self.defect.is_tested and self.cause == earlier.cause
+            is_same_test = self.finding.is_tested and self.cause == earlier.cause
             return is_same_test or not all(map(earlier._has_other_message, self.shown))
         if self.cause and earlier.cause:
             return self.cause == earlier.cause
         return earlier.takes(self.worst)
 
     @property
-    def worst(self) -> Defect:
+    def worst(self) -> Finding:
         """The finding with the most severe symptom."""
         return min(self.shown, key=_rank)
 
     @property
-    def defect(self) -> Defect:
+    def finding(self) -> Finding:
         """The finding, with the best cause of any run and the worst harm."""
         own = sorted((one for one in self.shown if one.cause_id == self.cause), key=_rank)
         best = min(own, key=lambda one: (not one.is_tested, one.harm.rank, one.is_beside))
@@ -151,13 +151,13 @@ class Group:
         return titled(replace(best, harm=harm, symptom=self.worst.symptom))
 
 
-def gist(defect: Defect) -> Hashable:
+def gist(finding: Finding) -> Hashable:
     """Findings with the same gist join the same failure, so one of them can stand for all."""
-    blank = replace(defect, title="", cause="", sentence="", message="", evidence=())
+    blank = replace(finding, title="", cause="", sentence="", message="", evidence=())
     return replace(blank, violation=None, account=None)
 
 
-def group(found: Iterable[Defect]) -> list[Group]:
+def group(found: Iterable[Finding]) -> list[FindingGroup]:
     """Divides the findings of one system into failures.
 
     Different causes are different failures, unless one replaces the other. So are different exit
@@ -165,11 +165,11 @@ def group(found: Iterable[Defect]) -> list[Group]:
     explains it, if possible one with the same symptom.
     """
 
-    def order(one: Defect) -> tuple[object, ...]:
+    def order(one: Finding) -> tuple[object, ...]:
         is_replaceable = one.cause_id in (causes.HELD, causes.OLD_LEADER)
         return not one.is_tested, not one.cause_id, is_replaceable, _rank(one)
 
-    groups: list[Group] = []
+    groups: list[FindingGroup] = []
     for new in sorted(found, key=order):
         if new.cause_id:
             fitting = [known for known in groups if known.cause == new.cause_id]
@@ -181,53 +181,53 @@ def group(found: Iterable[Defect]) -> list[Group]:
             fitting = [known for known in groups if known.takes(new)]
         fitting = [known for known in fitting if known.shown[0].detail == new.detail]
         if not fitting:
-            groups.append(Group(new.cause_id))
-        nearest = max(fitting, key=partial(Group.likeness_of, new=new), default=groups[-1])
+            groups.append(FindingGroup(new.cause_id))
+        nearest = max(fitting, key=partial(FindingGroup.likeness_of, new=new), default=groups[-1])
         nearest.shown.append(new)
     return _without_vague(groups)
 
 
-def _without_vague(groups: list[Group]) -> list[Group]:
+def _without_vague(groups: list[FindingGroup]) -> list[FindingGroup]:
     """A search that has found no cause only names its crash. Other runs may fail without it."""
     vague = [one for one in groups if one.cause.startswith(causes.PERHAPS)]
-    guessed = [one for one in groups if one not in vague and not one.defect.is_tested]
+    guessed = [one for one in groups if one not in vague and not one.finding.is_tested]
     for one in vague:
-        searched = Group(one.cause, [found for found in one.shown if found.cause_id])
+        searched = FindingGroup(one.cause, [found for found in one.shown if found.cause_id])
         if other := next(filter(searched.is_repeated_in, guessed), None):
             other.shown += one.shown
             groups.remove(one)
-        elif searched.is_repeated_in(Group("", one.shown[len(searched.shown) :])):
+        elif searched.is_repeated_in(FindingGroup("", one.shown[len(searched.shown) :])):
             one.cause = ""
     return groups
 
 
-def each_id_once(groups: Iterable[Group]) -> list[Group]:
+def each_id_once(groups: Iterable[FindingGroup]) -> list[FindingGroup]:
     """Joins the failures to which their runs have given the same id."""
-    joined: dict[str, Group] = {}
+    joined: dict[str, FindingGroup] = {}
     for one in groups:
-        joined.setdefault(one.defect.id, Group(one.cause)).shown.extend(one.shown)
+        joined.setdefault(one.finding.id, FindingGroup(one.cause)).shown.extend(one.shown)
     return [*joined.values()]
 
 
-def _faults(defect: Defect) -> frozenset[str]:
-    return frozenset(fault for seen in defect.sightings for fault in seen.faults)
+def _faults(finding: Finding) -> frozenset[str]:
+    return frozenset(fault for seen in finding.sightings for fault in seen.faults)
 
 
-def _is_independent(defect: Defect) -> bool:
+def _is_independent(finding: Finding) -> bool:
     """Whether its run has shown that it does not follow from lost or wrong data."""
-    is_early = any(seen.nemesis != "none" and not seen.faults for seen in defect.sightings)
-    return bool(depth_of(defect.symptom)) and (defect.is_beside or is_early)
+    is_early = any(seen.nemesis != "none" and not seen.faults for seen in finding.sightings)
+    return bool(depth_of(finding.symptom)) and (finding.is_beside or is_early)
 
 
-def _rank(defect: Defect) -> tuple[int, Severity, str, str, bool, int, list[str], str]:
+def _rank(finding: Finding) -> tuple[int, Severity, str, str, bool, int, list[str], str]:
     """Orders findings so that each comes after those that can explain it."""
-    faults = _faults(defect)
+    faults = _faults(finding)
     reach = bool(faults), -len(faults), sorted(faults)
     return (
-        depth_of(defect.symptom),
-        finding(defect.symptom).severity,
-        defect.symptom,
-        defect.cause_id,
+        depth_of(finding.symptom),
+        kind_of(finding.symptom).severity,
+        finding.symptom,
+        finding.cause_id,
         *reach,
-        defect.first.exit_message,
+        finding.first.exit_message,
     )

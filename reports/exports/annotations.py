@@ -70,8 +70,8 @@ def commands(reports: Sequence[Report], notices: Sequence[str] = ()) -> tuple[st
     ordered = sorted(reports, key=_worst_first)
     errors = [it for it in ordered if _outcome(it) not in (RunOutcome.PASSED, *soft)]
     warnings = [it for it in ordered if _outcome(it) in soft]
-    defects = (defect for report in ordered for defect in report.record.ending.defects)
-    known = {one.id: findings.accepted_words(one) for one in defects if one.accepted}
+    shown = (finding for report in ordered for finding in report.record.ending.findings)
+    known = {one.id: findings.accepted_words(one) for one in shown if one.accepted}
     absent = (words for report in ordered for words in report.absent)
     notices = [*dict.fromkeys((*notices, *known.values(), *absent))]
     return (*_lines("error", errors), *_lines("warning", warnings), *map(_notice, notices))
@@ -98,8 +98,8 @@ def _lines(level: str, reports: Sequence[Report]) -> list[str]:
         facts = [report.headline, *filter(None, [*report.evidence, report.level_line])]
         if report.proof is not None:
             facts += report.proof.lines
-        if any(defect.accepted or defect.outside for defect in report.record.ending.defects):
-            facts += filter(None, [findings.status(report.defect) if report.defect else ""])
+        if any(finding.accepted or finding.outside for finding in report.record.ending.findings):
+            facts += filter(None, [findings.status(report.finding) if report.finding else ""])
             facts += report.further
             facts += filter(None, [findings.obstacle(report.record.ending)])
         facts += (line for line in reduction.with_cause(report.reduction) if line not in causes)

@@ -22,7 +22,7 @@ from harness.reports.words import (
     joined,
     shorten,
 )
-from harness.suite_results.campaign import Failure, Suite, of_suite
+from harness.suite_results.campaign import Suite, SuiteFailure, of_suite
 from harness.suite_results.figures import Outages
 
 SMALLEST_CLUSTER = 3
@@ -113,12 +113,12 @@ class Brief:
         return f"{words}: {suites.totals(suite) or 'no results'}." + (f" {found}." if found else "")
 
     @property
-    def listed(self) -> list[Failure]:
+    def listed(self) -> list[SuiteFailure]:
         """The violations, and then the doubts. Without these, the runs that could not be made."""
         deciding = [*suites.violations(self.suite), *suites.doubts(self.suite)]
         return deciding or [*filter(suites.is_failure, self.suite.failures)]
 
-    def seen(self, failure: Failure) -> str:
+    def seen(self, failure: SuiteFailure) -> str:
         """The first sentence about a listed failure. A long list has only the titles."""
         first, stop, _ = failure.first.sentence.partition(". ")
         return shorten(first + stop.rstrip()) if len(self.listed) <= MOST_TOLD else ""

@@ -14,7 +14,7 @@ from pathlib import Path
 
 from harness.analysis.crash_log import quoted
 from harness.core.effects import Effect
-from harness.core.findings import finding
+from harness.core.findings import kind_of
 from harness.core.plan import VM, Plan
 from harness.core.results.reduction import Reduction
 from harness.core.results.settings import HIDDEN
@@ -134,7 +134,7 @@ class _Issue:
 
     def _summary(self) -> Iterator[str]:
         report, name = self.report, self.plan.spec.target
-        harm = report.defect.title if report.defect else finding(self.anomaly.kind)
+        harm = report.finding.title if report.finding else kind_of(self.anomaly.kind)
         title = f"{self.plan.spec.subject(self.release or name)}: {harm}"
         yield f"# {self._prose(title)}"
         yield markdown.prose(shorten(self._relative(self.record.ending.sentence), 1000))

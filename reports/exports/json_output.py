@@ -11,9 +11,9 @@ import json
 from dataclasses import asdict
 
 from harness.core.faults import PART_OF
-from harness.core.results.defects import Defect
 from harness.core.results.explanation import Explanation
 from harness.core.results.extras import NOT_SHOWN
+from harness.core.results.findings import Finding
 from harness.core.run import RunRecord
 from harness.core.values import Value, show, thaw
 from harness.core.verdict import Anomaly, CheckResult
@@ -88,7 +88,7 @@ def context_data(record: RunRecord) -> dict[str, object]:
     """
     settings = record.settings
     return {
-        "findings": [_finding_data(record, defect) for defect in record.ending.defects],
+        "findings": [_finding_data(record, finding) for finding in record.ending.findings],
         "doubts": [{**asdict(one), "key": _key(one.key)} for one in record.ending.doubts],
         "absent": [one.id for one in record.ending.absent],
         "remarks": record.ending.own_remarks,
@@ -98,18 +98,18 @@ def context_data(record: RunRecord) -> dict[str, object]:
     }
 
 
-def _finding_data(record: RunRecord, defect: Defect) -> dict[str, object]:
+def _finding_data(record: RunRecord, finding: Finding) -> dict[str, object]:
     """A finding with its headline, and the paths of its own page and bug report."""
     how = record.ending
-    sentence = defect.account.sentence if defect.account else ""
-    sentence = how.sentence if defect is how.own else sentence or defect.sentence
+    sentence = finding.account.sentence if finding.account else ""
+    sentence = how.sentence if finding is how.own else sentence or finding.sentence
 
     def path_of(name: str) -> str | None:
-        path = record.folder / findings.file_in_run(defect, name)
+        path = record.folder / findings.file_in_run(finding, name)
         return path_words(path) if record.plan and path.is_file() else None
 
     files = {"report": path_of(REPORT_FILE), "issue": path_of(ISSUE_FILE)}
-    return findings.to_data(defect) | {"sentence": sentence or None} | files
+    return findings.to_data(finding) | {"sentence": sentence or None} | files
 
 
 def explanation_data(explanation: Explanation) -> dict[str, object]:

@@ -44,7 +44,7 @@ def render(report: Report) -> str:
     for result in record.results:
         case = add_case(suite, classname, result.checker, _seconds(result))
         if result.verdict is Verdict.INVALID and record.ending.is_accepted:
-            words = " ".join(map(findings.accepted_words, record.ending.defects))
+            words = " ".join(map(findings.accepted_words, record.ending.findings))
             _problem(case, "skipped", ACCEPTED, words, report)
         elif result.verdict is Verdict.UNKNOWN and outcome is RunOutcome.PASSED:
             ET.SubElement(case, "skipped", message=clean(result.reason))

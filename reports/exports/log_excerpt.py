@@ -6,7 +6,7 @@ import re
 from collections.abc import Callable
 
 from harness.analysis.crash_log import quoted
-from harness.analysis.log_entries import Entry, Level, parse, rank
+from harness.analysis.log_entries import Level, LogEntry, parse, rank
 from harness.core.cluster.node_logs import ESCAPE
 from harness.core.run import RunRecord
 from harness.reports.logs import run_time
@@ -60,11 +60,11 @@ def _lines(log: str) -> list[str]:
     return [line[:LONGEST_SEARCHED] for line in lines if line.strip(" \t^~")]
 
 
-def _is_about_tear_down(entry: Entry, record: RunRecord) -> bool:
+def _is_about_tear_down(entry: LogEntry, record: RunRecord) -> bool:
     return entry.level < Level.FATAL and (entry.time or 0) > record.duration_ns
 
 
-def _stack(crashes: list[Entry], line_count: int) -> range:
+def _stack(crashes: list[LogEntry], line_count: int) -> range:
     """The lines of the most telling traceback, or those of the first crash, which causes others."""
     best = crashes[0]
     if best.stack and best.stack[0] < best.place:  # Python prints the innermost frame last.

@@ -17,7 +17,7 @@ from harness.reports.exports.junit import add_case, document
 from harness.reports.model import ISSUE_FILE
 from harness.reports.words import clean, count, named, outcome
 from harness.suite_results.accepted import FILE
-from harness.suite_results.campaign import Failure, Suite
+from harness.suite_results.campaign import Suite, SuiteFailure
 
 
 def _head(brief: Brief) -> Iterator[str]:
@@ -128,7 +128,9 @@ def to_junit(brief: Brief, failing: Collection[str]) -> str:
             why = "no conclusive run" if it.done else "there was no time for a run"
             tag = "skipped" if suite.covered else "error"
             ET.SubElement(cases[broken], tag, type=RunOutcome.INCONCLUSIVE.word, message=why)
-        known = [findings.accepted_words(one.defect) for one in suite.accepted if place in one.seen]
+        known = [
+            findings.accepted_words(one.finding) for one in suite.accepted if place in one.seen
+        ]
         if known and not len(cases[broken]):
             ET.SubElement(cases[broken], "skipped", type=ACCEPTED, message=" ".join(known))
         ET.SubElement(cases[broken], "system-out").text = suites.words_of(it)
@@ -155,7 +157,7 @@ def _seconds(suite: Suite) -> float:
     return (ended - began).total_seconds()
 
 
-def _details(failure: Failure, suite: Suite, out: Path) -> Iterator[str]:
+def _details(failure: SuiteFailure, suite: Suite, out: Path) -> Iterator[str]:
     texts = [suites.headline(failure), *failure.first.evidence]
     texts += [*suites.steps(failure), suites.cause(failure), *suites.evidence(failure)]
     yield from (f"  {text}" for text in texts if text)

@@ -8,11 +8,11 @@ from collections.abc import Sequence
 from dataclasses import asdict, replace
 from pathlib import Path
 
-from harness.core.findings import finding
+from harness.core.findings import kind_of
 from harness.core.modes import mode_of
 from harness.core.results.causes import PERHAPS, sentence_about
-from harness.core.results.defects import Defect
 from harness.core.results.finding_files import file_of
+from harness.core.results.findings import Finding
 from harness.core.results.outcome import FAILED_TO_RUN, RunOutcome
 from harness.core.results.reduction import Reduction
 from harness.core.units import MILLISECOND
@@ -35,7 +35,7 @@ from harness.reports.words import (
     started,
 )
 from harness.suite_results.accepted import entries_for, system_of
-from harness.suite_results.campaign import Combination, Example, Failure, Suite
+from harness.suite_results.campaign import Combination, Example, Suite, SuiteFailure
 from harness.suite_results.novelty import Novelty, Tested
 
 ENOUGH = 10
@@ -65,7 +65,7 @@ def left(suite: Suite) -> list[Combination]:
     return [it for it in suite.combinations if it.done < it.planned]
 
 
-def title(failure: Failure) -> str:
+def title(failure: SuiteFailure) -> str:
     """The name of a failure: its harm or its doubt, or else its outcome."""
     stored = failure.doubt.title if failure.doubt else failure.title
     return plain_title(stored, quotation(failure)) or outcome(failure.word)
@@ -76,39 +76,39 @@ def plain_title(stored: str, message: str) -> str:
     return clean(stored).removesuffix(f" ({message})")
 
 
-def message_of(defect: Defect | None) -> str:
+def message_of(finding: Finding | None) -> str:
     """What a server said when it died or panicked. Empty for other findings."""
-    if defect is None:
+    if finding is None:
         return ""
-    own = (seen.exit_message for seen in defect.sightings if seen.kind == defect.symptom)
-    return clean(defect.message or next(own, ""))
+    own = (seen.exit_message for seen in finding.sightings if seen.kind == finding.symptom)
+    return clean(finding.message or next(own, ""))
 
 
-def quotation(failure: Failure) -> str:
+def quotation(failure: SuiteFailure) -> str:
     """The server's message that belongs below the title of a failure."""
-    return message_of(failure.defect or failure.doubt)
+    return message_of(failure.finding or failure.doubt)
 
 
-def answers(failure: Failure) -> Sequence[tuple[str, str]]:
+def answers(failure: SuiteFailure) -> Sequence[tuple[str, str]]:
     """For a question about the system's design, each answer with its line of harness.toml."""
     return failure.doubt.answers if failure.doubt else ()
 
 
-def violations(suite: Suite) -> list[Failure]:
+def violations(suite: Suite) -> list[SuiteFailure]:
     """The findings that are not accepted, the worst first."""
     return [failure for failure in suite.failures if failure.word == RunOutcome.BROKEN.word]
 
 
-def one_line(failure: Failure) -> str:
+def one_line(failure: SuiteFailure) -> str:
     """A finding in the list with which each view of a suite begins."""
-    defect = failure.defect or failure.doubt
-    name = f" [{defect.id}]" if defect else ""
+    finding = failure.finding or failure.doubt
+    name = f" [{finding.id}]" if finding else ""
     return clean(
         f"{failure.system}: {title(failure)}{name}, in {counted(failure.share.found, 'run')}"
     )
 
 
-def status(failure: Failure) -> str:
+def status(failure: SuiteFailure) -> str:
     """Says whether a failure is new, and why."""
     runs = counted(failure.without, "earlier run")
     return {
@@ -120,7 +120,7 @@ def status(failure: Failure) -> str:
     }[failure.origin.novelty]
 
 
-def how_often(failure: Failure) -> str:
+def how_often(failure: SuiteFailure) -> str:
     """How often a failure occurred: ``in 7 of 40 such runs (9–31 %)``."""
     share = failure.share
     words = f"in {count(share.found)} of {counted(share.tried, 'such run')}"
@@ -128,12 +128,12 @@ def how_often(failure: Failure) -> str:
     return words + (f" ({100 * low:.0f}–{100 * high:.0f} %)" if share.tried >= ENOUGH else "")
 
 
-def symptoms(failure: Failure) -> str:
+def symptoms(failure: SuiteFailure) -> str:
     """The findings with their numbers of runs: ``lost element (5), stale read (2)``."""
-    return clean(", ".join(f"{finding(it)} ({count(n)})" for it, n in failure.symptoms.items()))
+    return clean(", ".join(f"{kind_of(it)} ({count(n)})" for it, n in failure.symptoms.items()))
 
 
-def change(failure: Failure) -> str:
+def change(failure: SuiteFailure) -> str:
     """The change with which a failure began. Empty if it is unknown."""
     good, bad = failure.origin.good, failure.origin.bad
     if good is None or bad is None:
@@ -153,7 +153,7 @@ def commit_words(tested: Tested) -> str:
     return tested.commit[:SHORT] + (" with uncommitted changes" if tested.changes else "")
 
 
-def bisect_command(failure: Failure, out: Path) -> str:
+def bisect_command(failure: SuiteFailure, out: Path) -> str:
     """The command that finds the commit with which a failure began. Empty if there is none."""
     good, bad, folder = failure.origin.good, failure.origin.bad, failure.first.folder
     if not (good and bad and folder and good.commit and bad.commit) or good.commit == bad.commit:
@@ -162,14 +162,14 @@ def bisect_command(failure: Failure, out: Path) -> str:
     return clean(f"harness bisect {run} --good {good.commit[:SHORT]}")
 
 
-def faults_of(failure: Failure, suite: Suite) -> str:
+def faults_of(failure: SuiteFailure, suite: Suite) -> str:
     """The combinations of faults with which a failure occurred: ``kill; partition,pause``."""
     specs = (named(suite.combinations[place].spec) for place in failure.seen)
     seen = dict.fromkeys(",".join(it.asked_nemeses) or "no fault" for it in specs)
     return "; ".join([*seen][:SHOWN]) + (" and others" if len(seen) > SHOWN else "")
 
 
-def is_failure(failure: Failure) -> bool:
+def is_failure(failure: SuiteFailure) -> bool:
     """False for runs that only tested too little, for example because a fault had no effect."""
     return failure.word != RunOutcome.INCONCLUSIVE.word
 
@@ -199,7 +199,7 @@ def checklist_lines(suite: Suite) -> list[checklist.Line]:
     return [] if could_not_run(suite) else checklist.lines(suite)
 
 
-def doubts(suite: Suite) -> list[Failure]:
+def doubts(suite: Suite) -> list[SuiteFailure]:
     """The failures whose runs are undecided."""
     return [failure for failure in suite.failures if failure.word == RunOutcome.UNDECIDED.word]
 
@@ -249,63 +249,63 @@ def coverage(suite: Suite) -> dict[str, str]:
     return {name: clean(text) for name, text in rows.items() if text}
 
 
-def cause(failure: Failure) -> str:
+def cause(failure: SuiteFailure) -> str:
     """The cause of a failure with its label. Empty if there is not even a guess."""
-    defect, small = failure.defect, small_run(failure)
+    finding, small = failure.finding, small_run(failure)
     if small:
         return reduction.cause_line(small)
     words = cause_words(failure)
-    return words and f"{cause_label(defect)}: {shorten(words)}"
+    return words and f"{cause_label(finding)}: {shorten(words)}"
 
 
-def cause_words(failure: Failure) -> str:
+def cause_words(failure: SuiteFailure) -> str:
     """The cause that the runs of a failure have named."""
-    if not failure.defect:
+    if not failure.finding:
         return ""
     # Early versions stored only the id of a cause.
-    name = str(finding(failure.cause.removeprefix(PERHAPS)))
+    name = str(kind_of(failure.cause.removeprefix(PERHAPS)))
     by_id = sentence_about(failure.cause) or (name and f"{name[0].upper()}{name[1:]}.")
-    is_told = any(clean(failure.defect.cause) in words for words in failure.first.evidence)
-    return by_id if is_told else failure.defect.cause or by_id
+    is_told = any(clean(failure.finding.cause) in words for words in failure.first.evidence)
+    return by_id if is_told else failure.finding.cause or by_id
 
 
-def small_run(failure: Failure) -> Reduction | None:
+def small_run(failure: SuiteFailure) -> Reduction | None:
     """The reduction of a failure, if it has given a reduced run."""
     return failure.reduction if failure.reduction and not failure.reduction.obstacle else None
 
 
-def steps(failure: Failure, *, facts: bool = True) -> list[str]:
+def steps(failure: SuiteFailure, *, facts: bool = True) -> list[str]:
     """The few steps of a failure, or why its walk has no reduced run. Empty for other runs."""
     return reduction.lines(failure.reduction, facts=facts) if failure.reduction else []
 
 
-def evidence(failure: Failure) -> list[str]:
+def evidence(failure: SuiteFailure) -> list[str]:
     """The results of the tests of a failure's cause, and then what its reduced run has shown."""
     small = failure.reduction
     return [*filter(None, (reduction.evidence(small), reduction.observed(small)))] if small else []
 
 
-def headline(failure: Failure) -> str:
+def headline(failure: SuiteFailure) -> str:
     """The sentence of a failure's first run. A doubt stays whole, because of its next step."""
     return clean(failure.first.sentence) if failure.doubt else shorten(failure.first.sentence)
 
 
-def outside(failure: Failure) -> str:
+def outside(failure: SuiteFailure) -> str:
     """Why a failure counts although the user's file has it. Empty for other failures."""
     return next((findings.status(one) for one in failure.shown if one.outside), "")
 
 
-def accept_command(failure: Failure, out: Path) -> str:
+def accept_command(failure: SuiteFailure, out: Path) -> str:
     """The command that accepts a failure. A question needs an answer instead."""
-    defect = None if answers(failure) else failure.defect or failure.doubt
-    return findings.accept_command(defect, out) if defect and failure.shown else ""
+    finding = None if answers(failure) else failure.finding or failure.doubt
+    return findings.accept_command(finding, out) if finding and failure.shown else ""
 
 
-def entries(failure: Failure) -> str:
+def entries(failure: SuiteFailure) -> str:
     """What :func:`accept_command` would write, for a reader who does not have the runs."""
     system = system_of(failure.first.spec)
-    defect = None if answers(failure) else failure.defect or failure.doubt
-    made = entries_for(system, defect, failure.shown, "TEXT") if defect else ()
+    finding = None if answers(failure) else failure.finding or failure.doubt
+    made = entries_for(system, finding, failure.shown, "TEXT") if finding else ()
     return "\n".join(entry.text() for entry in made)
 
 
@@ -317,10 +317,10 @@ def absent(suite: Suite) -> list[str]:
 
 def notices(suite: Suite) -> list[str]:
     """A text for each accepted finding, whether it has shown or not."""
-    return [*(findings.accepted_words(one.defect) for one in suite.accepted), *absent(suite)]
+    return [*(findings.accepted_words(one.finding) for one in suite.accepted), *absent(suite)]
 
 
-def facts(failure: Failure, suite: Suite) -> list[tuple[str, str]]:
+def facts(failure: SuiteFailure, suite: Suite) -> list[tuple[str, str]]:
     """How, when and since when a failure shows, as labelled texts."""
     rows = [
         ("symptoms", symptoms(failure)),
@@ -347,14 +347,14 @@ def report_of(example: Example, out: Path, name: str = REPORT_FILE) -> str:
     return path and path_words(out / path)
 
 
-def command_for(failure: Failure, example: Example, out: Path) -> str:
+def command_for(failure: SuiteFailure, example: Example, out: Path) -> str:
     """The command that repeats an example of a failure. No options would give a reduced run."""
     if small_run(failure) and example is failure.first:
         return folder_command("replay", out / example.folder)
     return repeat_command(example, out)
 
 
-def confirm_command(failure: Failure, out: Path) -> str:
+def confirm_command(failure: SuiteFailure, out: Path) -> str:
     """The command that tests a fix. Empty if no run of the failure was repeated."""
     return folder_command("confirm", out / failure.first.folder) if failure.has_rate else ""
 
@@ -366,7 +366,7 @@ def repeat_command(example: Example, out: Path) -> str:
     return spec_command(named(example.spec))
 
 
-def examples(failure: Failure) -> list[tuple[str, Example]]:
+def examples(failure: SuiteFailure) -> list[tuple[str, Example]]:
     """The runs to show for a failure, each with a label.
 
     They are the first run that failed, and the run with the earliest violation. If this is the same
@@ -403,7 +403,7 @@ def to_data(suite: Suite, exit_code: int, out: Path | None = None) -> dict[str, 
         "failures": [
             {
                 "system": it.system,
-                "finding": it.defect and findings.to_data(it.defect),
+                "finding": it.finding and findings.to_data(it.finding),
                 "doubt": it.doubt and {"id": it.doubt.id, "title": it.doubt.title},
                 "verdict": it.word,
                 "title": clean((it.doubt or it).title or outcome(it.word)),
@@ -434,7 +434,7 @@ def to_data(suite: Suite, exit_code: int, out: Path | None = None) -> dict[str, 
             for it in suite.failures
         ],
         "accepted": [
-            findings.to_data(one.defect)
+            findings.to_data(one.finding)
             | {"found": one.runs, "run": one.first.folder or None}
             | files(one.first)
             for one in suite.accepted

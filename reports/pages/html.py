@@ -20,7 +20,7 @@ from markupsafe import Markup
 from harness.analysis.power_losses import undone_words
 from harness.core.cluster.node_logs import ESCAPE
 from harness.core.effects import Effect
-from harness.core.findings import finding
+from harness.core.findings import kind_of
 from harness.core.isolation import describe_level
 from harness.core.units import show_ms
 from harness.core.verdict import Anomaly, CheckResult
@@ -108,7 +108,7 @@ def _whole(report: Report, bug_report: str) -> str:
         else (),
         clock_words=clock_words(record),
         others=max(len(report.others), sum(map(_violations, record.results)) - 1),
-        finding=finding,
+        kind_of=kind_of,
         isolation=report.isolation,
         proofs=_proofs(report),
         level_words=LEVEL_WORDS,
@@ -152,7 +152,7 @@ def _remarks(report: Report) -> list[str]:
 
 def _standing(report: Report) -> list[str]:
     """What the user's accepted findings mean for this run."""
-    own = findings.status(report.defect) if report.defect else ""
+    own = findings.status(report.finding) if report.finding else ""
     new = report.further[: len(report.not_accepted)]
     return [*filter(None, (own, *new, findings.obstacle(report.record.ending), *report.absent))]
 
@@ -272,7 +272,7 @@ def _inside(report: Report) -> Anomaly | None:
     """
     if report.anomaly is None or not (report.counterexample or report.anomaly.transactions):
         return report.anomaly
-    taken = {seen.kind for defect in report.others_found for seen in defect.sightings}
+    taken = {seen.kind for finding in report.others_found for seen in finding.sightings}
     inside = [it for it in report.others if it.moments and it.kind not in taken]
     return min(inside, key=lambda it: it.at_ns or 0, default=None)
 

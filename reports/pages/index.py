@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from urllib.parse import quote
 
-from harness.core.findings import Severity, finding
+from harness.core.findings import Severity, kind_of
 from harness.core.results.outcome import ACCEPTED, FAILED_TO_RUN, RunOutcome
 from harness.core.run import Listed
 from harness.core.units import show_ms
@@ -20,7 +20,7 @@ from harness.reports.exports.brief import ANSWER, Brief
 from harness.reports.pages import outages
 from harness.reports.pages.html import page
 from harness.reports.words import count, counted
-from harness.suite_results.campaign import Failure, Promise, Suite
+from harness.suite_results.campaign import Promise, Suite, SuiteFailure
 from harness.suite_results.figures import SHORTEST_NS
 
 NEWEST = 200
@@ -118,12 +118,12 @@ def render(index: Index, base: Path, *, live: bool = False) -> str:
     )
 
 
-def _refuted(suite: Suite, failures: Sequence[Failure]) -> list[Promise]:
+def _refuted(suite: Suite, failures: Sequence[SuiteFailure]) -> list[Promise]:
     """The levels whose own check has passed, although another check has found wrong data."""
     systems = {
         failure.system
         for failure in failures
-        if any(finding(kind).severity <= Severity.OLD for kind in failure.symptoms)
+        if any(kind_of(kind).severity <= Severity.OLD for kind in failure.symptoms)
     }
     return [
         promise
@@ -134,7 +134,7 @@ def _refuted(suite: Suite, failures: Sequence[Failure]) -> list[Promise]:
 
 
 def _headline(
-    failures: Sequence[Failure], broken: int, runs: Sequence[Listed], brief: Brief | None
+    failures: Sequence[SuiteFailure], broken: int, runs: Sequence[Listed], brief: Brief | None
 ) -> str:
     suite = brief.suite if brief else None
     if suite and failures:

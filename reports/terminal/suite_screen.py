@@ -21,7 +21,7 @@ from harness.reports.words import (
     outcome_style,
     path_words,
 )
-from harness.suite_results.campaign import Combination, Failure, Suite
+from harness.suite_results.campaign import Combination, Suite, SuiteFailure
 
 MOST_ROWS = 32
 SMALL_RUN_ROWS = 24
@@ -69,7 +69,7 @@ class Summary:
     def _accepted(self) -> Iterator[str]:
         yield from [""] if self.suite.accepted or self.suite.absent else []
         for one in self.suite.accepted:
-            words = f"{findings.accepted_words(one.defect)}, in {counted(one.runs, 'run')}"
+            words = f"{findings.accepted_words(one.finding)}, in {counted(one.runs, 'run')}"
             yield from self._wrapped(f"✓ {words}")
         for words in suites.absent(self.suite):
             yield from self._wrapped(f"▲ {words}")
@@ -139,7 +139,7 @@ class Summary:
         ]
 
     @property
-    def _violations(self) -> list[Failure]:
+    def _violations(self) -> list[SuiteFailure]:
         return suites.violations(self.suite)
 
     def _failures(self, room: int) -> list[str]:
@@ -161,13 +161,13 @@ class Summary:
             lines.append(f"  The report has {counted(len(violations) - shown, 'more finding')}.")
         return [*(line for one in others for line in self._failure(one, Detail.ALL)), *lines]
 
-    def _failure(self, failure: Failure, detail: Detail) -> Iterator[str]:
+    def _failure(self, failure: SuiteFailure, detail: Detail) -> Iterator[str]:
         head = f"{outcome_style(failure.word)[0]} {failure.system}  {suites.title(failure)}"
         sentence, cause = suites.headline(failure), suites.cause(failure)
         if detail > Detail.CAUSE:
             yield ""
             head += f"  ({suites.status(failure)})" if suites.is_failure(failure) else ""
-        named = failure.defect or failure.doubt
+        named = failure.finding or failure.doubt
         yield from self._wrapped(f"{head}  [{named.id}]" if named else head)
         if detail > Detail.TITLE and suites.small_run(failure):
             yield from self._small_run(failure, detail)
@@ -190,7 +190,7 @@ class Summary:
         if has_folder and (report := suites.report_of(failure.first, self.brief.out)):
             yield f"  {'report':<8} {report}"
 
-    def _small_run(self, failure: Failure, detail: Detail) -> Iterator[str]:
+    def _small_run(self, failure: SuiteFailure, detail: Detail) -> Iterator[str]:
         """The page has the symptoms and the faults of the original runs."""
         for text in (suites.headline(failure), *failure.first.evidence):
             yield from self._wrapped(f"  {text}")

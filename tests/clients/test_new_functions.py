@@ -58,7 +58,7 @@ def _nothing_stays_registered() -> Iterator[None]:
     with (
         patch.dict(operations._table),
         patch.dict(registry.PLUGGED),
-        patch.dict(findings.FINDINGS),
+        patch.dict(findings.KINDS),
         patch.dict(PLUGGED, {kind: {} for kind in PLUGGED}),
     ):
         yield

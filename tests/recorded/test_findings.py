@@ -14,10 +14,10 @@ from pathlib import Path
 
 import pytest
 
-from harness.core.results.defects import Defect, leading_violation
+from harness.core.results.findings import Finding, leading_violation
 from harness.core.run import RunRecord
 from harness.debug.wanted import Wanted
-from harness.runs.triage.steps import STORED, triage
+from harness.runs.triage.steps import triage
 from harness.store import load_run
 from harness.suite_results.accepted import NOTHING, Accepted, entries_for, system_of
 from harness.suite_results.grouping import each_id_once, group
@@ -28,18 +28,18 @@ pytestmark = pytest.mark.slow
 ARCHIVE = Path(__file__).with_name("failed-runs.tar.xz")
 
 
-def findings_of(stored: RunRecord, accepted: Accepted = NOTHING) -> tuple[Defect, ...]:
+def findings_of(stored: RunRecord, accepted: Accepted = NOTHING) -> tuple[Finding, ...]:
     """Today's findings. The triage would keep a stored cause."""
-    ending = replace(stored.ending, cause=None, defects=())
-    record = triage(replace(stored, ending=ending), accepted, STORED)
+    ending = replace(stored.ending, cause=None, findings=())
+    record = triage(replace(stored, ending=ending), accepted)
     assert not record.missing
-    return record.ending.defects
+    return record.ending.findings
 
 
 def accepting(stored: RunRecord) -> Accepted:
     """The entries for the stored findings."""
     assert stored.plan
-    system, defects = system_of(stored.plan.spec), stored.ending.defects
+    system, defects = system_of(stored.plan.spec), stored.ending.findings
     return Accepted(
         tuple(entry for one in defects for entry in entries_for(system, one, [one], "x"))
     )
@@ -57,7 +57,7 @@ def lines_of(folder: Path) -> Iterator[str]:
             if not one.accepted:
                 yield f"  run {run.name}: the old entries do not cover {one.id}"
     for failure in each_id_once(group(found)):
-        yield f"  finding {failure.defect.id}: {failure.defect.title}"
+        yield f"  finding {failure.finding.id}: {failure.finding.title}"
 
 
 @pytest.fixture(scope="module")

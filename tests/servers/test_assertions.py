@@ -13,7 +13,7 @@ import harness
 from harness.core import findings
 from harness.core.cluster import Provision, ServerSpec
 from harness.core.protocols import Containers
-from harness.core.results.defects import id_of
+from harness.core.results.findings import id_of
 from harness.core.server_assertions import satisfied
 from harness.core.verdict import ExitCode
 from harness.engine.assertions.check import Assertions
@@ -74,7 +74,7 @@ def test_a_false_always_breaks_a_run_whose_answers_are_right(tmp_path, nemesis):
     (failed,) = (anomaly for result in record.results for anomaly in result.anomalies)
     assert (failed.kind, failed.detail) == (findings.FAILED_ASSERTION, "starts empty")
     assert 'alarmed_server.py:37, with {"rows": ' in record.ending.sentence
-    (defect,) = record.ending.defects
+    (defect,) = record.ending.findings
     assert defect.id == id_of("alarmed_server", "guess: failed assertion “starts empty”")
     assert satisfied(record.results)["starts"] > 1
     assert "starts empty" in (record.folder / "nodes/n1/assertions.jsonl").read_text()

@@ -48,4 +48,4 @@ def test_data_outside_the_nodes_folder_is_named(tmp_path, workload):
 def test_retries_are_named(tmp_path, workload):
     options = f"--nodes 1 --nemesis lost-responses --time-limit 20 --workload {workload}"
     ending = run(tmp_path, "{data}/rows", options, "RetryingClient")
-    assert {defect.cause_id for defect in ending.defects} == {causes.APPLIED_TWICE}
+    assert {defect.cause_id for defect in ending.findings} == {causes.APPLIED_TWICE}

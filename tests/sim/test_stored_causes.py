@@ -87,8 +87,8 @@ def test_an_error_in_a_rule_is_no_damage_and_leaves_the_verdict(
         triage(record)
     monkeypatch.delenv(extras.STRICT)
     ending = triage(record).ending
-    assert replace(ending, defects=record.ending.defects) == record.ending
-    assert [defect.cause for defect in ending.defects] == [""]
+    assert replace(ending, findings=record.ending.findings) == record.ending
+    assert [defect.cause for defect in ending.findings] == [""]
     assert [*record.missing] == ["likely cause"]
 
 

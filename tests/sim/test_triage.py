@@ -23,10 +23,10 @@ from harness.reports import build
 from harness.runs.execute import run_once, run_quietly
 from harness.runs.plan.options import spec_from
 from harness.runs.plan.prepare import prepare
-from harness.runs.triage.steps import SERIES, STORED, triage
+from harness.runs.triage.steps import store_findings, triage
 from harness.store import load_run
 from harness.store.accepted import accepted_for
-from harness.suite_results.accepted import FILE, NOTHING, Accepted, entries_for
+from harness.suite_results.accepted import FILE, Accepted, entries_for
 
 pytestmark = pytest.mark.slow
 
@@ -64,7 +64,7 @@ def run(tmp_path_factory: pytest.TempPathFactory) -> Runs:
 
 
 def accepting(*records: RunRecord) -> Accepted:
-    found = (defect for record in records for defect in record.ending.defects)
+    found = (defect for record in records for defect in record.ending.findings)
     return Accepted(tuple(entry for one in found for entry in entries_for("raft", one, [one], "x")))
 
 
@@ -74,13 +74,13 @@ def written(bug: str, folder: Path) -> Accepted:
 
 
 def new_causes(record: RunRecord, accepted: Accepted) -> list[str]:
-    found = triage(record, accepted, STORED).ending.defects
+    found = triage(record, accepted).ending.findings
     return [defect.cause_id for defect in found if not defect.accepted]
 
 
 @pytest.mark.parametrize("bug", [*map(case, BUGS)])
 def test_old_and_new_entries_cover_their_own_bug(bug: str, run: Runs, tmp_path: Path) -> None:
-    assert run(bug).ending.defects and not new_causes(run(bug), accepting(run(bug)))
+    assert run(bug).ending.findings and not new_causes(run(bug), accepting(run(bug)))
     # This bug also skips the quorum of reads, which 0.5.0 did not report.
     hidden = [causes.OLD_LEADER] if bug == "dirty-read" else []
     assert new_causes(run(bug), written(bug, tmp_path)) == hidden
@@ -103,14 +103,14 @@ def test_views_and_shrinking_follow_the_worst_new_finding(run: Runs) -> None:
     both = run("early-ack", "row-cache")
     assert wanted_of(both).kind == findings.LOST_ELEMENT
     assert first_failure(both, wanted_of(both)).plan.spec.keep_going
-    stored = load_run(triage(both, accepting(run("early-ack")), SERIES).folder)
+    stored = load_run(store_findings(triage(both, accepting(run("early-ack")))).folder)
     report = build(stored)
     assert report.anomaly and report.anomaly.kind == findings.STALE_READ
     assert "returned old data" in report.headline and "right-result" in report.short_cause
     wanted = wanted_of(stored)
     assert wanted.kind == findings.STALE_READ
     assert wanted.is_in(run("row-cache")) and not wanted.is_in(run("early-ack"))
-    assert triage(stored, NOTHING, STORED).ending == both.ending
+    assert triage(stored).ending == both.ending
 
 
 def test_the_command_and_the_function_store_the_same_findings(tmp_path: Path) -> None:
@@ -118,7 +118,7 @@ def test_the_command_and_the_function_store_the_same_findings(tmp_path: Path) ->
     options |= {"nemesis": "partition:leader", "time_limit": 5, "rate": 30}
     record = run_once(prepare(spec_from(options)), tmp_path, find_needed, is_only=True)
     folder = harness.run(out=tmp_path, **options).folder
-    assert folder and load_run(folder).ending.defects == record.ending.defects != ()
+    assert folder and load_run(folder).ending.findings == record.ending.findings != ()
 
 
 @pytest.mark.parametrize("nemesis", ["none", "kill:one", "kill:all"])

@@ -7,7 +7,7 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from harness.core.results.defects import Harm, id_of
+from harness.core.results.findings import Harm, id_of
 from harness.core.util.interruptible import STOP_POLL_S
 from harness.core.verdict import ExitCode, gravest
 from harness.optional.crashes import cases, runner
@@ -20,7 +20,7 @@ from harness.runs.execute import going_on, run_quietly, with_known_syncs
 from harness.runs.plan.options import spec_from
 from harness.runs.plan.prepare import prepare, prepare_again
 from harness.runs.triage.steps import triage
-from harness.suite_results.accepted import NOTHING, Accepted, Entry, entries_for
+from harness.suite_results.accepted import NOTHING, Accepted, AcceptedEntry, entries_for
 from tests.programs import flawed_log
 
 pytestmark = pytest.mark.netns
@@ -61,7 +61,7 @@ def search(tmp_path, monkeypatch):
 
 
 def assert_found(record, *defects):
-    found = {defect.id: defect for defect in record.ending.defects}
+    found = {defect.id: defect for defect in record.ending.findings}
     expected = {id_of("store", FINDINGS[name][0]): FINDINGS[name][1] for name in defects}
     assert found.keys() == expected.keys(), found
     for name, words in expected.items():
@@ -84,12 +84,12 @@ def test_a_violation_that_was_stopped_in_its_examination_can_be_accepted(search,
     monkeypatch.setattr(Search, "_diagnose", examine_for_ever)
     ending = search("writes late", stop=stop).ending
     assert ending.exit_code is ExitCode.VIOLATION
-    assert [defect.is_tested for defect in ending.defects] == [False]
+    assert [defect.is_tested for defect in ending.findings] == [False]
 
     monkeypatch.setattr(Search, "_diagnose", diagnose)
-    (guess,) = ending.defects
+    (guess,) = ending.findings
     accepted = Accepted((*entries_for("store", guess, [guess], "known"),))
-    (tested,) = search("writes late", accepted=accepted).ending.defects
+    (tested,) = search("writes late", accepted=accepted).ending.findings
     assert tested.is_tested
     assert (tested.id, tested.accepted) == (guess.id, "known")
 
@@ -104,7 +104,7 @@ def test_no_limit_of_time_changes_the_id_of_an_accepted_finding(search, monkeypa
         return await diagnose(self, *arguments, **options)
 
     monkeypatch.setattr(Search, "_diagnose", after_all_limits)
-    entry = Entry(id_of("store", FINDINGS["writes late"][0]), reason="known")
+    entry = AcceptedEntry(id_of("store", FINDINGS["writes late"][0]), reason="known")
     record = search("writes late", stop=stop, accepted=Accepted((entry,)))
     assert_found(record, "writes late")
     assert record.ending.is_accepted
@@ -151,7 +151,7 @@ def test_two_defects_are_two_findings(search, defects):
 def test_a_known_sync_keeps_its_id_if_the_examination_finds_nothing(search, monkeypatch):
     monkeypatch.setattr(Examination, "diagnose", AsyncMock(return_value=None))
     defect = "no sync of the copy"
-    assert {one.is_tested for one in search(defect).ending.defects} == {False}
+    assert {one.is_tested for one in search(defect).ending.findings} == {False}
     assert_found(search(defect, syncs=[FINDINGS[defect][0]]), defect)
 
 

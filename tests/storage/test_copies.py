@@ -69,7 +69,7 @@ def test_a_violation_before_any_crash_is_not_blamed_on_the_search(tmp_path) -> N
     record = run_sets(tmp_path, "drops-some", nemesis="crash:copies")
     assert record.ending.outcome is RunOutcome.BROKEN
     assert record.crash is None
-    assert [one.cause_id for one in record.ending.defects] == [""]
+    assert [one.cause_id for one in record.ending.findings] == [""]
     assert findings.LOST_ELEMENT in kinds(record)
 
 

@@ -331,7 +331,7 @@ def test_a_failed_kill_is_stored_drawn_and_repeated(search, tmp_path):
     record = search("in place")
     assert record.ending.exit_code is ExitCode.VIOLATION
     assert causes(record) == ["a crash leaves sets unfinished"]
-    (defect,) = triage(record).ending.defects
+    (defect,) = triage(record).ending.findings
     assert defect.is_tested and "of sets and the write to sets" in defect.cause
     assert "file sets empty" in record.crash.advice[0]
     assert 'id="crash"' in reports.write(record, record.folder).read_text()
@@ -356,7 +356,7 @@ def test_an_interrupted_action_is_repeated_and_interrupted_again(
     monkeypatch.setattr("harness.optional.crashes.steps.BESIDE_WRITES", 0)
     record = search(defect, settled=True)
     assert record.ending.exit_code is (ExitCode.VIOLATION if found else ExitCode.VALID)
-    assert all("during compact()" in one.cause for one in triage(record).ending.defects)
+    assert all("during compact()" in one.cause for one in triage(record).ending.findings)
 
 
 @pytest.mark.parametrize(

@@ -7,16 +7,16 @@ import pytest
 from harness.core import checklist as rows
 from harness.core import findings
 from harness.core.results.causes import EXITS
-from harness.core.results.defects import id_of
+from harness.core.results.findings import id_of
 from harness.core.verdict import REPAIRS
 from harness.core.walks import story_of, tallies_of
 from harness.nemesis.walk.steps import CrashInStart, Heal, Stop, Without
 from harness.nemesis.walk.walker import REPAIRED
 from harness.runs.execute import going_on, run_quietly
 from harness.runs.plan.prepare import prepare_again
-from harness.runs.triage.steps import STORED, triage
+from harness.runs.triage.steps import triage
 from harness.series.job import _visits
-from harness.suite_results.accepted import Accepted, Entry, system_of
+from harness.suite_results.accepted import Accepted, AcceptedEntry, system_of
 from tests.programs import quorum_sets
 from tests.support import walks
 from tests.support.load import without_live_check, without_report
@@ -37,7 +37,7 @@ def test_a_file_that_a_kill_has_emptied_costs_one_step(tmp_path):
         rate=30,
     )
     system = system_of(plan.spec)
-    entry = Entry(
+    entry = AcceptedEntry(
         id_of(system, f"guess: {EXITS}"),
         system,
         reason="known",
@@ -50,9 +50,9 @@ def test_a_file_that_a_kill_has_emptied_costs_one_step(tmp_path):
     accepted = Accepted((entry,))
     run = going_on(prepare_again(walks.with_steps(plan, steps)), accepted)
     with without_live_check(), without_report():
-        record = triage(run_quietly(run, tmp_path), accepted, STORED)
+        record = triage(run_quietly(run, tmp_path), accepted)
 
-    assert record.ending.is_accepted, record.ending.defects
+    assert record.ending.is_accepted, record.ending.findings
     results = {result.checker: result for result in record.results}
     assert results[REPAIRS].figures[REPAIRS] == 1
     assert results["liveness"].word == results["set"].word == "valid"

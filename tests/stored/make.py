@@ -427,7 +427,7 @@ def make_walks() -> None:
     harness(*run, "--nemesis", "walk", "--out", "passed")
     failing = (*run, "--nemesis", "walk", "--bug", "early-ack")
     harness(*failing, "--out", "failed")
-    for finding in load_run(Path("failed/latest")).ending.defects:
+    for finding in load_run(Path("failed/latest")).ending.findings:
         harness("accept", finding.id, "--reason", "A seeded bug", "--out", "failed")
     harness(*failing, "--out", "accepted")
 
@@ -441,7 +441,7 @@ def make_additions() -> None:
     run = ("run", "--seed", "5", "--rate", "10", "--concurrency", "1", "--time-limit")
     harness(*run, "3", "--embedded", "asserting.py", "--nemesis", "none", "--out", "asserted")
     harness(*run, "25", "--embedded", "files.py", "--nemesis", "crash:every", "--out", "searched")
-    for finding in load_run(Path("searched/latest")).ending.defects:
+    for finding in load_run(Path("searched/latest")).ending.findings:
         harness("accept", finding.id, "--reason", "A missing sync", "--out", "searched")
     harness(*run, "8", "--embedded", "files.py", "--nemesis", "power", "--out", "synced")
     remove_local_paths()
@@ -457,7 +457,7 @@ def make_findings() -> None:
         Path(name).write_text(text.lstrip())
     run = ("run", "--seed", "5", "--rate", "10", "--concurrency", "1", "--time-limit", "25")
     harness(*run, "--embedded", "refusing.py", "--nemesis", "crash:every", "--out", "dead")
-    for finding in load_run(Path("dead/latest")).ending.defects:
+    for finding in load_run(Path("dead/latest")).ending.findings:
         harness("accept", finding.id, "--reason", "A missing sync", "--out", "dead")
     remove_local_paths()
 

@@ -33,7 +33,6 @@ from harness.nemesis.walk.steps import Disturbance, read_steps
 from harness.reports.pages import index
 from harness.runs.plan import plugins
 from harness.runs.plan.prepare import plan_of
-from harness.runs.triage.steps import STORED as STORED_RUN
 from harness.runs.triage.steps import triage
 from harness.series.suite_outputs import index_of
 from harness.store import digest, load_run
@@ -83,6 +82,7 @@ WITH_STEPS = ("register-crash", "register-crash-function", "register-pause-threa
 """The names of the runs whose faults record their steps, so that a replay can repeat them."""
 MADE_BY_READERS = {"warnings", "former_symptom", "untied", "unread"}
 """Fields that are not stored, but derived when a file is read. Versions may differ in them."""
+RENAMED = {"bit": "took_effect", "defect": "finding", "defects": "findings"}
 CONVERTED = re.compile(r"[^:]*\.(figures\.steps|params\.steps|params\.ways)\b")
 """The steps and ways of a walk. The tests replay them instead of comparing them."""
 GROUPED = re.compile(r"\.failures\[\d+\](\.defect)?$")
@@ -119,7 +119,7 @@ def differences(then: Any, now: Any, where: str = "") -> Iterator[str]:
         case dict(), _:
             made = {"title"} if GROUPED.search(where) else set()
             for name in then.keys() - MADE_BY_READERS - made:
-                value = getattr(now, "took_effect" if name == "bit" else name)
+                value = getattr(now, RENAMED.get(name, name))
                 yield from differences(then[name], value, f"{where}.{name}")
         case list(), set() | frozenset():
             yield from differences(then, plain(now), where)
@@ -235,7 +235,7 @@ def test_walks_and_faults_with_values_are_replayed(samples: Path, name: str, ver
 def test_a_stored_entry_still_accepts_its_finding(samples: Path) -> None:
     (run,) = samples.glob("walks/failed/*/2*")
     accepted = accepted_for(samples / "walks" / "harness.toml")
-    findings = triage(load_run(run), accepted, STORED_RUN).ending.defects
+    findings = triage(load_run(run), accepted).ending.findings
     assert {finding.accepted for finding in findings} == {"A seeded bug"}
 
 
@@ -267,7 +267,7 @@ def test_further_findings_and_tested_causes_are_read(samples, monkeypatch):
     assert further.counts == {"suite": (1, 1)}
     assert all(entry.tested_cause for entry in now["entries"])
     (dead,) = Path("dead").glob("*/2*")
-    findings = triage(load_run(dead), accepted_for(), STORED_RUN).ending.defects
+    findings = triage(load_run(dead), accepted_for()).ending.findings
     assert {finding.accepted for finding in findings} == {"A missing sync"}
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from harness.core.results.defects import Sighting, guessed
+from harness.core.results.findings import Sighting, guessed
 from harness.core.results.titles import titled
 from harness.suite_results.campaign import RunSummary
 

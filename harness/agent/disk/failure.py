@@ -15,7 +15,7 @@ from harness.agent.disk.tree import Change
 
 
 @dataclass
-class Failure:
+class DiskFailure:
     """An order to fail an operation. The next write to the file ``full`` fails too."""
 
     name: str

@@ -67,7 +67,7 @@ ENCODINGS = (
 
 @dataclass
 class Period:
-    """The fields of :class:`harness.core.capabilities.marks.Sighting`."""
+    """The fields of :class:`harness.core.capabilities.marks.MarkPeriod`."""
 
     mark: int
     encoding: str

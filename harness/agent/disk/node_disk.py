@@ -14,7 +14,7 @@ from harness.agent.disk import states
 from harness.agent.disk.breakage import breakage, packed
 from harness.agent.disk.contact import Contact
 from harness.agent.disk.content import Content
-from harness.agent.disk.failure import BadPage, Failure
+from harness.agent.disk.failure import BadPage, DiskFailure
 from harness.agent.disk.in_memory import BLOCK, Damage, Device, draw_damage
 from harness.agent.disk.inode import RESIZE, Inode
 from harness.agent.disk.losses import Loss, Remains
@@ -212,7 +212,7 @@ class NodeDisk(Device):
             self.bad_page = BadPage.among(self.tree.files(), pattern, skip)
             self._has_met_bad_page = False
         else:
-            self.tree.guard = Failure(name, skip, how).error_of
+            self.tree.guard = DiskFailure(name, skip, how).error_of
 
     def obey(self, *args: Any, **faults: Any) -> None:
         super().obey(*args, **faults)

@@ -43,7 +43,7 @@ MAX_UNSYNCED, MAX_JOURNAL = 1 << 14, 512
 """With more unsynced steps of a file, or changes of names, the older half becomes durable."""
 
 
-class Entry(NamedTuple):
+class DirectoryEntry(NamedTuple):
     """A name in a folder, with its inode before and after a change."""
 
     folder: Inode
@@ -74,7 +74,7 @@ class Change:
     path: str = ""
     detail: str = ""
     initial: Inode | None = None
-    entries: tuple[Entry, ...] = ()
+    entries: tuple[DirectoryEntry, ...] = ()
     attributes: Mapping[str, Any] | None = None
     at: int = 0
     data: bytes = b""
@@ -142,14 +142,14 @@ class Tree:
         if name in folder.entries:
             raise OSError(errno.EEXIST, name)
         verb, initial = ("link", None) if inode.path else ("create", inode.frozen())
-        entries = (Entry(folder, name, None, inode),)
+        entries = (DirectoryEntry(folder, name, None, inode),)
         self.do(Change(verb, inode, folder.below(name), initial=initial, entries=entries))
 
     def remove(self, folder: Inode, name: str) -> None:
         """Removes a file or an empty folder."""
         if (inode := folder.entries[name]).entries:
             raise OSError(errno.ENOTEMPTY, name)
-        entries = (Entry(folder, name, inode, None),)
+        entries = (DirectoryEntry(folder, name, inode, None),)
         self.do(Change("remove", inode, folder.below(name), entries=entries))
 
     def rename(self, source: Inode, old: str, to: Inode, new: str, *, swap: bool = False) -> None:
@@ -159,7 +159,10 @@ class Tree:
             return
         if other and other.entries and not swap:
             raise OSError(errno.ENOTEMPTY, new)
-        entries = Entry(source, old, moved, other if swap else None), Entry(to, new, other, moved)
+        entries = (
+            DirectoryEntry(source, old, moved, other if swap else None),
+            DirectoryEntry(to, new, other, moved),
+        )
         self.do(Change("rename", moved, source.below(old), f"to {to.below(new)}", entries=entries))
 
     def resize(self, file: Inode, size: int) -> None:

@@ -21,7 +21,7 @@ def unless_catching_up(result: CheckResult, history: History) -> CheckResult:
 
     This is only for promises that allow old data.
     """
-    severities = {findings.finding(anomaly.kind).severity for anomaly in result.anomalies}
+    severities = {findings.kind_of(anomaly.kind).severity for anomaly in result.anomalies}
     only_missing = severities and max(severities) <= findings.Severity.DIFFERENT
     if not (only_missing and history.timed and _is_catching_up(history.operations)):
         return result

@@ -8,7 +8,7 @@ from types import MappingProxyType
 
 from harness.checker.anomalies.losses import Loss
 from harness.checker.search.limits import LimitReached
-from harness.core.findings import STALE_READ, finding
+from harness.core.findings import STALE_READ, kind_of
 from harness.core.operations import Operation, Outcome
 from harness.core.units import show_ms
 from harness.core.values import Value, show
@@ -136,7 +136,7 @@ def result_of(
     )
     if counts:
         ordered = sorted(counts, key=lambda kind: (gravity(kind), -counts[kind]))
-        words = ", ".join(f"{counts[kind]:,} × {finding(kind)}" for kind in ordered)
+        words = ", ".join(f"{counts[kind]:,} × {kind_of(kind)}" for kind in ordered)
         verdict, reason = Verdict.INVALID, f"{words} in {scope}"
         if worst is not None:
             reason = f"{reason}; {stale_words(numbers)}"

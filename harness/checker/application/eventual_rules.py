@@ -12,7 +12,7 @@ from harness.checker.anomalies.results import capitalized, counted, in_key
 from harness.checker.application.invariants import title
 from harness.checker.application.keys import clearest_first, keys_of, untested, with_steps
 from harness.core.application import EVENTUALLY, MISTAKE, Application, arguments_of
-from harness.core.clients.assertions import Failure
+from harness.core.clients.assertions import FailedAssertion
 from harness.core.clients.eventual import LAST, calls_by_key
 from harness.core.errors import UsageError
 from harness.core.findings import BROKEN_RULE
@@ -85,7 +85,9 @@ def _progress(looks: Sequence[Operation]) -> Iterator[int]:
     seen: dict[Call, dict[object, float]] = {}
     for look in (look for look in looks if look.outcome is Outcome.OK):
         gaps = seen.setdefault(Call(look.call.f, look.call.key), {})
-        failure = Failure("") if look.result is True else Failure(*cast(Any, look.result))
+        failure = (
+            FailedAssertion("") if look.result is True else FailedAssertion(*cast(Any, look.result))
+        )
         state = failure.assertion, failure.state, len(failure.odd)
         if (gaps or look.result is not True) and failure.gap < gaps.get(state, inf):
             gaps[state] = failure.gap
@@ -95,7 +97,7 @@ def _progress(looks: Sequence[Operation]) -> Iterator[int]:
 def _violation(
     app: Application, look: Operation, changes: Sequence[Operation], waited_ns: int
 ) -> Anomaly:
-    failure = Failure(*cast(Any, look.result))
+    failure = FailedAssertion(*cast(Any, look.result))
     rule = title(getattr(app.kind, look.call.function.method), "rule")
     values = f", because {failure.values}" if failure.values else ""
     waited = f"{in_key(look.call.key)} even after {show_ms(waited_ns)}"
@@ -105,7 +107,9 @@ def _violation(
     return replace(found, detail=look.call.function.method or "")
 
 
-def _concerned(app: Application, failure: Failure, changes: Sequence[Operation]) -> list[Operation]:
+def _concerned(
+    app: Application, failure: FailedAssertion, changes: Sequence[Operation]
+) -> list[Operation]:
     """The calls whose unique arguments are in a failure, else their other values, else all."""
     odd = _words(failure.odd)
     numbers = {*re.findall(r"\d+", show(failure.odd or failure.values))}

@@ -23,7 +23,7 @@ from harness.core import findings
 from harness.core.capabilities.marks import STORING, label_of
 from harness.core.copies import DISKS, POWER_LOSS, Copies, Copy, WriteCopies
 from harness.core.effects import DATA_LOSS
-from harness.core.findings import Family, Severity, family_of, finding
+from harness.core.findings import Family, Severity, family_of, kind_of
 from harness.core.operations import Operation, Outcome
 from harness.core.results import causes
 from harness.core.results.causes import Cause
@@ -192,7 +192,7 @@ def _suspects(record: RunRecord, anomaly: Anomaly, copies: Copies) -> list[Write
         calls = named if is_one_value else []
     elif anomaly.kind == findings.LOST_ELEMENT and is_one_value and named[1:]:
         calls = named
-    elif finding(anomaly.kind).severity in (Severity.LOST, Severity.OLD) or (
+    elif kind_of(anomaly.kind).severity in (Severity.LOST, Severity.OLD) or (
         anomaly.kind in (findings.MISSING, findings.VANISHED_ELEMENT)
     ):
         read = culprit_of(record, anomaly)

@@ -16,7 +16,7 @@ from harness.checker.checks.counters import ADDS
 from harness.checker.checks.endings import losses_of_run
 from harness.core.effects import DATA_LOSS
 from harness.core.faults import Effect, FaultRecord
-from harness.core.findings import Severity, finding
+from harness.core.findings import Severity, kind_of
 from harness.core.history.logs import LOG, SEND
 from harness.core.operations import Operation, Outcome
 from harness.core.run import RunRecord
@@ -142,7 +142,7 @@ def _fates(record: RunRecord, crashed_ns: float) -> tuple[list[Operation], list[
     if counts and all(it.call.f in ADDS and isinstance(it.call.value, int) for it in changes):
         return _fates_of_additions(changes, results, crashed_ns)
     gone = (
-        it for it in losses_of_run(record) if finding(it.anomaly.kind).severity is Severity.LOST
+        it for it in losses_of_run(record) if kind_of(it.anomaly.kind).severity is Severity.LOST
     )
     acknowledged = [it for it in changes if it.outcome is Outcome.OK]
     return (

@@ -35,7 +35,7 @@ from harness.core.history.payloads import EMPTY, LARGE, Payloads
 from harness.core.results import causes
 from harness.core.results.causes import Cause
 from harness.core.results.crash_findings import Diagnosis
-from harness.core.results.defects import Defect
+from harness.core.results.findings import Finding
 from harness.core.results.likeness import Likeness, is_repetition
 from harness.core.run import RunRecord
 from harness.core.units import show_ms
@@ -58,7 +58,7 @@ def known_facts(record: RunRecord, anomaly: Anomaly) -> str:
     return (copies.story(replace(record, faults=record.ordinary_faults), anomaly) or Cause()).words
 
 
-def shared_guess(small: RunRecord, anomaly: Anomaly, known: Defect | None) -> str:
+def shared_guess(small: RunRecord, anomaly: Anomaly, known: Finding | None) -> str:
     """The likely cause of a reduced run: a broken file, or a guess that both runs have."""
     if words := broken_file(small, anomaly):
         return words

@@ -26,7 +26,7 @@ from harness.checker.checks.endings import losses_of_run
 from harness.checker.checks.without_quorum import MARGIN_NS
 from harness.core import findings
 from harness.core.faults import Effect, FaultRecord
-from harness.core.findings import Severity, finding
+from harness.core.findings import Severity, kind_of
 from harness.core.history.columns import having
 from harness.core.operations import OR_PEER, Operation
 from harness.core.results import causes
@@ -150,7 +150,7 @@ def _writer(record: RunRecord, write: Operation) -> str | None:
 
 def not_on_disk(record: RunRecord, anomaly: Anomaly) -> Cause | None:
     """Rule: all servers or the only leader were down, and the data from before is lost."""
-    is_loss = finding(anomaly.kind).severity is Severity.LOST
+    is_loss = kind_of(anomaly.kind).severity is Severity.LOST
     crashes = crashes_that_lost_data(record, ACCIDENT) if is_loss else ()
     if not crashes and (is_loss or anomaly.kind == findings.STALE_READ):
         crashes = crash_that_emptied_all(record, anomaly.at_ns or record.duration_ns)
@@ -270,7 +270,7 @@ def lost_changes(record: RunRecord, anomaly: Anomaly) -> Sequence[Operation]:
     Empty if the anomaly is not a loss, if it is not known which changes are lost, or if no
     fault could explain them.
     """
-    if finding(anomaly.kind).severity is not Severity.LOST or not record.faults:
+    if kind_of(anomaly.kind).severity is not Severity.LOST or not record.faults:
         return ()
     alike = [it for it in losses_of_run(record) if it.anomaly.kind == anomaly.kind]
     if not alike and len(anomaly.operations) <= 2:

@@ -8,7 +8,7 @@ from itertools import count
 
 from harness.checker.transactions.steps import WRITES, steps_of
 from harness.core import findings, optional
-from harness.core.findings import Severity, finding
+from harness.core.findings import Severity, kind_of
 from harness.core.isolation import level_words
 from harness.core.operations import Call, History, Operation, Outcome
 from harness.core.results.causes import Cause
@@ -19,7 +19,7 @@ from harness.core.verdict import Anomaly, Verdict
 
 def weaker_than_promised(record: RunRecord, anomaly: Anomaly) -> Cause | None:
     """Rule: the database kept the level that it was asked for, but the promise is stronger."""
-    if finding(anomaly.kind).severity is Severity.LOST:  # No level allows that.
+    if kind_of(anomaly.kind).severity is Severity.LOST:  # No level allows that.
         return None
     asked = record.plan.spec.isolation if record.plan else ""
     url = record.plan.spec.sql if record.plan else ""
@@ -42,7 +42,7 @@ def in_single_steps(record: RunRecord, anomaly: Anomaly) -> tuple[RunRecord, Ano
     kinds = [it.kind for it in anomaly.cycle]
     misses = [it for it in anomaly.cycle if it.kind.endswith("rw")]
     is_stale = len(misses) == 1 and ("realtime" in kinds or "process" in kinds)
-    is_lost = bool(anomaly.transactions) and finding(anomaly.kind).severity is Severity.LOST
+    is_lost = bool(anomaly.transactions) and kind_of(anomaly.kind).severity is Severity.LOST
     is_twice = bool(anomaly.transactions) and anomaly.kind == findings.DUPLICATE_ELEMENTS
     # Without nodes and faults there are no causes, and a recorded history can be very long.
     if record.plan is None or not (is_stale or is_lost or is_twice):

@@ -1,7 +1,7 @@
 """The loss checks, which find what objects have lost from only a few of their operations.
 
-Each model names its loss checks (:class:`harness.checker.models.registry.Entry`). The full checks
-with the same names report the same losses, but look at every operation.
+Each model names its loss checks (:class:`harness.checker.models.registry.ListedModel`). The full
+checks with the same names report the same losses, but look at every operation.
 """
 
 from __future__ import annotations

@@ -77,7 +77,7 @@ class RecordedIsolationCheck:
             gaps = gaps or _half_visible(history, table)
         if lost := [it for it in gaps if it.proven]:
             shown = lost[0].anomaly(lists=lists)
-            count = counted(len(lost), str(findings.finding(shown.kind)))
+            count = counted(len(lost), str(findings.kind_of(shown.kind)))
             return replace(
                 result,
                 verdict=Verdict.INVALID,

@@ -27,7 +27,7 @@ from harness.core.findings import (
     LOST_WRITE,
     STALE_READ,
     Severity,
-    finding,
+    kind_of,
 )
 from harness.core.history.columns import between, having, known_columns, of_form, samples
 from harness.core.operations import PLAIN_READS, History, Operation, Outcome
@@ -317,7 +317,7 @@ def with_violations(result: Result, anomalies: tuple[Anomaly, ...]) -> Result:
 def lost_or_wrong(anomalies: Sequence[Anomaly]) -> bool:
     """Whether data is lost or wrong. No weaker level allows this, so none should be named."""
     severe = (Severity.LOST, Severity.WRONG)
-    return any(finding(it.kind).severity in severe for it in anomalies)
+    return any(kind_of(it.kind).severity in severe for it in anomalies)
 
 
 def _result(

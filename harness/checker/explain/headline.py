@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from harness.checker.anomalies.losses import KINDS, UNPROVEN
 from harness.checker.anomalies.results import counted, stale_words
 from harness.core.faults import Effect
-from harness.core.findings import LOST_RECORD, STALE_READ, Severity, finding
+from harness.core.findings import LOST_RECORD, STALE_READ, Severity, kind_of
 from harness.core.history.columns import samples
 from harness.core.isolation import ISOLATION_LEVELS, level_words
 from harness.core.operations import PLAIN_READS, History, Outcome
@@ -56,7 +56,7 @@ def headline(
         return f"{words}; {stale}." if stale else f"{words}."
     unseen = NO_LOSS if tried_loss and _looked_for_losses(history) else ""
     if anomaly.kind == STALE_READ and (stale := stale_words(result.figures)):
-        return f"{name} {finding(STALE_READ).headline}: {stale}. {anomaly.sentence}{unseen}"
+        return f"{name} {kind_of(STALE_READ).headline}: {stale}. {anomaly.sentence}{unseen}"
     alike = result.figures.get(anomaly.kind.replace(" ", "_"), result.figures.get("violations"))
     if not isinstance(alike, int):
         alike = sum(it.kind == anomaly.kind for it in result.anomalies)
@@ -69,7 +69,7 @@ def headline(
 
 def _of_transactions(name: str, result: CheckResult, anomaly: Anomaly) -> str:
     """Names the level, and says what the anomaly means. The report adds the level that was kept."""
-    kind, level = finding(anomaly.kind), level_words(result.checker)
+    kind, level = kind_of(anomaly.kind), level_words(result.checker)
     did = f"broke the isolation level {level}"
     if kind.severity is Severity.LOST:
         did = "lost data"

@@ -34,7 +34,7 @@ if TYPE_CHECKING:
 
 
 @dataclass(frozen=True, slots=True)
-class Entry:
+class ListedModel:
     """A model that users can choose: its description, its options in words, and its factory.
 
     ``losses`` names its loss checks (:mod:`harness.checker.checks.endings`). A model that unites
@@ -177,25 +177,25 @@ def _semaphore(name: str, options: Options) -> Model:
     return semaphore(name, permits)
 
 
-MODELS: Mapping[str, Entry] = {
-    "register": Entry(
+MODELS: Mapping[str, ListedModel] = {
+    "register": ListedModel(
         "one register for each key: read, write",
         _INITIAL | _RULES,
         partial(_register, cas=False),
         ("register",),
     ),
-    "cas-register": Entry(
+    "cas-register": ListedModel(
         "a register with compare-and-set for each key: read, write, cas",
         _INITIAL | _RULES,
         partial(_register, cas=True),
         ("register",),
     ),
-    "multi-register": Entry(
+    "multi-register": ListedModel(
         "named registers, read and written by transactions: txn",
         {"initial": "the initial value of every register (default: nil); any: unknown"},
         _multi_register,
     ),
-    "kv": Entry(
+    "kv": ListedModel(
         "a map: get, put, delete, cas, append (of text) for each key",
         _INITIAL | _FAILED_CAS,
         lambda name, options: _with_initial(
@@ -203,68 +203,68 @@ MODELS: Mapping[str, Entry] = {
         ),
         ("register", "append"),
     ),
-    "kv-append": Entry(
+    "kv-append": ListedModel(
         "a list for each key: append, put, read (or get, also as concatenated text)",
         _INITIAL,
         _collection(structures.appended_list, _OBSERVED, str),
         ("register", "append"),
     ),
-    "set": Entry(
+    "set": ListedModel(
         "a set that only grows, for each key: add, read",
         _INITIAL,
         _collection(structures.grow_set, common_elements, frozenset),
         ("set",),
     ),
-    "counter": Entry(
+    "counter": ListedModel(
         "a number for each key: add (increment, inc), read",
         {"initial": "the initial value (default: 0); any: unknown"},
         _counter,
         ("counter",),
     ),
-    "number": Entry(
+    "number": ListedModel(
         "a number for each key: read, write, delete, cas, add (increment, inc)",
         {"initial": "the initial value (default: 0); any: unknown"} | _FAILED_CAS,
         _number,
         ("register", "counter"),
     ),
-    "fifo-queue": Entry(
+    "fifo-queue": ListedModel(
         "a queue for each key: enqueue, dequeue (nil: it was empty)",
         {},
         lambda name, _: structures.fifo_queue(name),
         ("queue",),
     ),
-    "unordered-queue": Entry(
+    "unordered-queue": ListedModel(
         "a queue without order for each key: enqueue, dequeue (nil: it was empty)",
         _INITIAL,
         _collection(structures.unordered_queue, structures.first_elements),
         ("queue",),
     ),
-    "mutex": Entry(
+    "mutex": ListedModel(
         "a lock for each key: acquire, release",
         _LOCKED,
         partial(_mutex, owned=False),
     ),
-    "owned-mutex": Entry(
+    "owned-mutex": ListedModel(
         "a lock for each key that only its holder may release: acquire, release",
         _LOCKED,
         partial(_mutex, owned=True),
     ),
-    "fenced-lock": Entry(
+    "fenced-lock": ListedModel(
         "a lock with increasing tokens for each key: acquire, release (with the token)",
         {},
         lambda name, _: services.fenced_lock(name),
     ),
-    "lease": Entry(
+    "lease": ListedModel(
         "a lock with increasing tokens for each key that may expire: acquire, release",
         {},
         lambda name, _: lease(name),
     ),
-    "semaphore": Entry(
+    "semaphore": ListedModel(
         "a lock for each key that several clients can hold at once: acquire, release",
         {"permits": "how many clients can hold it (default: 1)"},
         _semaphore,
     ),
-    "bank": Entry(
+    "bank": ListedModel(
         "accounts for each key: open, transfer, snapshot",
         {},
         lambda name, _: services.bank(name),

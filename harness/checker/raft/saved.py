@@ -10,7 +10,7 @@ from harness.traces.shapes import Fields
 
 
 @dataclass(slots=True)
-class Entry:
+class SavedEntry:
     """An entry on the disk of ``node`` since time ``t``.
 
     Attributes:
@@ -74,12 +74,12 @@ class Saved:
     """
 
     def __init__(self) -> None:
-        self.entries: dict[tuple[int, int], Entry] = {}
+        self.entries: dict[tuple[int, int], SavedEntry] = {}
         self.votes: defaultdict[tuple[int, str], set[str]] = defaultdict(set)
         self.elections: list[Elected] = []
         self.leaders: dict[int, Elected] = {}
         self.states: dict[int, State] = {}
-        self.mismatches: list[tuple[int, int, Entry, Entry]] = []
+        self.mismatches: list[tuple[int, int, SavedEntry, SavedEntry]] = []
 
     def after_role(self, t: int, node: NodeView, _line: Fields) -> None:
         """Notes a new leader."""
@@ -118,7 +118,7 @@ class Saved:
             index, term, checksum = first + place, log.terms[place], log.sums[place]
             known = entries.get((index, term))
             if known is None or known.sum != checksum or known.before != before:
-                new = Entry(checksum, before, node.name, t)
+                new = SavedEntry(checksum, before, node.name, t)
                 if known and (known.sum_differs(checksum) or known.before_differs(before)):
                     self.mismatches.append((index, term, known, new))
                 elif known is None or known.before is None:

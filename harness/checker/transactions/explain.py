@@ -26,7 +26,7 @@ def only_named(violation: Violation) -> Anomaly:
     """A violation without its proof. It names only the events of its transactions."""
     last = max(violation.operations, key=lambda it: it.end or 0)
     events = listed([str(it.index) for it in violation.operations])
-    sentence = f"{str(findings.finding(violation.name)).capitalize()}: see the events {events}."
+    sentence = f"{str(findings.kind_of(violation.name)).capitalize()}: see the events {events}."
     steps = (f"Its transactions begin at the events {events}.",)
     return Anomaly(
         violation.name, sentence, (), last.index, steps, key=violation.key, at_ns=last.end
@@ -57,7 +57,7 @@ class Proof:
         if not self._cycle:
             culprit = violation.operations[0]
         words = self._cycle_words() if self._cycle else self._flaw_words()
-        title = str(findings.finding(violation.name))
+        title = str(findings.kind_of(violation.name))
         name = "" if violation.name.replace("-", " ") == title else f" ({violation.name})"
         keys = (violation.key, *(it.key for it in self._cycle))
         return Anomaly(

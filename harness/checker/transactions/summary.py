@@ -8,7 +8,7 @@ from collections.abc import Mapping
 from harness.checker.anomalies.results import counted, listed
 from harness.checker.transactions.analysis import Analysis
 from harness.checker.transactions.levels import Level
-from harness.core.findings import MISSED_WRITE, finding
+from harness.core.findings import MISSED_WRITE, kind_of
 from harness.core.isolation import (
     READ_COMMITTED,
     READ_UNCOMMITTED,
@@ -76,7 +76,7 @@ def count_words(analysis: Analysis, counts: Counter[str]) -> str:
     names = [*counts]
     words = []
     for name in names[:NAMED]:
-        noun, against, order = str(finding(name)).partition(" against ")
+        noun, against, order = str(kind_of(name)).partition(" against ")
         words.append(f"{counted(counts[name], noun)}{against}{order}")
     if others := sum(counts[it] for it in names[NAMED:]):
         words.append(f"{others:,} more")

@@ -18,7 +18,7 @@ from harness.checker.watches import deletes, findings
 from harness.checker.watches.findings import NEAR, change, pictured
 from harness.checker.watches.key_history import KeyHistory, during, end_of
 from harness.checker.watches.silence import Patience, is_notable
-from harness.core.findings import Finding
+from harness.core.findings import ViolationKind
 from harness.core.history.columns import FOREVER
 from harness.core.history.sequences import Cell, Row
 from harness.core.history.watches import WATCH, WatchEvent, compacted_of, events_of, progress_of
@@ -319,12 +319,14 @@ class EventLog:
         newer = self._key.replacement(value, self._closes[place - 1] if place else -FOREVER)
         return (after + 1, newer.words(), newer) if newer and last == after else None
 
-    def _wrong_event(self, kind: Finding, place: int, how: str, proof: list[Operation]) -> Anomaly:
+    def _wrong_event(
+        self, kind: ViolationKind, place: int, how: str, proof: list[Operation]
+    ) -> Anomaly:
         sentence = f"{_watched(proof[-1])} and received {_words(self._log[place])}, {how}."
         return self._anomaly(kind, sentence, proof, self._revisions[place])
 
     def _anomaly(
-        self, kind: Finding, sentence: str, proof: list[Operation], revision: int
+        self, kind: ViolationKind, sentence: str, proof: list[Operation], revision: int
     ) -> Anomaly:
         """Shows the log around a revision, and below it the answers in the proof."""
         place = bisect_left(self._revisions, revision)

@@ -15,7 +15,7 @@ from harness.checker.watches import findings
 from harness.checker.watches.findings import NEAR, change, pictured
 from harness.checker.watches.key_history import KeyHistory, during, end_of
 from harness.checker.watches.silence import Patience, is_notable
-from harness.core.findings import Finding
+from harness.core.findings import ViolationKind
 from harness.core.history.columns import FOREVER
 from harness.core.history.sequences import Cell, Row
 from harness.core.operations import Operation
@@ -130,7 +130,9 @@ def _waits(calls: Sequence[Operation]) -> Iterator[tuple[Value, list[Operation]]
     yield held, waiting
 
 
-def _received(kind: Finding, values: Sequence[Value], how: str, proof: list[Operation]) -> Anomaly:
+def _received(
+    kind: ViolationKind, values: Sequence[Value], how: str, proof: list[Operation]
+) -> Anomaly:
     """An anomaly about the last of the values that a listener has received."""
     call, what = proof[-1], "no value" if values[-1] is None else change(values[-1])
     sentence = f"{caller(call)} listened to {show(call.call.key)} and received {what}, {how}."

@@ -16,7 +16,7 @@ STORING = frozenset({"write", "cas", "add", "append", "enqueue"})
 """The functions whose values get marks."""
 
 
-class Sighting(NamedTuple):
+class MarkPeriod(NamedTuple):
     """A period in which a disk had a mark. :class:`~.results.copies.Copy` has the details."""
 
     mark: int
@@ -33,7 +33,7 @@ class Sighting(NamedTuple):
 class DiskMarks:
     """What one disk has seen until it stopped looking."""
 
-    sightings: tuple[Sighting, ...]
+    sightings: tuple[MarkPeriod, ...]
     until_ns: int
 
 

@@ -28,7 +28,7 @@ SHOWN = 3
 """How many elements or values an explanation names."""
 
 
-class Failure(NamedTuple):
+class FailedAssertion(NamedTuple):
     """Why a rule does not hold. Histories store it as a list.
 
     Attributes:
@@ -110,12 +110,12 @@ def _quoted(code: str) -> str:
     return f"`{ast.unparse(_WithoutStrings().visit(ast.parse(code)))}`"
 
 
-async def explain(error: AssertionError) -> Failure:
+async def explain(error: AssertionError) -> FailedAssertion:
     """Waits only if the condition has an ``await``."""
     *_, (frame, line) = traceback.walk_tb(error.__traceback__)
     file, message = frame.f_code.co_filename, str(error).partition("\n")[0][:200]
     place = f"({Path(file).name}, line {line})"
-    failure = Failure(f"an assertion {place}", message, state=_digest(message))
+    failure = FailedAssertion(f"an assertion {place}", message, state=_digest(message))
     with suppress(Exception):  # The source may be missing, and the system may not answer again.
         parts, (found, code) = _Parts(), _compiled("".join(linecache.getlines(file)), line)
         code_words = _quoted(f"assert {_text(found.test)}")
@@ -139,7 +139,7 @@ def _compiled(source: str, line: int) -> tuple[ast.Assert, CodeType]:
     return found, compile(tree, "<assertion>", "eval", ast.PyCF_ALLOW_TOP_LEVEL_AWAIT)
 
 
-def _with_values(failure: Failure, parts: _Parts, statement: ast.Assert) -> Failure:
+def _with_values(failure: FailedAssertion, parts: _Parts, statement: ast.Assert) -> FailedAssertion:
     condition = parts.deciding(statement.test)
     data, gap = dict(parts.data(condition)), 0.0
     odd: dict[Value, str] = {}
@@ -157,7 +157,7 @@ def _with_values(failure: Failure, parts: _Parts, statement: ast.Assert) -> Fail
     numbers = (name for name in sorted(names) if type(parts.values.get(name)) is int)
     clauses += [f"`{name}` is {parts.values[name]}" for name in numbers]
     words = ", ".join([failure.values, *clauses] if statement.msg else clauses)
-    return Failure(failure.assertion, words, (*odd,), _digest(show(recorded(data))), gap)
+    return FailedAssertion(failure.assertion, words, (*odd,), _digest(show(recorded(data))), gap)
 
 
 def _differences(operator: ast.cmpop, sides: Mapping[str, Any]) -> Iterator[tuple[Value, str]]:

@@ -1,6 +1,6 @@
 """Evaluates an application's eventual rule in a client.
 
-In a history, an evaluation is a final read. Its result is True or a :class:`Failure`.
+In a history, an evaluation is a final read. Its result is True or a :class:`FailedAssertion`.
 
 With a client program, a rule can get data only from ``@harness.query`` methods.
 """
@@ -14,7 +14,7 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from harness.core.application import MISTAKE, Application, can_raise, raised
-from harness.core.clients.assertions import Failure, explain
+from harness.core.clients.assertions import FailedAssertion, explain
 from harness.core.clients.client_wrapper import ClientWrapper
 from harness.core.errors import Failed, UsageError, unknown
 from harness.core.operations import Call, Completion, Operation, Outcome
@@ -105,7 +105,7 @@ async def evaluate(app: Application, rule: Any, key: Value, rows: Any) -> Value:
             raise Failed(MISTAKE + raised(error, inspect.unwrap(rule))) from None
         raise
     if holds is False:
-        return (*Failure(f"its condition {place}"),)
+        return (*FailedAssertion(f"its condition {place}"),)
     if holds is not True and not (holds is None and can_raise(rule)):
         words = f"the result {holds!r:.60} {place}. Use assert, or return True or False"
         raise Failed(MISTAKE + words)

@@ -47,7 +47,7 @@ class Incident:
 
 @dataclass(frozen=True, slots=True)
 class Diagnosis:
-    """The cause of a finding. :class:`.results.defects.Defect` explains the other fields.
+    """The cause of a finding. :class:`.results.findings.Finding` explains the other fields.
 
     Attributes:
         key: names the repair, and gives the finding its id.
@@ -77,7 +77,7 @@ class Diagnosis:
 
 
 @dataclass(frozen=True, slots=True)
-class ListedFinding:
+class ListedCrash:
     """A finding in the summary of a search. The run's own has no folder.
 
     Earlier versions did not store ``symptom`` and ``diagnosis``.
@@ -90,12 +90,12 @@ class ListedFinding:
     diagnosis: Diagnosis | None
 
 
-def listed_findings(results: Iterable[CheckResult]) -> list[ListedFinding]:
+def listed_crashes(results: Iterable[CheckResult]) -> list[ListedCrash]:
     """The findings of a search. Empty for other runs."""
     figures = (result.figures for result in results if result.checker == CRASH_STATES)
     listed: Any = thaw(next(figures, {}).get("findings", ()))
     return [
-        ListedFinding(
+        ListedCrash(
             *(one["cause"], one["sentence"], one["folder"], one.get("symptom", "")),
             _diagnosis(one["diagnosis"]) if "diagnosis" in one else None,
         )
@@ -112,7 +112,7 @@ def _diagnosis(stored: dict[str, Any]) -> Diagnosis:
 
 
 @dataclass(frozen=True, slots=True)
-class CrashFinding:
+class StoredCrash:
     """Why a run failed, and how to repeat the server's last life.
 
     Attributes:

@@ -16,7 +16,7 @@ from enum import IntEnum
 
 from harness.core.findings import BUILT_IN, Family, family_of
 from harness.core.results import causes
-from harness.core.results.defects import Harm, Sighting
+from harness.core.results.findings import Harm, Sighting
 
 
 class Likeness(IntEnum):

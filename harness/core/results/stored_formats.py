@@ -71,12 +71,12 @@ STORED = {
     "crash.json": StoredFormat(),
     "marks.json": StoredFormat(),
     "vm.json": StoredFormat(),
-    "verdict.json": StoredFormat(),
+    "verdict.json": StoredFormat(2),
     "explanation.json": StoredFormat(),
     "harness-accepted.toml": StoredFormat(),
     "trace.jsonl": StoredFormat(version=2),
     "clock-readings.jsonl": StoredFormat(),
-    "results.sqlite": StoredFormat(5),
+    "results.sqlite": StoredFormat(6),
 }
 """The stored formats by file name.
 

@@ -10,63 +10,63 @@ from dataclasses import replace
 
 from harness.core.findings import (
     CONTRADICTORY,
-    FINDINGS,
+    KINDS,
     UNKNOWN_HARM,
     Family,
     Severity,
     family_of,
-    finding,
+    kind_of,
 )
 from harness.core.results.causes import TITLES
-from harness.core.results.defects import Defect, Harm
+from harness.core.results.findings import Finding, Harm
 from harness.core.verdict import OBJECT_PROMISES
 
 NO_START = "a server does not start again"
 
 
-def titled(defect: Defect) -> Defect:
+def titled(finding: Finding) -> Finding:
     """The finding with its title. A run without a violation has none."""
-    if not defect.symptom:
-        return replace(defect, title="")
-    harm, fact = _harm(defect), _fact(defect)
-    return replace(defect, title=f"{harm} ({fact})" if fact else harm)
+    if not finding.symptom:
+        return replace(finding, title="")
+    harm, fact = _harm(finding), _fact(finding)
+    return replace(finding, title=f"{harm} ({fact})" if fact else harm)
 
 
 def harm_words(kind: str, check: str) -> str:
     """What a system did. The checks of consistency levels name some kinds after their level."""
-    words = finding(kind).headline
+    words = kind_of(kind).headline
     return CONTRADICTORY if words == UNKNOWN_HARM and check in OBJECT_PROMISES else words
 
 
-def _harm(defect: Defect) -> str:
-    kind = finding(defect.symptom)
-    if defect.harm is Harm.NEW_NODE:
+def _harm(finding: Finding) -> str:
+    kind = kind_of(finding.symptom)
+    if finding.harm is Harm.NEW_NODE:
         return str(Harm.NEW_NODE.value)
     if family_of(kind.id) == Family.NO_START:
         return NO_START
     if (
-        harm := harm_words(kind.id, defect.violation[0] if defect.violation else "")
+        harm := harm_words(kind.id, finding.violation[0] if finding.violation else "")
     ) != UNKNOWN_HARM:
         return harm
     # A check that lists no violations has only its own name and its reason.
-    is_bare = defect.is_beside and defect.sentence and not defect.violation
-    return defect.sentence.removesuffix(".") if is_bare else str(kind)
+    is_bare = finding.is_beside and finding.sentence and not finding.violation
+    return finding.sentence.removesuffix(".") if is_bare else str(kind)
 
 
-def _fact(defect: Defect) -> str:
+def _fact(finding: Finding) -> str:
     """The tested cause, or a server's message or an application's rule, or else a vague kind."""
-    if defect.is_tested and defect.cause_id:
-        return TITLES.get(defect.cause_id, defect.cause_id)
-    own = (seen for seen in defect.sightings if seen.kind == defect.symptom)
+    if finding.is_tested and finding.cause_id:
+        return TITLES.get(finding.cause_id, finding.cause_id)
+    own = (seen for seen in finding.sightings if seen.kind == finding.symptom)
     if detail := next((seen.detail for seen in own), ""):
-        return defect.message or detail
-    return str(finding(defect.symptom)) if _is_vague(defect.symptom) else ""
+        return finding.message or detail
+    return str(kind_of(finding.symptom)) if _is_vague(finding.symptom) else ""
 
 
 def _is_vague(symptom: str) -> bool:
     """Whether many kinds share a harm that says little, such as the anomalies of transactions."""
-    kind = finding(symptom)
+    kind = kind_of(symptom)
     if kind.severity is not Severity.OTHER or Harm.of(symptom) is Harm.NO_SERVICE:
         return False
-    others = (other for other in FINDINGS.values() if other is not kind)
+    others = (other for other in KINDS.values() if other is not kind)
     return kind.headline != UNKNOWN_HARM and any(one.headline == kind.headline for one in others)

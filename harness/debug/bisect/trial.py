@@ -18,7 +18,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from harness.core.errors import HarnessError
-from harness.core.findings import finding
+from harness.core.findings import kind_of
 from harness.core.plan import Plan
 from harness.core.run import RunRecord
 from harness.core.util.children import Child
@@ -99,7 +99,7 @@ def result_of(wanted: Wanted, record: RunRecord) -> Trial:
     """What a run says about its commit."""
     (shown, _, shortfall, _), ending = wanted.judge(record), record.ending
     if shown in (Shown.RELATED, Shown.OTHER):
-        return Trial(None, f"Not {finding(wanted.kind)}, but: {ending.sentence}", record.folder)
+        return Trial(None, f"Not {kind_of(wanted.kind)}, but: {ending.sentence}", record.folder)
     if shown is Shown.UNCLEAR:
         sentence = f"The run does not count: {shortfall}." if shortfall else ending.sentence
         return Trial(None, sentence, record.folder)

@@ -15,7 +15,7 @@ from harness.core.capabilities.threads import has_holds
 from harness.core.errors import DiskFull, EnvironmentFailure, UsageError
 from harness.core.operations import Operation
 from harness.core.plan import Plan
-from harness.core.results.defects import leading_violation
+from harness.core.results.findings import leading_violation
 from harness.core.run import RunRecord
 from harness.core.util.signals import noting_ctrl_c
 from harness.core.values import freeze
@@ -152,7 +152,7 @@ def first_failure(record: RunRecord, wanted: Wanted) -> Failure:
     """Converts a recorded run to the failure with which the search begins."""
     plan = plan_of(record)
     # Another violation must not end a trial before this one.
-    has_others = len(record.ending.defects) > 1 or not wanted.is_first(record)
+    has_others = len(record.ending.findings) > 1 or not wanted.is_first(record)
     plan = replace(plan, spec=replace(plan.spec, keep_going=plan.spec.keep_going and has_others))
     plan = plan if plan.simulated else replace(plan, patience=1)  # The run has used up that time.
     worst = leading_violation(record.ending.own, record.results)

@@ -17,7 +17,7 @@ from harness.core.run import RunRecord
 from harness.core.util.files import copy_files
 from harness.debug.shrink.shrinking import Failure, without_idle_nemeses
 from harness.reports import reduction, steps
-from harness.runs.triage.steps import SERIES, triage
+from harness.runs.triage.steps import store_findings, triage
 from harness.store import load_run
 from harness.store.run import RunFolder
 from harness.suite_results.accepted import NOTHING, Accepted
@@ -48,7 +48,7 @@ class Smallest:
     def store(self, origin: str, out: Path, accepted: Accepted = NOTHING) -> RunRecord:
         """Copies the run to a new folder in ``out``, and adds its report and ``steps.txt``."""
         copy = copy_run(self.folder, as_result(self.failure.plan, origin), out)
-        record = triage(copy, accepted, SERIES)
+        record = store_findings(triage(copy, accepted))
         write_views(record)
         return record
 

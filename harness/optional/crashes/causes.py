@@ -7,7 +7,7 @@ from itertools import pairwise
 from harness.agent.disk.points import pattern_of
 from harness.checker.causes.assertions import failed_assertion
 from harness.core.capabilities.crash_states import CUT_WRITE, KILL, NAMES, UNSYNCED
-from harness.core.findings import Severity, finding
+from harness.core.findings import Severity, kind_of
 from harness.core.points import CATCH_UPS
 from harness.core.results.causes import NEVER_SYNCS, PERHAPS
 from harness.core.results.crash_findings import Diagnosis
@@ -45,7 +45,7 @@ def has_wrong_data(life: Timeline) -> bool:
 def has_severity(life: Timeline, *severities: Severity) -> bool:
     """Whether a life has failed with an anomaly of one of these severities."""
     anomalies = life.failure.result.anomalies if life.failure else ()
-    return any(finding(anomaly.kind).severity in severities for anomaly in anomalies)
+    return any(kind_of(anomaly.kind).severity in severities for anomaly in anomalies)
 
 
 def is_of_new_node(last: Timeline) -> bool:
@@ -131,7 +131,7 @@ def cause_of(last: Timeline, *, syncs: bool) -> str:
             crash = "a kill or power loss" if lacks_pages else "a kill"
             again = "" if timeline is last else ", and a second crash"
             return f"{crash} during {phase_of(before, position)}{again}"
-    kinds = (str(finding(anomaly.kind)) for anomaly in last.failure.result.anomalies)
+    kinds = (str(kind_of(anomaly.kind)) for anomaly in last.failure.result.anomalies)
     actions = [step.removeprefix(BESIDE) for _, step in last.steps if step.endswith("()")]
     if last.life.is_tour and last.faults:
         return f"{next(kinds, 'a violation')} while nodes left and returned"

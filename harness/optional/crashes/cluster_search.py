@@ -84,7 +84,7 @@ class ClusterSearch(Search):
         """The tour has continued after it, so that crash states are still tried."""
         failed = copy(tour)
         failed.failure = stale_read
-        kind = findings.finding(stale_read.result.anomalies[0].kind)
+        kind = findings.kind_of(stale_read.result.anomalies[0].kind)
         await self._keep(failed, guess(f"{kind} without a fault"))
 
     async def _list_tour(self, views: list[Timeline], until_ns: int) -> None:

@@ -40,7 +40,7 @@ STOP_S = 1.0
 def is_only_stale(results: Sequence[CheckResult]) -> bool:
     """Whether the worst violation is that old data was returned."""
     worst = gravest(results)
-    return worst is not None and findings.finding(worst[1].kind).severity is findings.Severity.OLD
+    return worst is not None and findings.kind_of(worst[1].kind).severity is findings.Severity.OLD
 
 
 class Stalled(Exception):

@@ -23,9 +23,9 @@ from typing import cast
 from harness.analysis.copies import copies_on_disks
 from harness.checker.service.copies import few_copies, owes_copies
 from harness.core.capabilities.crash_states import KILL, UNSYNCED, CrashState, FileOperation
-from harness.core.capabilities.marks import DiskMarks, SeenMarks, Sighting
+from harness.core.capabilities.marks import DiskMarks, MarkPeriod, SeenMarks
 from harness.core.copies import DISKS, POWER_LOSS, Copies, WriteCopies
-from harness.core.findings import Severity, finding
+from harness.core.findings import Severity, kind_of
 from harness.core.operations import Outcome
 from harness.core.results import causes
 from harness.core.results.crash_findings import Diagnosis
@@ -265,7 +265,7 @@ def shown_causes(suspect: Round, copies: Copies) -> tuple[Diagnosis, ...]:
 def after_power_loss(seen: SeenMarks, at_ns: int) -> SeenMarks:
     """What the disks would have seen if the recording had ended with a power loss."""
 
-    def cut(one: Sighting) -> Sighting:
+    def cut(one: MarkPeriod) -> MarkPeriod:
         if one.removed_ns is not None and one.removed_ns < at_ns:
             return one
         if one.durable_ns is not None and one.durable_ns < at_ns:
@@ -298,7 +298,7 @@ def _guess(crash: str, last: Timeline) -> Diagnosis:
     """An untested cause, which also names the harm."""
     assert last.failure
     worst = gravest([last.failure.result])
-    harm = f"“{finding(worst[1].kind)}”" if worst else "a violation"
+    harm = f"“{kind_of(worst[1].kind)}”" if worst else "a violation"
     cause = crash if has_wrong_data(last) else f"a failed recovery from {crash}"
     return replace(guess(cause), words=f"{crash.capitalize()} led to {harm}.")
 

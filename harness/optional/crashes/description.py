@@ -19,7 +19,7 @@ from harness.core.capabilities.crash_states import (
 )
 from harness.core.faults import FaultRecord
 from harness.core.operations import Complete, Event, Invoke
-from harness.core.results.crash_findings import CrashFinding, Diagnosis, Incident, Line
+from harness.core.results.crash_findings import Diagnosis, Incident, Line, StoredCrash
 from harness.core.verdict import CheckResult
 from harness.optional.crashes.causes import folder_words
 from harness.optional.crashes.lives import rewind
@@ -55,7 +55,7 @@ class Outline:
     faults: Sequence[FaultRecord]
     output: Sequence[Output]
     failure: CheckResult | None
-    crash: CrashFinding | None = None
+    crash: StoredCrash | None = None
     data: Mapping[str, bytes] = field(default_factory=dict)
     diagnosis: Diagnosis | None = None
 
@@ -112,7 +112,7 @@ async def described(servers: Servers, last: Timeline, diagnosis: Diagnosis) -> O
     elif is_guess_of_folder and len(folders := _folders(undone)) > 1:
         advice.append(f"The disk lost changes of {joined(folders, 'and')}. Any may lack the sync.")
     earlier = [event for event in last.events if event.at_ns < last.steps[0][0]]
-    crash = CrashFinding(
+    crash = StoredCrash(
         cause=diagnosis.title,
         incidents=tuple(incidents),
         advice=(*advice, *_assumptions(last, diagnosis, kinds)),

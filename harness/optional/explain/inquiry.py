@@ -32,7 +32,7 @@ from harness.reports.words import folder_command
 from harness.runs.execute import completed, run_quietly
 from harness.runs.permission import confirm_run
 from harness.runs.plan.prepare import plan_of, prepare_again
-from harness.runs.triage.steps import triage
+from harness.runs.triage.steps import with_findings
 from harness.runtime.sim import SimCluster
 from harness.runtime.sim.tap import Tap
 from harness.store.codec import to_json
@@ -170,7 +170,7 @@ def store(record: RunRecord, explanation: Explanation) -> Path:
     """Writes explanation.json, and the report again. Returns the path of the report."""
     content = to_json(explanation, format=EXPLANATION, indent=True)
     replace_file(record.folder / EXPLANATION, content)
-    return reports.write(replace(triage(record), explanation=explanation), record.folder)
+    return reports.write(replace(with_findings(record), explanation=explanation), record.folder)
 
 
 def _watch(run: PreparedRun, record: RunRecord, anomaly: Anomaly) -> Timeline:

@@ -13,8 +13,8 @@ from dataclasses import replace
 from harness.core import optional
 from harness.core.findings import DOES_NOT_START_AGAIN
 from harness.core.results.crash_findings import Diagnosis
-from harness.core.results.defects import Defect, doubt_as_finding, ordered
 from harness.core.results.extras import FULL_DISK
+from harness.core.results.findings import Finding, ordered
 from harness.core.run import RunRecord
 from harness.core.verdict import Anomaly, Doubt, ExitCode
 from harness.runs.triage.cause import without_secrets
@@ -25,7 +25,7 @@ from harness.suite_results.accepted import with_id
 
 def accept(record: RunRecord, _context: Context) -> RunRecord:
     """Joins the parts of each finding. The user's file has judged them separately."""
-    ending = replace(record.ending, defects=_each_once(record.ending.defects))
+    ending = replace(record.ending, findings=_each_once(record.ending.findings))
     if ending.is_accepted and FULL_DISK in record.missing:
         words = record.missing[FULL_DISK]
         ending = replace(ending, otherwise=ExitCode.ENVIRONMENT, otherwise_sentence=words)
@@ -45,21 +45,10 @@ def accept_doubts(record: RunRecord, context: Context) -> RunRecord:
     return replace(record, ending=replace(record.ending, doubts=tuple(doubts.values())))
 
 
-def note_absent(record: RunRecord, context: Context) -> RunRecord:
-    """Adds to a conclusive run the accepted findings that it could have shown, but did not."""
-    ending = record.ending
-    if record.plan is None or not record.plan.follows or ending.command_exit_code:
-        return record
-    shown = *ending.defects, *map(doubt_as_finding, ending.doubts)
-    absent = context.accepted.absent(shown, [record.plan.spec])
-    ending = replace(ending, absent=tuple(one for one in absent if one.is_sought))
-    return replace(record, ending=ending)
-
-
 def missing_syncs(
     record: RunRecord, anomaly: Anomaly, diagnosis: Diagnosis | None
 ) -> tuple[str, ...]:
-    """See :class:`~harness.core.results.defects.Defect`."""
+    """See :class:`~harness.core.results.findings.Finding`."""
     if diagnosis:
         # No list of syncs is complete for a system that never syncs.
         return diagnosis.added_syncs if diagnosis.repair else ()
@@ -68,16 +57,16 @@ def missing_syncs(
     return optional.undone_before_exit(record, anomaly)
 
 
-def _each_once(defects: Iterable[Defect]) -> tuple[Defect, ...]:
+def _each_once(findings: Iterable[Finding]) -> tuple[Finding, ...]:
     """The part that is not accepted decides."""
-    joined: dict[str, Defect] = {}
-    for defect in defects:
-        first = joined.setdefault(defect.id, defect)
-        if first.accepted and not defect.accepted:
-            is_beside = first.is_beside if first.folder == defect.folder else defect.is_beside
-            joined[defect.id] = replace(defect, is_beside=is_beside)
-        elif bool(first.accepted) == bool(defect.accepted):
-            sightings = tuple(dict.fromkeys((*first.sightings, *defect.sightings)))
-            harm = min(first.harm, defect.harm, key=lambda harm: harm.rank)
-            joined[defect.id] = replace(first, sightings=sightings, harm=harm)
+    joined: dict[str, Finding] = {}
+    for finding in findings:
+        first = joined.setdefault(finding.id, finding)
+        if first.accepted and not finding.accepted:
+            is_beside = first.is_beside if first.folder == finding.folder else finding.is_beside
+            joined[finding.id] = replace(finding, is_beside=is_beside)
+        elif bool(first.accepted) == bool(finding.accepted):
+            sightings = tuple(dict.fromkeys((*first.sightings, *finding.sightings)))
+            harm = min(first.harm, finding.harm, key=lambda harm: harm.rank)
+            joined[finding.id] = replace(first, sightings=sightings, harm=harm)
     return ordered(joined.values())

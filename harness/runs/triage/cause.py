@@ -10,7 +10,7 @@ from harness.checker.causes.likely import diagnosed, likely_cause
 from harness.checker.causes.separate_nodes import separate_nodes
 from harness.core.cluster.set_up_signs import SetUpSigns
 from harness.core.results.causes import SEPARATE_NODES, UNKNOWN, Cause
-from harness.core.results.crash_findings import Diagnosis, listed_findings
+from harness.core.results.crash_findings import Diagnosis, listed_crashes
 from harness.core.results.likeness import Likeness, is_repetition
 from harness.core.run import RunRecord
 from harness.core.verdict import Anomaly, gravest
@@ -48,15 +48,15 @@ def cause_of(
     if diagnosis:
         rows.append(Row(Basis.TESTED, lambda _record, _anomaly: diagnosed(record, diagnosis)))
     cause = likely_cause(record, anomaly, *rows)
-    earlier = context.original.ending.defects if context.original and not cause.id else ()
-    for defect in (one for one in earlier if one.cause_id and not one.folder):
-        if is_repetition(defect.symptom, anomaly.kind, Likeness.SAME_KIND):
-            words = f"In the original run: {defect.cause or defect.title}"
+    earlier = context.original.ending.findings if context.original and not cause.id else ()
+    for finding in (one for one in earlier if one.cause_id and not one.folder):
+        if is_repetition(finding.symptom, anomaly.kind, Likeness.SAME_KIND):
+            words = f"In the original run: {finding.cause or finding.title}"
             own = [
                 f"In this run: {first.removeprefix(UNKNOWN).strip()}"
                 for first in cause.evidence[:1]
             ]
-            return Cause(defect.cause_id, evidence=(words, *own, *cause.evidence[1:]))
+            return Cause(finding.cause_id, evidence=(words, *own, *cause.evidence[1:]))
     return cause
 
 
@@ -72,7 +72,7 @@ def own_diagnosis(record: RunRecord) -> Diagnosis | None:
         return None  # The search has assumed that the nodes are one cluster.
     if record.plan and record.plan.shrunk_from and record.repeats.reduction:
         return record.repeats.reduction.missing_sync
-    own = (found.diagnosis for found in listed_findings(record.results) if not found.folder)
+    own = (found.diagnosis for found in listed_crashes(record.results) if not found.folder)
     return next(own, None) or (record.crash.diagnosis if record.crash else None)
 
 

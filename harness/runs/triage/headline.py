@@ -6,7 +6,7 @@ from dataclasses import replace
 
 from harness.checker.explain.headline import headline
 from harness.core.results.causes import Account, Cause
-from harness.core.results.defects import Defect, leading_violation
+from harness.core.results.findings import Finding, leading_violation
 from harness.core.run import RunRecord
 from harness.core.verdict import Anomaly, gravest
 from harness.privacy.public import public, redactor_for
@@ -21,30 +21,30 @@ def give_accounts(record: RunRecord, _context: Context) -> RunRecord:
         return record
     redactor = redactor_for(record.plan.spec, record.secrets)
 
-    def with_account(defect: Defect) -> Defect:
-        shown = leading_violation(defect, record.results)
-        if defect.folder or not (defect.violation and shown):
-            return defect
-        cause = defect.account.cause if defect.account else how.cause or Cause()
+    def with_account(finding: Finding) -> Finding:
+        shown = leading_violation(finding, record.results)
+        if finding.folder or not (finding.violation and shown):
+            return finding
+        cause = finding.account.cause if finding.account else how.cause or Cause()
         remarks = public(tuple(lost_files(record, shown[1])), redactor)
-        sentence = defect.sentence or public(how.sentence, redactor)
-        return replace(defect, account=Account(cause, sentence, remarks))
+        sentence = finding.sentence or public(how.sentence, redactor)
+        return replace(finding, account=Account(cause, sentence, remarks))
 
-    defects = tuple(map(with_account, how.defects))
-    return replace(record, ending=replace(how, defects=defects))
+    findings = tuple(map(with_account, how.findings))
+    return replace(record, ending=replace(how, findings=findings))
 
 
 def lead_with_new(record: RunRecord, _context: Context) -> RunRecord:
     """A finding in another folder has its evidence there, so it cannot lead."""
     how = record.ending
-    new = (one for one in how.defects if one.violation and not (one.accepted or one.folder))
+    new = (one for one in how.findings if one.violation and not (one.accepted or one.folder))
     first = how.own if how.own and not how.own.accepted else next(new, None)
     if first is None or not first.sentence:
         return record
-    defects = tuple(
-        one if one.folder else replace(one, is_beside=one is not first) for one in how.defects
+    findings = tuple(
+        one if one.folder else replace(one, is_beside=one is not first) for one in how.findings
     )
-    return replace(record, ending=replace(how.led_by(first), defects=defects))
+    return replace(record, ending=replace(how.led_by(first), findings=findings))
 
 
 def led_by_worst(record: RunRecord) -> RunRecord:
@@ -52,7 +52,7 @@ def led_by_worst(record: RunRecord) -> RunRecord:
     worst, own = gravest(record.results), record.ending.own
     if not (worst and own and own.sentence):
         return record
-    how = replace(record.ending, sentence=sentence_of(record, worst[1]), cause=None, defects=())
+    how = replace(record.ending, sentence=sentence_of(record, worst[1]), cause=None, findings=())
     return replace(record, ending=replace(how, needed=(), plain_restarts=()))
 
 

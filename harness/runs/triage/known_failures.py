@@ -12,14 +12,14 @@ from functools import partial
 from harness.core.faults import FaultRecord
 from harness.core.plan import Plan
 from harness.core.results.causes import EXITS
-from harness.core.results.defects import Defect, Harm
+from harness.core.results.findings import Finding, Harm
 from harness.core.verdict import Anomaly
 from harness.core.walks import ordinary_faults
 from harness.engine.liveness.repairs import KnownFailures
 from harness.runs.plan.all_faults import loses_unsynced
 from harness.runs.triage.sightings import sighting_in
 from harness.store.accepted import with_symptom
-from harness.suite_results.accepted import Accepted, Entry
+from harness.suite_results.accepted import Accepted, AcceptedEntry
 
 
 def known_failures(plan: Plan, accepted: Accepted) -> KnownFailures | None:
@@ -32,13 +32,13 @@ def known_failures(plan: Plan, accepted: Accepted) -> KnownFailures | None:
 
 
 def _accepted_symptom(
-    plan: Plan, entries: Sequence[Entry], anomaly: Anomaly, faults: Sequence[FaultRecord]
+    plan: Plan, entries: Sequence[AcceptedEntry], anomaly: Anomaly, faults: Sequence[FaultRecord]
 ) -> str:
     """A fault that is still in force has not proven its effect yet, so each one counts."""
     names = {one.kind for one in ordinary_faults(faults) if one.began_ns is not None}
     seen = sighting_in(plan, names, anomaly, EXITS)
-    defect = Defect("", "", Harm.NO_SERVICE)
+    finding = Finding("", "", Harm.NO_SERVICE)
     limited = (replace(entry, symptoms=entry.failed_starts) for entry in entries)
     limited = (with_symptom(entry, anomaly, seen.symptom) for entry in limited)
-    is_accepted = seen.exit_message and not all(entry.misses(defect, seen) for entry in limited)
+    is_accepted = seen.exit_message and not all(entry.misses(finding, seen) for entry in limited)
     return seen.symptom if is_accepted else ""

@@ -20,7 +20,7 @@ from harness.core import findings, optional
 from harness.core.findings import Severity
 from harness.core.results.causes import Cause
 from harness.core.results.crash_findings import CRASH_STATES
-from harness.core.results.defects import Harm, Sighting
+from harness.core.results.findings import Harm, Sighting
 from harness.core.results.likeness import (
     Likeness,
     implies,

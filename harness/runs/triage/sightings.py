@@ -13,7 +13,7 @@ from harness.analysis.rare_lines import message_of
 from harness.checker.causes.requests import refused_repetition
 from harness.core.findings import READ_FAILED_WRITE
 from harness.core.plan import Plan
-from harness.core.results.defects import Harm, Sighting
+from harness.core.results.findings import Harm, Sighting
 from harness.core.run import RunRecord
 from harness.core.verdict import Anomaly
 from harness.suite_results.accepted import nemesis_of

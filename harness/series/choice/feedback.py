@@ -20,14 +20,14 @@ from harness.core.nemeses.names import parse_fault
 from harness.core.plan import FLAGS, RunSpec
 from harness.core.results.causes import NEVER_SYNCS, NOT_ON_DISK
 from harness.core.results.crash_findings import FEWEST_STATES
-from harness.core.results.defects import Harm
+from harness.core.results.findings import Harm
 from harness.core.verdict import ExitCode
 from harness.core.walks import WORKED, Tally
 from harness.runs.plan.all_faults import loses_unsynced, needs_files, spares_servers
 from harness.runs.plan.system import ClientKind
 from harness.series.choice.retirement import Retirement, faults_of
 from harness.series.choice.search_space import SearchSpace
-from harness.suite_results.accepted import Entry
+from harness.suite_results.accepted import AcceptedEntry
 from harness.suite_results.turns import Turn
 
 
@@ -48,7 +48,7 @@ class Feedback:
             method has also worked.
     """
 
-    def __init__(self, space: SearchSpace, accepted: Sequence[Entry] = ()) -> None:
+    def __init__(self, space: SearchSpace, accepted: Sequence[AcceptedEntry] = ()) -> None:
         self.failing_at_once: set[str] = set()
         self.failed_levels: set[str] = set()
         self.thin_searches: Counter[int] = Counter()

@@ -7,7 +7,7 @@ from collections import defaultdict, deque
 from harness.core.checklist import FAILED_IN
 from harness.core.modes import mode_of
 from harness.core.plan import RunSpec
-from harness.core.results.defects import Defect, Sighting, guessed
+from harness.core.results.findings import Finding, Sighting, guessed
 from harness.core.verdict import ExitCode
 from harness.reports.words import counted
 from harness.suite_results.grouping import group
@@ -63,5 +63,5 @@ class Retirement:
             self.reasons.setdefault(choice, f"{ENOUGH} runs in a row had the same failure")
 
 
-def _finding(turn: Turn) -> Defect:
+def _finding(turn: Turn) -> Finding:
     return guessed("", Sighting(turn.symptom, turn.causes[0], faults=turn.faults))

@@ -22,9 +22,9 @@ from harness.checker.causes.choice import Basis, Row, choose
 from harness.checker.causes.likely import EARLY_ANSWERS
 from harness.core.findings import NO_PRE_VOTE, Family, family_of
 from harness.core.results import causes
-from harness.core.results.defects import (
+from harness.core.results.findings import (
     INCONSISTENT,
-    Defect,
+    Finding,
     Harm,
     Sighting,
     exit_key,
@@ -36,7 +36,7 @@ from harness.core.results.likeness import implies
 from harness.core.run import RunRecord
 from harness.core.verdict import Anomaly
 from harness.privacy.public import public, redactor_for
-from harness.suite_results.accepted import Accepted, Entry, Named, system_of
+from harness.suite_results.accepted import Accepted, AcceptedEntry, Named, system_of
 
 _OLD_HARMS: dict[str, str] = {Family.DIFFERENT: INCONSISTENT, Family.DOUBLED: "extra"}
 """0.6.0 has separated the first family, and its successor the second."""
@@ -54,50 +54,52 @@ _CHANGING = rf"\S*…\S*|\w*\d\w*|{_DATES}"
 _HEX_DIGITS = r"(?<![\w'’.-])[b-f](?![\w'’-])|(?:(?<=[,=] )|(?<==))[a-f]{1,2}\b"
 
 
-def judged(accepted: Accepted, found: Sequence[Named]) -> list[Defect]:
+def judged(accepted: Accepted, found: Sequence[Named]) -> list[Finding]:
     """The findings of a run, each with the user's reason or with what its scope lacks."""
-    defects = [_judged(accepted, one) for one in found]
-    covered = [(one, defect) for one, defect in zip(found, defects, strict=True) if defect.accepted]
+    findings = [_judged(accepted, one) for one in found]
+    covered = [
+        (one, finding) for one, finding in zip(found, findings, strict=True) if finding.accepted
+    ]
 
-    def as_implied(one: Named, defect: Defect) -> Defect:
+    def as_implied(one: Named, finding: Finding) -> Finding:
         origins = (origin for known, origin in covered if _was_implied(known, origin.id, one))
-        origin = None if defect.accepted else next(origins, None)
-        return replace(defect, id=origin.id, accepted=origin.accepted) if origin else defect
+        origin = None if finding.accepted else next(origins, None)
+        return replace(finding, id=origin.id, accepted=origin.accepted) if origin else finding
 
-    return [*map(as_implied, found, defects)]
+    return [*map(as_implied, found, findings)]
 
 
-def with_symptom(entry: Entry, anomaly: Anomaly, today: str) -> Entry:
+def with_symptom(entry: AcceptedEntry, anomaly: Anomaly, today: str) -> AcceptedEntry:
     """An entry with today's symptom of a violation, if it has an earlier one."""
     return _with_symptom(entry, _symptoms(anomaly), today)
 
 
-def _with_symptom(entry: Entry, earlier: Sequence[str], today: str) -> Entry:
+def _with_symptom(entry: AcceptedEntry, earlier: Sequence[str], today: str) -> AcceptedEntry:
     is_named = not {*earlier}.isdisjoint(entry.symptoms)
     return replace(entry, symptoms=(*entry.symptoms, today)) if is_named else entry
 
 
-def _judged(accepted: Accepted, found: Named) -> Defect:
+def _judged(accepted: Accepted, found: Named) -> Finding:
     """The finding has its earlier ids only while it is compared."""
-    defect, record = found.defect, found.record
+    finding, record = found.finding, found.record
     assert record.plan
     symptoms = public(_symptoms(found.anomaly), redactor_for(record.plan.spec, record.secrets))
 
-    def today(entry: Entry) -> Entry:
-        entry = _with_symptom(entry, symptoms, defect.first.symptom)
-        if _has_suspected(entry, defect):
-            return Entry(entry.id, reason=entry.reason, harm=entry.harm, guess=defect.id)
+    def today(entry: AcceptedEntry) -> AcceptedEntry:
+        entry = _with_symptom(entry, symptoms, finding.first.symptom)
+        if _has_suspected(entry, finding):
+            return AcceptedEntry(entry.id, reason=entry.reason, harm=entry.harm, guess=finding.id)
         return entry
 
-    with_old_ids = replace(defect, other_ids=(*defect.other_ids, *_ids(found)))
+    with_old_ids = replace(finding, other_ids=(*finding.other_ids, *_ids(found)))
     result = Accepted(tuple(map(today, accepted.entries))).judge(with_old_ids)
-    return replace(result, other_ids=tuple(sorted({defect.id, *defect.other_ids} - {result.id})))
+    return replace(result, other_ids=tuple(sorted({finding.id, *finding.other_ids} - {result.id})))
 
 
-def _has_suspected(entry: Entry, defect: Defect) -> bool:
+def _has_suspected(entry: AcceptedEntry, finding: Finding) -> bool:
     """0.7.0 named the syncs behind an accepted exit, because a test changed the id of the exit."""
     ids = {id_of(entry.system, name) for name in entry.suspects}
-    return defect.tested_id in ids and defect.first.symptom in entry.symptoms
+    return finding.tested_id in ids and finding.first.symptom in entry.symptoms
 
 
 def _ids(found: Named) -> Iterator[str]:
@@ -108,14 +110,14 @@ def _ids(found: Named) -> Iterator[str]:
         yield from (id_of(system, key) for system in (system_of(spec), spec.target))
     origin = found.origin
     # 0.7.0 gave an exit the id of an earlier one, even if the messages differed.
-    if origin and origin.defect.first.exit_message and found.defect.first.exit_message:
-        yield from (origin.defect.id, *origin.defect.other_ids, *_ids(origin))
+    if origin and origin.finding.first.exit_message and found.finding.first.exit_message:
+        yield from (origin.finding.id, *origin.finding.other_ids, *_ids(origin))
 
 
 def _keys(found: Named) -> Iterator[str]:
-    defect, anomaly, diagnosis = found.defect, found.anomaly, found.diagnosis
-    seen = defect.first
-    if seen.rule and defect.detail:  # An entry of 0.5.0 names no rule, so it would cover both.
+    finding, anomaly, diagnosis = found.finding, found.anomaly, found.diagnosis
+    seen = finding.first
+    if seen.rule and finding.detail:  # An entry of 0.5.0 names no rule, so it would cover both.
         return
     if seen.exit_message:
         yield exit_key(Sighting(_symptom_in_0_8(anomaly)).detail)
@@ -139,15 +141,15 @@ def _was_implied(known: Named, accepted_id: str, other: Named) -> bool:
     """Whether 0.6.0 has left out a violation, because a guess that is no longer made implied it."""
     if known.record is not other.record or accepted_id not in _ids(known):
         return False
-    origin, seen = (replace(it.defect.first, cause=_withdrawn_cause(it)) for it in (known, other))
+    origin, seen = (replace(it.finding.first, cause=_withdrawn_cause(it)) for it in (known, other))
     return bool(seen.cause and (seen.faults or not origin.faults)) and implies(origin, seen)
 
 
 def _withdrawn_cause(found: Named) -> str:
     record = found.record
-    if found.diagnosis or (record.traces and found.defect.is_beside):
+    if found.diagnosis or (record.traces and found.finding.is_beside):
         return ""
-    return withdrawn_cause(record, found.anomaly, found.defect.cause_id)
+    return withdrawn_cause(record, found.anomaly, found.finding.cause_id)
 
 
 def withdrawn_cause(record: RunRecord, anomaly: Anomaly, today: str) -> str:

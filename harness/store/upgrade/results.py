@@ -6,6 +6,7 @@
 | 3 | whether a suite chose its own runs, and each run's faults and number of operations |
 | 4 | visits to crash points, and further findings of a run |
 | 5 | one table for all findings, and today's names of faults |
+| 6 | today's fields of a finding |
 """
 
 from __future__ import annotations
@@ -20,19 +21,25 @@ from harness.core import findings
 from harness.core.nemeses.names import parse_fault
 from harness.core.plan import RunSpec
 from harness.core.results import causes
-from harness.core.results.defects import Defect, Sighting, guessed
+from harness.core.results.findings import Finding, Sighting, guessed
 from harness.core.results.titles import titled
 from harness.store.codec import parse
 from harness.store.findings import FINDINGS, Row
 from harness.store.suite_files import FILE
 from harness.store.upgrade.names import rename_in_spec, todays_faults
 from harness.suite_results.accepted import nemesis_of
-from harness.suite_results.grouping import Group
+from harness.suite_results.grouping import FindingGroup
 
 
 def convert(db: sqlite3.Connection, version: int) -> None:
     """Brings a database of this version to the current one. The caller adds missing tables."""
-    steps = (2, _add_causes), (3, _add_coverage), (5, _rename_faults), (5, _join_findings)
+    steps = (
+        (2, _add_causes),
+        (3, _add_coverage),
+        (5, _rename_faults),
+        (5, _join_findings),
+        (6, _convert_reductions),
+    )
     for added_in, step in steps:
         if version < added_in:
             step(db)
@@ -90,6 +97,14 @@ def _join_findings(db: sqlite3.Connection) -> None:
         row.insert(db)
 
 
+def _convert_reductions(db: sqlite3.Connection) -> None:
+    for suite, system, name, text in _table(db, "reductions"):
+        small = json.loads(text)
+        small["finding"] = small.pop("defect", None)
+        query = "update reductions set small_run = ? where (suite, system, id) = (?, ?, ?)"
+        db.execute(query, (json.dumps(small), suite, system, name))
+
+
 def _failed(db: sqlite3.Connection) -> Iterator[Row]:
     """A finding beside the headline was stored under its cause and its sentence."""
     stored = {(number, seed, key): text for number, seed, key, text in _table(db, "defects")}
@@ -100,12 +115,12 @@ def _failed(db: sqlite3.Connection) -> Iterator[Row]:
     for row in (*db.execute(query).fetchall(), *_table(db, "further_findings")):
         number, seed, kind, symptom, cause, sentence, folder = row
         keys = (number, seed, f"{cause}\n{sentence}"), (number, seed, cause)
-        defect = next((_defect(stored[key]) for key in keys if key in stored), None)
-        if symptom and not (defect and defect.sightings):
+        finding = next((_defect(stored[key]) for key in keys if key in stored), None)
+        if symptom and not (finding and finding.sightings):
             system, seen = _sighting(db, number, seed, Sighting(symptom, cause))
-            defect = replace(defect or titled(guessed(system, seen)), sightings=(seen,))
-        if defect:
-            yield Row(number, seed, folder, kind, sentence, defect)
+            finding = replace(finding or titled(guessed(system, seen)), sightings=(seen,))
+        if finding:
+            yield Row(number, seed, folder, kind, sentence, finding)
 
 
 def _sighting(
@@ -130,8 +145,8 @@ def _sighting(
     )
 
 
-def _defect(text: str) -> Defect:
-    return parse(text.encode(), Defect, FILE)
+def _defect(text: str) -> Finding:
+    return parse(text.encode(), Finding, FILE)
 
 
 def _table(db: sqlite3.Connection, name: str) -> list[Any]:
@@ -141,7 +156,10 @@ def _table(db: sqlite3.Connection, name: str) -> list[Any]:
 
 
 def was_stored_as(
-    failure: Group, kinds: Collection[str], earlier: Group, earlier_kinds: Collection[str]
+    failure: FindingGroup,
+    kinds: Collection[str],
+    earlier: FindingGroup,
+    earlier_kinds: Collection[str],
 ) -> bool:
     """Whether a suite of another release has stored a failure under another name.
 
@@ -158,7 +176,7 @@ def was_stored_as(
     return not (earlier.cause or {*kinds}.isdisjoint(earlier_kinds))
 
 
-def _has_words_of(new: Defect, old: Defect) -> bool:
+def _has_words_of(new: Finding, old: Finding) -> bool:
     """Each release has kept more words of a dead server's message."""
     words, old_words = iter(new.first.exit_message.split()), old.first.exit_message.split()
     return bool(old_words) and all(word in words for word in old_words)

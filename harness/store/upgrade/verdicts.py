@@ -3,12 +3,23 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from contextlib import suppress
 from dataclasses import replace
+from typing import Any
 
 from harness.core import findings
 from harness.core.errors import named_in
 from harness.core.verdict import Anomaly, ExitCode
 from harness.store.layout import Judgement
+from harness.store.upgrade.findings import convert_ending
+
+
+def todays_verdict(verdict: Any) -> Any:
+    """Converts the JSON data of a verdict. Damaged data is left to the reader's error message."""
+    if verdict.get("version", 1) < 2:
+        with suppress(AttributeError, LookupError, TypeError, ValueError):
+            convert_ending(verdict["ending"])
+    return verdict
 
 
 def completed(old: Judgement, nodes: Sequence[str]) -> Judgement:

@@ -11,7 +11,7 @@ from harness.agent.disk import marks, states
 from harness.agent.disk.losses import Loss
 from harness.agent.disk.marks import MARKS, MOST_PERIODS
 from harness.agent.disk.node_disk import NodeDisk
-from harness.core.capabilities.marks import Sighting
+from harness.core.capabilities.marks import MarkPeriod
 from harness.core.copies import POWER_LOSS
 
 FIRST, SECOND = (b"%d " % mark for mark in MARKS[:2])
@@ -32,8 +32,8 @@ def create(disk: NodeDisk, name: str, data: bytes = b""):
     return file
 
 
-def seen(disk: NodeDisk) -> list[Sighting]:
-    return sorted(map(Sighting._make, disk.seen_marks()["sightings"]))
+def seen(disk: NodeDisk) -> list[MarkPeriod]:
+    return sorted(map(MarkPeriod._make, disk.seen_marks()["sightings"]))
 
 
 def varint(number: int) -> bytes:

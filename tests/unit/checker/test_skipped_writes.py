@@ -11,7 +11,7 @@ from harness.analysis.copies import copies_on_disks
 from harness.checker.causes import copies as rules
 from harness.checker.causes.choice import Basis, Row, choose
 from harness.core import findings
-from harness.core.capabilities.marks import DiskMarks, SeenMarks, Sighting, label_of
+from harness.core.capabilities.marks import DiskMarks, MarkPeriod, SeenMarks, label_of
 from harness.core.copies import Copies
 from harness.core.faults import FaultRecord, Proof
 from harness.core.operations import FIRST_FINAL, Call, History, Operation, Outcome
@@ -35,7 +35,7 @@ class Story:
     def __init__(self) -> None:
         self.calls: list[Operation] = []
         self.marks: dict[str, int] = {}
-        self.seen: dict[str, list[Sighting]] = {node: [] for node in NODES}
+        self.seen: dict[str, list[MarkPeriod]] = {node: [] for node in NODES}
         for value in range(20):
             self.append(value, "n1 n2 n3", key="other")
 
@@ -50,7 +50,7 @@ class Story:
         call = self._call(Call("append", key, value), outcome)
         mark = self.marks.setdefault(label_of(call), call.index)
         for at_ns, node in enumerate(nodes.split(), call.start + 1):
-            self.seen[node].append(Sighting(mark, "text", "log", at_ns, at_ns, None, "", times))
+            self.seen[node].append(MarkPeriod(mark, "text", "log", at_ns, at_ns, None, "", times))
         return call
 
     def read(self, node: str, *values: int, final: bool = False) -> Operation:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from harness.core.errors import UsageError
-from harness.core.findings import FINDINGS, Finding, Severity, finding, register
+from harness.core.findings import KINDS, Severity, ViolationKind, kind_of, register
 from harness.core.plugins import PLUGGED
 from harness.core.verdict import gravity
 from harness.runs.plan import plugins
@@ -81,31 +81,31 @@ wrong order hint
 
 
 def test_all_ids_of_stored_results_exist() -> None:
-    assert {*STORED.split("\n")} - {""} <= FINDINGS.keys()
+    assert {*STORED.split("\n")} - {""} <= KINDS.keys()
 
 
 def test_lost_data_is_the_most_severe_finding_and_an_unknown_one_the_least() -> None:
     ranks = [gravity(it) for it in ("lost write", "missing at some nodes", "surplus", "stale read")]
     assert ranks == [0, 1, 2, 3]
-    assert finding("sold twice").severity is Severity.OTHER
+    assert kind_of("sold twice").severity is Severity.OTHER
 
 
 class Checker:
     name = "sold-once"
-    findings = (Finding("sold twice", Severity.WRONG, "sold a seat twice"),)
+    findings = (ViolationKind("sold twice", Severity.WRONG, "sold a seat twice"),)
 
 
 class Clashing(Checker):
-    findings = (Finding("stale read", Severity.LOST, "lost a seat"),)
+    findings = (ViolationKind("stale read", Severity.LOST, "lost a seat"),)
 
 
 def test_a_plug_in_can_add_findings(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("harness.core.findings.FINDINGS", dict(FINDINGS))
+    monkeypatch.setattr("harness.core.findings.KINDS", dict(KINDS))
     monkeypatch.setitem(PLUGGED["checkers"], "sold-once", Checker)
     monkeypatch.setattr(plugins, "load", plugins.load.__wrapped__)  # Without its cache.
     for _ in range(2):  # A second run in the same process registers them again.
         plugins.checker("sold-once")
-    assert finding("sold twice").headline == "sold a seat twice"
+    assert kind_of("sold twice").headline == "sold a seat twice"
     monkeypatch.setitem(PLUGGED["checkers"], "sold-once", Clashing)
     with pytest.raises(UsageError, match="'stale read'"):
         plugins.checker("sold-once")
@@ -113,4 +113,4 @@ def test_a_plug_in_can_add_findings(monkeypatch: pytest.MonkeyPatch) -> None:
 
 def test_two_findings_cannot_share_an_id() -> None:
     with pytest.raises(ValueError, match="stale read"):
-        register([Finding("stale read")])
+        register([ViolationKind("stale read")])

@@ -9,7 +9,7 @@ import pytest
 
 from harness.core import findings
 from harness.core.results import causes
-from harness.core.results.defects import Harm, Sighting
+from harness.core.results.findings import Harm, Sighting
 from harness.core.results.likeness import Likeness, is_milder, likeness
 from harness.core.run import RunRecord
 from harness.core.verdict import Anomaly, Verdict

@@ -13,7 +13,7 @@ from hypothesis import strategies as st
 from harness.core import findings
 from harness.core.effects import Undone
 from harness.core.plan import RunSpec, Script
-from harness.core.results.defects import Defect, Harm, Sighting
+from harness.core.results.findings import Finding, Harm, Sighting
 from harness.core.units import SECOND
 from harness.core.util.chances import chance_of_none, passes_needed
 from harness.core.verdict import Anomaly, Verdict
@@ -245,8 +245,8 @@ def ended(kind="", cause=""):
     if not kind:
         return records.valid()
     result = records.result("linearizable", Verdict.INVALID, "wrong", Anomaly(kind, "", at_ns=5))
-    defect = Defect("1234567", "", Harm.of(kind), kind, sightings=(Sighting(kind, cause),))
-    ending = replace(records.stale_read().ending, defects=(defect,))
+    defect = Finding("1234567", "", Harm.of(kind), kind, sightings=(Sighting(kind, cause),))
+    ending = replace(records.stale_read().ending, findings=(defect,))
     return replace(records.valid(), results=(result,), ending=ending, faults=())
 
 

@@ -7,7 +7,7 @@ import pytest
 from harness.core import findings
 from harness.core.faults import Proof
 from harness.core.operations import Call, History, Outcome
-from harness.core.results.defects import Defect, Harm
+from harness.core.results.findings import Finding, Harm
 from harness.core.results.setup import Setup
 from harness.core.server_assertions import ASSERTIONS, EVALUATED, UNREACHABLE
 from harness.core.verdict import IDLE, Anomaly, CheckResult, ExitCode, Verdict
@@ -36,7 +36,7 @@ def passed(*calls, faults=(POWER,), results=()):
 def failed(kind, *calls, detail="", check="linearizable", figures=None):
     anomaly = Anomaly(kind, "", at_ns=records.ms(3000), detail=detail)
     result = CheckResult(check, Verdict.INVALID, "wrong", (anomaly,), figures or {})
-    ending = replace(records.stale_read().ending, defects=(), cause=None)
+    ending = replace(records.stale_read().ending, findings=(), cause=None)
     return replace(passed(*calls), results=(result,), ending=ending)
 
 
@@ -73,8 +73,10 @@ class TestEachAnswer:
 
 def test_an_accepted_violation_beside_the_finding_is_a_pass():
     def with_finding(run, name, accepted=""):
-        defect = Defect(name, "", Harm.LOST, run.results[0].anomalies[0].kind, accepted=accepted)
-        return replace(run, ending=replace(run.ending, defects=(defect,), otherwise=ExitCode.VALID))
+        defect = Finding(name, "", Harm.LOST, run.results[0].anomalies[0].kind, accepted=accepted)
+        return replace(
+            run, ending=replace(run.ending, findings=(defect,), otherwise=ExitCode.VALID)
+        )
 
     wanted = wanted_of(with_finding(LOSS, "own"))
     assert wanted.shown_in(with_finding(ANSWERS[Shown.OTHER], "other", "known")) is Shown.PASSED

@@ -20,7 +20,7 @@ from harness.core.verdict import Anomaly, CheckResult, Verdict
 from harness.reports import build, final
 from harness.reports.exports import issue
 from harness.runs.judge.lost_files import lost_files
-from harness.runs.triage.steps import STORED, triage
+from harness.runs.triage.steps import triage
 from tests.unit.reports.records import fault, stale_read
 
 NAMED, UNNAMED = "cannot set up the node ID: wrong length", "invalid literal"
@@ -89,9 +89,9 @@ def dead(message: str, *faults: FaultRecord, led_at_s: int = 0) -> tuple[RunReco
         results=(CheckResult("liveness", Verdict.INVALID, "", (anomaly,)),),
         history=replace(record.history, operations=()),
         roles=(RoleSpan("n1", "leader", 1, led_at_s * SECOND, (led_at_s + 1) * SECOND),),
-        ending=replace(record.ending, sentence=steps[0], cause=None, defects=()),
+        ending=replace(record.ending, sentence=steps[0], cause=None, findings=()),
     )
-    return triage(record, policy=STORED), anomaly
+    return triage(record), anomaly
 
 
 @pytest.mark.parametrize(

@@ -14,7 +14,7 @@ import pytest
 
 from harness import reports
 from harness.core import findings
-from harness.core.results.defects import Defect
+from harness.core.results.findings import Finding
 from harness.core.results.reduction import Reduction
 from harness.core.run import RunRecord
 from harness.core.units import SECOND
@@ -28,7 +28,7 @@ from harness.reports.terminal.suite_screen import Summary
 from harness.runs.execute import run_quietly
 from harness.runs.plan.options import spec_from
 from harness.runs.plan.prepare import prepare
-from harness.runs.triage.steps import SERIES, triage
+from harness.runs.triage.steps import store_findings, triage
 from harness.series.job import summary_of
 from harness.series.suite_log import SuiteLog
 from harness.store import load_run
@@ -51,8 +51,8 @@ def packed(tmp_path_factory: pytest.TempPathFactory) -> bytes:
     dead = replace(DEAD, at_ns=record.duration_ns + SECOND, detail="the id is empty")
     others = (result for result in record.results if result.checker != "liveness")
     results = *others, CheckResult("liveness", Verdict.INVALID, "", (dead,))
-    ending = replace(record.ending, cause=None, defects=())
-    triage(replace(record, results=results, ending=ending), policy=SERIES)
+    ending = replace(record.ending, cause=None, findings=())
+    store_findings(triage(replace(record, results=results, ending=ending)))
     return pack(record.folder)
 
 
@@ -63,7 +63,7 @@ def run(packed: bytes, tmp_path: Path) -> RunRecord:
     return record
 
 
-def second(run: RunRecord) -> Defect:
+def second(run: RunRecord) -> Finding:
     (defect,) = run.ending.beside
     return defect
 
@@ -89,7 +89,7 @@ def test_an_accepted_finding_keeps_its_page_when_it_loses_the_headline(run: RunR
     own = run.ending.own
     assert own and run.ending.cause
     accepted = Accepted(tuple(entries_for("raft", own, [own], "known")))
-    reports.write(triage(run, accepted, SERIES), run.folder)
+    reports.write(store_findings(triage(run, accepted)), run.folder)
     assert NO_START in top_of(run.folder / "report.html")
     assert [*run.folder.glob("report-*")] == [run.folder / f"report-{own.id}.html"]
     top = top_of(run.folder / f"report-{own.id}.html")

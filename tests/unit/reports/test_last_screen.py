@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from harness.core.results.causes import Cause
-from harness.core.results.defects import Defect, Harm
+from harness.core.results.findings import Finding, Harm
 from harness.core.results.settings import Settings
 from harness.core.run import RoleSpan, RunRecord
 from harness.reports import build, final
@@ -51,7 +51,7 @@ def test_the_verdict_and_the_cause_are_there_once(settings: int) -> None:
 def test_the_findings_of_a_search_share_the_screen(number: int) -> None:
     record = records.stale_read()
     defects = tuple(
-        Defect(
+        Finding(
             "1",
             f"<{place}>",
             Harm.LOST,
@@ -63,7 +63,7 @@ def test_the_findings_of_a_search_share_the_screen(number: int) -> None:
         )
         for place in range(number)
     )
-    screen = last_screen(replace(record, ending=replace(record.ending, defects=defects)))
+    screen = last_screen(replace(record, ending=replace(record.ending, findings=defects)))
     shown = [screen.count(f"Cause {place}. ") for place in range(number)]
     assert "✕ BROKEN" in screen and "Cause (tested): Cause 0." in screen and max(shown) == 1
     hidden = number - sum(shown)

@@ -201,7 +201,7 @@ def dead_after_a_power_loss() -> tuple[RunRecord, Anomaly]:
         results=(CheckResult("liveness", Verdict.INVALID, "", (anomaly,)),),
         history=replace(record.history, operations=()),
         roles=(RoleSpan("n1", "follower", 0, 0, ms(10_050)),),
-        ending=replace(record.ending, defects=()),
+        ending=replace(record.ending, findings=()),
     )
     return with_exits(record, "n1", 10_500, 12_000, 26_900), anomaly
 

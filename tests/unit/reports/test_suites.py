@@ -17,7 +17,7 @@ from harness.checker.service.questions import question
 from harness.core.checklist import CHECKLIST, FAILOVER, HOP
 from harness.core.plan import Plan, RunSpec
 from harness.core.results import causes
-from harness.core.results.defects import Defect, Harm, Sighting
+from harness.core.results.findings import Finding, Harm, Sighting
 from harness.core.results.reduction import Reduction, SmallStep
 from harness.core.run import Listed
 from harness.core.units import SECOND
@@ -123,7 +123,7 @@ def test_the_last_screen_has_each_finding_once_and_the_verdict(
     lines = printed(suite, 80)
     screen = "\n".join(lines[-23:])
     assert max(map(len, lines)) <= 80
-    ids = [failure.defect.id for failure in suite.failures if failure.defect]
+    ids = [failure.finding.id for failure in suite.failures if failure.finding]
     heads = [line for line in lines[-23:] if line.startswith("✕ shop  lost data")]
     counts = [sum(name in head for head in heads) for name in ids]
     assert len(ids) == number and all(name in lines[2 + at] for at, name in enumerate(ids))
@@ -135,9 +135,9 @@ def test_the_last_screen_has_each_finding_once_and_the_verdict(
 def test_each_finding_has_its_cause(project: Project) -> None:
     suite = project.suite(OLD, LOSS)
     (failure,) = suite.failures
-    assert failure.defect is not None
+    assert failure.finding is not None
     for is_tested, label in ((True, "Cause (tested)"), (False, "Likely cause (a guess)")):
-        defect = replace(failure.defect, cause="<b> is not synced.", is_tested=is_tested)
+        defect = replace(failure.finding, cause="<b> is not synced.", is_tested=is_tested)
         known = replace(suite, failures=(replace(failure, defect=defect),))
         assert f"  {label}: <b> is not synced." in printed(known)
         assert f"{label}:</b> &lt;b&gt; is not synced." in page_of(known)
@@ -349,13 +349,13 @@ def test_a_failed_reduction_keeps_the_original_and_says_so(project: Project) -> 
 def test_a_walk_with_the_missing_sync_of_a_search_is_no_second_finding(project: Project) -> None:
     seen = Sighting("lost element", "a missing sync of snap")
     title = f"lost data ({seen.cause})"
-    sync = Defect("0123abc", title, Harm.LOST, seen.symptom, is_tested=True, sightings=(seen,))
+    sync = Finding("0123abc", title, Harm.LOST, seen.symptom, is_tested=True, sightings=(seen,))
     search = replace(LOSS, cause=seen.cause, findings=(sync,))
     walk = guessed(replace(STALE, cause=causes.OLD_LEADER))
     assert len(project.suite(OLD, search, walk).failures) == 2
     small = SmallRun(SMALL, "Old.", replace(sync, harm=Harm.INCONSISTENT))
     (failure,) = with_small_run(project, small, search, walk).failures
-    assert (failure.defect, failure.share.found) == (sync, 2)
+    assert (failure.finding, failure.share.found) == (sync, 2)
     assert walk.findings[0] in failure.shown
 
 

@@ -8,14 +8,14 @@ import pytest
 
 from harness.core import findings
 from harness.core.results import causes
-from harness.core.results.defects import Defect, Harm, Sighting
+from harness.core.results.findings import Finding, Harm, Sighting
 from harness.core.results.titles import titled
 from harness.suite_results.grouping import group
 
 
-def defect(symptom: str, cause: str = "", *, is_tested: bool = False) -> Defect:
+def defect(symptom: str, cause: str = "", *, is_tested: bool = False) -> Finding:
     seen = Sighting(symptom, cause)
-    found = Defect("a", "", Harm.of(seen.kind), seen.kind, is_tested=is_tested, sightings=(seen,))
+    found = Finding("a", "", Harm.of(seen.kind), seen.kind, is_tested=is_tested, sightings=(seen,))
     return replace(found, violation=("linearizable", 0))
 
 
@@ -38,16 +38,16 @@ def defect(symptom: str, cause: str = "", *, is_tested: bool = False) -> Defect:
         (replace(defect("does not start again"), harm=Harm.NEW_NODE), "a new node cannot start"),
     ],
 )
-def test_a_title(found: Defect, title: str) -> None:
+def test_a_title(found: Finding, title: str) -> None:
     assert titled(found).title == title
 
 
 def test_each_built_in_kind_states_its_harm() -> None:
-    headlines = {findings.finding(kind).headline for kind in findings.BUILT_IN}
+    headlines = {findings.kind_of(kind).headline for kind in findings.BUILT_IN}
     assert findings.UNKNOWN_HARM not in headlines
 
 
 def test_a_suite_names_the_worst_harm_of_any_run() -> None:
     stale, lost = defect("stale read", causes.UNREPLICATED), defect("lost write")
     (failure,) = group([stale, lost])
-    assert failure.defect.title == "lost data"
+    assert failure.finding.title == "lost data"

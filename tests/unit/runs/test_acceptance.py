@@ -19,7 +19,7 @@ from harness.core.plan import RunSpec
 from harness.core.results import causes
 from harness.core.results.causes import Cause
 from harness.core.results.crash_findings import CRASH_STATES
-from harness.core.results.defects import Defect, Harm, Sighting, id_of
+from harness.core.results.findings import Finding, Harm, Sighting, id_of
 from harness.core.run import Noticed, RunRecord
 from harness.core.verdict import UNJUDGED, Anomaly, CheckResult, ExitCode, Verdict
 from harness.debug.wanted import wanted_of
@@ -29,20 +29,20 @@ from harness.reports.pages import html
 from harness.runs.judge.verdict import ending, ending_again
 from harness.runs.plan.all_faults import loses_unsynced
 from harness.runs.triage import cause
-from harness.runs.triage.steps import STORED, triage
+from harness.runs.triage.steps import triage
 from harness.series.choice.explorer import Explorer
 from harness.series.choice.retirement import Retirement
 from harness.series.job import SuiteJob, summary_of
 from harness.store.accepted import accepted_for, add_entries
 from harness.store.results import Results
-from harness.suite_results.accepted import FILE, NOTHING, Accepted, Entry, entries_for
+from harness.suite_results.accepted import FILE, NOTHING, Accepted, AcceptedEntry, entries_for
 from harness.suite_results.campaign import Combination, RunSummary
 from harness.suite_results.turns import Turn
 from tests.unit.reports import records
 
 LOSS = findings.LOST_WRITE
 BEFORE_FAULTS = records.ms(1000)
-TESTED = Defect("abc1234", "a missing sync", Harm.NEW_NODE, is_tested=True, faults=("power",))
+TESTED = Finding("abc1234", "a missing sync", Harm.NEW_NODE, is_tested=True, faults=("power",))
 IN_SEARCH = (Sighting(findings.DOES_NOT_START_AGAIN, "a missing sync", "crash:every"),)
 
 
@@ -75,12 +75,12 @@ def run(*anomalies: Anomaly, more=(), trouble=None, nodes=5, faults=records.FAUL
 
 
 def judge(record: RunRecord, accepted: Accepted = NOTHING) -> RunRecord:
-    return triage(record, accepted, STORED)
+    return triage(record, accepted)
 
 
 def accepting(record: RunRecord, reason: str = "known", faults=(), before=NOTHING) -> Accepted:
     """The file after ``harness accept`` for the first new finding of a run."""
-    first = judge(record, before).ending.defects[0]
+    first = judge(record, before).ending.findings[0]
     return Accepted((*before.entries, *entries_for("raft", first, [first], reason, faults)))
 
 
@@ -106,7 +106,7 @@ def test_only_the_file_changes_the_exit_code() -> None:
 def test_a_failure_without_a_cause_is_accepted_only_with_its_options(options, why) -> None:
     judged = judge(run(violation(), **options), accepting(run(violation())))
     assert judged.ending.command_exit_code == 1
-    assert why in judged.ending.defects[0].outside
+    assert why in judged.ending.findings[0].outside
 
 
 def test_a_failure_after_a_fault_does_not_cover_one_before_it() -> None:
@@ -130,9 +130,9 @@ def test_stated_faults_must_come_before_the_violation() -> None:
 def test_a_guess_needs_a_scope() -> None:
     record = run(violation(cause=causes.NOT_ON_DISK))
     (entry,) = accepting(record).entries
-    for loose in (Entry(entry.id, reason="x"), replace(entry, faults=())):
+    for loose in (AcceptedEntry(entry.id, reason="x"), replace(entry, faults=())):
         judged = judge(record, Accepted((loose,)))
-        assert "states no scope" in judged.ending.defects[0].outside
+        assert "states no scope" in judged.ending.findings[0].outside
 
 
 def test_a_likely_cause_covers_milder_symptoms_but_no_worse_ones() -> None:
@@ -160,7 +160,7 @@ def test_an_accepted_violation_hides_no_other_one_of_its_run(other: Anomaly) -> 
     judged = judge(record, accepted)
     assert judged.ending.command_exit_code == 1
     screen = " ".join(" ".join(final.lines(build(judged))).split())
-    assert other.kind in screen and f"harness accept {judged.ending.defects[0].id}" in screen
+    assert other.kind in screen and f"harness accept {judged.ending.findings[0].id}" in screen
     assert code(record, accepting(record, before=accepted)) == 0
 
 
@@ -177,7 +177,7 @@ def test_an_accepted_violation_hides_no_other_one_of_its_run(other: Anomaly) -> 
 def test_a_consequence_shares_the_id_but_not_the_acceptance(consequence: Anomaly) -> None:
     loss = violation(cause=causes.NOT_ON_DISK)
     both, only_loss = run(loss, consequence), accepting(run(loss))
-    assert [defect.id for defect in judge(both).ending.defects] == [only_loss.entries[0].id]
+    assert [defect.id for defect in judge(both).ending.findings] == [only_loss.entries[0].id]
     assert (code(both, only_loss), code(both, accepting(both))) == (1, 0)
     # Earlier versions have written an entry for each.
     assert code(both, accepting(run(consequence), before=only_loss)) == 0
@@ -187,7 +187,7 @@ def test_a_consequence_shares_the_id_but_not_the_acceptance(consequence: Anomaly
 def test_the_old_reads_of_leaders_and_followers_are_one_finding(roles: tuple[str, str]) -> None:
     first, second = (violation(findings.STALE_READ, role) for role in roles)
     both = run(first, second)
-    assert len(judge(both).ending.defects) == 1
+    assert len(judge(both).ending.findings) == 1
     assert (code(both, accepting(both)), code(both, accepting(run(first), faults=["any"]))) == (
         0,
         0,
@@ -197,18 +197,18 @@ def test_the_old_reads_of_leaders_and_followers_are_one_finding(roles: tuple[str
 def test_a_follower_is_behind_even_before_the_first_fault() -> None:
     late = violation(findings.STALE_READ, causes.LAGGING_FOLLOWER)
     both = run(late, violation(findings.STALE_READ, at_ns=BEFORE_FAULTS))
-    assert len(judge(both).ending.defects) == 1
+    assert len(judge(both).ending.findings) == 1
     assert (code(both, accepting(both)), code(both, accepting(run(late)))) == (0, 1)
 
 
 def test_an_earlier_crash_is_no_consequence() -> None:
     crash = violation(findings.SERVER_CRASHED, at_ns=records.ms(29_000))
-    assert len(judge(run(violation(), crash)).ending.defects) == 2
+    assert len(judge(run(violation(), crash)).ending.findings) == 2
 
 
 def test_a_doubled_write_and_a_refused_one_have_different_ids() -> None:
     doubled, refused = violation(findings.DUPLICATE_ELEMENT), violation(findings.PHANTOM_ELEMENT)
-    assert len({defect.id for defect in judge(run(doubled, refused)).ending.defects}) == 2
+    assert len({defect.id for defect in judge(run(doubled, refused)).ending.findings}) == 2
     (entry,) = accepting(run(doubled)).entries
     old = Accepted((replace(entry, id=id_of("raft", "guess: extra")),))
     assert (code(run(doubled), old), code(run(refused), old)) == (0, 1)
@@ -252,14 +252,14 @@ def no_start(line: str) -> Anomaly:
 
 def test_three_messages_have_three_ids_and_their_old_entry_still_covers_them() -> None:
     runs = [run(no_start(line)) for line in ZOOKEEPER]
-    assert len({judge(record).ending.defects[0].id for record in runs}) == 3
+    assert len({judge(record).ending.findings[0].id for record in runs}) == 3
     symptoms = (
         "does not start again: Caused by java io EOFException",
         "does not start again: Caused by java io IOException No snapshot found but there are log "
         "entries",
     )
     name = id_of("raft", "guess: does not start again")
-    old = Accepted((Entry(name, reason="x", symptoms=symptoms, faults=("partition",)),))
+    old = Accepted((AcceptedEntry(name, reason="x", symptoms=symptoms, faults=("partition",)),))
     assert [code(record, old) for record in runs] == [0, 0, 1]
 
 
@@ -342,7 +342,7 @@ def test_each_function_in_which_a_server_crashes_is_a_finding(stack) -> None:
 def test_an_entry_of_0_8_covers_its_message_but_gives_no_id_to_other_runs(text, words) -> None:
     name, record = id_of("raft", f"exit: {words}"), died(text, 1, "load")
     symptoms = (f"does not start again: {words}",)
-    old = Accepted((Entry(name, reason="x", symptoms=symptoms, faults=("partition",)),))
+    old = Accepted((AcceptedEntry(name, reason="x", symptoms=symptoms, faults=("partition",)),))
     assert (code(record, old), code(died("fatal: no log"), old)) == (0, 1)
     assert name not in (judge(record).ending.own.id, *judge(record).ending.own.other_ids)
 
@@ -355,12 +355,15 @@ def test_a_title_keeps_the_words_of_the_server() -> None:
 
 def test_two_messages_of_one_run_are_two_findings() -> None:
     crash = violation(findings.SERVER_CRASHED, detail="panic: no term")
-    assert len(judge(run(crash, no_start("panic: no term"))).ending.defects) == 1
+    assert len(judge(run(crash, no_start("panic: no term"))).ending.findings) == 1
     both = run(crash, no_start("panic: no log"))
-    assert len(judge(both).ending.defects) == 2
+    assert len(judge(both).ending.findings) == 2
     symptoms = "server crashed: panic no term", "does not start again: panic no log"
     name = id_of("raft", "guess: server crashed")
-    assert code(both, Accepted((Entry(name, reason="x", symptoms=symptoms, faults=("any",)),))) == 0
+    assert (
+        code(both, Accepted((AcceptedEntry(name, reason="x", symptoms=symptoms, faults=("any",)),)))
+        == 0
+    )
 
 
 def test_a_memory_error_covers_none_at_another_place_unless_its_entry_is_old() -> None:
@@ -372,7 +375,7 @@ def test_a_memory_error_covers_none_at_another_place_unless_its_entry_is_old() -
     assert (code(cache, accepting(cache)), code(index, accepting(cache))) == (0, 1)
     symptom = "server crashed: ERROR AddressSanitizer heap use after free on address"
     name = id_of("raft", "guess: server crashed")
-    old = Accepted((Entry(name, reason="x", symptoms=(symptom,), faults=("any",)),))
+    old = Accepted((AcceptedEntry(name, reason="x", symptoms=(symptom,), faults=("any",)),))
     assert (code(cache, old), code(index, old)) == (0, 0)
 
 
@@ -381,7 +384,7 @@ def test_a_memory_error_covers_none_at_another_place_unless_its_entry_is_old() -
 )
 def test_an_entry_covers_only_its_broken_rules(rule: str, is_covered: bool) -> None:
     seen = Sighting(LOSS, causes.UNREPLICATED, faults=("kill",), rule="commit-first")
-    defect = Defect("1111111", "lost data", Harm.LOST, sightings=(seen,))
+    defect = Finding("1111111", "lost data", Harm.LOST, sightings=(seen,))
     accepted = Accepted((*entries_for("db", defect, [defect], "known"),))
     judged = accepted.judge(replace(defect, sightings=(replace(seen, rule=rule),)))
     assert bool(judged.accepted) == is_covered
@@ -426,7 +429,7 @@ def test_an_entry_holds_in_each_checkout_and_with_its_old_id() -> None:
 def test_each_rule_of_an_application_is_a_finding() -> None:
     one, two = (violation(findings.BROKEN_INVARIANT, detail=name) for name in ("one", "two"))
     both = run(one, two)
-    assert len({defect.id for defect in judge(both).ending.defects}) == 2
+    assert len({defect.id for defect in judge(both).ending.findings}) == 2
     first = accepting(both)
     assert code(both, first) == 1
     accepted = accepting(both, before=first)
@@ -450,8 +453,8 @@ def test_a_suite_names_each_defect_of_one_run(tmp_path: Path) -> None:
         results.add(min(results.combinations(number)), summary, tmp_path / "run")
         failures = results.suite(number).failures
     assert [dict(one.symptoms) for one in failures] == [{kind: 1} for kind in kinds]
-    assert [one.defect for one in failures] == [*summary.findings]
-    assert [one.id for one in summary.findings] == [one.id for one in record.ending.defects]
+    assert [one.finding for one in failures] == [*summary.findings]
+    assert [one.id for one in summary.findings] == [one.id for one in record.ending.findings]
     assert {one.first.folder for one in failures} == {"run"}
 
 
@@ -472,7 +475,7 @@ def test_a_replay_follows_the_worst_violation_and_keeps_its_id() -> None:
     stale = violation(findings.STALE_READ, at_ns=BEFORE_FAULTS)
     then = judge(run(violation(cause=causes.NOT_ON_DISK), stale))
     now = triage(run(violation()), original=then)
-    assert now.ending.defects[0].id == then.ending.defects[0].id
+    assert now.ending.findings[0].id == then.ending.findings[0].id
     assert wanted_of(then).is_in(now) and not wanted_of(then).is_in(run(stale))
 
 
@@ -486,7 +489,7 @@ def test_a_race_needs_a_scope_even_if_it_was_tested() -> None:
 def test_the_guesses_that_a_suite_has_joined_get_a_scope() -> None:
     defect = replace(TESTED, sightings=IN_SEARCH)
     seen = Sighting(LOSS, causes.NOT_ON_DISK, "power", faults=("power",))
-    guess = Defect("1111111", "not on disk", Harm.LOST, sightings=(seen,))
+    guess = Finding("1111111", "not on disk", Harm.LOST, sightings=(seen,))
     accepted = Accepted((*entries_for("db", defect, [guess, defect], "known"),))
     assert accepted.judge(guess).id == defect.id
     assert not accepted.judge(replace(guess, sightings=(replace(seen, faults=("kill",)),))).accepted
@@ -546,11 +549,11 @@ def test_a_search_counts_with_the_findings_that_are_not_accepted() -> None:
     own = replace(TESTED, accepted="known")
     other = replace(TESTED, id="2222222", folder="findings/2")
     found = RunSummary(RunSpec(), "invalid", ExitCode.VIOLATION, "", kind="a kind")
-    judged = replace(run(violation()).ending, defects=(other, own))
-    counted = replace(found, findings=judged.defects, judged=judged).without_accepted()
+    judged = replace(run(violation()).ending, findings=(other, own))
+    counted = replace(found, findings=judged.findings, judged=judged).without_accepted()
     assert (counted.exit_code, counted.unaccepted) == (ExitCode.VIOLATION, (other,))
-    judged = replace(judged, defects=(replace(other, accepted="too"), own))
-    counted = replace(found, findings=judged.defects, judged=judged).without_accepted()
+    judged = replace(judged, findings=(replace(other, accepted="too"), own))
+    counted = replace(found, findings=judged.findings, judged=judged).without_accepted()
     assert (counted.exit_code, counted.word, counted.unaccepted) == (ExitCode.VALID, "accepted", ())
 
 
@@ -558,14 +561,14 @@ def test_the_screen_of_a_search_leads_to_the_finding_that_is_not_accepted() -> N
     record = run(violation())
     new = replace(TESTED, id="2222222", title="the second", folder="findings/2")
     defects = new, replace(TESTED, accepted="known")
-    lines = final.lines(build(replace(record, ending=replace(record.ending, defects=defects))))
+    lines = final.lines(build(replace(record, ending=replace(record.ending, findings=defects))))
     assert lines[0].startswith("✕ BROKEN") and lines[-1].endswith("/findings/2")
     assert any(line.startswith("  Not accepted: the second (2222222") for line in lines)
 
 
 def test_a_suite_spends_its_budget_on_other_faults() -> None:
     def faults(system: str) -> set[str]:
-        accepted = Accepted((Entry(TESTED.id, system, avoid=("crash", "disk", "power")),))
+        accepted = Accepted((AcceptedEntry(TESTED.id, system, avoid=("crash", "disk", "power")),))
         runs = Explorer(RunSpec(runtime="sim"), 600, accepted).foresee(600, 1)
         return {name for spec in islice(runs, 2) for name in spec.nemeses}
 
@@ -587,7 +590,7 @@ ENTRY = '[[finding]]\nid = "abc1234"\nreason = "known"\n'
 
 def test_any_reason_is_read_as_it_was_written() -> None:
     reason = "".join(map(chr, range(300))) + '\u202e\U0001f600\U000e0001"\n[[finding]]\\'
-    (table,) = tomllib.loads(Entry("abc1234", reason=reason).text())["finding"]
+    (table,) = tomllib.loads(AcceptedEntry("abc1234", reason=reason).text())["finding"]
     assert table["reason"] == reason
 
 
@@ -598,7 +601,7 @@ def test_any_reason_is_read_as_it_was_written() -> None:
 )
 def test_an_edited_file_is_read_and_stays_as_it_is(text: str) -> None:
     Path(FILE).write_bytes(text.encode())
-    before, new = accepted_for().entries, Entry("1234567", reason="a\nb", nodes=(3,))
+    before, new = accepted_for().entries, AcceptedEntry("1234567", reason="a\nb", nodes=(3,))
     assert len(before) == text.count("abc1234")
     add_entries([new])
     after = Path(FILE).read_bytes().decode()

@@ -14,7 +14,7 @@ from harness.checker.causes.likely import likely_cause
 from harness.checker.service.checks import service_results
 from harness.checker.service.copies import CopyCheck
 from harness.core import findings
-from harness.core.capabilities.marks import MARKS_FILE, DiskMarks, SeenMarks, Sighting, label_of
+from harness.core.capabilities.marks import MARKS_FILE, DiskMarks, MarkPeriod, SeenMarks, label_of
 from harness.core.copies import POWER_LOSS
 from harness.core.effects import Effect, EffectSpan
 from harness.core.operations import Call, History, Operation, Outcome
@@ -40,7 +40,7 @@ from tests.unit.checker.make import fault
 NODES = "n1", "n2", "n3"
 ADDS = [Operation(n, n, Call("add", "k", n), Outcome.OK, 0, 10) for n in range(20)]
 READ = Operation(20, 0, Call("read", "k"), Outcome.OK, 90, 100, tuple(range(1, 20)))
-SYNCED = Sighting(0, "text", "log", 1, 2, None, "", 1)
+SYNCED = MarkPeriod(0, "text", "log", 1, 2, None, "", 1)
 UNSYNCED = SYNCED._replace(durable_ns=None, removed_ns=50, removed_by=POWER_LOSS)
 CUT = SYNCED._replace(removed_ns=50, removed_by="a truncation")
 LATE = SYNCED._replace(written_ns=20, durable_ns=21)

@@ -12,15 +12,15 @@ from harness.analysis.failed_starts import failed_start
 from harness.core import checklist as rows
 from harness.core import findings
 from harness.core.results.causes import EXITS
-from harness.core.results.defects import Defect, Harm, Sighting, id_of
+from harness.core.results.findings import Finding, Harm, Sighting, id_of
 from harness.core.verdict import REPAIRS, Anomaly, CheckResult, ExitCode, Verdict
 from harness.debug.wanted import Shown, wanted_of
 from harness.reports.exports.checklist import repair_words
 from harness.runs.judge.verdict import ending
 from harness.runs.triage.known_failures import known_failures
-from harness.runs.triage.steps import STORED, triage
+from harness.runs.triage.steps import triage
 from harness.series.job import summary_of
-from harness.suite_results.accepted import Accepted, Entry, entries_for
+from harness.suite_results.accepted import Accepted, AcceptedEntry, entries_for
 from harness.suite_results.checklist import Checklist, counts_of
 from harness.suite_results.turns import Turn
 from tests.unit.reports import records
@@ -28,7 +28,7 @@ from tests.unit.reports import records
 MESSAGE = "fatal: cannot read data/log.17: unexpected end"
 SYMPTOM = f"{findings.DOES_NOT_START_AGAIN}: fatal cannot read unexpected end"
 POWER = records.fault("W1", "power", 0, 1, "")
-OLD_ENTRY = Entry(
+OLD_ENTRY = AcceptedEntry(
     id_of("raft", f"guess: {EXITS}"),
     "raft",
     reason="known",
@@ -48,7 +48,7 @@ def judged(*others, checker=REPAIRS, entries=(OLD_ENTRY,)):
     results = [CheckResult(checker, Verdict.INVALID, "", (failed(),), figures)]
     results += [records.result("other", Verdict.INVALID, "", anomaly) for anomaly in others]
     record = replace(records.valid(), faults=(POWER,), results=tuple(results))
-    return triage(replace(record, ending=ending(record, results)), Accepted(entries), STORED)
+    return triage(replace(record, ending=ending(record, results)), Accepted(entries))
 
 
 def is_repaired(entry, anomaly=None, faults=(POWER,)):
@@ -57,7 +57,7 @@ def is_repaired(entry, anomaly=None, faults=(POWER,)):
 
 
 def test_old_and_new_entries_repair_and_accept_the_same_start():
-    (defect,) = judged(checker="liveness", entries=()).ending.defects
+    (defect,) = judged(checker="liveness", entries=()).ending.findings
     (new_entry,) = entries_for("raft", defect, [defect], "known")
     assert new_entry.id != OLD_ENTRY.id
     for entry in OLD_ENTRY, new_entry:
@@ -65,7 +65,7 @@ def test_old_and_new_entries_repair_and_accept_the_same_start():
         assert not is_repaired(entry, failed("fatal: bad checksum"))
         assert not is_repaired(entry, faults=[records.fault("K1", "kill", 0, 1, "")])
         ended = judged(entries=(entry,)).ending
-        assert ended.is_accepted and [one.id for one in ended.defects] == [entry.id]
+        assert ended.is_accepted and [one.id for one in ended.findings] == [entry.id]
 
 
 @pytest.mark.parametrize("numbers", [("4", "5"), ("a", "c"), ("f", "1a"), ("ab", "ff")])
@@ -103,7 +103,7 @@ def test_nothing_outside_the_scope_is_repaired(limit):
 def test_a_later_violation_is_a_finding_of_its_own(other):
     ended = judged(other).ending
     assert ended.command_exit_code is ExitCode.VIOLATION
-    assert [(one.symptom, bool(one.accepted)) for one in ended.defects] == [
+    assert [(one.symptom, bool(one.accepted)) for one in ended.findings] == [
         (other.kind, False),
         (findings.DOES_NOT_START_AGAIN, True),
     ]
@@ -132,7 +132,7 @@ def test_a_suite_counts_the_repairs():
 def test_faults_are_avoided_only_for_what_no_repair_helps():
     def avoided(symptom, harm):
         seen = Sighting(symptom, faults=("power",))
-        tested = Defect("1", "", harm, is_tested=True, faults=("power",), sightings=(seen,))
+        tested = Finding("1", "", harm, is_tested=True, faults=("power",), sightings=(seen,))
         defect = replace(tested, tested_id="2")
         return [entry.avoid for entry in entries_for("raft", defect, [defect], "known")]
 

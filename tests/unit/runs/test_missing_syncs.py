@@ -17,7 +17,7 @@ from harness.core.effects import Effect, EffectSpan, Undone
 from harness.core.plan import RunSpec
 from harness.core.results.causes import EXITS, Cause
 from harness.core.results.crash_findings import CRASH_STATES, Diagnosis
-from harness.core.results.defects import Defect, Harm, id_of
+from harness.core.results.findings import Finding, Harm, id_of
 from harness.core.run import RunRecord
 from harness.core.values import freeze
 from harness.core.verdict import Anomaly, CheckResult, ExitCode, Verdict
@@ -34,14 +34,14 @@ from harness.runs.execute import going_on
 from harness.runs.judge.remarks import remarks
 from harness.runs.judge.verdict import ending
 from harness.runs.plan.prepare import prepare
-from harness.runs.triage.defects import _one_for_each_test
-from harness.runs.triage.steps import STORED, triage
+from harness.runs.triage.naming import _one_for_each_test
+from harness.runs.triage.steps import triage
 from harness.series.job import SuiteJob
 from harness.series.suite_log import SuiteLog
 from harness.store.accepted import accepted_for, add_entries
 from harness.store.results import Results
 from harness.store.shown_findings import shown_findings
-from harness.suite_results.accepted import NOTHING, Accepted, Entry, entries_for, with_rate
+from harness.suite_results.accepted import NOTHING, Accepted, AcceptedEntry, entries_for, with_rate
 from harness.suite_results.campaign import Combination, RunSummary
 from tests.unit.reports import records
 
@@ -125,7 +125,7 @@ def finding(
     anomaly: Anomaly = EXIT,
     diagnosis: Diagnosis | None = None,
     accepted: Accepted = NOTHING,
-) -> Defect:
+) -> Finding:
     """The finding of a run with this violation. With a diagnosis, the run is a search."""
     results = [records.result("liveness", Verdict.INVALID, "wrong", anomaly)]
     if diagnosis:
@@ -134,14 +134,14 @@ def finding(
         results.append(CheckResult(CRASH_STATES, Verdict.VALID, "", figures=figures))
     how = replace(ending(record, results, None), cause=Cause(EXITS))
     record = replace(record, results=tuple(results), ending=how)
-    return triage(record, accepted, STORED).ending.defects[0]
+    return triage(record, accepted).ending.findings[0]
 
 
-def found(kind: Undone, anomaly: Anomaly = EXIT, accepted: Accepted = NOTHING) -> Defect:
+def found(kind: Undone, anomaly: Anomaly = EXIT, accepted: Accepted = NOTHING) -> Finding:
     return finding(walk(), anomaly, unsynced(kind), accepted)
 
 
-def accepting(defect: Defect) -> Accepted:
+def accepting(defect: Finding) -> Accepted:
     return Accepted((*entries_for("raft", defect, [defect], "known"),))
 
 
@@ -154,7 +154,7 @@ def test_a_folder_has_one_id_and_each_file_has_its_own() -> None:
 
 def test_an_entry_of_version_0_6_covers_only_its_operation_and_its_harm() -> None:
     name = id_of("raft", "sync snap after rename snap/*.db")
-    old = Accepted((Entry(name, "raft", reason="x", harm="no service", avoid=("power",)),))
+    old = Accepted((AcceptedEntry(name, "raft", reason="x", harm="no service", avoid=("power",)),))
     assert found(RENAME, accepted=old).accepted
     assert not found(REMOVAL, accepted=old).accepted
     assert not found(RENAME, replace(EXIT, kind=findings.LOST_WRITE), old).accepted
@@ -188,7 +188,7 @@ def test_the_fix_of_a_new_node_is_not_simulated() -> None:
     ],
 )
 def test_an_exit_of_version_0_7_covers_a_search_only_for_its_suspects(kind, anomaly, is_covered):
-    entry = Entry(
+    entry = AcceptedEntry(
         id_of("raft", f"guess: {EXITS}"),
         "raft",
         reason="known",
@@ -200,14 +200,14 @@ def test_an_exit_of_version_0_7_covers_a_search_only_for_its_suspects(kind, anom
     assert bool(found(kind, anomaly, Accepted((entry,))).accepted) == is_covered
 
 
-def guessed(anomaly: Anomaly = EXIT, accepted: Accepted = NOTHING) -> Defect:
+def guessed(anomaly: Anomaly = EXIT, accepted: Accepted = NOTHING) -> Finding:
     """The finding of a search that had no time for a test."""
     return finding(
         walk(loss("n1", 20)), anomaly, search_guess("a kill during a catch-up"), accepted
     )
 
 
-def after_power_loss(anomaly: Anomaly = EXIT, accepted: Accepted = NOTHING) -> Defect:
+def after_power_loss(anomaly: Anomaly = EXIT, accepted: Accepted = NOTHING) -> Finding:
     return finding(walk(loss("n1", 20, RENAME)), anomaly, None, accepted)
 
 
@@ -256,7 +256,7 @@ def test_only_new_runs_that_lose_unsynced_data_get_the_fix() -> None:
     assert not any((syncs("kill"), syncs("walk", "etcd"), syncs("walk", is_stored=True)))
 
 
-def failed(spec: RunSpec, defect: Defect) -> RunSummary:
+def failed(spec: RunSpec, defect: Finding) -> RunSummary:
     signs = {"kind": "liveness", "symptom": defect.symptom, "cause": defect.title}
     return RunSummary(spec, "invalid", ExitCode.VIOLATION, "", findings=(defect,), **signs)
 
@@ -293,14 +293,14 @@ def test_the_rate_counts_the_runs_that_could_show_the_finding(tmp_path: Path) ->
     [("", 999, False), ("1/1", 18, False), ("1/1", 19, True), ("5/5", 2, True), ("2/9", 9, False)],
 )
 def test_only_an_unlikely_absence_suggests_the_deletion(rate, runs, is_gone) -> None:
-    accepted = Accepted((Entry("abc1234", rate=rate, found_with=("walk",)),))
+    accepted = Accepted((AcceptedEntry("abc1234", rate=rate, found_with=("walk",)),))
     (absent,) = accepted.absent([], [WALK] * runs + [SEARCH] * 99)
     assert absent.is_sought and absent.is_gone == is_gone
     assert ("delete" in absent_words(absent, "the runs")) == is_gone
 
 
 def test_a_run_with_a_simulated_fix_is_no_evidence_of_absence() -> None:
-    usual = Entry("1111111", rate="9/9", found_with=("walk",), faults=("partition",))
+    usual = AcceptedEntry("1111111", rate="9/9", found_with=("walk",), faults=("partition",))
     guess = replace(usual, id="2222222", faults=("power",))
     tested = replace(usual, id="3333333", faults=(), added_syncs=(FIX,))
     accepted = Accepted((usual, guess, tested))

@@ -6,7 +6,7 @@ from unittest.mock import MagicMock, Mock
 
 import pytest
 
-from harness.core.results.crash_findings import Diagnosis, listed_findings
+from harness.core.results.crash_findings import Diagnosis, listed_crashes
 from harness.engine import Recording
 from harness.optional.crashes import results
 from harness.optional.crashes.tally import Tally
@@ -24,4 +24,4 @@ def test_they_are_listed_beside_other_findings(monkeypatch: pytest.MonkeyPatch) 
     folder = MagicMock(full=None)
     results.store_search(MagicMock(tally=lambda: total, search=None), folder, done, judge)
     summary = folder.call_args.args[0].result
-    assert [found.cause for found in listed_findings([summary])] == ["a", "b", "c"]
+    assert [found.cause for found in listed_crashes([summary])] == ["a", "b", "c"]

@@ -5,7 +5,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from harness.core.results.defects import Defect, Harm
+from harness.core.results.findings import Finding, Harm
 from harness.core.results.reduction import Reduction, SmallStep
 from harness.store import reductions
 from harness.suite_results.campaign import Share
@@ -13,7 +13,7 @@ from harness.suite_results.campaign import Share
 
 def finding(steps, failed):
     reduction = Reduction(steps=(SmallStep(1, ""),) * steps, failed=failed, tried=5)
-    defect = Defect("1234567", "", Harm.LOST)
+    defect = Finding("1234567", "", Harm.LOST)
     fields = {"symptoms": {}, "seen": (), "share": Share(1, 1), "shown": ()}
     return SimpleNamespace(system="db", defect=defect, reduction=reduction, **fields)
 

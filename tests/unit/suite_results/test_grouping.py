@@ -10,21 +10,21 @@ import pytest
 from harness.core import findings
 from harness.core.findings import COMMITTED_ENTRY_FORGOTTEN as FORGOTTEN
 from harness.core.results import causes
-from harness.core.results.defects import Defect, Harm, Sighting, guessed
+from harness.core.results.findings import Finding, Harm, Sighting, guessed
 from harness.store.upgrade.results import was_stored_as
 from harness.suite_results.grouping import group
 
 
-def run(symptom: str, cause: str = "", faults: str = "") -> Defect:
+def run(symptom: str, cause: str = "", faults: str = "") -> Finding:
     return guessed("shop", Sighting(symptom, cause, faults=tuple(faults.split())))
 
 
-def searched(symptom: str, cause: str, harm: Harm, faults: str = "crash power") -> Defect:
+def searched(symptom: str, cause: str, harm: Harm, faults: str = "crash power") -> Finding:
     found = replace(run(symptom, cause, faults="crash"), id=cause, harm=harm, cause="Sync it.")
     return replace(found, is_tested=True, faults=tuple(faults.split()))
 
 
-def refusal(cause: str, message: str, *syncs: str) -> Defect:
+def refusal(cause: str, message: str, *syncs: str) -> Finding:
     """A server does not start. ``syncs`` are the tested fix, or those that may be missing."""
     symptom, is_tested = findings.DOES_NOT_START_AGAIN, cause.startswith("a missing sync")
     found = searched(symptom, cause, Harm.NO_SERVICE)
@@ -152,7 +152,7 @@ def test_runs_are_grouped_in_any_order(name: str) -> None:
     ],
 )
 def test_a_failure_is_recognised_in_a_later_suite(
-    earlier: list[Defect], now: list[Defect], same: bool
+    earlier: list[Finding], now: list[Finding], same: bool
 ) -> None:
     (first,), (second,) = group(earlier), group(now)
     kinds, earlier_kinds = ({f"check: {one.symptom}" for one in some} for some in (now, earlier))
@@ -160,21 +160,21 @@ def test_a_failure_is_recognised_in_a_later_suite(
 
 
 def test_the_title_is_the_worst_harm_and_no_guess() -> None:
-    assert group([STALE, LOSS])[0].defect.title == "lost data"
-    assert group([LOSS, NOT_SYNCED])[0].defect.title == "lost data"
-    assert group([run("lost write", "the vote changed")])[0].defect.title == "lost data"
+    assert group([STALE, LOSS])[0].finding.title == "lost data"
+    assert group([LOSS, NOT_SYNCED])[0].finding.title == "lost data"
+    assert group([run("lost write", "the vote changed")])[0].finding.title == "lost data"
 
 
 def test_the_crash_of_a_search_is_no_cause_of_other_runs() -> None:
     (failure,) = group([VAGUE, run("lost write", faults="crash partition")])
-    assert (failure.cause, failure.defect.title, len(failure.shown)) == ("", "lost data", 2)
+    assert (failure.cause, failure.finding.title, len(failure.shown)) == ("", "lost data", 2)
 
 
 def test_the_finding_has_the_tested_cause_and_the_worst_symptom() -> None:
     stale = searched("stale read", "a missing sync of log", Harm.LOST)
     (failure,) = group([UNSYNCED, replace(stale, symptom="lost element")])
-    assert (failure.defect.id, failure.defect.cause) == (stale.id, "Sync it.")
-    assert failure.defect.is_tested and failure.defect.harm is Harm.LOST
+    assert (failure.finding.id, failure.finding.cause) == (stale.id, "Sync it.")
+    assert failure.finding.is_tested and failure.finding.harm is Harm.LOST
 
 
 def test_a_server_that_does_not_start_hides_no_outage_of_running_servers():

@@ -13,7 +13,7 @@ from harness.checker.raft.invariants.monitor import InvariantMonitor
 from harness.checker.search.limits import Budget, LimitReached
 from harness.core.cluster.machine_clocks import uncertainty_ns
 from harness.core.faults import Effect
-from harness.core.findings import finding
+from harness.core.findings import kind_of
 from harness.core.operations import Outcome
 from harness.core.protocols import Evidence, Limits
 from harness.core.units import show_ms
@@ -51,7 +51,7 @@ class TraceCheck:
         if watch.uncertainty_ns:
             scope += f" (clock error up to {show_ms(watch.uncertainty_ns)})"
         if invariant.count:
-            reason = f"{invariant.count:,} × {finding(invariant.found[0][0].kind)} in {scope}"
+            reason = f"{invariant.count:,} × {kind_of(invariant.found[0][0].kind)} in {scope}"
             found = tuple(_with_writes(invariant, evidence))
             return CheckResult(self.name, Verdict.INVALID, reason, found, figures, traces.limit)
         if unproven := traces.problem or invariant.lacks:

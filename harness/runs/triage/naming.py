@@ -9,8 +9,16 @@ from functools import partial
 
 from harness.core.findings import SERVER_CRASHED
 from harness.core.results.causes import EXITS, RACE, Account, Cause
-from harness.core.results.crash_findings import Diagnosis, ListedFinding, listed_findings
-from harness.core.results.defects import Defect, Harm, Sighting, exit_key, guessed, harm_name, id_of
+from harness.core.results.crash_findings import Diagnosis, ListedCrash, listed_crashes
+from harness.core.results.findings import (
+    Finding,
+    Harm,
+    Sighting,
+    exit_key,
+    guessed,
+    harm_name,
+    id_of,
+)
 from harness.core.results.titles import titled
 from harness.core.run import RunRecord
 from harness.core.verdict import Anomaly, gravest
@@ -29,40 +37,40 @@ def list_findings(record: RunRecord, context: Context) -> RunRecord:
         return record
     own = Part(worst[1], record.ending.cause or Cause())
     named = _of_run(record, own, own_diagnosis(record), context)
-    for found in listed_findings(record.results):
+    for found in listed_crashes(record.results):
         named += _of_folder(record, found, context) if found.folder else []
-    defects = _one_for_each_test([one.defect for one in named])
-    shared = without_secrets(tuple(map(titled, defects)), record)
-    named = [replace(one, defect=defect) for one, defect in zip(named, shared, strict=True)]
-    return replace(record, ending=replace(record.ending, defects=tuple(_judged(named, context))))
+    findings = _one_for_each_test([one.finding for one in named])
+    shared = without_secrets(tuple(map(titled, findings)), record)
+    named = [replace(one, finding=finding) for one, finding in zip(named, shared, strict=True)]
+    return replace(record, ending=replace(record.ending, findings=tuple(_judged(named, context))))
 
 
-def _judged(named: Sequence[Named], context: Context) -> list[Defect]:
+def _judged(named: Sequence[Named], context: Context) -> list[Finding]:
     """A finding that is already outside its scope stays so."""
-    defects = [one.defect for one in named]
+    findings = [one.finding for one in named]
     if not (context.accepted.entries and named[0].record.plan):
-        return defects
+        return findings
     from harness.store.accepted import judged  # Checking a file does not need the store.
 
-    pairs = zip(defects, judged(context.accepted, named), strict=True)
+    pairs = zip(findings, judged(context.accepted, named), strict=True)
     return [before if before.outside else after for before, after in pairs]
 
 
-def _one_for_each_test(defects: list[Defect]) -> list[Defect]:
+def _one_for_each_test(findings: list[Finding]) -> list[Finding]:
     """Where the messages and the tested causes of a search disagree, the causes decide."""
-    pairs = {(one.id, one.tested_id) for one in defects if one.tested_id}
+    pairs = {(one.id, one.tested_id) for one in findings if one.tested_id}
     names, causes = Counter(name for name, _ in pairs), Counter(cause for _, cause in pairs)
     unclear = {cause for name, cause in pairs if names[name] > 1 or causes[cause] > 1}
-    return [_renamed(one, one.tested_id) if one.tested_id in unclear else one for one in defects]
+    return [_renamed(one, one.tested_id) if one.tested_id in unclear else one for one in findings]
 
 
-def _renamed(defect: Defect, name: str) -> Defect:
+def _renamed(finding: Finding, name: str) -> Finding:
     """Entries with its previous id still cover it."""
-    other_ids = {defect.id, *defect.other_ids} - {name}
-    return replace(defect, id=name, other_ids=tuple(sorted(other_ids)))
+    other_ids = {finding.id, *finding.other_ids} - {name}
+    return replace(finding, id=name, other_ids=tuple(sorted(other_ids)))
 
 
-def _of_folder(search: RunRecord, found: ListedFinding, context: Context) -> list[Named]:
+def _of_folder(search: RunRecord, found: ListedCrash, context: Context) -> list[Named]:
     from harness.store.load import is_run_folder, load_run  # Checking a file does not need them.
 
     cause, folder = Cause(found.cause, evidence=(found.sentence,)), search.folder / found.folder
@@ -71,9 +79,9 @@ def _of_folder(search: RunRecord, found: ListedFinding, context: Context) -> lis
         named = _of_run(record, Part(worst[1], cause), found.diagnosis, context)
     else:  # Without its evidence, no entry covers it.
         part = Part(Anomaly(found.symptom, found.sentence), cause)
-        defect = replace(_defect(search, part, found.diagnosis), sightings=())
-        named = [Named(defect, search, part.anomaly, found.diagnosis)]
-    return [replace(one, defect=replace(one.defect, folder=found.folder)) for one in named]
+        finding = replace(_defect(search, part, found.diagnosis), sightings=())
+        named = [Named(finding, search, part.anomaly, found.diagnosis)]
+    return [replace(one, finding=replace(one.finding, folder=found.folder)) for one in named]
 
 
 def _of_run(
@@ -81,7 +89,7 @@ def _of_run(
 ) -> list[Named]:
     own = Named(_defect(record, worst, diagnosis), record, worst.anomaly, diagnosis)
     # In a crash state, the repair of a tested cause has removed all violations.
-    if record.plan is None or (own.defect.is_tested and record.crash):
+    if record.plan is None or (own.finding.is_tested and record.crash):
         return [own]
     # If the others decide the exit code, a limit of time would leave it to the machine's load.
     is_accepted = bool(_judged([own], context)[0].accepted)
@@ -90,43 +98,43 @@ def _of_run(
     parts = record.extras.attempt(name, examine, None, budgeted=not is_accepted)
     if parts is None:
         doubt = "its other violations could not be examined" if is_accepted else ""
-        return [replace(own, defect=replace(own.defect, outside=doubt))]
-    named = [replace(own, defect=_defect(record, parts[0], diagnosis))]
+        return [replace(own, finding=replace(own.finding, outside=doubt))]
+    named = [replace(own, finding=_defect(record, parts[0], diagnosis))]
     for part in parts[1:]:
-        defect, origin = _defect(record, part), None if part.origin is None else named[part.origin]
-        twins = [one.defect for one in named if one.defect.id == defect.id]
-        if origin and not origin.defect.is_tested:
-            defect = _as_consequence(defect, origin.defect)
-        elif twins and (part.rule or all(_effect(one) != _effect(defect) for one in twins)):
-            defect = _told_apart(record, defect, part)
+        finding, origin = _defect(record, part), None if part.origin is None else named[part.origin]
+        twins = [one.finding for one in named if one.finding.id == finding.id]
+        if origin and not origin.finding.is_tested:
+            finding = _as_consequence(finding, origin.finding)
+        elif twins and (part.rule or all(_effect(one) != _effect(finding) for one in twins)):
+            finding = _told_apart(record, finding, part)
         sentence = sentence_of(record, part.anomaly)
-        defect = replace(defect, account=Account(part.cause), is_beside=True, sentence=sentence)
-        named.append(Named(defect, record, part.anomaly, origin=origin))
+        finding = replace(finding, account=Account(part.cause), is_beside=True, sentence=sentence)
+        named.append(Named(finding, record, part.anomaly, origin=origin))
     return named
 
 
-def _effect(defect: Defect) -> tuple[str, str]:
+def _effect(finding: Finding) -> tuple[str, str]:
     """The kind of harm, and the application's rule, if there is one. Or else the exit message."""
-    seen = defect.sightings[0]
-    return "" if seen.exit_message else harm_name(defect.symptom), seen.detail
+    seen = finding.sightings[0]
+    return "" if seen.exit_message else harm_name(finding.symptom), seen.detail
 
 
-def _as_consequence(defect: Defect, origin: Defect) -> Defect:
+def _as_consequence(finding: Finding, origin: Finding) -> Finding:
     """It joins its origin after each has been compared with the accepted findings.
 
     An exit with another message stands for itself.
     """
-    if defect.first.exit_message and origin.first.exit_message:
-        return defect
-    return replace(_renamed(defect, origin.id), detail=origin.detail)
+    if finding.first.exit_message and origin.first.exit_message:
+        return finding
+    return replace(_renamed(finding, origin.id), detail=origin.detail)
 
 
-def _told_apart(record: RunRecord, defect: Defect, part: Part) -> Defect:
+def _told_apart(record: RunRecord, finding: Finding, part: Part) -> Finding:
     """Two findings can have the same cause, or none, but must not have the same id."""
     assert record.plan
     name = id_of(system_of(record.plan.spec), _key_beside(part))
-    other_ids = () if part.rule else (defect.id, *defect.other_ids)
-    return replace(defect, id=name, detail=_detail(part), other_ids=other_ids)
+    other_ids = () if part.rule else (finding.id, *finding.other_ids)
+    return replace(finding, id=name, detail=_detail(part), other_ids=other_ids)
 
 
 def _detail(part: Part) -> str:
@@ -138,40 +146,40 @@ def _key_beside(part: Part) -> str:
     return f"{part.cause.id}: {_detail(part)}"
 
 
-def _defect(record: RunRecord, part: Part, diagnosis: Diagnosis | None = None) -> Defect:
+def _defect(record: RunRecord, part: Part, diagnosis: Diagnosis | None = None) -> Finding:
     system = system_of(record.plan.spec) if record.plan else ""
     compared = Sighting(as_compared(record, part.anomaly).kind, part.cause.id)
     name, kind = guessed(system, compared).id, part.anomaly.kind
-    defect = Defect(name, "", Harm.of(kind), kind, " ".join(part.cause.evidence[:1]))
+    finding = Finding(name, "", Harm.of(kind), kind, " ".join(part.cause.evidence[:1]))
     if diagnosis:
-        defect = replace(
-            defect,
+        finding = replace(
+            finding,
             # A race has one id, whether a search has tested it, or another run has guessed it.
             id=name if diagnosis.key == RACE else id_of(system, diagnosis.key),
-            harm=Harm.NEW_NODE if diagnosis.is_of_new_node else defect.harm,
+            harm=Harm.NEW_NODE if diagnosis.is_of_new_node else finding.harm,
             cause=diagnosis.words,
             is_tested=diagnosis.is_tested,
             faults=diagnosis.faults,
         )
     if record.plan is None:
-        return defect
+        return finding
     places = (
         (result.checker, result.anomalies.index(part.anomaly))
         for result in record.results
         if part.anomaly in result.anomalies
     )
     seen = part.sighting(record)
-    defect = replace(
-        defect,
+    finding = replace(
+        finding,
         sightings=(seen,),
         other_ids=() if diagnosis else (id_of(system, _key_beside(part)),),
         violation=next(places, None),
         missing_syncs=missing_syncs(record, part.anomaly, diagnosis),
-        tested_id=defect.id if is_specific(defect, seen) else "",
+        tested_id=finding.id if is_specific(finding, seen) else "",
         message=readable(part.anomaly),
     )
     # Only traces name the same cause in each run. A test may lack the time, and guesses vary.
     is_traced = bool(record.traces) and part.cause.id not in ("", EXITS, SERVER_CRASHED)
     if seen.exit_message and not is_traced:
-        return _renamed(defect, id_of(system, exit_key(seen.exit_message)))
-    return defect
+        return _renamed(finding, id_of(system, exit_key(seen.exit_message)))
+    return finding

@@ -1,7 +1,4 @@
-"""What users call a finding: one defect of a system, whatever faults and workloads have shown it.
-
-The name *finding* is taken here by the kinds of violations (:mod:`harness.core.findings`).
-"""
+"""A finding: one defect of a system, whatever faults and workloads have shown it."""
 
 from __future__ import annotations
 
@@ -11,7 +8,7 @@ from enum import Enum
 from hashlib import sha256
 
 from harness.core import findings
-from harness.core.findings import Family, Severity, family_of, finding
+from harness.core.findings import Family, Severity, family_of, kind_of
 from harness.core.results.causes import Account
 from harness.core.verdict import Anomaly, CheckResult, Doubt, Sign, gravest
 
@@ -53,7 +50,7 @@ class Harm(Enum):
             Severity.DIFFERENT: cls.WRONG,
             Severity.WRONG: cls.WRONG,
         }
-        return of_data.get(finding(symptom).severity, cls.INCONSISTENT)
+        return of_data.get(kind_of(symptom).severity, cls.INCONSISTENT)
 
     @property
     def rank(self) -> int:
@@ -99,7 +96,7 @@ class Sighting:
 
 
 @dataclass(frozen=True, slots=True)
-class Defect:
+class Finding:
     """A finding of a run or of a suite. Its texts may quote a server, so a view must escape them.
 
     Attributes:
@@ -203,34 +200,34 @@ def id_of(system: str, key: str) -> str:
     return sha256(f"{system}\n{key}".encode(errors="replace")).hexdigest()[:ID_LENGTH]
 
 
-def guessed(system: str, seen: Sighting, cause: str = "") -> Defect:
+def guessed(system: str, seen: Sighting, cause: str = "") -> Finding:
     """The finding of a violation whose cause was not tested. ``cause`` describes the guess."""
     name = id_of(system, guess_key(seen.cause or harm_name(seen.kind)))
-    return Defect(name, "", Harm.of(seen.kind), seen.kind, cause, sightings=(seen,))
+    return Finding(name, "", Harm.of(seen.kind), seen.kind, cause, sightings=(seen,))
 
 
 def leading_violation(
-    defect: Defect | None, results: Sequence[CheckResult]
+    finding: Finding | None, results: Sequence[CheckResult]
 ) -> tuple[CheckResult, Anomaly] | None:
     """The violation that shows a finding. Without a finding, it is the most severe one."""
-    if defect and defect.sentence and defect.violation:
-        checker, position = defect.violation
+    if finding and finding.sentence and finding.violation:
+        checker, position = finding.violation
         for result in results:
             if result.checker == checker and position < len(result.anomalies):
                 return result, result.anomalies[position]
     return gravest(results)
 
 
-def ordered(defects: Iterable[Defect]) -> tuple[Defect, ...]:
+def ordered(found: Iterable[Finding]) -> tuple[Finding, ...]:
     """The worst harm first, and accepted findings last."""
-    return tuple(sorted(defects, key=lambda defect: (bool(defect.accepted), defect.harm.rank)))
+    return tuple(sorted(found, key=lambda finding: (bool(finding.accepted), finding.harm.rank)))
 
 
-def doubt_as_finding(doubt: Doubt) -> Defect:
+def doubt_as_finding(doubt: Doubt) -> Finding:
     """A doubt in the form in which suites and the user's file keep findings. It has no symptom."""
     title = f"{doubt.kind} ({doubt.detail})" if doubt.detail else str(doubt.kind)
     harm = Harm.LOST if doubt.kind is Sign.FEW_COPIES else Harm.NO_SERVICE
-    return Defect(
+    return Finding(
         doubt.id,
         title,
         harm,
