@@ -29,8 +29,8 @@ from harness.debug.confirmation import (
 from harness.debug.course import has_written
 from harness.debug.rate import Rate
 from harness.debug.repeats import add_replays, is_same_system
-from harness.debug.shrink.shrinking import stretched
-from harness.debug.shrink.smallest import copy_run
+from harness.debug.shrink.plan_edits import stretched
+from harness.debug.shrink.stored_result import copy_run
 from harness.debug.todays_plan import todays_plan
 from harness.debug.walk_plans import waiting
 from harness.debug.wanted import Judged, Shown, Wanted, wanted_of

@@ -24,8 +24,8 @@ from harness.reports.exports.suites import title
 from harness.reports.words import budget_words, counted
 from harness.series.confirmation import measure_unreduced
 from harness.series.job import in_suite
-from harness.series.reducer import Effort, Order
-from harness.series.reduction import INTERRUPTED, is_reducible, reduce_run
+from harness.series.reduction.driver import INTERRUPTED, is_reducible, reduce_run
+from harness.series.reduction.repeatable import Effort, Order
 from harness.store.latest import point_to_latest
 from harness.store.load import load_faults, load_run
 from harness.store.reductions import SmallRun

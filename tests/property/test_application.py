@@ -29,8 +29,8 @@ from harness.core.plan import Plan, RunSpec, Script, ScriptedCall
 from harness.core.protocols import Evidence, Limits, WorkloadOptions
 from harness.core.values import freeze
 from harness.core.verdict import CheckResult, Verdict
+from harness.debug.shrink.failed_plan import FailedPlan
 from harness.debug.shrink.shrink import shrink
-from harness.debug.shrink.shrinking import Failure
 from harness.workloads.application import workload_of
 
 
@@ -226,11 +226,11 @@ def test_shrinking_keeps_a_key_only_with_its_set_up() -> None:
     )
     script = Script(("n1",) * 3, calls, (("n1", READ.call),))
 
-    def trial(plan: Plan) -> Failure | None:
+    def trial(plan: Plan) -> FailedPlan | None:
         assert plan.script
         made = [*(it.call for it in plan.script.calls), *(it for _, it in plan.script.final)]
         assert all(replace(SET_UP.call, key=it.key) in made for it in made)
-        return Failure(plan, 2 * 10**9, plan.script, "k") if JOIN.call in made else None
+        return FailedPlan(plan, 2 * 10**9, plan.script, "k") if JOIN.call in made else None
 
     first = trial(Plan(RunSpec(time_limit_s=3), "none", ("n1",), (), script=script))
     assert first

@@ -17,7 +17,7 @@ from harness.core.plan import Plan
 from harness.core.run import RunRecord
 from harness.debug import replay
 from harness.debug.shrink import shrink as search
-from harness.debug.shrink.smallest import Smallest
+from harness.debug.shrink.stored_result import Smallest
 from harness.debug.wanted import wanted_of
 from harness.engine.prepared import PreparedRun
 from harness.runs.execute import run_quietly

@@ -9,7 +9,7 @@ from dataclasses import replace
 from harness.core.errors import HarnessError
 from harness.core.plan import Plan
 from harness.debug.calm_run import inherits_damage
-from harness.debug.shrink.shrinking import Failure
+from harness.debug.shrink.failed_plan import FailedPlan
 from harness.debug.shrink.walk_variations import Variations
 from harness.nemesis.walk.ways import CUT, HOLD, KILL, POWER, WAYS
 from harness.runs.plan.prepare import prepare
@@ -25,7 +25,7 @@ _HARSHEST = {
 """For these ways, the variant of the ordinary fault that gives a violation the most chances."""
 
 
-def plain_plans(failure: Failure) -> list[Plan]:
+def plain_plans(failure: FailedPlan) -> list[Plan]:
     """For a walk, the fault that its last steps resemble. For another run, its own faults."""
     plan = failure.plan
     choices: Sequence[tuple[str, ...]]
@@ -39,7 +39,7 @@ def plain_plans(failure: Failure) -> list[Plan]:
     return short if failure.walk else [*short, plan]
 
 
-def _resembled(failure: Failure) -> list[str]:
+def _resembled(failure: FailedPlan) -> list[str]:
     """A harm to a server says more than a cut, which most steps have."""
     steps = Variations(failure).steps[-LAST_STEPS:]
     ways = [way for step in reversed(steps) for way in sorted(step.ways)]

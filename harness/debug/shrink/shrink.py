@@ -21,10 +21,10 @@ from harness.core.util.signals import noting_ctrl_c
 from harness.core.values import freeze
 from harness.core.verdict import ExitCode
 from harness.debug.calm_run import calm_plan, damage_words
-from harness.debug.shrink.shrinking import Failure, Observer
+from harness.debug.shrink.failed_plan import FailedPlan, Observer
+from harness.debug.shrink.trial_log import seeded
 from harness.debug.shrink.walk_failures import with_walk
-from harness.debug.shrink.walk_shrinking import PlanSearch
-from harness.debug.shrink.walk_trials import seeded
+from harness.debug.shrink.walk_proposals import PlanSearch
 from harness.debug.wanted import Shown, Wanted
 from harness.engine.clients.scripts import script_of
 from harness.reports.words import counted
@@ -40,9 +40,9 @@ If no run with these seeds has the violation, the search assumes that the plan d
 """
 
 
-def failure_of(wanted: Wanted, plan: Plan, record: RunRecord) -> Failure:
+def failure_of(wanted: Wanted, plan: Plan, record: RunRecord) -> FailedPlan:
     """The failure of a run, with the example that its report shows for the violation."""
-    found = Failure(plan, wanted.found_ns(record) or 0, script_of(plan, record.history))
+    found = FailedPlan(plan, wanted.found_ns(record) or 0, script_of(plan, record.history))
     shown = next(iter(wanted.anomalies(record)), None)
     if shown is None:
         return found
@@ -86,7 +86,7 @@ class Trials:
     took_s: float = 0.0
     """How long the last run took, in seconds."""
     all_checks: bool = False
-    on_failure: Callable[[Failure, Path], None] = lambda *_: None
+    on_failure: Callable[[FailedPlan, Path], None] = lambda *_: None
     is_guarded: bool = False
     damage: str = ""
     stop: Deadline | None = None
@@ -98,7 +98,7 @@ class Trials:
         """Whether the remaining time is too short for another run."""
         return time.monotonic() + self.took_s > self.until
 
-    def once(self, plan: Plan) -> Failure | None:
+    def once(self, plan: Plan) -> FailedPlan | None:
         """Runs a plan. Returns its failure, if it fails in the same way as the original run.
 
         Raises:
@@ -120,7 +120,7 @@ class Trials:
         if self.damage:
             raise SearchEnded
 
-    def _run(self, plan: Plan) -> Failure | None:
+    def _run(self, plan: Plan) -> FailedPlan | None:
         self.tried += 1
         checkers = None if self.all_checks or self.wanted.accepted_causes else [self.wanted.checker]
         with TemporaryDirectory(prefix="harness-", dir=self.scratch) as folder:
@@ -148,7 +148,7 @@ class Trials:
             return failure
 
 
-def first_failure(record: RunRecord, wanted: Wanted) -> Failure:
+def first_failure(record: RunRecord, wanted: Wanted) -> FailedPlan:
     """Converts a recorded run to the failure with which the search begins."""
     plan = plan_of(record)
     # Another violation must not end a trial before this one.
@@ -163,11 +163,11 @@ def first_failure(record: RunRecord, wanted: Wanted) -> Failure:
 
 
 def shrink(
-    first: Failure,
-    trial: Callable[[Plan], Failure | None],
+    first: FailedPlan,
+    trial: Callable[[Plan], FailedPlan | None],
     each: int = 1,
     observer: Observer = lambda *_: None,
-) -> Failure:
+) -> FailedPlan:
     """The smallest failure that one trial at a time finds, until one raises SearchEnded."""
     smaller = PlanSearch(first, each, observer)
     with suppress(SearchEnded):
@@ -177,7 +177,7 @@ def shrink(
     return smaller.failure
 
 
-def search(first: Failure, attempts: Trials, observer: Observer = lambda *_: None) -> Failure:
+def search(first: FailedPlan, attempts: Trials, observer: Observer = lambda *_: None) -> FailedPlan:
     """Like :func:`shrink`. A Ctrl-C only ends the search, but the result may then be ``first``."""
 
     def note_interruption() -> None:
@@ -191,7 +191,7 @@ def search(first: Failure, attempts: Trials, observer: Observer = lambda *_: Non
     return first
 
 
-def require_failure(first: Failure, attempts: Trials) -> None:
+def require_failure(first: FailedPlan, attempts: Trials) -> None:
     """Makes sure that a run still fails with this version of the harness.
 
     This is called if the search found no smaller run. Its own runs do not count as trials.
@@ -209,7 +209,7 @@ def require_failure(first: Failure, attempts: Trials) -> None:
     attempts.tried = tried
 
 
-def size(failure: Failure) -> str:
+def size(failure: FailedPlan) -> str:
     """The size of a failing plan: ``1 fault, 3 nodes, 2 clients, 5 calls, 0.5 s of load``."""
     parts = ", ".join(counted(number, part) for part, number in failure.sizes().items())
     return parts if failure.walk else f"{parts}, {failure.plan.spec.time_limit_s:.1f} s of load"

@@ -19,7 +19,7 @@ from harness.core.units import SECOND
 from harness.core.values import Value, thaw
 from harness.debug.course import is_owed
 from harness.debug.shrink.named_faults import NamedFault
-from harness.debug.shrink.shrinking import has_equal_nodes
+from harness.debug.shrink.plan_edits import has_equal_nodes
 from harness.store.roles import LEADER
 
 SHORTEST_PAUSE_S = 0.02

@@ -13,13 +13,13 @@ from harness.core.points import STEPS
 from harness.core.run import RunRecord
 from harness.core.verdict import Anomaly
 from harness.core.walks import ORDERS, Scene, planned_numbers, story_of, walks_of
-from harness.debug.shrink.shrinking import Failure
+from harness.debug.shrink.failed_plan import FailedPlan
 from harness.debug.walk_plans import rounds_in, steps_in, with_steps
 from harness.engine.faults.failovers import with_visited_points
 from harness.nemesis.walk.steps import read_steps, stride_of
 
 
-def with_walk(failure: Failure, record: RunRecord, anomaly: Anomaly) -> Failure:
+def with_walk(failure: FailedPlan, record: RunRecord, anomaly: Anomaly) -> FailedPlan:
     """The failure with the last walk that began before it, and the steps that this one took."""
     walks = walks_of(record.faults)
     if not walks:
@@ -45,8 +45,8 @@ def with_walk(failure: Failure, record: RunRecord, anomaly: Anomaly) -> Failure:
 
 
 def _of_one_round(
-    failure: Failure, walk: FaultRecord, scenes: Sequence[Scene], proof_ns: int
-) -> Failure:
+    failure: FailedPlan, walk: FaultRecord, scenes: Sequence[Scene], proof_ns: int
+) -> FailedPlan:
     """The failure with its given steps, as they went in the round that has led to the violation.
 
     That is the round before the last one if the proof has begun by then.

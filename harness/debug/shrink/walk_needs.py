@@ -21,8 +21,8 @@ from harness.core.util.chances import chance_of_none
 from harness.core.wording import listed
 from harness.debug.confirmation import LONGEST_MEASUREMENT, runs_needed
 from harness.debug.rate import Rate
-from harness.debug.shrink.walk_shrinking import REPETITION
-from harness.debug.shrink.walk_trials import WalkTrial, WalkTrials, rate_of
+from harness.debug.shrink.trial_log import Trial, TrialLog, rate_of
+from harness.debug.shrink.walk_proposals import REPETITION
 from harness.debug.shrink.walk_variations import Variations
 from harness.nemesis.walk.steps import Step
 from harness.nemesis.walk.ways import CUT, HOLD, RESET
@@ -74,7 +74,7 @@ class Needs:
     ``syncs`` are those that its server may lack, the most likely first.
     """
 
-    def __init__(self, varied: Variations, trials: WalkTrials, syncs: Sequence[Diagnosis]) -> None:
+    def __init__(self, varied: Variations, trials: TrialLog, syncs: Sequence[Diagnosis]) -> None:
         self._varied, self._failure, self._trials = varied, varied.failure, trials
         self._tests = {step: [*self._tests_of(step)] for step in self._varied.steps}
         self._fixes = {
@@ -108,7 +108,7 @@ class Needs:
         """Those of the runs in :attr:`rate`."""
         return self._measured.rounds()
 
-    def next(self) -> WalkTrial | None:
+    def next(self) -> Trial | None:
         """Begins a trial. None if none is left, at least until another one has ended."""
         same = self._varied.same()
         rate = self._trials.counts(same)

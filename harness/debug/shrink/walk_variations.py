@@ -9,13 +9,13 @@ from itertools import combinations
 
 from harness.core.plan import Plan
 from harness.core.units import SECOND
-from harness.debug.shrink.shrinking import (
-    Failure,
+from harness.debug.shrink.failed_plan import FailedPlan
+from harness.debug.shrink.plan_edits import (
     has_equal_nodes,
     without_idle_nemeses,
     without_node,
 )
-from harness.debug.shrink.walk_trials import needless_heal_removed
+from harness.debug.shrink.trial_log import needless_heal_removed
 from harness.debug.walk_plans import planned_walk, steps_in, with_steps
 from harness.nemesis.walk import Walk
 from harness.nemesis.walk.steps import Step, Stop, stride_of
@@ -33,7 +33,7 @@ class Variations:
     That is cheaper than more runs, because the start of a cluster costs as much as many steps.
     """
 
-    failure: Failure
+    failure: FailedPlan
     is_rare: bool = False
 
     @cached_property

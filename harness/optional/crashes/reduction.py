@@ -6,7 +6,7 @@ from collections.abc import Awaitable, Callable, Iterator
 from copy import copy
 from dataclasses import replace
 
-from harness.analysis.reduction import Search
+from harness.analysis.reducer import Search
 from harness.core.capabilities.crash_states import ASSUMPTIONS, KILL, NAMES, UNSYNCED, CrashState
 from harness.core.verdict import LIVENESS
 from harness.optional.crashes.cases import LAST_LIFE, Case

@@ -16,9 +16,9 @@ from harness.core.operations import FIRST_FINAL, Call, Completion, History, Oper
 from harness.core.plan import Plan, RunSpec, Script, ScriptedCall, node_names
 from harness.core.protocols import WorkloadOptions
 from harness.core.units import MILLISECOND, SECOND
-from harness.debug.shrink.plan_candidates import SHORTEST_FAULT_NS
+from harness.debug.shrink.failed_plan import FailedPlan
+from harness.debug.shrink.plan_proposals import SHORTEST_FAULT_NS
 from harness.debug.shrink.shrink import shrink
-from harness.debug.shrink.shrinking import Failure
 from harness.engine.clients.scripts import Scripted, script_of
 from harness.workloads.register import Register
 
@@ -59,7 +59,7 @@ def test_only_needed_parts_are_left(faults: set[int], calls: set[int], at_end: b
     wanted = {f"K{number}" for number in faults}
     tried: list[Plan] = []
 
-    def trial(tried_plan: Plan) -> Failure | None:
+    def trial(tried_plan: Plan) -> FailedPlan | None:
         tried.append(tried_plan)
         script = tried_plan.script
         assert script is not None
@@ -73,7 +73,7 @@ def test_only_needed_parts_are_left(faults: set[int], calls: set[int], at_end: b
         if at_end and not script.final:
             return None
         last = max([item.at_ns for item in script.calls if item.call.value in calls], default=0)
-        return Failure(tried_plan, last, script)
+        return FailedPlan(tried_plan, last, script)
 
     first = trial(whole)
     assert first is not None
@@ -94,8 +94,8 @@ def test_only_needed_parts_are_left(faults: set[int], calls: set[int], at_end: b
 
 
 def test_a_failure_that_needs_nothing_leaves_an_empty_plan() -> None:
-    def trial(tried: Plan) -> Failure | None:
-        return Failure(tried, 0, tried.script or Script((), ()))
+    def trial(tried: Plan) -> FailedPlan | None:
+        return FailedPlan(tried, 0, tried.script or Script((), ()))
 
     first = trial(plan(3, 10))
     assert first is not None
@@ -112,14 +112,14 @@ def test_a_node_is_removed() -> None:
     """
     seen: list[Plan] = []
 
-    def trial(tried: Plan) -> Failure | None:
+    def trial(tried: Plan) -> FailedPlan | None:
         if len(tried.schedule) < 1 or len(tried.nodes) < 3:
             return None
         assert tried.script is not None
         if len(tried.script.clients) < 4 or len(tried.script.calls) < 4:
             return None
         seen.append(tried)
-        return Failure(tried, SECOND, tried.script)
+        return FailedPlan(tried, SECOND, tried.script)
 
     first = trial(plan(1, 4, clients=4, nodes=4))
     assert first is not None
@@ -174,7 +174,7 @@ def test_a_run_as_a_script_and_back() -> None:
 def test_on_real_nodes_the_calls_of_the_proof_are_tried_first() -> None:
     whole, tried = replace(plan(0, 40), runtime="netns", simulated=False), list[Plan]()
     assert whole.script
-    first = Failure(whole, 8 * SECOND, whole.script, proof=frozenset({20, 31, 32}))
+    first = FailedPlan(whole, 8 * SECOND, whole.script, proof=frozenset({20, 31, 32}))
     assert shrink(first, tried.append) is first
     assert (script := tried[0].script)
     assert [(it.thread, it.call.value) for it in script.calls] == [(1, 20), (0, 31), (1, 32)]

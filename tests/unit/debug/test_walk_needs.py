@@ -19,10 +19,10 @@ from harness.core.util.chances import chance_of_none, passes_needed
 from harness.core.verdict import Anomaly, Verdict
 from harness.core.walks import ROUNDS
 from harness.debug.course import Course
-from harness.debug.shrink.shrinking import Failure
+from harness.debug.shrink.failed_plan import FailedPlan
+from harness.debug.shrink.trial_log import TrialLog
 from harness.debug.shrink.walk_needs import Needs
-from harness.debug.shrink.walk_shrinking import PlanSearch
-from harness.debug.shrink.walk_trials import WalkTrials
+from harness.debug.shrink.walk_proposals import PlanSearch
 from harness.debug.shrink.walk_variations import Variations
 from harness.debug.walk_plans import steps_in, with_steps
 from harness.debug.wanted import Shown, wanted_of
@@ -30,7 +30,7 @@ from harness.nemesis.walk.steps import Compact, CrashInWrites, Heal, Miss, Stop
 from harness.nemesis.walk.steps.hop import Late
 from harness.optional.crashes.diagnoses import unsynced
 from harness.runs.plan.prepare import prepare
-from harness.series import reducer
+from harness.series.reduction import repeatable as reducer
 from tests.support.walks import hop, numbered
 from tests.unit.reports import records
 
@@ -47,7 +47,7 @@ def real_plan():
 def failure_of(plan):
     numbers = tuple(step.number for step in steps_in(plan, "WK1"))
     walk = "WK1" if numbers else ""
-    return Failure(plan, SECOND, Script((), ()), walk=walk, before_violation=numbers)
+    return FailedPlan(plan, SECOND, Script((), ()), walk=walk, before_violation=numbers)
 
 
 def reduced(steps, result_of, *, jobs=4, syncs=(), closes=False):
@@ -204,7 +204,7 @@ def test_details_of_a_step_are_not_called_needed_without_a_test():
 def trials_with(*runs):
     """Each run is the numbers of its steps, its rounds, and the round that failed, or 0."""
     steps = numbered([Miss(nodes=(1,), way="hold") for _ in range(4)])
-    trials = WalkTrials("WK1")
+    trials = TrialLog("WK1")
 
     def plan_of(kept, rounds=1):
         return with_steps(real_plan(), "WK1", [steps[number - 1] for number in kept], rounds)

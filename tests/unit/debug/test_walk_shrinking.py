@@ -8,8 +8,8 @@ from dataclasses import replace
 from harness.core.faults import FaultSpec, FaultStep
 from harness.core.plan import Plan, RunSpec, Script
 from harness.core.units import SECOND
+from harness.debug.shrink.failed_plan import FailedPlan
 from harness.debug.shrink.shrink import shrink
-from harness.debug.shrink.shrinking import Failure
 from harness.debug.walk_plans import steps_in, with_steps
 from harness.nemesis.walk.steps import Ending, Heal, Late, Step, Stop
 from harness.runs.plan.prepare import prepare
@@ -27,16 +27,16 @@ def shrunk(
     likely: tuple[tuple[int, ...], ...] = (),
     others: tuple[FaultStep, ...] = (),
     each: int = 1,
-) -> tuple[Failure, list[Plan]]:
+) -> tuple[FailedPlan, list[Plan]]:
     """The result of a search as on real nodes, and the plans that it has tried."""
     plan = prepare(RunSpec(runtime="sim", nemeses=("walk",), nodes=5, time_limit_s=60)).plan
     plan = replace(with_steps(plan, "WK1", steps), runtime="netns", simulated=False)
     plan = replace(plan, schedule=(*plan.schedule, *others))
     numbers = tuple(step.number for step in steps)
-    first = Failure(plan, SECOND, Script((), ()), walk="WK1", before_violation=numbers)
+    first = FailedPlan(plan, SECOND, Script((), ()), walk="WK1", before_violation=numbers)
     tried: list[Plan] = []
 
-    def trial(plan: Plan) -> Failure | None:
+    def trial(plan: Plan) -> FailedPlan | None:
         tried.append(plan)
         given = steps_in(plan, "WK1")
         return replace(first, plan=plan, walk="WK1" * bool(given)) if fails(given, plan) else None

@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from harness.core.util.files import is_private
-from harness.debug.shrink.smallest import copy_run
+from harness.debug.shrink.stored_result import copy_run
 from harness.store.results import pack, unpack
 from tests.unit.store.folders import PLAN, run_folder
 

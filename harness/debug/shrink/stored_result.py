@@ -15,7 +15,8 @@ from harness import reports
 from harness.core.plan import Plan
 from harness.core.run import RunRecord
 from harness.core.util.files import copy_files
-from harness.debug.shrink.shrinking import Failure, without_idle_nemeses
+from harness.debug.shrink.failed_plan import FailedPlan
+from harness.debug.shrink.plan_edits import without_idle_nemeses
 from harness.reports import reduction, steps
 from harness.runs.triage.steps import store_findings, triage
 from harness.store import load_run
@@ -30,12 +31,12 @@ class Smallest:
     A smaller plan can give a larger run, because clients make more calls without a fault.
     """
 
-    original: Failure
-    failure: Failure
+    original: FailedPlan
+    failure: FailedPlan
     folder: Path
     scratch: Path
 
-    def offer(self, failure: Failure, folder: Path) -> None:
+    def offer(self, failure: FailedPlan, folder: Path) -> None:
         """Takes over the folder of a failed trial, unless its run is larger than the original."""
         most = self.original.sizes()
         if any(number > most.get(part, number) for part, number in failure.sizes().items()):

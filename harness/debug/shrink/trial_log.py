@@ -14,7 +14,7 @@ from harness.nemesis.walk.steps import Heal, Hop, Step
 
 
 @dataclass(slots=True, eq=False)
-class WalkTrial:
+class Trial:
     """One run of a plan.
 
     Attributes:
@@ -42,7 +42,7 @@ def seeded(plan: Plan, run: int) -> Plan:
     return replace(plan, spec=replace(plan.spec, seed=plan.spec.seed + run))
 
 
-def rate_of(trials: Iterable[WalkTrial]) -> Rate:
+def rate_of(trials: Iterable[Trial]) -> Rate:
     """The trial that was chosen for its failure does not count."""
     return Rate.of(trial.shown for trial in trials if not trial.is_chosen)
 
@@ -54,27 +54,27 @@ class _Key(NamedTuple):
 
 
 @dataclass(slots=True)
-class WalkTrials:
+class TrialLog:
     """All trials of the walk with the id ``walk``, in the order of their start."""
 
     walk: str
-    every: list[WalkTrial] = field(default_factory=list)
-    _by_plan: dict[_Key, list[WalkTrial]] = field(default_factory=dict)
+    every: list[Trial] = field(default_factory=list)
+    _by_plan: dict[_Key, list[Trial]] = field(default_factory=dict)
 
-    def begin(self, plan: Plan, change: str) -> WalkTrial:
+    def begin(self, plan: Plan, change: str) -> Trial:
         """Adds a trial."""
         earlier = self.of(plan)
         numbers = frozenset(step.number for step in steps_in(plan, self.walk))
-        trial = WalkTrial(seeded(plan, len(earlier)), change, numbers)
+        trial = Trial(seeded(plan, len(earlier)), change, numbers)
         earlier.append(trial)
         self.every.append(trial)
         return trial
 
-    def of(self, plan: Plan) -> list[WalkTrial]:
+    def of(self, plan: Plan) -> list[Trial]:
         """The trials with the same faults and nodes as a plan."""
         return self._by_plan.setdefault(self._key(plan), [])
 
-    def with_all_of(self, plan: Plan, lacking: Step | None = None) -> list[WalkTrial]:
+    def with_all_of(self, plan: Plan, lacking: Step | None = None) -> list[Trial]:
         """The trials with all steps of a plan, and perhaps with others, except ``lacking``."""
         wanted = self._key(plan)
         return [

@@ -18,7 +18,7 @@ from itertools import chain
 from typing import Any, TypeAlias, TypeVar, cast
 
 from harness.analysis.delta_debugging import remainders
-from harness.analysis.reduction import Search
+from harness.analysis.reducer import Search
 from harness.core.application import SET_UP
 from harness.core.capabilities.calls import CALLS
 from harness.core.capabilities.threads import THREADS
@@ -29,9 +29,8 @@ from harness.core.plan import Plan
 from harness.core.points import STEPS
 from harness.core.units import MILLISECOND, SECOND, whole_ms
 from harness.core.values import Value
-from harness.debug.shrink.shrinking import (
-    Failure,
-    Observer,
+from harness.debug.shrink.failed_plan import FailedPlan, Observer
+from harness.debug.shrink.plan_edits import (
     cut_out,
     has_equal_nodes,
     replace_parts,
@@ -40,7 +39,7 @@ from harness.debug.shrink.shrinking import (
 )
 
 T = TypeVar("T")
-_Search: TypeAlias = Search[Failure, Any]
+_Search: TypeAlias = Search[FailedPlan, Any]
 Plans: TypeAlias = Iterable[Plan | None]
 """The first of these that fails is kept. None stands for a change that is not possible."""
 Way: TypeAlias = Callable[[_Search], Iterator[Plans]]
@@ -71,11 +70,11 @@ def plan_candidates(search: _Search, observer: Observer) -> Iterator[Plans]:
         ways = _FINE
 
 
-def _once(plans: Callable[[Failure], Plans]) -> Way:
+def _once(plans: Callable[[FailedPlan], Plans]) -> Way:
     return lambda search: iter([plans(search.failure)])
 
 
-def _again(plans: Callable[[Failure], Plans]) -> Way:
+def _again(plans: Callable[[FailedPlan], Plans]) -> Way:
     """Repeats a change for as long as the plan still fails."""
 
     def way(search: _Search) -> Iterator[Plans]:
@@ -167,7 +166,7 @@ def _only_steps(plan: Plan, kept: Sequence[tuple[int, int]]) -> Plan:
     )
 
 
-def _one_key(failure: Failure) -> Plans:
+def _one_key(failure: FailedPlan) -> Plans:
     """Tries the key of the violation alone, because real nodes allow only few trials.
 
     Without faults, this needs no earlier step, and no time in which the key has no calls.
@@ -180,7 +179,7 @@ def _one_key(failure: Failure) -> Plans:
         yield alone if plan.schedule else _with_gaps_up_to(alone, LEAST_LOAD_NS) or alone
 
 
-def _one_suspect(failure: Failure) -> Plans:
+def _one_suspect(failure: FailedPlan) -> Plans:
     """Tries each suspected step alone. Its fault repeats it for some time."""
     for fault in [step for step in failure.plan.schedule if step.fault.kind == CALLS][:1]:
         yield from (_aimed(failure.plan, fault, (suspect,)) for suspect in failure.suspects)
@@ -211,7 +210,7 @@ def _aimed(plan: Plan, fault: FaultStep, steps: tuple[Value, ...]) -> Plan:
     return replace(plan, spec=replace(plan.spec, time_limit_s=load_s), schedule=(alone,))
 
 
-def _only_proof(failure: Failure) -> Plans:
+def _only_proof(failure: FailedPlan) -> Plans:
     """Tries the calls that prove the violation alone. A race without faults often needs no more."""
     plan, script, proof = failure.plan, failure.script, failure.proof
     if plan.simulated or plan.schedule or not proof:
@@ -226,18 +225,18 @@ def _only_proof(failure: Failure) -> Plans:
         yield _with_gaps_up_to(alone, LEAST_LOAD_NS) or alone
 
 
-def _as_script(failure: Failure) -> Plans:
+def _as_script(failure: FailedPlan) -> Plans:
     """Replaces the workload by the calls that it made, so that calls can be removed."""
     if failure.plan.script is None:
         yield replace_parts(replace(failure.plan, script=failure.script))
 
 
-def _fewer_nodes(failure: Failure) -> Plans:
+def _fewer_nodes(failure: FailedPlan) -> Plans:
     if has_equal_nodes(failure.plan) and len(failure.plan.nodes) > 1:
         yield from (without_node(failure.plan, node) for node in failure.plan.nodes)
 
 
-def _earlier_end(failure: Failure) -> Plans:
+def _earlier_end(failure: FailedPlan) -> Plans:
     """Ends the load soon after the failure. Faults that would last longer end with it.
 
     Some failures are noticed only in the final reads, after the load. The time of such a failure
@@ -251,7 +250,7 @@ def _earlier_end(failure: Failure) -> Plans:
             yield cut_out(failure.plan, 0, end_ns, end_ns, partial(min, end_ns))
 
 
-def _later_begin(failure: Failure) -> Plans:
+def _later_begin(failure: FailedPlan) -> Plans:
     """Keeps only the last seconds of a script, so that further trials are faster.
 
     A fault that would already be active at this time begins with the load.
@@ -268,7 +267,7 @@ def _since(start_ns: int, time_ns: int) -> int:
     return max(0, time_ns - start_ns)
 
 
-def _shorter_gaps(failure: Failure) -> Plans:
+def _shorter_gaps(failure: FailedPlan) -> Plans:
     """Shortens the times in which nothing is planned."""
     gaps_ns = 100 * MILLISECOND, 500 * MILLISECOND, 2 * SECOND
     return (_with_gaps_up_to(failure.plan, gap_ns) for gap_ns in gaps_ns)
@@ -304,7 +303,7 @@ def _shorter_faults(search: _Search) -> Iterator[Plans]:
         yield from _again(partial(_halved, place))(search)
 
 
-def _halved(place: int, failure: Failure) -> Plans:
+def _halved(place: int, failure: FailedPlan) -> Plans:
     schedule = [*failure.plan.schedule]
     if (half := whole_ms(schedule[place].duration_ns // 2)) >= SHORTEST_FAULT_NS:
         schedule[place] = replace(schedule[place], duration_ns=half)

@@ -20,10 +20,10 @@ from harness.core.walks import story_of, tallies_of
 from harness.debug.confirmation import is_vague
 from harness.debug.rate import Rate
 from harness.debug.repeats import note_shrunk, note_unreduced
+from harness.debug.shrink.failed_plan import FailedPlan
 from harness.debug.shrink.plain_runs import plain_plans
 from harness.debug.shrink.shrink import first_failure
-from harness.debug.shrink.shrinking import Failure
-from harness.debug.shrink.smallest import as_result, copy_run, write_views
+from harness.debug.shrink.stored_result import as_result, copy_run, write_views
 from harness.debug.shrink.walk_needs import Needs
 from harness.debug.shrink.walk_variations import MOST_ROUNDS, Variations
 from harness.debug.walk_plans import steps_in, waiting, with_steps
@@ -34,7 +34,7 @@ from harness.reports.told_steps import proof_events, told_steps
 from harness.reports.words import joined, path_words
 from harness.runs.triage.steps import store_findings, triage
 from harness.series.driver import Budget
-from harness.series.reducer import OVERTIME, Effort, Order, Reducer
+from harness.series.reduction.repeatable import OVERTIME, Effort, Order, Reducer
 from harness.series.trials import run_trials
 from harness.store.run import save_judgement
 from harness.store.scratch import scratch_in
@@ -61,7 +61,7 @@ class Reduced:
 
     reduction: Reduction
     record: RunRecord | None
-    failure: Failure
+    failure: FailedPlan
     trials: int
     is_interrupted: bool
 
@@ -77,7 +77,7 @@ def reduce_run(
     effort: Effort,
     out: Path,
     accepted: Accepted,
-    observer: Callable[[str, Failure], None] = lambda *_: None,
+    observer: Callable[[str, FailedPlan], None] = lambda *_: None,
 ) -> Reduced:
     """Stores the reduced run in ``out``, even after a Ctrl-C, and tells the original run of it."""
     original, wanted = order.original, order.wanted
@@ -154,7 +154,7 @@ def _plain_words(plan: Plan) -> str:
 
 
 def _with_story(
-    reduction: Reduction, record: RunRecord, failure: Failure, wanted: Wanted
+    reduction: Reduction, record: RunRecord, failure: FailedPlan, wanted: Wanted
 ) -> Reduction:
     """Shows all steps before the violation, without the facts that an earlier step has."""
     report, steps, told = build(record), [], set[str]()
@@ -205,7 +205,7 @@ def _patience_s(original: RunRecord, wanted: Wanted) -> float:
     return max(LEAST_PATIENCE_S, round(PATIENCE * slow_ns / SECOND))
 
 
-def _repeating(failure: Failure, needs: Needs) -> Plan:
+def _repeating(failure: FailedPlan, needs: Needs) -> Plan:
     """Later runs take as many rounds as those that have measured the rate, or else the most."""
     rounds = needs.rounds if needs.rate.tried else MOST_ROUNDS
     steps = steps_in(failure.plan, failure.walk)

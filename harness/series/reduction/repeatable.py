@@ -15,11 +15,11 @@ from harness.core.results.findings import Finding
 from harness.core.run import RunRecord
 from harness.core.verdict import ExitCode
 from harness.debug.course import WRITTEN, Course
+from harness.debug.shrink.failed_plan import FailedPlan
 from harness.debug.shrink.shrink import TRIALS, failure_of
-from harness.debug.shrink.shrinking import Failure
+from harness.debug.shrink.trial_log import Trial, rate_of
 from harness.debug.shrink.walk_needs import MOST_RUNS, REPETITIONS, Needs
-from harness.debug.shrink.walk_shrinking import PlanSearch
-from harness.debug.shrink.walk_trials import WalkTrial, rate_of
+from harness.debug.shrink.walk_proposals import PlanSearch
 from harness.debug.shrink.walk_variations import Variations
 from harness.debug.wanted import Shown, Wanted, worst_violation
 from harness.reports.words import counted
@@ -88,22 +88,22 @@ class Reducer:
 
     def __init__(
         self,
-        first: Failure,
+        first: FailedPlan,
         plain: Sequence[Plan],
         order: Order,
         effort: Effort,
-        observer: Callable[[str, Failure], None],
+        observer: Callable[[str, FailedPlan], None],
     ) -> None:
         self.search = PlanSearch(first, effort.each, observer, repeats=True)
         self.wanted, self._effort, known = order.wanted, effort, order.known
         self._plain, self._observer = plain, observer
         self._cause = known.cause_id if known else ""
         self._began = time.monotonic()
-        self._pending: dict[int, WalkTrial] = {}
+        self._pending: dict[int, Trial] = {}
         self._running = Crowding()
-        self._failed: list[tuple[WalkTrial, RunRecord]] = []
-        self._records: list[tuple[Failure, WalkTrial, RunRecord]] = []
-        self._plain_examples: list[Failure] = []
+        self._failed: list[tuple[Trial, RunRecord]] = []
+        self._records: list[tuple[FailedPlan, Trial, RunRecord]] = []
+        self._plain_examples: list[FailedPlan] = []
         self._error, self._is_choosing = "", False
         self._follow(order.original)
 
@@ -124,10 +124,10 @@ class Reducer:
             chance = (rate.failed + 1 / 2) / (ended + 2)
         return (1 + median(times)) * (1 + READING * len(example.steps)) / chance
 
-    def _made(self, failure: Failure) -> tuple[WalkTrial, RunRecord]:
+    def _made(self, failure: FailedPlan) -> tuple[Trial, RunRecord]:
         return next((trial, record) for found, trial, record in self._records if found is failure)
 
-    def record_of(self, failure: Failure) -> RunRecord:
+    def record_of(self, failure: FailedPlan) -> RunRecord:
         """The run of a failed trial."""
         return self._made(failure)[1]
 
@@ -235,7 +235,7 @@ class Reducer:
         is_due = best and self.search.trials.counts(best.same()).begun < REPETITIONS
         return not (is_due and ends_s <= OVERTIME * limit_s)
 
-    def _next_trial(self) -> WalkTrial | None:
+    def _next_trial(self) -> Trial | None:
         """A plain run, one of the search, or else a test."""
         search = self.search
         trial = self._plain_trial() or search.next()
@@ -245,7 +245,7 @@ class Reducer:
             trial = self._plain_trial() or search.next()
         return trial or ((needs := self.needs()) and needs.next()) or None
 
-    def _plain_trial(self) -> WalkTrial | None:
+    def _plain_trial(self) -> Trial | None:
         """Each plan gets a few runs, and more while at least half of them fail."""
         trials = self.search.trials
         tries = PLAIN_TRIES if self.search.failure.walk else self.search.each + 1
@@ -279,7 +279,7 @@ class Reducer:
     def _is_example(self, record: RunRecord) -> bool:
         return self.wanted.is_in(record) and self.wanted.has_headline_of(record)
 
-    def _count(self, trial: WalkTrial, shown: Shown, record: RunRecord | None) -> None:
+    def _count(self, trial: Trial, shown: Shown, record: RunRecord | None) -> None:
         found = None
         if record and self._is_example(record):
             causes = {"", *(finding.cause_id for finding in record.ending.findings)}

@@ -19,11 +19,11 @@ from itertools import accumulate
 from math import prod
 from operator import mul
 
-from harness.analysis.reduction import Search
+from harness.analysis.reducer import Search
 from harness.core.plan import Plan
-from harness.debug.shrink.plan_candidates import plan_candidates
-from harness.debug.shrink.shrinking import Failure, Observer
-from harness.debug.shrink.walk_trials import WalkTrial, WalkTrials, seeded
+from harness.debug.shrink.failed_plan import FailedPlan, Observer
+from harness.debug.shrink.plan_proposals import plan_candidates
+from harness.debug.shrink.trial_log import Trial, TrialLog, seeded
 from harness.debug.shrink.walk_variations import Variations
 from harness.debug.walk_plans import rounds_in, steps_in
 from harness.debug.wanted import Shown
@@ -40,7 +40,7 @@ USUAL_RATE, RARE_RATE = 0.8, 0.3
 GUESS, REPETITION = "the likely steps", "a repetition"
 
 
-class PlanSearch(Search[Failure, WalkTrial]):
+class PlanSearch(Search[FailedPlan, Trial]):
     """Chooses smaller plans: first those with fewer steps, and then those without a walk.
 
     A plan gets up to ``each`` runs. All walks get their first run before any gets its second,
@@ -55,14 +55,14 @@ class PlanSearch(Search[Failure, WalkTrial]):
     """
 
     def __init__(
-        self, first: Failure, each: int, observer: Observer, *, repeats: bool = False
+        self, first: FailedPlan, each: int, observer: Observer, *, repeats: bool = False
     ) -> None:
         super().__init__(first, self._lists())
-        self.trials = WalkTrials(first.walk)
+        self.trials = TrialLog(first.walk)
         self.is_rare = self.is_closed = False
         self.each, self._observer, self._repeats = each, observer, repeats
-        self._bases: dict[WalkTrial, Failure] = {}
-        self.examples: list[Failure] = []
+        self._bases: dict[Trial, FailedPlan] = {}
+        self.examples: list[FailedPlan] = []
 
     @property
     def has_repeated(self) -> bool:
@@ -75,14 +75,14 @@ class PlanSearch(Search[Failure, WalkTrial]):
         is_open = self._repeats and not self.has_repeated
         return Variations(self.failure, self.is_rare or is_open)
 
-    def _lists(self) -> Iterator[Iterable[WalkTrial | None]]:
+    def _lists(self) -> Iterator[Iterable[Trial | None]]:
         while self.failure.walk or self._repeats:
             yield [self._of_walk()]  # Each result changes the chances of all steps.
         for plans in plan_candidates(self, self._observer):
             runs = (seeded(plan, run) for plan in plans if plan for run in range(self.each))
-            yield (WalkTrial(plan, "", frozenset()) for plan in runs)
+            yield (Trial(plan, "", frozenset()) for plan in runs)
 
-    def _of_walk(self) -> WalkTrial | None:
+    def _of_walk(self) -> Trial | None:
         """Begins a trial. None if none is left, at least until another one has ended."""
         if self.is_closed or not self.failure.walk:
             return None
@@ -93,7 +93,7 @@ class PlanSearch(Search[Failure, WalkTrial]):
                 return trial
         return None
 
-    def learn(self, trial: WalkTrial, shown: Shown, found: Failure | None) -> None:
+    def learn(self, trial: Trial, shown: Shown, found: FailedPlan | None) -> None:
         """``found`` is the trial's failure, if it may replace the original one."""
         if not (self.failure.walk or self._repeats):
             self.failure = found or self.failure
@@ -112,7 +112,7 @@ class PlanSearch(Search[Failure, WalkTrial]):
             self.is_rare |= Variations(found).is_late
             self._observer(trial.change, found)
 
-    def _is_progress(self, trial: WalkTrial, found: Failure) -> bool:
+    def _is_progress(self, trial: Trial, found: FailedPlan) -> bool:
         if not self.has_repeated and not steps_in(self.failure.plan, self.failure.walk):
             return True
         old, new = _size(self.failure), _size(found)
@@ -201,10 +201,10 @@ def _best_count(unlikely: list[Step], chances: dict[Step, float]) -> int:
     return max(gains, key=gains.__getitem__, default=0)
 
 
-def _length(failure: Failure) -> tuple[int, int]:
+def _length(failure: FailedPlan) -> tuple[int, int]:
     """Of runs with the same steps, the best example has the earliest violation and end."""
     return len(failure.before_violation), failure.sizes().get("step", 0)
 
 
-def _size(failure: Failure) -> tuple[int, int, int]:
+def _size(failure: FailedPlan) -> tuple[int, int, int]:
     return len(Variations(failure).steps), len(failure.plan.schedule), len(failure.plan.nodes)
