@@ -9,10 +9,10 @@ from __future__ import annotations
 from collections.abc import Mapping
 from functools import partial
 
-from harness.core import optional
 from harness.core.capabilities.threads import THREADS
 from harness.core.errors import EnvironmentFailure
 from harness.core.faults import SILENT, Effect, FaultSpec, Proof
+from harness.core.features import thread_faults
 from harness.core.protocols import Fault, FaultContext, Resolved, Variant
 from harness.core.units import MILLISECOND
 from harness.core.util.clock import here
@@ -128,5 +128,5 @@ class Pause(Kill):
 
     def fault(self, spec: FaultSpec) -> Fault:
         if spec.params.get("how") == THREADS:
-            return read(spec, optional.ThreadsFault)
+            return thread_faults().hold_fault(spec)
         return read(spec, RollingFault if "pause_ms" in spec.params else PauseFault)

@@ -6,7 +6,7 @@ import shlex
 from collections.abc import Iterable
 from pathlib import Path
 
-from harness.core import optional
+from harness.core.features import PublishedBug, sql_databases
 from harness.core.results.causes import UNPROTECTED_UPSERT, Cause
 from harness.core.results.finding_files import file_of
 from harness.core.results.findings import Absent, Finding, doubt_as_finding
@@ -123,6 +123,8 @@ def to_data(finding: Finding) -> dict[str, object]:
     }
 
 
-def published_bug(cause: Cause | None) -> optional.PublishedBug | None:
+def published_bug(cause: Cause | None) -> PublishedBug | None:
     """The published bug that a cause stands for. None for all other causes."""
-    return optional.UPSERT_READ if cause and cause.id == UNPROTECTED_UPSERT else None
+    if cause is None or cause.id != UNPROTECTED_UPSERT:
+        return None
+    return sql_databases().published_bug(cause)

@@ -6,11 +6,9 @@ import re
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
-from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from harness.core import optional
 from harness.core.faults import FaultRecord
 from harness.core.findings import kind_of
 from harness.core.history.columns import having
@@ -23,6 +21,7 @@ from harness.core.run import RunRecord
 from harness.core.transactions import READ, SELECT, Dependency, ShownTransaction, Step
 from harness.core.verdict import Anomaly, CheckResult, Verdict, gravity
 from harness.reports.counterexample import MOST_FAULTS, overlaps
+from harness.reports.sql_proofs import ProofDatabase, sql_proofs
 from harness.reports.words import fault_words, kind_words, shorten
 
 if TYPE_CHECKING:
@@ -64,7 +63,7 @@ class Proof:
     anomaly: Anomaly
     operations: Mapping[int, Operation]
     faults: tuple[FaultRecord, ...]
-    database: optional.Database
+    database: ProofDatabase
     extras: Extras = field(default_factory=Extras, compare=False)
 
     @classmethod
@@ -72,12 +71,7 @@ class Proof:
         """The proof of an anomaly. Without the ``record``, processes and times are not known."""
         wanted = [it.index for it in anomaly.transactions]
         found = having(record.history.operations, "index", wanted) if record else ()
-        ran = optional.Ran()
-        if record and record.transcripts:
-            bystander = anomaly.played.bystander if anomaly.played else None
-            read = partial(optional.what_ran, anomaly, record, bystander)
-            ran = record.extras.attempt("SQL of the transactions", read, ran)
-        database = optional.Database.of(record.plan if record else None, promise, ran)
+        database = sql_proofs().database(anomaly, promise, record)
         faults = tuple(
             fault
             for fault in (record.ordinary_faults if record else ())
@@ -108,7 +102,7 @@ class Proof:
         return {
             shorten(it.name): [f"{shorten(sent, LONGEST_STATEMENT)};" for sent in statements]
             for it in self.anomaly.transactions
-            if (statements := self.database.ran.statements(it.index))
+            if (statements := self.database.statements(it.index))
         }
 
     @property
@@ -161,7 +155,7 @@ class Proof:
             self.conclusion,
             *(f"This was {it}." for it in self.during),
         ]
-        return optional.script(self.anomaly, self.operations, self.database, why)
+        return self.database.script(self.anomaly, self.operations, why)
 
     def script_file(self, folder: Path, finding: str = "") -> Path | None:
         """The file in a run's folder that has this script. Another promise has another script."""

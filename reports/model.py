@@ -16,10 +16,10 @@ from harness.analysis.operation_context import (
     write_of,
 )
 from harness.analysis.power_losses import undone_words
-from harness.core import optional
 from harness.core.aims import takes_turns
 from harness.core.effects import Effect
 from harness.core.faults import FaultRecord, called_during
+from harness.core.features import PublishedBug
 from harness.core.findings import Severity, kind_of
 from harness.core.history.columns import between, of_form
 from harness.core.isolation import ISOLATION_LEVELS
@@ -289,7 +289,7 @@ class Report:
         return clean(cause.trace) if cause and self.anomaly else ""
 
     @property
-    def published(self) -> optional.PublishedBug | None:
+    def published(self) -> PublishedBug | None:
         """The published bug that explains the violation, if there is one."""
         return published_bug(self.record.ending.cause) if self.anomaly else None
 

@@ -5,6 +5,8 @@ from __future__ import annotations
 from functools import cache
 from typing import TYPE_CHECKING, cast
 
+from harness.core.errors import EnvironmentFailure
+
 if TYPE_CHECKING:
     from importlib.metadata import EntryPoint, EntryPoints
 
@@ -36,3 +38,24 @@ def declared(kind: str) -> dict[str, EntryPoint]:
     They are entry points in the group ``quorum_harness.<kind>``.
     """
     return {point.name: point for point in _group(kind)}
+
+
+def feature_point(name: str) -> EntryPoint:
+    """The entry point of an optional feature.
+
+    Raises:
+        EnvironmentFailure: the installation is older than the code, or there is none.
+    """
+    points = declared("features")
+    if name not in points:
+        raise EnvironmentFailure(
+            f"The feature {name} is not installed. Run `pip install .` in the checkout, "
+            "or `make run`."
+        )
+    return points[name]
+
+
+@cache
+def feature(name: str) -> object:
+    """Imports an optional feature, and returns the one instance of its class."""
+    return feature_point(name).load()()

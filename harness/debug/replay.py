@@ -6,10 +6,9 @@ from abc import ABC, abstractmethod
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from harness.core import optional
 from harness.core.modes import mode_of_run
 from harness.core.operations import Operation, Outcome
-from harness.core.plan import VM, Plan
+from harness.core.plan import Plan
 from harness.core.run import RunRecord
 from harness.core.values import show
 from harness.core.verdict import ExitCode, worst_exit
@@ -104,10 +103,8 @@ class Replay(ABC):
 
 
 def replay_of(then: RunRecord, *, yes: bool) -> Replay:
-    """The replay that suits a run. ``yes`` allows faults on other machines."""
+    """The replay of a run outside the emulated machine. ``yes`` allows faults on other machines."""
     mode = mode_of_run(then)
-    if then.plan and then.plan.runtime == VM:
-        return optional.VmReplay(then)
     if then.plan and mode.restores_disks:
         seed = then.crash.seed if then.crash else then.plan.spec.seed
         return _OfCrash(then, replace(then.plan, spec=replace(then.plan.spec, seed=seed)))

@@ -7,13 +7,11 @@ import json
 import os
 import signal
 import socket
-from dataclasses import replace
 from functools import partial
 from importlib import import_module
 from operator import attrgetter
 
 from harness.agent.servers.forks import serve_forks
-from harness.core import optional
 from harness.core.clients.user_code import add_user_class, import_file
 from harness.target.adapters.custom.shared_program import SharedProgram
 from harness.target.adapters.embedded.host import EmbeddedNode, crash, exit_like, serve
@@ -43,15 +41,11 @@ def main(node: str, data: str) -> None:
 
 
 def _load(library: Library, data: str) -> object:
-    if library.is_sql:
-        import_module("harness.optional.sql.embedded")  # Otherwise each fork would import it.
+    sql = library.load_sql()  # Otherwise each fork would import it.
     if library.argv:
         return type("Program", (_Program,), {"argv": library.argv})
-    if library.url:
-        url = optional.Url.parse(library.url)
-        url = replace(url, database=url.database.replace("{data}", data))
-        import_module(url.dialect.driver)
-        return lambda _node: optional.UrlDatabase(url)
+    if sql and library.url:
+        return sql.opener(library.url, data)
     module, file, name = library.source
     kind = attrgetter(name)(import_module(module) if "." in module else import_file(file, "class"))
     add_user_class(kind)

@@ -20,7 +20,6 @@ from harness import reports
 from harness.analysis.overload import unless_unfinished
 from harness.checker.raft.invariants.checks import unplanned
 from harness.checker.service.checks import service_results
-from harness.core import optional
 from harness.core.application import Application
 from harness.core.clients.user_code import blamed, save_details
 from harness.core.errors import UsageError
@@ -50,6 +49,7 @@ from harness.reports.terminal.console import Console
 from harness.reports.words import folder_command
 from harness.runs.copies.counting import MarksRefused
 from harness.runs.deadline import Deadline
+from harness.runs.features import crash_states, emulator
 from harness.runs.follow_ups import add_absent, add_needed_faults, play_scripts
 from harness.runs.homes import remove, remove_damaged_files, tidy_homes
 from harness.runs.judge.descriptions import described
@@ -158,7 +158,7 @@ def run_quietly(
         folder.save_plan(plan, WorkloadTraits.of(run.workload).defines)
         observer(RunStarted(plan, folder.path))
         if plan.runtime == VM:
-            conducted = optional.conduct_in_vm(run, folder, observer, stop)
+            conducted = emulator().conduct(run, folder, observer, stop)
         else:
             folder.reserve_space()
             with Alarm() as alarm, local_homes(folder.nodes, plan.runtime, folder.copy_homes):
@@ -277,10 +277,9 @@ def _search(
             folder(event)
 
     done = Recording()
-    runner = optional.Runner(run, folder.nodes, Journal(keep_notes, setup, observer), (0, run.jobs))
-    _in_loop(runner.conduct, run, folder, done, loop)
-    if runner.search:
-        optional.store_search(runner, folder, done, judge)
+    search = crash_states().search(run, folder.nodes, Journal(keep_notes, setup, observer))
+    _in_loop(search.conduct, run, folder, done, loop)
+    search.store(folder, done, judge)
     return done
 
 

@@ -7,10 +7,10 @@ from contextlib import suppress
 from dataclasses import replace
 from threading import Event
 
-from harness.core import optional
 from harness.core.results.findings import doubt_as_finding
 from harness.core.run import RunRecord
 from harness.engine import PreparedRun
+from harness.runs.features import script_player
 from harness.store.run import save_judgement
 from harness.suite_results.accepted import Accepted
 
@@ -22,7 +22,7 @@ def play_scripts(record: RunRecord, run: PreparedRun, stop: Event | None) -> Run
     anomalies = (anomaly for result in record.results for anomaly in result.anomalies)
     if record.crash or not any(anomaly.transactions for anomaly in anomalies):
         return record
-    record = optional.with_played_scripts(run, record, stop)
+    record = script_player().play(run, record, stop)
     with suppress(OSError):  # The verdict itself is already stored.
         save_judgement(record.folder, record.ending, record.results, record.digest)
     return record

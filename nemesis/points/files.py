@@ -13,10 +13,10 @@ from dataclasses import dataclass
 from random import Random
 from typing import cast
 
-from harness.core import optional
 from harness.core.cluster.disks import Aim, AimsAtPoints
 from harness.core.errors import UsageError
 from harness.core.faults import TOO_LATE, FaultSpec, Proof
+from harness.core.features import thread_faults
 from harness.core.points import DURING, LOAD, RECOVERY
 from harness.core.protocols import Fault, FaultContext, Variant
 from harness.core.util.reference_counts import NO_NEW_CALLS, NO_WRITES
@@ -134,8 +134,9 @@ class Crash(Family):
         }
 
     def fault(self, spec: FaultSpec) -> Fault:
-        is_at_function = spec.params.get("how") == "function"
-        return read(spec, optional.FunctionCrashFault if is_at_function else CrashFault)
+        if spec.params.get("how") == "function":
+            return thread_faults().crash_fault(spec)
+        return read(spec, CrashFault)
 
     def with_values(
         self, drawn: Mapping[str, Value], given: Mapping[str, Value]

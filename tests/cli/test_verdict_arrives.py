@@ -43,7 +43,7 @@ BROKEN = {
     "seed": "1",
 }
 RUN = ("run", *(f"--{name}={it}" for name, it in BROKEN.items()))
-SCRIPT = "harness.optional.sql.reporting.script.script"
+SCRIPT = "harness.optional.sql.reporting.script.Database.script"
 
 
 def raising(error: BaseException) -> Callable[..., NoReturn]:
@@ -80,7 +80,7 @@ def test_an_element_that_is_read_twice_gets_its_whole_report(folder: Path) -> No
     [
         ("twice", "checker.transactions.minimize.Shrinker.shrunk"),
         ("twice", "checker.transactions.explain.Proof.anomaly"),
-        ("twice", "optional.sql.reporting.script.script"),
+        ("twice", "optional.sql.reporting.script.Database.script"),
         ("twice", "reports.pages.cycle.draw"),
         ("twice", "reports.model.isolation_of"),
         ("stale", "checker.explain.violation.shrink"),

@@ -3,17 +3,22 @@
 from __future__ import annotations
 
 import ast
+import re
 import subprocess
 import sys
+import tomllib
 from collections.abc import Iterator
-from importlib import import_module
 from pathlib import Path
+from typing import Protocol
 
 import pytest
 
-from harness.core import optional
+from harness.core.errors import EnvironmentFailure
+from harness.core.plugins import feature
 
 ROOT = Path(__file__).parents[2]
+PROJECT = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
+FEATURES = PROJECT["entry-points"]["quorum_harness.features"]
 
 
 def imported(path: Path) -> Iterator[str]:
@@ -114,15 +119,23 @@ def test_the_helpers_of_a_run_start_without_asyncio(module: str) -> None:
     assert "asyncio" not in subprocess.check_output([sys.executable, "-c", code], text=True).split()
 
 
-def test_type_checkers_see_the_optional_names_that_runs_get() -> None:
-    tree = ast.parse(Path(optional.__file__).read_text())
-    declared = {
-        alias.name: getattr(import_module(node.module), alias.name)
-        for node in ast.walk(tree)
-        if isinstance(node, ast.ImportFrom) and node.module.startswith("harness.")
-        for alias in node.names
-    }
-    assert declared == {name: getattr(optional, name) for name in optional.MODULES}
+@pytest.mark.parametrize("name", FEATURES)
+def test_each_feature_inherits_a_protocol_so_that_mypy_compares_them(name: str) -> None:
+    protocols = [base for base in type(feature(name)).__mro__ if Protocol in base.__bases__]
+    assert protocols
+    assert not any(base.__module__.startswith("harness.optional") for base in protocols)
+
+
+def test_a_feature_that_is_not_installed_names_the_remedy() -> None:
+    with pytest.raises(EnvironmentFailure, match="pip install"):
+        feature("newer-than-the-installation")
+
+
+def test_core_names_no_package_above_it_even_in_a_string() -> None:
+    others = [path.stem for path in (ROOT / "harness").iterdir() if path.name != "core"]
+    name = re.compile(rf"\bharness[./]({'|'.join(map(re.escape, others))})\b")
+    for path in (ROOT / "harness/core").rglob("*.py"):
+        assert not name.search(path.read_text()), path
 
 
 @pytest.mark.parametrize("runtime", ["sim", pytest.param("netns", marks=pytest.mark.netns)])

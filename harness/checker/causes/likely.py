@@ -26,10 +26,12 @@ from harness.checker.causes import (
 from harness.checker.causes.assertions import failed_assertion
 from harness.checker.causes.broken_files import broken_file
 from harness.checker.causes.choice import Basis, Row, choose
+from harness.checker.causes.trace_rules import trace_rules
 from harness.checker.causes.transactions import weaker_than_promised
 from harness.checker.explain.doubts import doubts
-from harness.core import findings, optional
+from harness.core import findings
 from harness.core.capabilities.threads import has_holds
+from harness.core.features import sql_databases, thread_faults
 from harness.core.findings import Family
 from harness.core.history.payloads import EMPTY, LARGE, Payloads
 from harness.core.results import causes
@@ -104,9 +106,9 @@ def _first_breach(record: RunRecord, anomaly: Anomaly) -> Cause | None:
     """Rule: the traces show the step at which a node first broke a rule of Raft or of storage."""
     if not record.traces:
         return None
-    if (breach := optional.first_mistake(record, anomaly)) is None:
+    cause = trace_rules().first_cause(record, anomaly)
+    if cause is None:
         return None
-    cause = breach.cause()
     is_from_log = cause.id in (causes.EXITS, findings.SERVER_CRASHED)
     doubt = () if is_from_log else doubts(record, cause.at_ns or 0)
     logged = servers.exits(record, anomaly) or Cause()
@@ -134,15 +136,19 @@ def _first_violation(record: RunRecord, anomaly: Anomaly) -> Cause | None:
 
 
 def _only_held_point(record: RunRecord, anomaly: Anomaly) -> Cause | None:
-    return optional.only_held_point(record, anomaly) if has_holds(record.faults) else None
+    return thread_faults().only_held_point(record, anomaly) if has_holds(record.faults) else None
 
 
 def _several_held_points(record: RunRecord, anomaly: Anomaly) -> Cause | None:
-    return optional.several_held_points(record, anomaly) if has_holds(record.faults) else None
+    if not has_holds(record.faults):
+        return None
+    return thread_faults().several_held_points(record, anomaly)
 
 
 def _published(record: RunRecord, anomaly: Anomaly) -> Cause | None:
-    return optional.published(record, anomaly) if anomaly.cycle else None
+    if not (anomaly.cycle and record.settings):  # The settings name the release of the database.
+        return None
+    return sql_databases().published_cause(record, anomaly)
 
 
 _LOST_OR_DOUBLED = (Family.LOST, Family.DIFFERENT, Family.DOUBLED, Family.DELIVERY)

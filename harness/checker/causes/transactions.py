@@ -7,7 +7,8 @@ from dataclasses import replace
 from itertools import count
 
 from harness.checker.transactions.steps import WRITES, steps_of
-from harness.core import findings, optional
+from harness.core import findings
+from harness.core.features import sql_databases
 from harness.core.findings import Severity, kind_of
 from harness.core.isolation import level_words
 from harness.core.operations import Call, History, Operation, Outcome
@@ -23,7 +24,7 @@ def weaker_than_promised(record: RunRecord, anomaly: Anomaly) -> Cause | None:
         return None
     asked = record.plan.spec.isolation if record.plan else ""
     url = record.plan.spec.sql if record.plan else ""
-    documented = optional.dialect_of_url(url).promises.get(asked, asked) if url else asked
+    documented = sql_databases().dialect(url).promise(asked) if url else asked
     for result in (it for it in record.results if anomaly in it.anomalies):
         if result.strength and result.strength.levels.get(documented) is Verdict.VALID:
             words = (

@@ -10,9 +10,9 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from harness.checker.causes.calls import suspects
-from harness.core import optional
 from harness.core.capabilities.threads import has_holds
 from harness.core.errors import DiskFull, EnvironmentFailure, UsageError
+from harness.core.features import thread_faults
 from harness.core.operations import Operation
 from harness.core.plan import Plan
 from harness.core.results.findings import leading_violation
@@ -158,7 +158,7 @@ def first_failure(record: RunRecord, wanted: Wanted) -> FailedPlan:
     worst = leading_violation(record.ending.own, record.results)
     steps = tuple(freeze(hit.step) for hit, _ in suspects(record, worst[1])) if worst else ()
     is_held = has_holds(record.faults)
-    held = tuple(optional.suspected_points(record, worst[1])) if worst and is_held else ()
+    held = tuple(thread_faults().suspected_points(record, worst[1])) if worst and is_held else ()
     return replace(failure_of(wanted, plan, record), suspects=steps, held=held)
 
 

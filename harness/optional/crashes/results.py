@@ -48,6 +48,20 @@ ENOUGH_WITH_PEERS = 5
 """On a cluster, each of these states takes seconds. So the points of catch-ups decide instead."""
 
 
+class StoringRunner(Runner):
+    """The search of the main process, which stores the results of all searches."""
+
+    def store(
+        self,
+        folder: RunFolder,
+        done: Recording,
+        judge: Callable[[RunFolder, Recording], RunRecord],
+    ) -> None:
+        """Stores nothing if the set-up has failed."""
+        if self.search:
+            store_search(self, folder, done, judge)
+
+
 def store_search(
     runner: Runner,
     folder: RunFolder,

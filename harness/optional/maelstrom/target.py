@@ -28,6 +28,7 @@ from harness.core.simulation import Exchanges
 from harness.core.transactions import LIST_APPEND, RW_REGISTER, TXN
 from harness.core.values import Value, freeze, thaw
 from harness.optional.maelstrom import kafka
+from harness.optional.maelstrom.workloads import MAELSTROM_WORKLOADS
 from harness.target.adapters.custom.command_line import expand
 from harness.target.adapters.custom.steps import answered_steps
 from harness.target.adapters.readiness import STATUS_S, await_ready
@@ -87,6 +88,7 @@ class MaelstromTarget:
     """Programs in any language that speak Maelstrom's protocol (--maelstrom ./node.py)."""
 
     name = "maelstrom"
+    workload_classes = MAELSTROM_WORKLOADS
 
     def __init__(self, options: TargetOptions) -> None:
         """Raises UsageError if there is no program, or if the protocol does not have the

@@ -8,6 +8,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from contextlib import ExitStack, closing
 from copy import copy
+from dataclasses import replace
+from importlib import import_module
 from typing import Any, Self
 
 from harness.core.errors import UsageError
@@ -15,6 +17,7 @@ from harness.optional.sql.adapter.drivers import CONNECT
 from harness.optional.sql.adapter.session import connection_of, modules_of
 from harness.optional.sql.adapter.url import Url
 from harness.optional.sql.dialects import dialect_of_library
+from harness.target.adapters.embedded.sql import EmbeddedSql
 
 
 class UrlDatabase:
@@ -80,3 +83,23 @@ class RemoteConnection:
 
     def close(self) -> None:
         """Does nothing, because the connection ends with its proxy."""
+
+
+class DbApi(EmbeddedSql):
+    """The entry point of this module."""
+
+    @property
+    def database_class(self) -> type:
+        return UrlDatabase
+
+    def opener(self, url: str, data: str) -> Callable[[object], UrlDatabase]:
+        parsed = Url.parse(url)
+        in_node = replace(parsed, database=parsed.database.replace("{data}", data))
+        import_module(in_node.dialect.driver)
+        return lambda _node: UrlDatabase(in_node)
+
+    def hosted_connection(self, client: Any, opened: ExitStack) -> HostedConnection:
+        return HostedConnection(client, opened)
+
+    def remote_connection(self, call: Callable[..., Any]) -> RemoteConnection:
+        return RemoteConnection(call)

@@ -13,12 +13,13 @@ from __future__ import annotations
 import asyncio
 import secrets
 import threading
-from collections.abc import AsyncIterator, Iterator, Mapping
+from collections.abc import AsyncIterator, Mapping
 from contextlib import asynccontextmanager, suppress
 from dataclasses import replace
 from itertools import islice
 from pathlib import Path
 from tempfile import TemporaryDirectory
+from typing import cast
 
 from harness.core.cluster import Cluster, Provision
 from harness.core.errors import HarnessError
@@ -30,10 +31,11 @@ from harness.engine import PreparedRun
 from harness.engine.runner import stop_servers
 from harness.engine.set_up import in_control, releasing, start
 from harness.optional.sql.adapter.target import SqlTarget
-from harness.optional.sql.reporting.script import playable
+from harness.optional.sql.reporting.script import Database, playable
 from harness.optional.sql.reporting.statements import bystanders, what_ran
 from harness.optional.sql.script import Script
 from harness.reports.isolation import Proof, isolation_of
+from harness.runs.features import ScriptPlayer
 from harness.runs.local_homes import local_homes
 from harness.runs.plan.prepare import SystemRun
 from harness.runs.plan.system import System
@@ -49,40 +51,45 @@ Scripts = Mapping[int | None, Script]
 _TRIAL = "trial of the scripts"
 
 
-def with_played_scripts(
-    run: PreparedRun, record: RunRecord, stop: threading.Event | None = None
-) -> RunRecord:
-    """Adds to each anomaly with a script whether it repeated."""
-    if not isinstance(run.target, SqlTarget) or record.interrupted:
-        return record
-    scripts = record.extras.attempt(_TRIAL, lambda: _scripts(record), None)
-    if not scripts:
-        return record
-    with Alarm() as alarm:
-        loop = Interruptible(alarm, stop)
-        # An exception from outside could leave nodes behind, so the trial limits its own time.
-        return record.extras.attempt(
-            _TRIAL, lambda: _played(run, record, scripts, loop), record, budgeted=False
-        )
+class Player(ScriptPlayer):
+    """The entry point of this module."""
+
+    def play(self, run: PreparedRun, record: RunRecord, stop: threading.Event | None) -> RunRecord:
+        if not isinstance(run.target, SqlTarget) or record.interrupted:
+            return record
+        scripts = record.extras.attempt(_TRIAL, lambda: _scripts(record), None)
+        if not scripts:
+            return record
+        with Alarm() as alarm:
+            loop = Interruptible(alarm, stop)
+            # An exception from outside could leave nodes behind, so the trial limits its own time.
+            return record.extras.attempt(
+                _TRIAL, lambda: _played(run, record, scripts, loop), record, budgeted=False
+            )
 
 
 def _scripts(record: RunRecord) -> dict[Anomaly, Scripts]:
     isolation = isolation_of(record)
-    return {
-        it.anomaly: {None: script, **dict(_with_bystanders(it, record))}
-        for it in (isolation.proofs if isolation else ())
-        if (script := playable(it.anomaly, it.operations, it.database))
-    }
+    if isolation is None:
+        return {}
+    scripts: dict[Anomaly, Scripts] = {}
+    for proof in isolation.proofs:
+        database = cast(Database, proof.database)
+        if script := playable(proof.anomaly, proof.operations, database):
+            scripts[proof.anomaly] = {None: script, **_with_bystanders(proof, database, record)}
+    return scripts
 
 
-def _with_bystanders(proof: Proof, record: RunRecord) -> Iterator[tuple[int, Script]]:
+def _with_bystanders(proof: Proof, database: Database, record: RunRecord) -> Scripts:
     """A bug may need the write of a transaction that the proof does not need."""
+    scripts: dict[int | None, Script] = {}
     for index in islice(bystanders(proof.anomaly, proof.operations, record), MOST_BYSTANDERS):
-        database = replace(proof.database, ran=what_ran(proof.anomaly, record, index))
-        if database.ran.bystander and (
-            script := playable(proof.anomaly, proof.operations, database)
-        ):
-            yield index, script
+        ran = what_ran(proof.anomaly, record, index)
+        if not ran.bystander:
+            continue
+        if script := playable(proof.anomaly, proof.operations, replace(database, ran=ran)):
+            scripts[index] = script
+    return scripts
 
 
 def _played(

@@ -12,9 +12,10 @@ from harness.analysis.quorum_watch import watch_words
 from harness.analysis.replicas import difference_words, final_differences
 from harness.analysis.walk_remarks import broken_method, slow_elections
 from harness.checker.checks.queues import QueueCheck
-from harness.core import findings, optional
+from harness.core import findings
 from harness.core.application import INVARIANTS, MODEL
 from harness.core.cluster.set_up_signs import SetUpSigns
+from harness.core.features import sql_databases
 from harness.core.isolation import READ_COMMITTED, REPEATABLE_READ, SNAPSHOT_ISOLATION
 from harness.core.modes import simulated_fix
 from harness.core.operations import Outcome
@@ -74,7 +75,7 @@ def _documented_weakness(record: RunRecord, results: Sequence[CheckResult]) -> I
     spec = record.plan.spec if record.plan else None
     if not (spec and spec.sql and spec.isolation == REPEATABLE_READ):
         return
-    dialect = optional.dialect_of_url(spec.sql)
+    dialect = sql_databases().dialect(spec.sql)
     if REPEATABLE_READ not in dialect.locks_leave_snapshot:
         return
     settings = record.settings.values if record.settings else {}

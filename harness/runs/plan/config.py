@@ -17,10 +17,10 @@ from itertools import chain, product, starmap
 from pathlib import Path
 from typing import Any
 
-from harness.core import optional
 from harness.core.cluster.compose_paths import join_paths, split_paths
 from harness.core.cluster.service_commands import SERVICE_KEYS, as_server
 from harness.core.errors import UsageError, unknown
+from harness.core.features import sql_databases
 from harness.core.plan import REFERENCE, RunSpec
 from harness.core.util.depth import MAX_DEPTH, TOO_DEEP, not_too_deep
 from harness.runs.plan import plugins
@@ -277,7 +277,7 @@ def _in_words(key: str, value: Any) -> str:
         key, value = "target.server", as_server(value)
     text = ",".join(map(str, value)) or "none" if isinstance(value, list) else str(value)
     if KEYS[key] in ("sql", "sql-replica"):
-        text = optional.without_password(text)
+        text = sql_databases().without_password(text)
     return f"{key.partition('.')[2]}={text}"
 
 

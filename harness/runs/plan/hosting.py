@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from enum import Enum, auto
 
-from harness.core import optional
 from harness.core.capabilities.remote import OnOtherMachines
 from harness.core.cluster import Runtime
 from harness.core.errors import UsageError
+from harness.core.features import sql_databases
 from harness.core.plan import FLAGS, RunSpec
 from harness.runs.plan import plugins
 from harness.runs.plan.conflicts import STARTS, Conflict, check_options
@@ -86,7 +86,7 @@ class Hosting:
             (Place(it) for it in _OPTIONS if getattr(spec, _OPTIONS[it])), Place.LOCAL
         )
         self.remote = self._remote()
-        self.urls = [optional.Url.parse(it) for it in (spec.sql, spec.sql_replica) if it]
+        self.urls = [sql_databases().parse(url) for url in (spec.sql, spec.sql_replica) if url]
         if len({it.dialect.driver for it in self.urls}) > 1:
             raise UsageError("--sql and --sql-replica must name the same kind of database.")
         self.servers = self._servers()
@@ -129,7 +129,7 @@ class Hosting:
             raise Conflict.of("sql" if in_file else "runtime", option, f"conflict, because {why}")
         if not (spec.sql or spec.client):
             raise UsageError("--runtime none starts no nodes. Pass --sql or --client.")
-        if not spec.names and any(host.is_placeholder for it in self.urls for host in it.hosts):
+        if not spec.names and any(url.names_nodes for url in self.urls):
             raise UsageError(
                 f"The URL has a placeholder, but there are no nodes. {NEEDS_NODES}, or name the "
                 "hosts in --nodes."

@@ -14,11 +14,11 @@ from math import isfinite
 from pathlib import Path
 from typing import Any, get_type_hints
 
-from harness.core import optional
 from harness.core.application import is_application
 from harness.core.cluster.compose_paths import join_paths
 from harness.core.cluster.service_commands import service_commands
 from harness.core.errors import UsageError, unknown
+from harness.core.features import sql_databases
 from harness.core.isolation import OTHER_NAMES
 from harness.core.nemeses.names import with_joined_ports
 from harness.core.plan import COMMANDS, Option, RunSpec
@@ -127,8 +127,11 @@ def _with_defaults(spec: RunSpec) -> RunSpec:
         spec = replace(spec, runtime="netns")
     if "nemeses" not in spec.given and is_unmanaged(spec):
         spec = replace(spec, nemeses=())
-    sql, replica = (url and optional.without_password(url) for url in (spec.sql, spec.sql_replica))
-    return replace(spec, sql=sql, sql_replica=replica)
+    if spec.sql:
+        spec = replace(spec, sql=sql_databases().without_password(spec.sql))
+    if spec.sql_replica:
+        spec = replace(spec, sql_replica=sql_databases().without_password(spec.sql_replica))
+    return spec
 
 
 def _fitting_workload(client: type | str) -> str:

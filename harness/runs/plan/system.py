@@ -18,7 +18,6 @@ from harness.checker.checks.critical_errors import CriticalErrors
 from harness.checker.checks.registry import TRACED, checks_for_promise
 from harness.checker.checks.revisions import RevisionCheck
 from harness.checker.checks.without_quorum import QuorumCheck
-from harness.core import optional
 from harness.core.aims import NEEDS_DISKS
 from harness.core.application import is_application
 from harness.core.capabilities.process_clocks import PROCESS_CLOCKS
@@ -27,6 +26,7 @@ from harness.core.capabilities.threads import THREADS
 from harness.core.cluster import Runtime
 from harness.core.cluster.services import Service, tested_disks
 from harness.core.errors import EnvironmentFailure, HarnessError, UsageError
+from harness.core.features import sql_databases
 from harness.core.fresh_names import UNCHANGED, FreshNames
 from harness.core.modes import mode_asked_by
 from harness.core.nemeses.names import parse_fault
@@ -184,7 +184,7 @@ class System(Hosting):
         name = "custom" if self.caller else spec.target
         kind: Any
         if is_sql := self.client is ClientKind.SQL:
-            kind = optional.ApplicationTarget if self.application else optional.SqlTarget
+            kind = sql_databases().target_class(for_application=bool(self.application))
         else:
             kind = plugins.load("targets", name)
         # A plug-in may have seeded bugs of its own.

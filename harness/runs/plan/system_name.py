@@ -7,10 +7,10 @@ import re
 from collections.abc import Iterator
 from pathlib import Path
 
-from harness.core import optional
 from harness.core.cluster.compose_paths import first_path
 from harness.core.cluster.service_commands import service_commands
 from harness.core.errors import UsageError
+from harness.core.features import sql_databases
 from harness.core.plan import REFERENCE, RunSpec
 from harness.target.adapters.custom.command_line import words_of
 
@@ -40,7 +40,7 @@ def stable_name(spec: RunSpec) -> str:
 
 def _name(spec: RunSpec, *, is_for_ids: bool) -> str:
     if spec.sql and spec.target == REFERENCE:
-        return optional.dialect_of_url(spec.sql).title
+        return sql_databases().dialect(spec.sql).title
     if not spec.client or spec.target != REFERENCE:
         return spec.target
     names, checkout = [], Path(os.sep)

@@ -34,8 +34,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from harness.core import optional
 from harness.core.errors import UsageError
+from harness.core.features import sql_databases
 from harness.core.isolation import REPEATABLE_READ, SERIALIZABLE, STRICT_SERIALIZABLE
 from harness.core.plan import RunSpec
 from harness.core.protocols import Target
@@ -53,7 +53,7 @@ def levels(spec: RunSpec, model: str | None, *, is_sql: bool) -> dict[str, str]:
     """
     level, promise = spec.isolation, spec.promise
     if spec.sql:
-        dialect = optional.dialect_of_url(spec.sql)
+        dialect = sql_databases().dialect(spec.sql)
         level = level or dialect.default_level
         dialect.begin(level)
     if model in TRANSACTION_MODELS:
@@ -74,7 +74,7 @@ def levels(spec: RunSpec, model: str | None, *, is_sql: bool) -> dict[str, str]:
 
 def _documented(url: str, level: str) -> str:
     """What the level that is asked for promises, according to the vendor."""
-    return optional.dialect_of_url(url).promise(level) if url else level
+    return sql_databases().dialect(url).promise(level) if url else level
 
 
 def check_isolation(spec: RunSpec, target: Target, model: str | None, *, is_sql: bool) -> None:
@@ -107,7 +107,7 @@ def isolation_notes(spec: RunSpec) -> Iterator[str]:
     """Notes for the plan about the levels that were chosen automatically."""
     if not spec.isolation:
         return
-    dialect = optional.dialect_of_url(spec.sql) if spec.sql else None
+    dialect = sql_databases().dialect(spec.sql) if spec.sql else None
     if spec.promise == _documented(spec.sql, spec.isolation):
         why = "which the database is asked for"
         if dialect and spec.promise != spec.isolation:

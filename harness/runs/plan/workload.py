@@ -5,7 +5,6 @@ from __future__ import annotations
 from typing import Any
 
 from harness.checker.models.registry import parse_model
-from harness.core import optional
 from harness.core.errors import UsageError
 from harness.core.history.payloads import FILLING_SHARE, LARGE
 from harness.core.plan import RunSpec
@@ -20,7 +19,8 @@ from harness.workloads.definitions import define_functions
 def workload_kind(spec: RunSpec) -> Any:
     """The class of the workload. Raises UsageError if it is unknown."""
     if spec.maelstrom:
-        define_functions(kind := optional.MAELSTROM_WORKLOADS[spec.workload])
+        kind = plugins.load("targets", "maelstrom").workload_classes[spec.workload]
+        define_functions(kind)
         return kind
     if plugins.names_an_application(spec.workload):
         return plugins.workload(spec.workload)

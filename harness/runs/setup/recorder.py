@@ -15,7 +15,6 @@ from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
-from harness.core import optional
 from harness.core.events import LoadBegan, RunEvent
 from harness.core.plan import VM, Plan
 from harness.core.results.setup import CLIENT, Setup
@@ -24,6 +23,7 @@ from harness.core.verdict import ExitCode
 from harness.privacy.private_files import protect
 from harness.privacy.public import public
 from harness.privacy.redaction import REMEMBERED, Redactor
+from harness.runs.features import emulator
 from harness.runs.plan.user_files import learn_secrets, quoted_code
 from harness.runs.setup import packages
 from harness.runs.setup.tested_code import digest_now
@@ -113,8 +113,5 @@ class SetupRecorder:
             commands=tuple(map(redactor.text, commands)),
             packages=tuple(dict.fromkeys((*images, *packages.of_processes(self._processes)))),
             drivers=tuple(packages.of_modules(modules)),
-            guest_kernel=self._guest_kernel() if self._plan.runtime == VM else "",
+            guest_kernel=emulator().guest_kernel(self._folder) if self._plan.runtime == VM else "",
         )
-
-    def _guest_kernel(self) -> str:
-        return Path(optional.Recipe.load(self._folder).start[0]).name

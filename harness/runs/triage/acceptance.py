@@ -10,13 +10,13 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import replace
 
-from harness.core import optional
 from harness.core.findings import DOES_NOT_START_AGAIN
 from harness.core.results.crash_findings import Diagnosis
 from harness.core.results.extras import FULL_DISK
 from harness.core.results.findings import Finding, ordered
 from harness.core.run import RunRecord
 from harness.core.verdict import Anomaly, Doubt, ExitCode
+from harness.runs.features import crash_states
 from harness.runs.triage.cause import without_secrets
 from harness.runs.triage.context import Context
 from harness.runs.triage.sightings import lasting_words
@@ -54,7 +54,7 @@ def missing_syncs(
         return diagnosis.added_syncs if diagnosis.repair else ()
     if anomaly.kind != DOES_NOT_START_AGAIN:
         return ()
-    return optional.undone_before_exit(record, anomaly)
+    return crash_states().undone_before_exit(record, anomaly)
 
 
 def _each_once(findings: Iterable[Finding]) -> tuple[Finding, ...]:

@@ -13,10 +13,10 @@ from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from math import inf
-from typing import TYPE_CHECKING
 
 from harness.analysis.operation_context import in_traces
-from harness.core import findings, optional
+from harness.checker.causes.trace_rules import BrokenRule, trace_rules
+from harness.core import findings
 from harness.core.findings import Severity
 from harness.core.results.causes import Cause
 from harness.core.results.crash_findings import CRASH_STATES
@@ -33,9 +33,6 @@ from harness.core.verdict import REPAIRS, Anomaly, Verdict, gravity
 from harness.runs.triage.cause import cause_of
 from harness.runs.triage.context import Context
 from harness.runs.triage.sightings import as_compared, sighting_of, symptom_of
-
-if TYPE_CHECKING:
-    from harness.optional.raft_rules.survey import Mistake
 
 EXAMINED = 5
 """The causes of this many violations of each symptom are compared, and that of the earliest."""
@@ -97,19 +94,20 @@ def _examined(record: RunRecord) -> Iterator[Anomaly]:
 
 def _of_rules(record: RunRecord, worst: Part) -> tuple[list[Part], Cause | None]:
     """A part for each mistake in the traces, and the cause that explains wrong logs, if any."""
-    found, name = optional.mistakes(record), worst.cause.id
-    fitting = [one for one in found if one.breach.rule.cause == name]
+    found = trace_rules().broken_rules(record)
+    name = worst.cause.id
+    fitting = [one for one in found if one.cause.id == name]
     own = next(iter(fitting or [one for one in found if name in one.leads_to]), None)
-    parts = [replace(worst, rule=own.breach.rule.id if own else "")]
+    parts = [replace(worst, rule=own.rule if own else "")]
     others = [one for one in found if one is not own]
     for one in others:
-        parts.append(Part(_shown_by(record, one), one.breach.cause(), one.breach.rule.id))
+        parts.append(Part(_shown_by(record, one), one.cause, one.rule))
     if own is None or own.is_of_logs:
         return parts, worst.cause
-    return parts, next((one.breach.cause() for one in others if one.is_of_logs), None)
+    return parts, next((one.cause for one in others if one.is_of_logs), None)
 
 
-def _shown_by(record: RunRecord, mistake: Mistake) -> Anomaly:
+def _shown_by(record: RunRecord, mistake: BrokenRule) -> Anomaly:
     """The violation that is nearest to a mistake, among those of the kind that it leads to."""
     if mistake.anomaly and gravity(mistake.anomaly.kind) in (Severity.WRONG, Severity.OLD):
         return mistake.anomaly
@@ -117,7 +115,7 @@ def _shown_by(record: RunRecord, mistake: Mistake) -> Anomaly:
     mild = [one for one in every if one.operations and Harm.of(one.kind) is Harm.INCONSISTENT]
     old = [one for one in mild if gravity(one.kind) == Severity.OLD]
     fitting: Sequence[Anomaly] = in_traces(record) if mistake.is_of_logs else old
-    return min(fitting or mild or every, key=lambda one: abs((one.at_ns or 0) - mistake.breach.t))
+    return min(fitting or mild or every, key=lambda one: abs((one.at_ns or 0) - mistake.at_ns))
 
 
 def _traced(

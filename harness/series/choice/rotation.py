@@ -6,7 +6,7 @@ from collections import Counter
 from collections.abc import Sequence
 from dataclasses import replace
 
-from harness.core import optional
+from harness.core.features import sql_databases
 from harness.core.history.payloads import LARGE, SMALL
 from harness.core.modes import mode_asked_by
 from harness.core.plan import RunSpec
@@ -68,7 +68,8 @@ class Rotation:
 
     def sql_group(self, spec: RunSpec) -> str:
         """The group of SQL forms for a run."""
-        return min(optional.GROUPS, key=lambda name: self._uses[_sql_context(spec), (name,)])
+        groups = sql_databases().variety_groups
+        return min(groups, key=lambda name: self._uses[_sql_context(spec), (name,)])
 
     def _workload(self, scenario: Scenario, workloads: Sequence[str]) -> str:
         """A scenario gets one of the workloads that it wants in two of three turns.

@@ -8,8 +8,8 @@ from contextlib import suppress
 from dataclasses import replace
 from typing import Any, cast
 
-from harness.core import optional
 from harness.core.errors import HarnessError
+from harness.core.features import sql_databases
 from harness.core.isolation import READ_COMMITTED, SNAPSHOT_ISOLATION
 from harness.core.modes import mode_asked_by, mode_of
 from harness.core.plan import RunSpec
@@ -160,7 +160,7 @@ class SearchSpace:
         is_open = not {"isolation", "promise"} & {*spec.given}
         if not (spec.sql and is_open and self.workloads[0] in TRANSACTION_MODELS):
             return [spec.isolation]
-        dialect = optional.dialect_of_url(spec.sql)
+        dialect = sql_databases().dialect(spec.sql)
         found = [dialect.default_level]
         for promise in (SNAPSHOT_ISOLATION, READ_COMMITTED):
             if promise != dialect.promise(dialect.default_level):

@@ -9,7 +9,6 @@ from datetime import datetime
 from math import ceil
 from statistics import median
 
-from harness.core import optional
 from harness.core.plan import Plan
 from harness.core.results.findings import Finding
 from harness.core.run import RunRecord
@@ -23,6 +22,7 @@ from harness.debug.shrink.walk_proposals import PlanSearch
 from harness.debug.shrink.walk_variations import Variations
 from harness.debug.wanted import Shown, Wanted, worst_violation
 from harness.reports.words import counted
+from harness.runs.features import crash_states
 from harness.series.crowding import Crowding
 from harness.suite_results.campaign import RunSummary
 
@@ -137,7 +137,7 @@ class Reducer:
             return None
         record = self.record_of(best.failure)
         is_at_work = best.loses_power_at_work or not best.steps
-        syncs = optional.suspected_syncs(
+        syncs = crash_states().suspected_syncs(
             record, self.wanted.anomalies(record)[0], only_folders=is_at_work
         )
         return Needs(best, self.search.trials, syncs)

@@ -17,7 +17,6 @@ from functools import partial
 from hmac import compare_digest
 from typing import Any, NamedTuple, NoReturn
 
-from harness.core import optional
 from harness.core.application import Application, is_application
 from harness.core.clients.eventual import at_once, evaluate
 from harness.core.clients.user_code import is_typo
@@ -82,7 +81,8 @@ class Host:
                 opened.callback(self._call, client.close)
         if self._first is None:
             self._first = client
-        return optional.HostedConnection(client, opened) if self._library.is_sql else client
+        sql = self._library.load_sql()
+        return sql.hosted_connection(client, opened) if sql else client
 
     def _call(self, act: Callable[[], Any]) -> Any:
         if not self._is_async and not inspect.isawaitable(result := act()):

@@ -17,9 +17,9 @@ from itertools import cycle
 from pathlib import Path
 from typing import Any
 
-from harness.core import optional
 from harness.core.cluster import Place, ServerSpec
 from harness.core.errors import UsageError
+from harness.core.plugins import feature_point
 from harness.core.protocols import TargetOptions
 from harness.target.adapters.custom.application import client_class
 from harness.target.adapters.custom.client_node import Node
@@ -91,7 +91,7 @@ def embedded(options: TargetOptions, caller: type | str, *, is_sql: bool) -> Tar
         secret=secrets.token_hex(16),
         processes=options.client_processes or 1,
         isolation=options.isolation,
-        is_sql=is_sql,
+        sql=feature_point("sql-embedded").value if is_sql else "",
         closes=not app or all(method.name != "close" for method in app.methods.values()),
         source=_source(caller) if isinstance(caller, type) else (),
         url=options.sql,
@@ -111,7 +111,11 @@ def embedded(options: TargetOptions, caller: type | str, *, is_sql: bool) -> Tar
         if "{data}" not in command:
             raise UsageError("--embedded needs FILE.py, or a command with {data} for its files.")
         return replace(options, host=host, shared_program=_proxy_class(SharedProgram, library))
-    proxy = _proxy_class(caller if isinstance(caller, type) else optional.UrlDatabase, library)
+    if not isinstance(caller, type):
+        sql = library.load_sql()
+        assert sql, "Without a class or a command, there is a URL."
+        caller = sql.database_class
+    proxy = _proxy_class(caller, library)
     return replace(
         options, host=host, client=client_class(app, proxy, is_proxy=True) if app else proxy
     )
@@ -134,8 +138,8 @@ def _proxy_class(kind: type, library: Library) -> type:
         members.setdefault("position", None)
     if (value_type := value_type_of(kind)) is not int:
         members["value_type"] = value_type
-    if library.is_sql:
-        members["connect"] = lambda self: optional.RemoteConnection(self._call)
+    if sql := library.load_sql():
+        members["connect"] = lambda self: sql.remote_connection(self._call)
     members |= {"_secret": library.secret, "_ports": cycle(range(PORT, PORT + library.processes))}
     return type(kind.__name__, (Proxy,), {**members, "__module__": kind.__module__})
 

@@ -9,10 +9,12 @@ import pickle
 import socket
 from collections.abc import Iterable, Mapping
 from contextlib import suppress
+from pkgutil import resolve_name
 from typing import Any, NamedTuple
 
 from harness.core.clients.user_code import Mistake, Origin
 from harness.core.errors import Failed, UsageError
+from harness.target.adapters.embedded.sql import EmbeddedSql
 
 PORT = 7000
 """The port of the first process. The others follow it."""
@@ -26,12 +28,18 @@ class Library(NamedTuple):
     secret: str
     processes: int
     isolation: str
-    is_sql: bool
+    sql: str
+    """The class for its SQL as ``module:name``, because a host has no time to read entry points.
+    Empty if the library has no SQL."""
     closes: bool
     """False if ``close`` is one of an application's operations."""
     source: tuple[str, ...]
     url: str
     argv: tuple[str, ...] = ()
+
+    def load_sql(self) -> EmbeddedSql | None:
+        """Imports the support for SQL, if the library needs it."""
+        return resolve_name(self.sql)() if self.sql else None
 
 
 class Raised:

@@ -184,6 +184,11 @@ class Url:
     password: str = field(default="", repr=False)
     settings: Mapping[str, str] = field(default_factory=dict, repr=False)
 
+    @property
+    def names_nodes(self) -> bool:
+        """Whether a host is a placeholder."""
+        return any(host.is_placeholder for host in self.hosts)
+
     @classmethod
     def parse(cls, text: str) -> Url:
         """Splits a URL.

@@ -76,6 +76,15 @@ class Database:
         level = wanted if wanted in dialect.levels else dialect.default_level
         return cls(dialect, level, bool(spec.sql_replica), ran)
 
+    @property
+    def title(self) -> str:
+        """The name of the database."""
+        return self.dialect.title
+
+    def statements(self, index: int) -> tuple[str, ...]:
+        """What the client sent for the steps of a transaction."""
+        return self.ran.statements(index)
+
     def server(self, operation: Operation | None) -> str:
         """Where a transaction ran: a node, or :data:`REPLICA`. Empty if it is unknown."""
         if operation is None:
@@ -88,17 +97,16 @@ class Database:
         """The statements that begin a transaction."""
         return self.dialect.begin(self.dialect.level_at(self.level, standby=server == REPLICA))
 
+    def script(
+        self, anomaly: Anomaly, operations: Mapping[int, Operation], why: Sequence[str]
+    ) -> str:
+        """The text of the script. Empty if there is none (:func:`playable`).
 
-def script(
-    anomaly: Anomaly, operations: Mapping[int, Operation], database: Database, why: Sequence[str]
-) -> str:
-    """The text of the script. Empty if there is none (:func:`playable`).
-
-    ``operations`` has the operations of the anomaly's transactions by index. ``why`` are the
-    sentences that say what is wrong.
-    """
-    found = _convincing(anomaly, operations, database)
-    return "\n".join(found.text(why)) + "\n" if found else ""
+        ``operations`` has the operations of the anomaly's transactions by index. ``why`` are the
+        sentences that say what is wrong.
+        """
+        found = _convincing(anomaly, operations, self)
+        return "\n".join(found.text(why)) + "\n" if found else ""
 
 
 def playable(
