@@ -46,8 +46,8 @@ class Row(NamedTuple):
     """A situation, and how a walk gets there.
 
     Attributes:
-        episode: the method that draws the steps for it, in a module of
-            :mod:`harness.nemesis.walk.episodes`. Empty if other steps reach the row on their way.
+        episode: the method that draws a walk's steps for it. Empty if other steps reach the row on
+            their way.
         weight: its episodes' share of the time, in proportion to the other weights.
         early_weight: a lower weight for the first minutes, if the row's bugs mostly take longer.
         usual: about how often one walk on fast servers reaches it.

@@ -59,7 +59,7 @@ class RunSpec:
     """The options of a run. Times are in seconds.
 
     The command line, its help, ``harness.toml``, ``harness.run()`` and the command that repeats a
-    run are all made from these fields (:mod:`harness.runs.plan.options`).
+    run are all made from these fields.
     """
 
     target: str = _field(

@@ -1,6 +1,6 @@
 """What the engine sees of a system besides its history. A run stores these in ``events.jsonl``.
 
-They are facts, and :mod:`harness.checker.service` judges them. Times are in run nanoseconds.
+They are facts, which the checks judge later. Times are in run nanoseconds.
 """
 
 from __future__ import annotations

@@ -8,3 +8,6 @@
 ``docker`` and ``netns`` control their nodes through the same agent (:mod:`harness.agent`) with the
 same code (:mod:`harness.runtime.controls`).
 """
+
+CALLS_CLIENTS = True
+"""The stack of a stuck client is shown without the frames of this package."""

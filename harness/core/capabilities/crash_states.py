@@ -86,8 +86,7 @@ class RecordsFiles(Protocol):
 
     ``log`` is a name that :meth:`save_log` got. ``synced`` has names of operations, and adds a
     sync of the file or folder after each of them. With ``is_early``, the crash comes before the
-    sync of the last operation. :func:`harness.agent.disk.points.left_over` gives a name for a sync
-    at the next start instead.
+    sync of the last operation. Another kind of name stands for a sync at the next start.
     """
 
     async def record(self, node: str, archive: bytes | None = None) -> None:

@@ -71,17 +71,14 @@ class AddsSyncs(Protocol):
     async def add_syncs(self, names: Collection[str]) -> None:
         """From now on, all disks make these syncs before they answer the operation that needs them.
 
-        :mod:`harness.agent.disk.points` gives the names. Faults can hold and interrupt such a sync,
-        but neither delay nor fail it.
+        The cluster's disks give the names. Faults can hold and interrupt such a sync, but neither
+        delay nor fail it.
         """
 
 
 @runtime_checkable
 class RepairsCrashes(Protocol):
-    """A :class:`~harness.core.cluster.DiskControl` that can change the outcome of a crash.
-
-    :mod:`harness.agent.disk.repairs` has the rules.
-    """
+    """A :class:`~harness.core.cluster.DiskControl` that can change the outcome of a crash."""
 
     async def keep_crashes(self, *, has_sockets: bool, may_lose_writes: bool) -> None:
         """From now on, all disks remember their power losses.

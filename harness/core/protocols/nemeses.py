@@ -255,7 +255,7 @@ class Nemesis(Protocol):
     capability: str
     """What the runtime must be able to do. See :meth:`Runtime.lacks`."""
     colour: str
-    """The colour of its faults in the report, from ``harness.reports.pages.palette.FAULTS``."""
+    """The colour of its faults in the report. It is one of the names in the palette."""
     variants: Mapping[str, Variant]
 
     def unfit(self, target: Target, *, simulated: bool) -> str | None:

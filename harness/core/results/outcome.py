@@ -13,7 +13,7 @@ ACCEPTED = "accepted"
 
 
 class RunOutcome(Enum):
-    """How a run ended. ``harness.runs.judge.verdict`` decides which of these it is.
+    """How a run ended.
 
     Attributes:
         word: its name in ``verdict.json`` and in the output of ``--json``.

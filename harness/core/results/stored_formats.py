@@ -81,6 +81,6 @@ STORED = {
 """The stored formats by file name.
 
 A converter takes and returns a JSON object, which is a whole ``.json`` file or one line of a
-``.jsonl`` file. Plans, faults, verdicts and ``results.sqlite`` of earlier releases are converted in
-:mod:`harness.store.upgrade`.
+``.jsonl`` file. Plans, faults, verdicts and ``results.sqlite`` of earlier releases are converted by
+the store.
 """

@@ -11,14 +11,6 @@ from functools import cache
 from pathlib import Path
 from typing import NamedTuple
 
-_PLUMBING = (
-    "harness.core.",
-    "harness.debug.",
-    "harness.series.",
-    "harness.runs.",
-    "harness.runtime.",
-    "harness.target.adapters.custom.",
-)
 _STARTERS = ("threading", "asyncio.", "concurrent.futures.", "selectors", "__main__")
 MOST_FRAMES = 10
 
@@ -51,14 +43,28 @@ class Frame(NamedTuple):
 def stack_of(thread: threading.Thread) -> tuple[Frame, ...]:
     """What a thread is doing, without the frames that lead to a client. The innermost is last."""
     innermost = sys._current_frames().get(thread.ident or 0)
+    if innermost is None:
+        return ()
     frames = [
         Frame(str(frame.f_globals.get("__name__")), frame.f_code.co_filename, line, name)
-        for frame, line in (traceback.walk_stack(innermost) if innermost else ())
+        for frame, line in traceback.walk_stack(innermost)
         if (name := frame.f_code.co_name) != "<module>"
     ]
-    while frames and frames[-1].module.startswith((*_PLUMBING, *_STARTERS)):
+    while frames and _leads_to_clients(frames[-1].module):
         frames.pop()
     return tuple(reversed(frames))
+
+
+def _leads_to_clients(module: str) -> bool:
+    """Whether a module starts threads, or is in a package that sets ``CALLS_CLIENTS``."""
+    if module.startswith(_STARTERS):
+        return True
+    package = module.rpartition(".")[0]
+    while package:
+        if "CALLS_CLIENTS" in getattr(sys.modules.get(package), "__dict__", ()):
+            return True
+        package = package.rpartition(".")[0]
+    return False
 
 
 def show_stack(stack: tuple[Frame, ...]) -> str:
