@@ -10,8 +10,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
+from harness.columns.selections import between, distinct, having, of_form, samples, unlisted
 from harness.core.faults import FaultRecord
-from harness.core.history.columns import between, distinct, having, of_form, samples, unlisted
 from harness.core.operations import ANSWERED, Operation, Outcome, written
 from harness.core.run import RunRecord
 from harness.core.values import natural_order, show

@@ -24,10 +24,10 @@ from harness.analysis.operation_context import (
 )
 from harness.analysis.power_losses import names_file, undone_words
 from harness.analysis.reachability import isolations
+from harness.columns.selections import called_within
 from harness.core import findings
 from harness.core.effects import DATA_LOSS, Effect, EffectSpan, damaged_name
 from harness.core.faults import FaultRecord
-from harness.core.history.columns import called_within
 from harness.core.operations import Operation, Outcome, is_answer
 from harness.core.results.findings import Harm
 from harness.core.run import RunRecord

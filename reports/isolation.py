@@ -9,9 +9,9 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from harness.columns.selections import having
 from harness.core.faults import FaultRecord
 from harness.core.findings import kind_of
-from harness.core.history.columns import having
 from harness.core.isolation import ISOLATION_LEVELS, SESSION
 from harness.core.operations import Operation, Outcome
 from harness.core.results.extras import Extras

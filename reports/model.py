@@ -16,12 +16,12 @@ from harness.analysis.operation_context import (
     write_of,
 )
 from harness.analysis.power_losses import undone_words
+from harness.columns.selections import between, called_during, of_form
 from harness.core.aims import takes_turns
 from harness.core.effects import Effect
-from harness.core.faults import FaultRecord, called_during
+from harness.core.faults import FaultRecord
 from harness.core.features import PublishedBug
 from harness.core.findings import Severity, kind_of
-from harness.core.history.columns import between, of_form
 from harness.core.isolation import ISOLATION_LEVELS
 from harness.core.nemeses.names import FaultName
 from harness.core.operations import History, Operation

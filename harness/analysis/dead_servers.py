@@ -11,9 +11,9 @@ from bisect import bisect_right
 from collections.abc import Iterator
 from typing import Any, NamedTuple
 
+from harness.columns.selections import of_form
 from harness.core import findings
 from harness.core.effects import Effect
-from harness.core.history.columns import of_form
 from harness.core.operations import Outcome
 from harness.core.run import RunRecord
 from harness.core.units import SECOND

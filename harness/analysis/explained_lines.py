@@ -25,9 +25,8 @@ from itertools import accumulate, product
 from harness.analysis.dead_servers import deaths, signs_of_life
 from harness.analysis.log_entries import Level, LogEntry
 from harness.core.effects import Effect, EffectSpan
-from harness.core.history.columns import FOREVER
 from harness.core.run import RunRecord
-from harness.core.units import SECOND
+from harness.core.units import FOREVER, SECOND
 
 LATE_NS = 5 * SECOND
 """For this long after a peer's return, a server may still report its absence."""

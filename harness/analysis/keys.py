@@ -10,7 +10,7 @@ from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 
-from harness.core.history.columns import distinct, having, keys_changed_by, of_form
+from harness.columns.selections import distinct, having, keys_changed_by, of_form
 from harness.core.history.steps import READING, steps_of
 from harness.core.operations import CRITICAL, Call, Operation, Outcome, is_answer
 from harness.core.transactions import APPEND, READ, TXN, WRITE

@@ -8,7 +8,8 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 
 from harness.analysis.service import Service, called_node, kind_of, name_of
-from harness.core.faults import FaultRecord, called_during
+from harness.columns.selections import called_during
+from harness.core.faults import FaultRecord
 from harness.core.operations import MISMATCH, Operation, Outcome
 from harness.core.walks import ordinary_faults
 

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from harness.analysis.reachability import isolations
+from harness.columns.selections import having, of_form
 from harness.core import findings
 from harness.core.faults import Effect, FaultRecord
 from harness.core.findings import Severity, kind_of
-from harness.core.history.columns import having, of_form
 from harness.core.history.steps import only_reads
 from harness.core.operations import Operation, Outcome, written
 from harness.core.run import RoleSpan, RunRecord

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from operator import eq
 
-from harness.core.history.columns import of_form, samples
+from harness.columns.selections import of_form, samples
 from harness.core.history.steps import as_steps, changed_keys, only_reads
 from harness.core.operations import READS, Operation, Outcome
 from harness.core.transactions import READ, TXN

@@ -8,7 +8,6 @@ from dataclasses import dataclass
 from itertools import pairwise
 
 from harness.core.faults import FaultRecord
-from harness.core.history.columns import FOREVER
 from harness.core.history.steps import only_reads
 from harness.core.operations import (
     MISMATCH,
@@ -18,7 +17,7 @@ from harness.core.operations import (
     Outcome,
 )
 from harness.core.transactions import TXN
-from harness.core.units import SECOND, show_ms
+from harness.core.units import FOREVER, SECOND, show_ms
 
 READ, WRITE = "read", "write"
 

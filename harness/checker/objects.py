@@ -25,8 +25,8 @@ from harness.checker.search.timeline import Solution, timeline
 from harness.checker.search.wgl import wgl
 from harness.columns.arrays import Flags, Numbers, numbers, ranked
 from harness.columns.lazy import np
-from harness.columns.rows import Rows, as_columns
-from harness.core.history.columns import Columns, between, by_key, having
+from harness.columns.rows import Rows
+from harness.columns.selections import Columns, as_columns, between, by_key, having
 from harness.core.operations import History, Operation
 from harness.core.protocols import Limits
 from harness.core.util.gc_control import gc_disabled

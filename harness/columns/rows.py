@@ -1,9 +1,9 @@
-"""Some rows of a table, and the selections that :mod:`harness.core.history.columns` offers."""
+"""Some rows of a table, and the selections that :mod:`harness.columns.selections` offers."""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from typing import Literal
+from typing import Literal, TypeAlias
 
 from harness.columns.arrays import (
     Flags,
@@ -19,10 +19,12 @@ from harness.columns.arrays import (
 from harness.columns.codes import compared
 from harness.columns.lazy import np
 from harness.columns.steps import READ
-from harness.columns.table import Label, Table, table_of
-from harness.core.history.columns import FOREVER, Columns, Field, known_columns
+from harness.columns.table import Label, Table
 from harness.core.operations import Operation
+from harness.core.units import FOREVER
 from harness.core.values import Value
+
+Field: TypeAlias = Literal["index", "key", "written", "result"]
 
 
 class Rows:
@@ -148,9 +150,3 @@ class Rows:
         found, counts = np.unique(self.column(field), return_counts=True)
         values = found.tolist() if field == "index" else self.table.codes.decode(found)
         return dict(zip(values, counts.tolist(), strict=True))
-
-
-def as_columns(operations: Sequence[Operation]) -> Columns:
-    """The operations as columns. See :func:`table_of` for the errors."""
-    known = known_columns(operations)
-    return Columns(Rows(table_of(operations)), operations) if known is None else known

@@ -11,8 +11,8 @@ from harness.columns.arrays import Numbers, grouped, numbers
 from harness.columns.codes import ABSENT, Codes
 from harness.columns.lazy import np
 from harness.columns.steps import NO_LIST, Steps
-from harness.core.history.columns import FOREVER
 from harness.core.operations import FIRST_FINAL, Call, Operation, Outcome
+from harness.core.units import FOREVER
 from harness.core.values import Value
 
 NO_POSITION = -FOREVER
@@ -61,7 +61,7 @@ class Table:
 
     @cached_property
     def forms(self) -> tuple[Numbers, int]:
-        """The number of each row's form (:mod:`harness.core.history.columns`), and their count."""
+        """The number of each row's form (:mod:`harness.columns.selections`), and their count."""
         marks = 2 * (self.process >= FIRST_FINAL) + (self.position != NO_POSITION)
         values = (self.key, self.expected, self.written, self.result)
         form, count = grouped(self.label, marks, *map(self.codes.types, values))

@@ -14,10 +14,10 @@ from harness.core.cluster import Cluster
 from harness.core.effects import DATA_LOSS, UNTIL_UNDONE
 from harness.core.effects import Effect as Effect  # noqa: PLC0414
 from harness.core.effects import EffectSpan as EffectSpan  # noqa: PLC0414
-from harness.core.history.columns import FOREVER, called_within
 from harness.core.history.steps import READING, as_steps
 from harness.core.operations import OR_PEER, Operation, Outcome, is_answer, written
 from harness.core.transactions import TXN
+from harness.core.units import FOREVER
 from harness.core.values import Value
 from harness.core.wording import counted, listed
 
@@ -253,14 +253,6 @@ class FaultRecord:
         """Whether the fault had begun at ``at_ns`` and had not ended."""
         began = self.began_ns is not None and self.began_ns <= at_ns
         return began and (self.ended_ns is None or at_ns < self.ended_ns)
-
-
-def called_during(
-    operations: Sequence[Operation], faults: Iterable[FaultRecord]
-) -> Sequence[Operation]:
-    """The operations that were called while one of the faults was in force."""
-    spans = [(it.began_ns, it.ended_ns) for it in faults if it.began_ns is not None]
-    return called_within(operations, spans)
 
 
 def unless_contradicted(

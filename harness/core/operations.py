@@ -422,7 +422,7 @@ class Versions:
 
 
 class Compact(Sequence[Operation]):
-    """Operations that are not kept as Python objects (:class:`.history.columns.Columns`)."""
+    """Operations that are not kept as Python objects, but as columns."""
 
     __slots__ = ()
 

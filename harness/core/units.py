@@ -9,6 +9,8 @@ from harness.core.errors import UsageError
 
 SECOND = 1_000_000_000
 MILLISECOND = 1_000_000
+FOREVER = 2**63 - 1
+"""A time after all events."""
 
 TIMES = {"us": 1e-6, "ms": 1e-3, "s": 1.0, "m": 60.0, "h": 3600.0, "d": 86_400.0}
 """The units of time, in seconds."""

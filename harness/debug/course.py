@@ -16,9 +16,9 @@ from harness.analysis.detectors import is_report
 from harness.analysis.operation_context import end_of, leaders_at
 from harness.analysis.reachability import spared_majority
 from harness.analysis.walk_suspects import scenes_before
+from harness.columns.selections import of_form
 from harness.core.faults import PART_OF, FaultRecord
 from harness.core.findings import DETECTED_BUG, FAILED_ASSERTION
-from harness.core.history.columns import of_form
 from harness.core.history.steps import only_reads
 from harness.core.operations import Operation, Outcome
 from harness.core.plan import Plan

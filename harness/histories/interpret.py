@@ -8,7 +8,7 @@ from dataclasses import dataclass, replace
 from harness.columns.codes import of_integers
 from harness.columns.lazy import np
 from harness.columns.rows import Rows
-from harness.core.history.columns import of_file
+from harness.columns.selections import of_file
 from harness.core.operations import FIRST_FINAL, History
 from harness.histories.guesses import kafka
 from harness.histories.guesses.doubts import usual_meanings

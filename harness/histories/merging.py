@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from harness.columns.lazy import np
-from harness.columns.rows import as_columns
+from harness.columns.selections import as_columns
 from harness.core.operations import History
 from harness.core.transactions import TXN
 from harness.core.values import Value

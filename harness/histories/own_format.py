@@ -14,10 +14,10 @@ import msgspec
 from harness.columns.codes import NIL, is_integer
 from harness.columns.lazy import np
 from harness.columns.rows import Rows
+from harness.columns.selections import of_file
 from harness.columns.steps import FUNCTIONS
 from harness.columns.table import NO_POSITION
 from harness.core.errors import FormatError
-from harness.core.history.columns import of_file
 from harness.core.operations import History
 from harness.core.results.stored_formats import STORED
 from harness.core.transactions import TXN

@@ -6,9 +6,9 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Set
 from dataclasses import dataclass, field, replace
 from typing import Any, NamedTuple, TypeAlias
 
-from harness.columns.rows import Rows, as_columns
+from harness.columns.rows import Rows
+from harness.columns.selections import as_columns, of_file
 from harness.columns.table import Table
-from harness.core.history.columns import of_file
 from harness.core.operations import History, Operation, Outcome
 from harness.histories.jsonl import Header
 

@@ -13,8 +13,8 @@ from dataclasses import fields, is_dataclass, replace
 from functools import cache
 from typing import Any, TypeVar
 
+from harness.columns.selections import samples
 from harness.core.cluster.node_logs import ESCAPE, NodeLog
-from harness.core.history.columns import samples
 from harness.core.operations import History
 from harness.core.plan import RunSpec
 from harness.core.results.outcome import RunOutcome

@@ -11,7 +11,7 @@ from importlib.metadata import PackageNotFoundError, version
 
 from harness import __version__
 from harness.core.util.dry_run import skips
-from harness.core.util.sources import sources
+from harness.runtime.sources import sources
 
 DECISIVE = ("quorum-harness", "code", "python", "msgspec")
 """Versions that can change a simulated run."""

@@ -14,11 +14,10 @@ from harness.analysis.leaders import new_leaders
 from harness.analysis.overload import was_overloaded
 from harness.analysis.service import Service, services
 from harness.core.faults import Effect, FaultRecord
-from harness.core.history.columns import FOREVER
 from harness.core.modes import COPY_PROOF, mode_of_run
 from harness.core.results.crash_findings import CRASH_STATES
 from harness.core.run import RoleSpan, RunRecord
-from harness.core.units import MILLISECOND, SECOND
+from harness.core.units import FOREVER, MILLISECOND, SECOND
 from harness.core.walks import LEADER
 
 SHORTEST_NS = 200 * MILLISECOND

@@ -19,8 +19,8 @@ from pathlib import Path
 from typing import Any
 from unittest.mock import patch
 
+from harness.columns import selections
 from harness.core.errors import HarnessError
-from harness.core.history import columns
 from harness.histories import source
 from harness.histories.formats import read_history
 from harness.runs.judge.history import judge_history
@@ -273,7 +273,7 @@ def compare(path, *, verdicts=True, piece=64):
     whole, wanted = _read(lambda: read_history(path))
     verdict = verdicts and whole and _verdict(path, whole)
     with (
-        patch.object(columns, "SHORT", 0),
+        patch.object(selections, "SHORT", 0),
         patch.multiple(source, _PIECE=piece, _HEAD=max(piece, 600)),
     ):
         pieces, found = _read(lambda: read_history(path, whole.format if whole else "auto"))

@@ -9,8 +9,8 @@ from pathlib import Path
 import pytest
 
 from harness.cli.new import LANGUAGES, TEMPLATES
-from harness.core.util.sources import LINKED, sources
 from harness.runs.versions import code
+from harness.runtime.sources import LINKED, sources
 
 ROOT = Path(__file__).parents[2]
 

@@ -29,8 +29,8 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 
+from harness.columns.selections import between, having, latest, of_form, samples
 from harness.core.findings import MISSING, VIOLATES_EVERY_LEVEL, WRONG_BALANCES
-from harness.core.history.columns import between, having, latest, of_form, samples
 from harness.core.operations import FIRST_FINAL, Operation, Outcome
 from harness.core.units import SECOND
 from harness.core.verdict import Anomaly

@@ -8,8 +8,8 @@ from dataclasses import replace
 from harness.analysis.replicas import SETTLED_NS, answers
 from harness.checker.anomalies.losses import successful
 from harness.checker.anomalies.writes import WRITES, written_value
+from harness.columns.selections import between, latest, of_form
 from harness.core import findings
-from harness.core.history.columns import between, latest, of_form
 from harness.core.history.steps import READING, only_reads, steps_of
 from harness.core.operations import History, Operation, Outcome
 from harness.core.values import Value

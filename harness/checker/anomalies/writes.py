@@ -15,8 +15,8 @@ from collections.abc import Mapping, Sequence
 
 from harness.checker.anomalies.losses import FOR_GOOD, Loss, last_reads, node_of, summed
 from harness.checker.anomalies.results import anomaly, of_key
+from harness.columns.selections import between, by_key, distinct, having, of_form, samples
 from harness.core import findings
-from harness.core.history.columns import between, by_key, distinct, having, of_form, samples
 from harness.core.operations import PLAIN_READS, Operation, Outcome, written
 from harness.core.values import Value, show
 from harness.core.wording import plural

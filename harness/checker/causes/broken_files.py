@@ -13,8 +13,8 @@ from harness.checker.anomalies.results import listed
 from harness.core import findings
 from harness.core.cluster.node_logs import ESCAPE
 from harness.core.effects import Effect
-from harness.core.history.columns import FOREVER
 from harness.core.run import RunRecord
+from harness.core.units import FOREVER
 from harness.core.verdict import Anomaly
 from harness.core.walks import short_name
 

@@ -14,11 +14,10 @@ import msgspec
 from harness.analysis.operation_context import named_by
 from harness.checker.application.keys import asked
 from harness.core.capabilities.calls import HITS, KILLS, Hit, telling_values
-from harness.core.history.columns import FOREVER
 from harness.core.operations import Call, Operation, Outcome
 from harness.core.results.causes import Cause
 from harness.core.run import RunRecord
-from harness.core.units import show_ms
+from harness.core.units import FOREVER, show_ms
 from harness.core.verdict import Anomaly
 
 MOST_HITS, MOST_ANOMALIES = 3, 30

@@ -24,10 +24,10 @@ from harness.checker.causes.durability import (
 )
 from harness.checker.checks.endings import losses_of_run
 from harness.checker.checks.without_quorum import MARGIN_NS
+from harness.columns.selections import having
 from harness.core import findings
 from harness.core.faults import Effect, FaultRecord
 from harness.core.findings import Severity, kind_of
-from harness.core.history.columns import having
 from harness.core.operations import OR_PEER, Operation
 from harness.core.results import causes
 from harness.core.results.causes import Cause

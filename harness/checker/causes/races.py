@@ -8,12 +8,11 @@ from harness.analysis.operation_context import end_of, named_by
 from harness.checker.application.keys import asked
 from harness.checker.explain import phrases
 from harness.core.findings import BROKEN_RULE, WRONG_ALONE
-from harness.core.history.columns import FOREVER
 from harness.core.isolation import SERIALIZABLE
 from harness.core.operations import Operation
 from harness.core.results.causes import RACE, Cause
 from harness.core.run import RunRecord
-from harness.core.units import show_ms
+from harness.core.units import FOREVER, show_ms
 from harness.core.verdict import Anomaly
 
 MOST_WRITES = 5

@@ -13,11 +13,11 @@ from dataclasses import replace
 from harness.checker.checks.registry import CHECKERS
 from harness.core.cluster.set_up_signs import SetUpSigns
 from harness.core.errors import UsageError
-from harness.core.history.columns import FOREVER
 from harness.core.operations import History, Operation, Outcome
 from harness.core.protocols import Evidence, Limits
 from harness.core.results.causes import SEPARATE_NODES, Cause
 from harness.core.run import RunRecord
+from harness.core.units import FOREVER
 from harness.core.verdict import Anomaly, Verdict
 
 EARLY_CALLS = 200

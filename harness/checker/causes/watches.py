@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from harness.checker.watches.findings import MISSED
-from harness.core.history.columns import having, of_form
+from harness.columns.selections import having, of_form
 from harness.core.history.watches import compacted_of
 from harness.core.results.causes import COMPACTED_TOO_MUCH, Cause
 from harness.core.run import RunRecord

@@ -13,9 +13,9 @@ from harness.analysis.lasting_delays import unless_delayed
 from harness.checker.anomalies.healthy_majority import Window, windows
 from harness.checker.anomalies.results import counted, listed, result_of
 from harness.checker.checks.catching_up import CatchingUp
+from harness.columns.selections import between, of_form
 from harness.core import findings
 from harness.core.faults import Effect
-from harness.core.history.columns import between, of_form
 from harness.core.history.steps import only_reads
 from harness.core.operations import MISMATCH, History, Operation, Outcome
 from harness.core.protocols import Evidence, Limits

@@ -34,8 +34,8 @@ from harness.checker.anomalies.results import Uncheckable, anomaly, counted, res
 from harness.checker.checks.key_check import KeyCheck, Keys
 from harness.checker.explain.contradictions import fewest_above
 from harness.checker.search.limits import Budget
+from harness.columns.selections import between, counts, having, of_form
 from harness.core import findings
-from harness.core.history.columns import between, counts, having, of_form
 from harness.core.operations import History, Operation, Outcome
 from harness.core.values import Value, show
 from harness.core.verdict import Anomaly, CheckResult

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from harness.checker.anomalies.results import anomaly, counted, result_of
+from harness.columns.selections import of_form
 from harness.core.findings import IMPOSSIBLE_ANSWER
-from harness.core.history.columns import of_form
 from harness.core.operations import CRITICAL, Outcome
 from harness.core.protocols import Evidence, Limits
 from harness.core.verdict import CheckResult

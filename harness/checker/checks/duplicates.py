@@ -10,7 +10,7 @@ from harness.checker.checks.elements import duplicates
 from harness.checker.checks.grow_only import GrowOnly
 from harness.checker.checks.key_check import KeyCheck, Keys
 from harness.checker.search.limits import Budget
-from harness.core.history.columns import counts, of_form
+from harness.columns.selections import counts, of_form
 from harness.core.operations import History
 from harness.core.verdict import CheckResult
 

@@ -20,10 +20,10 @@ from harness.checker.logs.check import losses as losses_of_logs
 from harness.checker.models.guess import guess
 from harness.checker.models.registry import loss_checks
 from harness.checker.search.limits import Budget
+from harness.columns.selections import by_key, distinct, having, of_form, samples
 from harness.core import findings
 from harness.core.errors import UsageError
 from harness.core.history import logs
-from harness.core.history.columns import by_key, distinct, having, of_form, samples
 from harness.core.operations import History, Operation
 from harness.core.protocols import Limits
 from harness.core.run import RunRecord

@@ -22,9 +22,9 @@ from harness.checker.anomalies.results import anomaly, counted, in_key, result_o
 from harness.checker.checks.counters import CounterCheck
 from harness.checker.checks.sets import SetCheck
 from harness.checker.models.registry import parse_model
+from harness.columns.selections import by_key
 from harness.core import findings
 from harness.core.errors import UsageError
-from harness.core.history.columns import by_key
 from harness.core.isolation import describe_level
 from harness.core.operations import OR_PEER, PLAIN_READS, Operation, Outcome
 from harness.core.protocols import Checker, Evidence, Limits

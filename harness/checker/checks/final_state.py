@@ -20,8 +20,8 @@ from harness.checker.checks.linearizability import check, with_violations
 from harness.checker.checks.stale_reads import delays
 from harness.checker.explain.phrases import tells_state
 from harness.checker.models.registry import ANY, loss_checks
+from harness.columns.selections import between, by_key
 from harness.core import findings
-from harness.core.history.columns import between, by_key
 from harness.core.operations import PLAIN_READS, History, Operation, Outcome
 from harness.core.protocols import Evidence, Limits
 from harness.core.values import Value

@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 
 from harness.checker.anomalies.losses import last_reads, successful
 from harness.checker.anomalies.results import Uncheckable
-from harness.core.history.columns import distinct, having, latest, of_form, unlisted
+from harness.columns.selections import distinct, having, latest, of_form, unlisted
 from harness.core.operations import Operation, Outcome
 from harness.core.values import Value, show
 

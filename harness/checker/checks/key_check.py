@@ -8,8 +8,8 @@ from typing import TypeAlias
 
 from harness.checker.anomalies.results import Uncheckable
 from harness.checker.search.limits import Budget
+from harness.columns.selections import by_key
 from harness.core.errors import UsageError
-from harness.core.history.columns import by_key
 from harness.core.operations import History, Operation
 from harness.core.protocols import Evidence, Limits
 from harness.core.values import Value

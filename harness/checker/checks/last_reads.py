@@ -34,8 +34,8 @@ from harness.checker.transactions.steps import WRITES, list_of, steps_of, with_s
 from harness.checker.transactions.table import Transactions, transactions_of
 from harness.columns.arrays import Numbers, numbers
 from harness.columns.lazy import np
+from harness.columns.selections import Columns, samples
 from harness.core import findings
-from harness.core.history.columns import Columns, samples
 from harness.core.history.steps import READING, as_steps
 from harness.core.isolation import STRICT_SERIALIZABLE, level_words
 from harness.core.operations import History, Operation, Outcome

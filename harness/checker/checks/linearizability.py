@@ -20,6 +20,7 @@ from harness.checker.models.registry import parse_model
 from harness.checker.objects import Judged, decide, judge, judge_all, returned
 from harness.checker.search.engines import ENGINES
 from harness.checker.search.limits import Budget
+from harness.columns.selections import between, having, known_columns, of_form, samples
 from harness.core.errors import UsageError, unknown
 from harness.core.findings import (
     CONTRADICTORY_READS,
@@ -29,7 +30,6 @@ from harness.core.findings import (
     Severity,
     kind_of,
 )
-from harness.core.history.columns import between, having, known_columns, of_form, samples
 from harness.core.operations import PLAIN_READS, History, Operation, Outcome
 from harness.core.protocols import Limits
 from harness.core.results.extras import Extras

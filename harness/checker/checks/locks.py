@@ -16,8 +16,8 @@ from harness.checker.anomalies.losses import successful
 from harness.checker.anomalies.results import Uncheckable, anomaly, counted, in_key, result_of
 from harness.checker.checks.key_check import KeyCheck, Keys
 from harness.checker.search.limits import Budget
+from harness.columns.selections import of_form, samples
 from harness.core import findings
-from harness.core.history.columns import of_form, samples
 from harness.core.operations import MISMATCH, History, Operation, Outcome
 from harness.core.values import Value, show
 from harness.core.verdict import Anomaly, CheckResult

@@ -27,9 +27,7 @@ from harness.checker.checks.elements import MOST_UNSEEN
 from harness.checker.checks.key_check import KeyCheck, Keys
 from harness.checker.models.registry import parse_model
 from harness.checker.search.limits import Budget
-from harness.core import findings
-from harness.core.errors import UsageError
-from harness.core.history.columns import (
+from harness.columns.selections import (
     between,
     counts,
     distinct,
@@ -39,6 +37,8 @@ from harness.core.history.columns import (
     unmatched,
     unread,
 )
+from harness.core import findings
+from harness.core.errors import UsageError
 from harness.core.isolation import describe_level
 from harness.core.operations import History, Operation, Outcome
 from harness.core.protocols import Evidence, Limits

@@ -25,9 +25,9 @@ from harness.checker.checks.linearizability import DOUBTFUL
 from harness.checker.checks.sets import SetCheck
 from harness.checker.models.registry import parse_model
 from harness.checker.search.limits import Budget
+from harness.columns.selections import by_key
 from harness.core import findings
 from harness.core.errors import UsageError
-from harness.core.history.columns import by_key
 from harness.core.isolation import describe_level
 from harness.core.operations import PLAIN_READS, History, Operation, Outcome
 from harness.core.protocols import Evidence, Limits

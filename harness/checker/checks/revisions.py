@@ -15,9 +15,9 @@ from harness.checker.search.timeline import positions
 from harness.columns.arrays import grouped, ranked
 from harness.columns.lazy import np
 from harness.columns.rows import Rows
+from harness.columns.selections import Columns, by_key, of_form
 from harness.columns.table import NO_POSITION
 from harness.core import findings
-from harness.core.history.columns import Columns, by_key, of_form
 from harness.core.history.steps import changed_keys
 from harness.core.operations import CHANGES, PLAIN_READS, Operation, Outcome
 from harness.core.protocols import Evidence, Limits

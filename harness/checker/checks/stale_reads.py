@@ -13,9 +13,9 @@ from harness.checker.anomalies.writes import WRITES
 from harness.columns.arrays import ranked
 from harness.columns.codes import NIL
 from harness.columns.lazy import np
-from harness.columns.rows import as_columns
-from harness.core.history.columns import FOREVER, samples
+from harness.columns.selections import as_columns, samples
 from harness.core.operations import PLAIN_READS, Operation, Outcome
+from harness.core.units import FOREVER
 
 
 def delays(operations: Sequence[Operation]) -> Mapping[int, int]:

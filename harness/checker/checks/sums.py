@@ -11,8 +11,8 @@ from collections.abc import Iterator, Mapping, Sequence
 from itertools import chain, pairwise
 
 from harness.checker.anomalies.results import anomaly, counted, of_key, result_of
+from harness.columns.selections import by_key
 from harness.core import findings
-from harness.core.history.columns import by_key
 from harness.core.operations import History, Operation, Outcome
 from harness.core.protocols import Evidence, Limits
 from harness.core.verdict import Anomaly, CheckResult

@@ -15,9 +15,9 @@ from harness.checker.anomalies.losses import successful
 from harness.checker.anomalies.results import anomaly, counted, in_key, result_of
 from harness.checker.search.limits import Budget
 from harness.checker.transactions.levels import Level, levels_for
+from harness.columns.selections import by_key, of_form
 from harness.core import findings
 from harness.core.errors import UsageError
-from harness.core.history.columns import by_key, of_form
 from harness.core.isolation import REPEATABLE_READ, SNAPSHOT_ISOLATION
 from harness.core.operations import Operation
 from harness.core.protocols import Evidence, Limits

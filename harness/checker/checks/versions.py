@@ -25,8 +25,8 @@ from typing import NamedTuple
 from harness.checker.anomalies.results import anomaly, counted, in_key, of_key, result_of
 from harness.checker.checks.conditions import ignored_conditions
 from harness.checker.checks.revisions import with_highest_before
+from harness.columns.selections import by_key
 from harness.core import findings
-from harness.core.history.columns import by_key
 from harness.core.operations import PLAIN_READS, Operation, Outcome, Versions
 from harness.core.protocols import Evidence, Limits
 from harness.core.values import Value, show

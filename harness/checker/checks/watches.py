@@ -18,8 +18,8 @@ from harness.checker.watches.events import EventLog
 from harness.checker.watches.key_history import KeyHistory
 from harness.checker.watches.listeners import Listeners
 from harness.checker.watches.silence import NOTABLE_NS, Patience
+from harness.columns.selections import as_objects
 from harness.core.faults import FaultRecord
-from harness.core.history.columns import as_objects
 from harness.core.history.watches import LISTEN, REQUEST_PROGRESS, WATCH, progress_of
 from harness.core.operations import History, Operation
 from harness.core.protocols import Evidence, Limits

@@ -6,12 +6,12 @@ from collections.abc import Sequence
 
 from harness.analysis.reachability import Isolation, isolations
 from harness.checker.anomalies.results import anomaly, counted, result_of
+from harness.columns.selections import between, of_form
 from harness.core import findings
 from harness.core.faults import Effect, FaultRecord
-from harness.core.history.columns import FOREVER, between, of_form
 from harness.core.operations import Operation, Outcome
 from harness.core.protocols import Evidence, Limits
-from harness.core.units import MILLISECOND, show_ms
+from harness.core.units import FOREVER, MILLISECOND, show_ms
 from harness.core.verdict import IDLE, Anomaly, CheckResult
 
 MARGIN_NS = 50 * MILLISECOND

@@ -16,7 +16,7 @@ from typing import NamedTuple, cast
 from harness.checker.anomalies.losses import last_reads, successful
 from harness.checker.explain.excerpt import in_order_of_call
 from harness.checker.model import Model, only_values
-from harness.core.history.columns import (
+from harness.columns.selections import (
     between,
     counts,
     distinct,

@@ -13,7 +13,7 @@ from typing import NamedTuple
 
 from harness.checker.anomalies.writes import WRITES, answered_reads, ending
 from harness.checker.model import Model
-from harness.core.history.columns import between, distinct, having, of_form, samples
+from harness.columns.selections import between, distinct, having, of_form, samples
 from harness.core.operations import PLAIN_READS, Operation, Outcome, written
 from harness.core.values import Value
 

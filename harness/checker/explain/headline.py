@@ -6,9 +6,9 @@ from collections.abc import Sequence
 
 from harness.checker.anomalies.losses import KINDS, UNPROVEN
 from harness.checker.anomalies.results import counted, stale_words
+from harness.columns.selections import samples
 from harness.core.faults import Effect
 from harness.core.findings import LOST_RECORD, STALE_READ, Severity, kind_of
-from harness.core.history.columns import samples
 from harness.core.isolation import ISOLATION_LEVELS, level_words
 from harness.core.operations import PLAIN_READS, History, Outcome
 from harness.core.results.titles import harm_words

@@ -27,7 +27,7 @@ from harness.checker.search.orders import periods_of
 from harness.checker.search.problem import to_problem
 from harness.checker.search.windows import Numbered
 from harness.columns.lazy import np
-from harness.core.history.columns import between
+from harness.columns.selections import between
 from harness.core.operations import Operation
 from harness.core.values import natural_order
 from harness.core.verdict import LaneSegment

@@ -21,7 +21,7 @@ from harness.checker.explain.possible_states import (
 )
 from harness.checker.model import Model, State, no_traffic
 from harness.checker.search.limits import Budget, LimitReached
-from harness.core.history.columns import having
+from harness.columns.selections import having
 from harness.core.operations import Operation
 from harness.core.protocols import Limits
 from harness.core.units import show_ms

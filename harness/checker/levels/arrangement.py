@@ -29,7 +29,7 @@ from harness.checker.levels.precedences import precedences, precedes
 from harness.checker.levels.store import SETS
 from harness.checker.levels.versions import Versions
 from harness.checker.model import Kind
-from harness.core.history.columns import FOREVER
+from harness.core.units import FOREVER
 
 NEARBY = 8
 """A guess considers this many writes before and after the current version."""

@@ -16,7 +16,7 @@ from typing import NamedTuple
 
 from harness.checker.levels.store import Store
 from harness.checker.model import Kind
-from harness.core.history.columns import FOREVER
+from harness.core.units import FOREVER
 
 SESSION, REAL_TIME = "session", "real time"
 

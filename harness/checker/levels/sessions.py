@@ -8,7 +8,7 @@ from __future__ import annotations
 from bisect import bisect_left
 from collections.abc import Hashable, Sequence
 
-from harness.core.history.columns import of_form
+from harness.columns.selections import of_form
 from harness.core.operations import Operation, Outcome
 
 

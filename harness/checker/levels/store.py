@@ -9,7 +9,7 @@ from typing import TypeVar
 from harness.checker.levels.sessions import Sessions
 from harness.checker.model import REGISTER, Action, Kind
 from harness.checker.search.problem import Problem
-from harness.core.history.columns import FOREVER
+from harness.core.units import FOREVER
 
 T = TypeVar("T")
 

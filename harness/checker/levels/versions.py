@@ -11,7 +11,7 @@ from collections.abc import Iterable
 
 from harness.checker.levels.store import SEES, SETS, Store
 from harness.checker.model import Kind
-from harness.core.history.columns import FOREVER
+from harness.core.units import FOREVER
 
 
 class Versions:

@@ -19,9 +19,10 @@ from harness.checker.levels.store import SEES
 from harness.checker.model import Kind, Model
 from harness.checker.objects import judge_all
 from harness.checker.search.limits import Budget
-from harness.core.history.columns import FOREVER, between, having, of_form
+from harness.columns.selections import between, having, of_form
 from harness.core.operations import PLAIN_READS, History, Operation, Outcome
 from harness.core.protocols import Limits
+from harness.core.units import FOREVER
 from harness.core.values import Value
 
 LONG = 15_000

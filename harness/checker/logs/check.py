@@ -18,12 +18,13 @@ from harness.checker.logs.explain import explain
 from harness.checker.logs.facts import Facts, Flaw, Log
 from harness.checker.logs.polls import Polls
 from harness.checker.search.limits import Budget, LimitReached
+from harness.columns.selections import as_objects, of_form, samples
 from harness.core import findings
 from harness.core.faults import FaultRecord
 from harness.core.history import logs
-from harness.core.history.columns import FOREVER, as_objects, of_form, samples
 from harness.core.operations import History, Operation, Outcome
 from harness.core.protocols import Evidence, Limits
+from harness.core.units import FOREVER
 from harness.core.util.gc_control import gc_disabled
 from harness.core.verdict import Anomaly, CheckResult, Verdict
 

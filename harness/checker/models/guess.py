@@ -12,8 +12,8 @@ from dataclasses import dataclass
 
 from harness.checker.anomalies.writes import answered_reads
 from harness.checker.models.registry import MODELS, parse_model
+from harness.columns.selections import samples
 from harness.core.errors import UsageError
-from harness.core.history.columns import samples
 from harness.core.operations import History, Outcome
 from harness.core.values import Value
 

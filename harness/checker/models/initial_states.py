@@ -34,7 +34,7 @@ from typing import NamedTuple, TypeAlias, cast
 
 from harness.checker.model import UNSEEN, Action, Kind, Model, Shape, State
 from harness.checker.models.registers import UNKNOWN_REGISTERS
-from harness.core.history.columns import distinct, having, of_form
+from harness.columns.selections import distinct, having, of_form
 from harness.core.operations import Operation, Outcome
 from harness.core.values import Value
 

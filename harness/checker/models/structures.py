@@ -39,8 +39,8 @@ from harness.checker.models.registers import (
 from harness.checker.search.monitors.lists import growing_list
 from harness.checker.search.monitors.queues import bag, fifo
 from harness.checker.search.monitors.sets import growing_set
+from harness.columns.selections import distinct, having, of_form, unmatched
 from harness.core.errors import UsageError
-from harness.core.history.columns import distinct, having, of_form, unmatched
 from harness.core.operations import MISMATCH, PLAIN_READS, Operation, Outcome
 from harness.core.values import Value, freeze, show
 

@@ -1,6 +1,6 @@
 """Computes the effects of the operations on registers and counters from columns, for all keys.
 
-The model is asked about one operation of each form (:mod:`harness.core.history.columns`). The
+The model is asked about one operation of each form (:mod:`harness.columns.selections`). The
 others of this form have the same kind, and take their states from their own values. Most models
 of registers need only be asked once for each function, outcome and error.
 """
@@ -36,8 +36,9 @@ from harness.columns.arrays import (
 from harness.columns.codes import ABSENT, LIMIT, as_integers, is_integer
 from harness.columns.lazy import np
 from harness.columns.rows import Rows
-from harness.core.history.columns import FOREVER, Columns
+from harness.columns.selections import Columns
 from harness.core.operations import Call, Operation, Outcome
+from harness.core.units import FOREVER
 from harness.core.values import Value
 
 IGNORED = -1

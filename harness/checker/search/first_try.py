@@ -26,7 +26,7 @@ from harness.columns.arrays import LOWEST, numbers, ranked
 from harness.columns.codes import ABSENT
 from harness.columns.lazy import np
 from harness.columns.rows import Rows
-from harness.core.history.columns import FOREVER
+from harness.core.units import FOREVER
 
 PATIENCE = 100
 """The number of revisions without progress after which the pass leaves a key."""

@@ -28,8 +28,8 @@ from harness.checker.search.timeline import Timeline, timeline
 from harness.columns.arrays import numbers, sorted_places
 from harness.columns.lazy import np
 from harness.core.errors import UsageError
-from harness.core.history.columns import FOREVER
 from harness.core.operations import History, Operation, Outcome
+from harness.core.units import FOREVER
 from harness.core.values import show
 
 ENUMERATE = 1024

@@ -9,8 +9,8 @@ from typing import NamedTuple, TypeAlias
 from harness.checker.model import Model
 from harness.columns.arrays import LOWEST, Numbers, inverse, order_of_groups, sorted_places
 from harness.columns.lazy import np
-from harness.core.history.columns import FOREVER
 from harness.core.operations import Operation
+from harness.core.units import FOREVER
 
 Decide: TypeAlias = "Callable[[int], Numbers | None]"
 """A function that returns a legal order of the events before a position. None if there is none.

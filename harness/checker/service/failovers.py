@@ -13,13 +13,13 @@ from harness.analysis.service import WRITE, called_node
 from harness.checker.anomalies.results import listed
 from harness.checker.service.excuses import Excuses
 from harness.checker.service.questions import is_violation, other_design, question
+from harness.columns.selections import called_within
 from harness.core import findings
 from harness.core.faults import PART_OF, FaultRecord
-from harness.core.history.columns import FOREVER, called_within
 from harness.core.observations import is_acknowledged
 from harness.core.plan import Plan
 from harness.core.protocols import Evidence
-from harness.core.units import SECOND
+from harness.core.units import FOREVER, SECOND
 from harness.core.verdict import Anomaly, CheckResult, Sign, Verdict
 from harness.core.walks import long_name
 

@@ -16,13 +16,13 @@ from harness.checker.service.crashes import exits_of
 from harness.checker.service.excuses import Excuses
 from harness.checker.service.questions import is_violation, other_design, question
 from harness.checker.service.unserved import with_unserved
+from harness.columns.selections import of_form
 from harness.core import findings
 from harness.core.faults import PART_OF, FaultRecord
-from harness.core.history.columns import FOREVER, of_form
 from harness.core.plan import Plan
 from harness.core.protocols import Evidence, Limits
 from harness.core.service_events import ClientSigns, FinalReadsEnded, Recovery, last_of
-from harness.core.units import MILLISECOND, SECOND, show_ms
+from harness.core.units import FOREVER, MILLISECOND, SECOND, show_ms
 from harness.core.values import Value
 from harness.core.verdict import (
     LIVENESS,

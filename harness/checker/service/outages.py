@@ -24,13 +24,12 @@ from harness.checker.service.excuses import Excuses
 from harness.checker.service.failovers import with_failovers
 from harness.core import findings
 from harness.core.faults import FaultRecord
-from harness.core.history.columns import FOREVER
 from harness.core.operations import OR_PEER, Operation, Outcome
 from harness.core.plan import Plan
 from harness.core.protocols import Evidence, Limits
 from harness.core.service_events import Recovery, Repair, events_of, last_of
 from harness.core.transactions import TXN
-from harness.core.units import MILLISECOND, SECOND, show_ms
+from harness.core.units import FOREVER, MILLISECOND, SECOND, show_ms
 from harness.core.values import Value
 from harness.core.verdict import (
     IDLE,

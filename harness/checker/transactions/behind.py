@@ -8,8 +8,8 @@ from harness.checker.transactions.joins import Index, padded
 from harness.checker.transactions.table import Answers, Transactions
 from harness.columns.arrays import LOWEST, Flags, Numbers
 from harness.columns.lazy import np
-from harness.core.history.columns import FOREVER
 from harness.core.transactions import CLOSED_PREDICATE
+from harness.core.units import FOREVER
 from harness.core.values import Value
 
 

@@ -6,7 +6,7 @@ from harness.checker.transactions.joins import Index, padded
 from harness.checker.transactions.table import Answers, Transactions
 from harness.columns.arrays import Flags, Numbers, grouped, highest_before, ranked
 from harness.columns.lazy import np
-from harness.core.history.columns import FOREVER
+from harness.core.units import FOREVER
 
 
 def lagging_keys(table: Transactions) -> Flags:

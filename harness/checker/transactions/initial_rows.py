@@ -17,11 +17,12 @@ from harness.checker.transactions.projection import written
 from harness.checker.transactions.steps import checked, list_of, rows_of, steps_of, with_steps
 from harness.checker.transactions.table import transactions_of
 from harness.columns.codes import NIL
+from harness.columns.selections import between, samples
 from harness.core.findings import GARBAGE_READ
-from harness.core.history.columns import FOREVER, between, samples
 from harness.core.history.steps import changed_keys
 from harness.core.operations import Call, History, Operation, Outcome
 from harness.core.transactions import INIT, LIST_APPEND, READ, SELECT, WRITE
+from harness.core.units import FOREVER
 from harness.core.values import Value, show
 from harness.core.verdict import CheckResult
 

@@ -15,7 +15,7 @@ from harness.checker.transactions.isolation import Isolation
 from harness.checker.transactions.levels import Level, levels_for
 from harness.checker.transactions.minimize import Shrinker
 from harness.checker.transactions.summary import count_words, counts_for, kept_words
-from harness.core.history.columns import of_form
+from harness.columns.selections import of_form
 from harness.core.isolation import READ_COMMITTED, level_words
 from harness.core.operations import History, Outcome
 from harness.core.protocols import Limits

@@ -6,8 +6,8 @@ from collections.abc import Container, Iterable, Iterator, Sequence
 from dataclasses import replace
 from typing import Any, cast
 
+from harness.columns.selections import samples
 from harness.core.errors import UsageError
-from harness.core.history.columns import FOREVER, samples
 from harness.core.history.steps import as_steps, changed_keys, has_answers_in_calls
 from harness.core.operations import Call, Operation, Outcome
 from harness.core.transactions import (
@@ -24,6 +24,7 @@ from harness.core.transactions import (
     WRITE,
     Step,
 )
+from harness.core.units import FOREVER
 from harness.core.values import Value, show
 
 WRITES = frozenset({APPEND, WRITE, INSERT, DELETE})

@@ -14,11 +14,12 @@ from harness.columns.arrays import Flags, Numbers, numbers, sorted_places, sprea
 from harness.columns.codes import NIL, Codes, compared
 from harness.columns.lazy import np
 from harness.columns.rows import Rows
+from harness.columns.selections import Columns, samples
 from harness.columns.steps import APPEND, NO_LIST, READ, WRITE, Steps
 from harness.core import transactions
-from harness.core.history.columns import FOREVER, Columns, samples
 from harness.core.operations import FIRST_FINAL, Operation, Outcome
 from harness.core.transactions import DELETE, INIT, LIST_APPEND, SELECT, TXN, Step
+from harness.core.units import FOREVER
 from harness.core.values import Value
 
 

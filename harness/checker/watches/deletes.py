@@ -10,7 +10,7 @@ from collections.abc import Iterator, Sequence
 from heapq import heappop, heappush
 from typing import TypeAlias
 
-from harness.core.history.columns import FOREVER
+from harness.core.units import FOREVER
 
 Periods: TypeAlias = Sequence[tuple[int, int]]
 

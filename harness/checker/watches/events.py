@@ -19,10 +19,10 @@ from harness.checker.watches.findings import NEAR, change, pictured
 from harness.checker.watches.key_history import KeyHistory, during, end_of
 from harness.checker.watches.silence import Patience, is_notable
 from harness.core.findings import ViolationKind
-from harness.core.history.columns import FOREVER
 from harness.core.history.sequences import Cell, Row
 from harness.core.history.watches import WATCH, WatchEvent, compacted_of, events_of, progress_of
 from harness.core.operations import Operation, Outcome, Versions
+from harness.core.units import FOREVER
 from harness.core.values import Value, show
 from harness.core.verdict import Anomaly
 

@@ -7,9 +7,9 @@ from collections.abc import Iterable
 from operator import attrgetter
 
 from harness.checker.anomalies.results import Uncheckable
-from harness.core.history.columns import FOREVER
 from harness.core.history.watches import REQUEST_PROGRESS, WATCH
 from harness.core.operations import Operation, Outcome
+from harness.core.units import FOREVER
 from harness.core.values import Value
 
 _START = attrgetter("start")

@@ -12,10 +12,9 @@ from harness.analysis.replicas import SETTLED_NS
 from harness.checker.anomalies.results import caller
 from harness.checker.watches.key_history import end_of
 from harness.core.faults import Effect, FaultRecord
-from harness.core.history.columns import FOREVER
 from harness.core.history.watches import LISTEN, WATCH
 from harness.core.operations import OR_PEER, Operation, Outcome
-from harness.core.units import SECOND, show_ms
+from harness.core.units import FOREVER, SECOND, show_ms
 from harness.core.values import Value, show
 
 NOTABLE_NS = 3 * SECOND

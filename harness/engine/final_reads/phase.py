@@ -5,10 +5,9 @@ from __future__ import annotations
 import asyncio
 
 from harness.analysis.replicas import SETTLED_NS
-from harness.core.history.columns import FOREVER
 from harness.core.service_events import FinalReadsEnded
 from harness.core.transactions import TXN
-from harness.core.units import SECOND
+from harness.core.units import FOREVER, SECOND
 from harness.core.verdict import AT_LEAST_ONCE, EVENTUAL, FRESH_READS
 from harness.engine.clients.fresh_clients import FreshClients
 from harness.engine.final_reads.eventual_rules import QUIET

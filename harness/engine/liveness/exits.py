@@ -21,11 +21,10 @@ from harness.core.cluster.services import possible_jobs, service_names
 from harness.core.effects import Effect
 from harness.core.errors import DiskFull, EnvironmentFailure
 from harness.core.faults import FaultRecord
-from harness.core.history.columns import FOREVER
 from harness.core.protocols import StaysUp
 from harness.core.service_events import ServerExit, Setting, Shortage
 from harness.core.traits import NemesisTraits
-from harness.core.units import SECOND
+from harness.core.units import FOREVER, SECOND
 from harness.core.util.reference_counts import MAY_EXIT, MAY_EXIT_LATER
 from harness.core.walks import ordinary_faults
 from harness.engine.faults.injection import Injector

@@ -10,9 +10,9 @@ from functools import partial
 from harness.analysis.service import AFTERMATH_NS, WRITE, Service
 from harness.core.clients.client_watch import Stuck
 from harness.core.faults import FaultRecord
-from harness.core.history.columns import FOREVER
 from harness.core.operations import Call, Outcome, function
 from harness.core.plan import Plan
+from harness.core.units import FOREVER
 from harness.engine.clients.fresh_clients import (
     POLL_S,
     QUESTION_S,

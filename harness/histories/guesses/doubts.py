@@ -16,7 +16,7 @@ from typing import Any
 
 from harness.columns.arrays import Numbers
 from harness.columns.codes import NIL
-from harness.core.history.columns import by_key, having, of_form, samples, unwritten
+from harness.columns.selections import by_key, having, of_form, samples, unwritten
 from harness.core.history.steps import as_steps, steps_of
 from harness.core.operations import History, Operation, Outcome, written
 from harness.core.transactions import APPEND

@@ -13,7 +13,7 @@ from itertools import count
 from operator import attrgetter
 
 from harness.analysis.operation_context import end_of
-from harness.core.history.columns import by_key, samples
+from harness.columns.selections import by_key, samples
 from harness.core.operations import Call, Operation, Outcome
 from harness.core.values import Value
 from harness.histories.reading import Assumption, Reading, unanswered

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 
-from harness.core.history.columns import samples
+from harness.columns.selections import samples
 from harness.core.operations import MISMATCH, Operation, Outcome
 from harness.core.values import Record, Value
 from harness.histories.reading import Assumption, Reading, unanswered

@@ -15,8 +15,8 @@ from harness.columns.arrays import Flags, numbers
 from harness.columns.codes import FALSE, NIL, TRUE, as_integers, of_integers
 from harness.columns.lazy import np
 from harness.columns.rows import Rows
+from harness.columns.selections import samples
 from harness.columns.table import Label, Table
-from harness.core.history.columns import samples
 from harness.core.operations import MISMATCH, PLAIN_READS, History, Outcome
 from harness.core.values import Value
 from harness.histories.guesses.fences import tokens

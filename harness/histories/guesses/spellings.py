@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import replace
 
-from harness.core.history.columns import distinct, of_form, unwritten
+from harness.columns.selections import distinct, of_form, unwritten
 from harness.core.operations import PLAIN_READS
 from harness.core.values import Value, show
 from harness.histories.reading import Assumption, Reading

@@ -13,8 +13,8 @@ from math import inf
 from operator import itemgetter
 from typing import Any, cast
 
+from harness.columns.selections import of_form, samples
 from harness.core.history import logs
-from harness.core.history.columns import of_form, samples
 from harness.core.history.watches import LISTEN, WATCH
 from harness.core.operations import History, Operation
 from harness.core.values import Value

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
+from harness.columns.selections import known_columns, samples
 from harness.core.errors import UsageError
-from harness.core.history.columns import known_columns, samples
 from harness.core.history.steps import (
     READING,
     as_steps,

@@ -22,8 +22,8 @@ from harness.columns.lazy import np
 from harness.columns.steps import Steps
 from harness.columns.table import NO_POSITION, Label, Table
 from harness.core.errors import FormatError
-from harness.core.history.columns import FOREVER
 from harness.core.operations import History, Outcome
+from harness.core.units import FOREVER
 from harness.histories.meanings import Meanings
 from harness.histories.reading import Assumption, Doubt
 from harness.histories.syntax.records import Records

@@ -16,11 +16,11 @@ from operator import attrgetter
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
+from harness.columns.selections import called_within
 from harness.core.capabilities.crash_states import CrashState
 from harness.core.capabilities.power import tracker_of
 from harness.core.cluster.services import open_ports
 from harness.core.errors import HarnessError, UsageError
-from harness.core.history.columns import called_within
 from harness.core.history.steps import only_reads
 from harness.core.modes import COPY_SEARCH
 from harness.core.plan import Plan

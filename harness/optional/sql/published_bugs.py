@@ -6,7 +6,7 @@ import re
 from dataclasses import dataclass
 
 from harness.checker.transactions.steps import steps_of
-from harness.core.history.columns import having
+from harness.columns.selections import having
 from harness.core.isolation import SNAPSHOT_ISOLATION
 from harness.core.results import causes
 from harness.core.results.causes import Cause

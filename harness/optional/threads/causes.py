@@ -7,8 +7,8 @@ from collections.abc import Sequence
 
 from harness.analysis.operation_context import end_of, named_by
 from harness.checker.explain.phrases import asked
+from harness.columns.selections import having
 from harness.core.capabilities.threads import PLACES, Hold, holds_of, place_words
-from harness.core.history.columns import having
 from harness.core.history.steps import steps_of
 from harness.core.operations import Operation
 from harness.core.results.causes import HELD, Cause

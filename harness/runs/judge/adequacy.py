@@ -22,17 +22,11 @@ from harness.analysis.lasting_delays import delay_doubt
 from harness.analysis.reachability import cut_links
 from harness.checker.anomalies.losses import successful
 from harness.checker.anomalies.results import counted
+from harness.columns.selections import between, called_in_each, called_within, of_form
 from harness.core.aims import EACH, takes_turns
 from harness.core.capabilities.power import data_advice
 from harness.core.cluster.services import Service, data_services, service_names
 from harness.core.faults import AIM, PART_OF, SPARES_DATA, Effect, FaultRecord
-from harness.core.history.columns import (
-    FOREVER,
-    between,
-    called_in_each,
-    called_within,
-    of_form,
-)
 from harness.core.history.steps import only_reads
 from harness.core.nemeses.names import parse_fault
 from harness.core.operations import History, Operation, Outcome, is_answer
@@ -40,6 +34,7 @@ from harness.core.plan import RunSpec
 from harness.core.results.outcome import MORE_TIME
 from harness.core.run import Adequacy, RunRecord
 from harness.core.transactions import TXN
+from harness.core.units import FOREVER
 from harness.runs.judge import transaction_adequacy
 from harness.runs.judge.load_gaps import unanswered_kinds
 

@@ -11,8 +11,8 @@ from dataclasses import replace
 from typing import TypeAlias
 
 from harness.checker.checks.linearizability import ASSUMED, DOUBTFUL, DOUBTFUL_KEYS, explaining
+from harness.columns.selections import by_key, having, of_form
 from harness.core.errors import UsageError
-from harness.core.history.columns import by_key, having, of_form
 from harness.core.operations import MISMATCH, History, Operation, Outcome
 from harness.core.results.outcome import RunOutcome
 from harness.core.values import Value

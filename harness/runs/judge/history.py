@@ -22,10 +22,10 @@ from harness.checker.logs.check import LogCheck
 from harness.checker.models.guess import Guess, guess
 from harness.checker.models.registry import MODELS, parse_model
 from harness.checker.watches.findings import PHANTOM
+from harness.columns.selections import having, of_form, samples
 from harness.core.errors import UsageError
 from harness.core.findings import UNSENT_RECORD
 from harness.core.history import logs
-from harness.core.history.columns import FOREVER, having, of_form, samples
 from harness.core.history.steps import as_steps, steps_of
 from harness.core.history.watches import LISTEN, REQUEST_PROGRESS, WATCH
 from harness.core.isolation import BETWEEN, ISOLATION_LEVELS, OTHER_NAMES, STRICT_SERIALIZABLE
@@ -42,6 +42,7 @@ from harness.core.protocols import Checker, Evidence
 from harness.core.results.outcome import RunOutcome
 from harness.core.run import Adequacy, Ending
 from harness.core.transactions import INIT, RW_REGISTER, TRANSACTION_MODELS, TXN
+from harness.core.units import FOREVER
 from harness.core.values import Record, Value, show
 from harness.core.verdict import (
     FRESH_READS,

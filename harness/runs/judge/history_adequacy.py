@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from harness.checker.anomalies.losses import successful
-from harness.core.history.columns import distinct, of_form, samples
+from harness.columns.selections import distinct, of_form, samples
 from harness.core.history.steps import READING, as_steps, only_reads, steps_of
 from harness.core.operations import History, Operation, Outcome, written
 from harness.core.transactions import INIT, TXN

@@ -10,7 +10,7 @@ from statistics import median
 from harness.analysis.crash_log import quoted
 from harness.analysis.kinds import Kind, kinds
 from harness.analysis.service import name_of
-from harness.core.history.columns import called_within, of_form, samples
+from harness.columns.selections import called_within, of_form, samples
 from harness.core.operations import Outcome
 from harness.core.run import RunRecord
 from harness.core.units import SECOND, show_ms

@@ -7,8 +7,8 @@ from math import inf
 from harness.analysis.operation_context import end_of, named_by, shows_data
 from harness.checker.explain.disk_faults import accepted_damage
 from harness.core.faults import Effect
-from harness.core.history.columns import FOREVER
 from harness.core.run import RunRecord
+from harness.core.units import FOREVER
 from harness.core.verdict import Anomaly
 from harness.core.walks import short_name
 

@@ -10,9 +10,9 @@ from harness.analysis.dead_servers import exit_times
 from harness.analysis.service import called_node
 from harness.checker.anomalies.losses import FOR_GOOD, UNPROVEN
 from harness.checker.anomalies.results import listed
+from harness.columns.selections import of_form
 from harness.core import findings
 from harness.core.errors import UsageError
-from harness.core.history.columns import of_form
 from harness.core.operations import is_answer
 from harness.core.protocols import Evidence, Limits
 from harness.core.run import RunRecord

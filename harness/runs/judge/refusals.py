@@ -13,7 +13,7 @@ from collections.abc import Callable, Sequence
 from typing import TypeAlias
 
 from harness.checker.models.registry import MODELS
-from harness.core.history.columns import samples
+from harness.columns.selections import samples
 from harness.core.operations import MISMATCH, History, Outcome
 from harness.core.results.outcome import RunOutcome
 from harness.histories.reasons import Reason, reason_of

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 
-from harness.core.history.columns import of_form
+from harness.columns.selections import of_form
 from harness.core.history.steps import READING, as_steps, changed_keys, steps_of
 from harness.core.operations import Operation, Outcome
 from harness.core.run import RunRecord

@@ -17,9 +17,9 @@ from harness.checker.checks.isolation import level_of_transactions
 from harness.checker.checks.last_reads import RecordedIsolationCheck, all_reads_failed
 from harness.checker.transactions.initial_rows import initial_rows
 from harness.checker.transactions.steps import model_of, require_lists, with_empty_reads
+from harness.columns.selections import samples
 from harness.core.errors import UsageError
 from harness.core.findings import GARBAGE_READ
-from harness.core.history.columns import samples
 from harness.core.isolation import BETWEEN, SERIALIZABLE, STRICT_SERIALIZABLE
 from harness.core.operations import History
 from harness.core.protocols import Evidence

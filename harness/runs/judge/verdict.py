@@ -18,10 +18,10 @@ from harness.analysis.replicas import SETTLED_NS, copies, difference_words, diff
 from harness.checker.anomalies.results import capitalized, counted
 from harness.checker.checks.queues import HIDDEN, hidden_words
 from harness.checker.explain.headline import headline, restarted_all
+from harness.columns.selections import samples
 from harness.core.application import INVARIANTS, MODEL
 from harness.core.errors import HarnessError, NodeFailure, named_in
 from harness.core.faults import PART_OF, FaultRecord
-from harness.core.history.columns import samples
 from harness.core.isolation import ISOLATION_LEVELS
 from harness.core.operations import History
 from harness.core.points import visits_of

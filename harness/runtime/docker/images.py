@@ -18,10 +18,10 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from harness.core.errors import EnvironmentFailure
-from harness.core.util.sources import sources
 from harness.runtime.docker import hostbase, pulls
 from harness.runtime.docker.engine import Engine, EngineFailure
 from harness.runtime.docker.owner import IMAGE
+from harness.runtime.sources import sources
 
 NODE_REPOSITORY = "quorum-harness-node"
 BASE_REPOSITORY = "quorum-harness-base"

@@ -15,9 +15,9 @@ from typing import Any, NoReturn
 
 from harness.agent.guest import SILENCE_S
 from harness.core.errors import EnvironmentFailure
-from harness.core.util.sources import sources
 from harness.core.util.tasks import shielded
 from harness.runtime.remote.site import Site
+from harness.runtime.sources import sources
 from harness.runtime.transport import ANSWER_S, Agent, RequestFailed, SubprocessTransport
 
 HEARTBEAT_S = 0.5

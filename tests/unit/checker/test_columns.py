@@ -18,9 +18,8 @@ from harness.checker.levels.sessions import Sessions
 from harness.checker.model import Refused
 from harness.checker.objects import judge_all
 from harness.checker.search.limits import Budget, LimitReached
-from harness.columns.rows import as_columns
-from harness.core.history import columns
-from harness.core.history.columns import Columns
+from harness.columns import selections
+from harness.columns.selections import Columns, as_columns
 from harness.core.operations import Call, History, Operation, Outcome
 from harness.core.protocols import Evidence, Limits
 from harness.core.values import Record, Value
@@ -65,24 +64,24 @@ def test_columns_answer_like_lists(seed):
 
         def answers(operations, low=low, high=high, wanted=wanted):
             history = History(operations)
-            reads = columns.of_form(operations, lambda it: it.call.f == "read")
-            writes = columns.of_form(operations, lambda it: it.call.f != "read")
+            reads = selections.of_form(operations, lambda it: it.call.f == "read")
+            writes = selections.of_form(operations, lambda it: it.call.f != "read")
             yield history.called(), history.outcomes(), history.until_ns()
-            yield reads, columns.unwritten(reads, writes), operations[low // 3 : high // 2]
-            yield columns.unread(writes, reads), columns.unlisted(writes, reads)
-            yield columns.counts(operations, "written"), columns.latest(operations, "end")
-            yield columns.unmatched(reads, writes)
+            yield reads, selections.unwritten(reads, writes), operations[low // 3 : high // 2]
+            yield selections.unread(writes, reads), selections.unlisted(writes, reads)
+            yield selections.counts(operations, "written"), selections.latest(operations, "end")
+            yield selections.unmatched(reads, writes)
             yield [*reversed(operations)], operations[::2], operations[-1] if operations else None
-            yield columns.between(operations, "start", low, high), delays(operations)
-            yield columns.between(operations, "end", high=high)
-            yield columns.called_within(operations, [(high, None), (low, high), (2, low + 2)])
+            yield selections.between(operations, "start", low, high), delays(operations)
+            yield selections.between(operations, "end", high=high)
+            yield selections.called_within(operations, [(high, None), (low, high), (2, low + 2)])
             yield [*map(Sessions(operations).of, operations)]
             yield RevisionCheck().check(Evidence(history), Limits())
             for field in ("index", "key", "written", "result"):
                 values = [0, 2, 9] if field == "index" else wanted
-                yield columns.having(operations, field, values)
-                yield columns.having(operations, field, values, not_=True)
-                yield columns.distinct(operations, "key" if field == "index" else field)
+                yield selections.having(operations, field, values)
+                yield selections.having(operations, field, values, not_=True)
+                yield selections.distinct(operations, "key" if field == "index" else field)
 
         assert [*answers(without_objects(plain))] == [*answers(plain)]
         assert repr([*without_objects(plain)]) == repr(plain)
@@ -202,7 +201,7 @@ def test_an_unanswered_cas_counts_although_the_first_of_its_form_changes_nothing
 
 def test_a_list_from_a_file_may_be_changed_before_it_is_checked():
     write = Operation(0, 0, Call("write", None, 1), Outcome.OK, 0, 1)
-    operations = columns.of_file(without_objects([write]).rows, list)
+    operations = selections.of_file(without_objects([write]).rows, list)
     assert isinstance(operations, list)
     operations.append(Operation(1, 0, Call("read"), Outcome.OK, 2, 3, 2))
     assert check(History(operations), "register").verdict is Verdict.INVALID
@@ -228,9 +227,11 @@ def test_equal_lists_are_one_value_however_far_apart(count):
     values += rng.sample(values, len(values))
     operations = [Operation(n, 0, Call("read"), Outcome.OK, n, n, v) for n, v in enumerate(values)]
     compact = without_objects(operations)
-    assert columns.counts(compact, "result") == Counter(values)
+    assert selections.counts(compact, "result") == Counter(values)
     wanted = [*values[::50], (10, 9), (10, count // 2)]
-    assert columns.having(compact, "result", wanted) == columns.having(operations, "result", wanted)
-    made = columns.as_objects(compact)
+    assert selections.having(compact, "result", wanted) == selections.having(
+        operations, "result", wanted
+    )
+    made = selections.as_objects(compact)
     assert made == operations
     assert len({id(it.result) for it in made}) == len({*values})

@@ -19,8 +19,7 @@ from harness.checker.checks import endings
 from harness.checker.checks.registry import CHECKERS
 from harness.checker.explain import violation
 from harness.checker.models.registry import loss_checks
-from harness.columns.rows import as_columns
-from harness.core.history.columns import Columns
+from harness.columns.selections import Columns, as_columns
 from harness.core.operations import FIRST_FINAL, Call, History, Operation, Outcome
 from harness.core.protocols import Evidence, Limits
 from harness.core.values import Value

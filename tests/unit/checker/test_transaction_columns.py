@@ -8,7 +8,7 @@ import pytest
 
 from harness.checker.search.limits import LimitReached
 from harness.checker.transactions.analysis import analyse
-from harness.core.history import columns
+from harness.columns import selections
 from harness.core.isolation import CAUSAL
 from harness.core.operations import Call, History, Operation, Outcome
 from harness.core.protocols import Limits
@@ -38,7 +38,7 @@ def files(tmp_path_factory):
 
 @pytest.fixture
 def as_columns(monkeypatch):
-    monkeypatch.setattr(columns, "SHORT", 0)
+    monkeypatch.setattr(selections, "SHORT", 0)
 
 
 def test_the_orders_of_random_histories_replay_as_objects():
@@ -61,7 +61,7 @@ def test_random_files_have_the_same_history_and_verdict(tmp_path):
 def test_columns_have_the_same_changed_keys(files):
     operations = read_history(files[WRITE_SKEWS]["own"]).history.operations
     for part in (operations, operations[100:103]):
-        assert columns.keys_changed_by(part) == columns.keys_changed_by([*part])
+        assert selections.keys_changed_by(part) == selections.keys_changed_by([*part])
 
 
 @pytest.mark.slow
@@ -79,13 +79,13 @@ def test_a_simulated_database_has_the_same_analysis(files, format):
 @pytest.mark.usefixtures("as_columns")
 @pytest.mark.parametrize("variant", VARIANTS)
 def test_a_check_makes_objects_for_few_transactions(files, variant, monkeypatch):
-    made, make = [], columns.Columns.make
+    made, make = [], selections.Columns.make
 
     def counting(self, rows):
         made.append(len(rows))
         return make(self, rows)
 
-    monkeypatch.setattr(columns.Columns, "make", counting)
+    monkeypatch.setattr(selections.Columns, "make", counting)
     (result,) = judge(files[variant]["own"], Choices(promise="strict-serializable")).record.results
     kept, violation = VARIANTS[variant]
     assert f"kept {kept}" in result.reason

@@ -9,9 +9,9 @@ from harness.checker.service.excuses import Excuses
 from harness.core import findings
 from harness.core.errors import DiskFull
 from harness.core.faults import Effect, FaultRecord, Proof
-from harness.core.history.columns import FOREVER
 from harness.core.operations import Outcome
 from harness.core.service_events import Damage, Ended, Recovery, ServerExit, Setting
+from harness.core.units import FOREVER
 from harness.core.util.reference_counts import MAY_EXIT, ReferenceCounts
 from harness.core.verdict import Anomaly, CheckResult, Verdict, gravest
 from harness.engine.liveness.exits import Exits

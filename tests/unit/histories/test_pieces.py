@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from harness.core.history import columns
+from harness.columns import selections
 from harness.histories.formats import read_history
 from tests.oracles.fuzz_reader import compare, random_file
 from tests.support.list_transactions import FORMATS, WRITE_SKEWS, write
@@ -130,12 +130,12 @@ def test_steps_without_a_form_as_columns_mean_the_same(old, new, result):
 
 
 def test_equal_transactions_are_equal_in_columns(monkeypatch):
-    monkeypatch.setattr(columns, "SHORT", 0)
+    monkeypatch.setattr(selections, "SHORT", 0)
     log = "0 :invoke :txn [[:append 1 1] [:r 1 nil]]\n0 :ok :txn [[:append 1 1] [:r 1 [1]]]\n"
     operations = read_text(log * 2, "history").history.operations
-    assert isinstance(operations, columns.Columns)
-    assert len(columns.distinct(operations, "result")) == 1
-    assert len(columns.having(operations, "written", [operations[0].call.value])) == 2
+    assert isinstance(operations, selections.Columns)
+    assert len(selections.distinct(operations, "result")) == 1
+    assert len(selections.having(operations, "written", [operations[0].call.value])) == 2
 
 
 @pytest.mark.parametrize("format", FORMATS)

@@ -8,8 +8,8 @@ import pytest
 
 from harness.checker import check_isolation
 from harness.checker.transactions.steps import steps_of, with_steps
+from harness.columns import selections
 from harness.core.errors import UsageError
-from harness.core.history import columns
 from harness.core.verdict import Verdict
 from harness.runs.judge.path import judge
 from harness.runs.judge.run_checks import Choices
@@ -39,7 +39,7 @@ def events(lines):
 def ending(request, tmp_path, monkeypatch):
     """The operations of the EDN stay columns, and the others become Python objects."""
     if request.param == "edn":
-        monkeypatch.setattr(columns, "SHORT", 0)
+        monkeypatch.setattr(selections, "SHORT", 0)
 
     def of(records, promise=None, model=None):
         (tmp_path / "history").write_text(text_of([*records], request.param))

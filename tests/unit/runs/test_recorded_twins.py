@@ -12,9 +12,9 @@ from unittest.mock import patch
 
 import pytest
 
+from harness.columns import selections
 from harness.core import findings, operations
 from harness.core.errors import UsageError
-from harness.core.history import columns
 from harness.histories.meanings import Meanings
 from harness.runs.judge.path import judge
 from harness.runs.judge.run_checks import Choices
@@ -47,7 +47,7 @@ def read(key, answer):
 
 @pytest.fixture
 def checked(tmp_path, monkeypatch):
-    monkeypatch.setattr(columns, "SHORT", 0)
+    monkeypatch.setattr(selections, "SHORT", 0)
 
     def of(calls, syntax, model=None, promise=None, edit=str):
         if isinstance(calls, str):

@@ -27,7 +27,7 @@ from harness.columns.arrays import (
 from harness.columns.codes import compared
 from harness.columns.lazy import np
 from harness.columns.rows import Rows
-from harness.core.history.columns import FOREVER
+from harness.core.units import FOREVER
 
 
 def growing_list(history: Timeline) -> Decide | None:

@@ -7,7 +7,7 @@ from typing import NamedTuple
 from harness.checker.search.timeline import Timeline
 from harness.columns.arrays import Numbers
 from harness.columns.lazy import np
-from harness.columns.rows import as_columns
+from harness.columns.selections import as_columns
 
 
 class Prefix(NamedTuple):

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 
-from harness.core.history.columns import having
+from harness.columns.selections import having
 from harness.core.history.steps import as_steps, changed_keys
 from harness.core.operations import Operation, Outcome, step_words
 from harness.core.run import RunRecord

@@ -11,7 +11,7 @@ LINKED = ("nemesis", "reports", "target", "workloads")
 
 
 def sources(*prefixes: str) -> dict[str, bytes]:
-    """The Python files whose path in a wheel has one of these prefixes, like ``harness/core/``."""
+    """The Python files whose path in a wheel has one of these prefixes, like ``harness/agent/``."""
     roots = sys.modules["harness"].__path__
     folders = {f"harness/{name}": Path(roots[-1], name) for name in LINKED}
     folders["harness"] = Path(roots[0])

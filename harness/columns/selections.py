@@ -1,4 +1,4 @@
-"""Operations that are kept as columns (:mod:`harness.columns`), and ways to select some of them.
+"""Operations that are kept as columns, and ways to select some of them.
 
 A Python object for each of a million operations costs a second and 300 MB. So code that runs for
 every history does not iterate over the operations. It uses the functions of this module, which are
@@ -19,17 +19,16 @@ from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from itertools import accumulate
 from operator import attrgetter
-from typing import TYPE_CHECKING, Literal, TypeAlias, TypeGuard, overload
+from typing import Literal, TypeGuard, overload
 
+from harness.columns.rows import Field, Rows
+from harness.columns.table import table_of
+from harness.core.faults import FaultRecord
 from harness.core.history.steps import changed_keys
 from harness.core.operations import Compact, Operation, written
+from harness.core.units import FOREVER
 from harness.core.util.gc_control import gc_disabled
 from harness.core.values import Value
-
-if TYPE_CHECKING:
-    from harness.columns.rows import Rows
-
-Field: TypeAlias = Literal["index", "key", "written", "result"]
 
 _FIELDS: Mapping[Field, Callable[[Operation], Value]] = {
     "index": attrgetter("index"),
@@ -40,8 +39,6 @@ _FIELDS: Mapping[Field, Callable[[Operation], Value]] = {
 _FIRST_CHUNK = 64
 SHORT = 10_000
 """A file with at most this number of operations is read as a tuple or a list, not as columns."""
-FOREVER = 2**63 - 1
-"""A time after all events."""
 
 
 class Columns(Compact):
@@ -176,6 +173,12 @@ def known_columns(operations: Sequence[Operation]) -> Columns | None:
     return None
 
 
+def as_columns(operations: Sequence[Operation]) -> Columns:
+    """The operations as columns. See :func:`table_of` for the errors."""
+    known = known_columns(operations)
+    return Columns(Rows(table_of(operations)), operations) if known is None else known
+
+
 def as_objects(operations: Sequence[Operation]) -> Sequence[Operation]:
     """Makes all objects at once, so that equal values are one object. The caller keeps them."""
     return operations.make(operations.rows) if isinstance(operations, Columns) else operations
@@ -231,6 +234,14 @@ def called_within(
     starts = [since for since, _ in periods]
     latest_ends = [-FOREVER, *accumulate((until for _, until in periods), max)]
     return [it for it in operations if it.start < latest_ends[bisect_right(starts, it.start)]]
+
+
+def called_during(
+    operations: Sequence[Operation], faults: Iterable[FaultRecord]
+) -> Sequence[Operation]:
+    """The operations that were called while one of the faults was in force."""
+    spans = [(it.began_ns, it.ended_ns) for it in faults if it.began_ns is not None]
+    return called_within(operations, spans)
 
 
 def called_in_each(
