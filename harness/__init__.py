@@ -15,6 +15,7 @@ if TYPE_CHECKING:
     from harness.checker import check
     from harness.core.application import eventually, operation, query, unique
     from harness.core.errors import EnvironmentFailure, Failed, UsageError
+    from harness.core.version import __version__
     from harness.library import Result, cluster, run
     from harness.target.adapters.custom.client_node import Node
     from harness.target.adapters.custom.target import CustomTarget as Target
@@ -35,13 +36,13 @@ __all__ = [
     "run",
     "unique",
 ]
-__version__ = "0.9.0"
 
 # A checkout without symbolic links has some packages only at the top of the repository.
 if not os.path.isdir(f"{__path__[0]}/target"):  # noqa: PTH112  # pathlib is slow to import.
     __path__.append(os.path.dirname(__path__[0]))  # noqa: PTH120
 
 _PLACES = {
+    "__version__": "harness.core.version",
     "check": "harness.checker",
     "EnvironmentFailure": "harness.core.errors",
     "Failed": "harness.core.errors",

@@ -21,13 +21,13 @@ from typing import Any
 
 import click
 
-from harness import __version__
 from harness.cli.help_all import help_all_option, wants_all
 from harness.core.errors import HarnessError
 from harness.core.results.settings import without_secrets_of
 from harness.core.util.gc_control import gc_disabled
 from harness.core.util.signals import noting_ctrl_c
 from harness.core.verdict import ExitCode
+from harness.core.version import __version__
 from harness.privacy.output import delivered
 from harness.privacy.redaction import Redactor
 

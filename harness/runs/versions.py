@@ -9,8 +9,8 @@ from contextlib import suppress
 from functools import cache
 from importlib.metadata import PackageNotFoundError, version
 
-from harness import __version__
 from harness.core.util.dry_run import skips
+from harness.core.version import __version__
 from harness.runtime.sources import sources
 
 DECISIVE = ("quorum-harness", "code", "python", "msgspec")

@@ -15,7 +15,6 @@ from pathlib import Path
 from subprocess import PIPE
 from typing import Any, Protocol
 
-import harness
 from harness.agent import PROTOCOL
 from harness.core.errors import EnvironmentFailure
 from harness.core.util.children import Child
@@ -27,7 +26,7 @@ ANSWER_S = 15.0
 START_S = 60.0
 """The time limit of the first request, which includes the start of Python on a busy machine."""
 
-HARNESS = str(Path(harness.__file__).resolve().parents[1])
+HARNESS = str(Path(__file__).resolve().parents[2])
 """The folder that holds the package ``harness`` on this host."""
 
 END_S = 5.0

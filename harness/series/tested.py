@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
-from harness import __version__
+from harness.core.version import __version__
 from harness.reports.words import clean, path_words
 from harness.runs.plan.config import of_the_runs
 from harness.runs.setup.project_files import git, repository_of

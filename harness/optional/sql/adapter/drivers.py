@@ -9,14 +9,25 @@ from functools import cache
 from math import ceil
 from pathlib import Path
 from threading import Lock
-from typing import TYPE_CHECKING, Any
+from typing import Any, Protocol
 from urllib.parse import parse_qsl
 
 from harness.core.errors import UsageError, unknown
 from harness.target.adapters.custom.client_node import Address
 
-if TYPE_CHECKING:
-    from harness.optional.sql.adapter.url import Url
+
+class Login(Protocol):
+    """The parts of a URL that a driver needs besides the hosts."""
+
+    @property
+    def database(self) -> str: ...
+    @property
+    def user(self) -> str: ...
+    @property
+    def password(self) -> str: ...
+    @property
+    def settings(self) -> Mapping[str, str]: ...
+
 
 _PRAGMAS = {
     "journal_mode": ("wal", "delete", "truncate", "persist", "memory", "off", "mvcc"),
@@ -58,7 +69,7 @@ def _with_pragmas(connection: Any, pragmas: Mapping[str, str]) -> Any:
     return connection
 
 
-def _sqlite(url: Url, _addresses: Sequence[Address], _timeout_s: float) -> Any:
+def _sqlite(url: Login, _addresses: Sequence[Address], _timeout_s: float) -> Any:
     import sqlite3
 
     # The mode is stored in the file, so a database of the user keeps its own.
@@ -67,7 +78,7 @@ def _sqlite(url: Url, _addresses: Sequence[Address], _timeout_s: float) -> Any:
     return _with_pragmas(sqlite3.connect(url.database, timeout=1), pragmas)
 
 
-def _duckdb(url: Url, _addresses: Sequence[Address], _timeout_s: float) -> Any:
+def _duckdb(url: Login, _addresses: Sequence[Address], _timeout_s: float) -> Any:
     import duckdb
 
     # With a prefix such as md:, a name would mean a service instead of a file.
@@ -75,13 +86,13 @@ def _duckdb(url: Url, _addresses: Sequence[Address], _timeout_s: float) -> Any:
     return duckdb.connect(str(file), config={"autoinstall_known_extensions": False})
 
 
-def _turso(url: Url, _addresses: Sequence[Address], _timeout_s: float) -> Any:
+def _turso(url: Login, _addresses: Sequence[Address], _timeout_s: float) -> Any:
     import turso
 
     return _with_pragmas(turso.connect(url.database), url.settings)
 
 
-def _psycopg(url: Url, addresses: Sequence[Address], timeout_s: float) -> Any:
+def _psycopg(url: Login, addresses: Sequence[Address], timeout_s: float) -> Any:
     import psycopg
 
     given = {
@@ -101,7 +112,7 @@ def _psycopg(url: Url, addresses: Sequence[Address], timeout_s: float) -> Any:
         raise UsageError(f"The URL has a wrong parameter: {str(error).strip()}") from None
 
 
-def _pymysql(url: Url, addresses: Sequence[Address], timeout_s: float) -> Any:
+def _pymysql(url: Login, addresses: Sequence[Address], timeout_s: float) -> Any:
     settings: dict[str, Any] = {
         **(addresses[0]._asdict() if addresses else {}),
         "user": url.user or None,
@@ -155,7 +166,7 @@ def _mysql_connection() -> Any:
     return SharingConnection
 
 
-CONNECT: Mapping[str, Callable[[Url, Sequence[Address], float], Any]] = {
+CONNECT: Mapping[str, Callable[[Login, Sequence[Address], float], Any]] = {
     "sqlite3": _sqlite,
     "duckdb": _duckdb,
     "turso": _turso,

@@ -1,0 +1,3 @@
+"""The release of the harness."""
+
+__version__ = "0.9.0"
