@@ -14,6 +14,7 @@ from collections import defaultdict
 from collections.abc import Generator, Iterator
 from contextlib import nullcontext
 from pathlib import Path
+from types import ModuleType
 from typing import Any, NoReturn
 
 import hypothesis
@@ -81,6 +82,22 @@ def _no_process_is_left(request: pytest.FixtureRequest) -> Iterator[None]:
 def _no_secret_of_other_files() -> None:
     """Each remembered secret would be searched for in the files of all later runs."""
     REMEMBERED.clear()
+
+
+@pytest.fixture(scope="module", autouse=True)
+def _no_module_of_other_files(tmp_path_factory: pytest.TempPathFactory) -> Iterator[None]:
+    """Forgets the modules that a file's clients have imported from their temporary folders.
+
+    Otherwise the client of a later file would get them in place of its own with the same names.
+    """
+    yield
+    temporary = f"{tmp_path_factory.getbasetemp()}/"
+    sys.path[:] = [folder for folder in sys.path if not str(folder).startswith(temporary)]
+    for name, module in [*sys.modules.items()]:
+        # getattr would wake up lazy modules.
+        file = vars(module).get("__file__") if type(module) is ModuleType else None
+        if str(file).startswith(temporary):
+            del sys.modules[name]
 
 
 @pytest.fixture(scope="module")
