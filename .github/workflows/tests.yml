@@ -20,7 +20,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        python-version: ["3.11", "3.14"]
+        python-version: ["3.11", "3.15"]
         target: [test-newcomer, test-core, test-slow]
     steps:
       - uses: actions/checkout@v7
@@ -41,7 +41,7 @@ jobs:
       - uses: actions/checkout@v7
       - uses: actions/setup-python@v7
         with:
-          python-version: "3.13"
+          python-version: "3.15"
       - run: env -u CI make test PYTHON=python
 
   # A Mac with Apple silicon builds the same image as the Arm runner.

@@ -1,4 +1,4 @@
-ARG BASE=python:3.13-slim-trixie
+ARG BASE=python:3.15-slim-trixie
 FROM ${BASE}
 WORKDIR /app
 COPY requirements.txt .

@@ -1,5 +1,5 @@
 x-application: &application
-  build: {context: ., args: {BASE: "${BASE:-python:3.13-slim-trixie}"}}
+  build: {context: ., args: {BASE: "${BASE:-python:3.15-slim-trixie}"}}
   environment: {DB: db, REDIS: redis, PAYMENTS: "payments:9000", DEFECT: "${DEFECT:-}"}
   depends_on: [db, redis, payments]
   deploy: {replicas: 2}
@@ -13,7 +13,7 @@ services:
     <<: *application
     command: python3 worker.py
   payments:
-    build: {context: ., args: {BASE: "${BASE:-python:3.13-slim-trixie}"}}
+    build: {context: ., args: {BASE: "${BASE:-python:3.15-slim-trixie}"}}
     command: python3 payments.py /data
     volumes: [/data]
   db:

@@ -1,6 +1,6 @@
 services:
   a:
-    build: {context: ., args: {BASE: "${BASE:-python:3.13-slim-trixie}"}}
+    build: {context: ., args: {BASE: "${BASE:-python:3.15-slim-trixie}"}}
     image: example-store
     command: --me a:8000
     ports: ["127.0.0.1:8000:8000"]

@@ -25,7 +25,7 @@ from harness.runtime.sources import sources
 
 NODE_REPOSITORY = "quorum-harness-node"
 BASE_REPOSITORY = "quorum-harness-base"
-SLIM = "python:3.13-slim-trixie"
+SLIM = "python:3.15-slim-trixie"
 """The tag fixes the versions of Python and Debian, and still gets their security updates."""
 CODE = "/opt/harness"
 """The path of the harness's packages in the image."""

@@ -25,7 +25,8 @@ _HOST = re.compile(r"(?:\w[\w.@-]*@)?(\w[\w.-]*)", re.ASCII)
 _OPTIONS = ("-T", "-oBatchMode=yes", "-oConnectTimeout=15", "-oRemoteCommand=none")
 
 _SCRIPT = (
-    "p=; for it in python3 python3.14 python3.13 python3.12 python3.11 python3.10 python3.9; do "
+    "p=; for it in python3 python3.15 python3.14 python3.13 python3.12 python3.11 "
+    "python3.10 python3.9; do "
     '"$it" -I -S -c "import sys; sys.exit(sys.hexversion < 0x3090000)" </dev/null 2>/dev/null '
     '&& p=$(command -v "$it") && break; done; '
     '[ -n "$p" ] || { echo "Python 3.9 or newer is not installed" >&2; exit 1; }; '

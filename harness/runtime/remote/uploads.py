@@ -25,7 +25,7 @@ CODE = "code.zip"
 """The package ``harness.target`` in a node's temporary folder."""
 
 _NEWER_PYTHON = """\
-for it in python3.14 python3.13 python3.12 python3.11; do
+for it in python3.15 python3.14 python3.13 python3.12 python3.11; do
     "$it" -I -S -c 0 2>/dev/null && exec "$it" "$@"
 done
 echo "This server needs Python 3.11 or newer, but the machine has $0. Install python3.11." >&2

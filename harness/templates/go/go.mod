@@ -1,3 +1,3 @@
 module example-client
 
-go 1.19
+go 1.26

@@ -340,8 +340,15 @@ def survivors(commit, flags=0):
     assert data[PAGE : FAR] in (b"n" * (FAR - PAGE), b"o" * (FAR - 2 * PAGE) + b"n" * PAGE)
     return data[:1] + data[FAR:][:1]
 
+# A Python that was built for an old C library lacks pwritev2 and its flags.
+import ctypes
+RWF_DSYNC, RWF_SYNC = 2, 4
+
 def write(file, flags=0):
-    os.pwritev(file, [b"n" * (FAR - PAGE)], PAGE, flags)  # It takes several requests.
+    size = FAR - PAGE  # It takes several requests.
+    data = ctypes.create_string_buffer(b"n" * size)
+    vector = (ctypes.c_size_t * 2)(ctypes.addressof(data), size)
+    assert ctypes.CDLL(None).pwritev2(file, vector, 1, ctypes.c_long(PAGE), flags) == size
 
 def msync(file, size=PAGE):
     with mmap.mmap(file, 3 * PAGE, offset=FAR - 2 * PAGE) as view:
@@ -356,7 +363,7 @@ def fdatasync_with_mapping(file):
 for flags in (os.O_DSYNC, os.O_SYNC):
     assert survivors(write, flags) == b"oo"
     assert survivors(lambda file: (write(file), os.fdatasync(file)), flags) == b"nn"
-for flags in (os.RWF_DSYNC, os.RWF_SYNC):
+for flags in (RWF_DSYNC, RWF_SYNC):
     assert survivors(lambda file: write(file, flags)) == b"oo"
 assert survivors(fdatasync_with_mapping) == b"nn"
 assert survivors(msync) == b"oo"

@@ -590,7 +590,7 @@ def test_unreadable_arguments_are_an_error() -> None:
 
 
 def test_an_unknown_engine_is_an_error() -> None:
-    with pytest.raises(UsageError, match="known: auto, python"):
+    with pytest.raises(UsageError, match="known: auto, antichain"):
         check(History(()), "register", engine="quantum")
 
 
