@@ -116,7 +116,8 @@ class Codes:
 
     def value(self, code: int) -> Value:
         """The inverse of :meth:`code`."""
-        number, tag = code >> _TAG_BITS, code & _TAG
+        number = code >> _TAG_BITS
+        tag = code & _TAG
         return number if tag == _INTEGER else self.others[number] if tag == _OTHER else bool(number)
 
     def decode(self, codes: Numbers) -> list[Value]:
@@ -138,7 +139,8 @@ class Codes:
         tags = codes & _TAG
         found: Numbers = np.where(tags == _INTEGER, 0, codes)  # These are below _FIRST_TYPE.
         others = np.flatnonzero(tags == _OTHER)
-        places, types = as_integers(codes[others]), self._known_types()
+        places = as_integers(codes[others])
+        types = self._known_types()
         new = np.flatnonzero(np.bincount(places[types[places] == _NO_TYPE]))
         kinds = map(_type_of, map(self.others.__getitem__, new.tolist()))
         types[new] = numbers(map(self._type_numbers.__getitem__, kinds))

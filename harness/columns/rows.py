@@ -84,7 +84,8 @@ class Rows:
 
     def called_within(self, periods: Sequence[tuple[int, int]]) -> Rows:
         """The rows that began in one of some periods, which do not include their ends."""
-        starts, wanted = self.column("start"), np.zeros(len(self), bool)
+        starts = self.column("start")
+        wanted = np.zeros(len(self), bool)
         for first, last in np.searchsorted(starts, np.reshape(periods, (-1, 2))).tolist():
             wanted[first:last] = True
         return self[wanted]
@@ -140,7 +141,8 @@ class Rows:
 
     def unmatched(self, changes: Rows) -> Rows:
         """The rows that repeat a result, or ended before a change began to write it."""
-        results, ends = self.column("result"), self.column("end")
+        results = self.column("result")
+        ends = self.column("end")
         began = np.append(changes.column("start"), FOREVER)
         too_early = (began[place_in(changes.column("written"), results)] > ends) | (ends == FOREVER)
         return self[too_early | (place_in(results, results) < np.arange(len(self)))]

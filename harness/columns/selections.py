@@ -50,7 +50,8 @@ class Columns(Compact):
     __slots__ = ("_forms", "_made", "objects", "rows")
 
     def __init__(self, rows: Rows, objects: Sequence[Operation] | None = None) -> None:
-        self.rows, self.objects = rows, objects
+        self.rows = rows
+        self.objects = objects
         self._made: list[Operation] = []
         self._forms: tuple[Columns, list[int]] | None = None
 
@@ -76,7 +77,8 @@ class Columns(Compact):
 
     def _in_chunks(self) -> Iterator[Operation]:
         """Makes the objects in growing chunks, because many loops end early."""
-        done, count = 0, len(self.rows)
+        done = 0
+        count = len(self.rows)
         while done < count:
             last = min(count, max(2 * done, _FIRST_CHUNK))
             if (made := len(self._made)) < last:
@@ -265,7 +267,8 @@ def having(
     """The operations with one of some values in a field. With ``not_``, all other operations."""
     if _compares(operations, field):
         return operations.view(operations.rows.having(field, [*values], not_=not_))
-    wanted, value = {*values}, _FIELDS[field]
+    wanted = {*values}
+    value = _FIELDS[field]
     return [it for it in operations if (value(it) in wanted) != not_]
 
 

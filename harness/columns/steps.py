@@ -54,11 +54,14 @@ class Steps:
         """The steps of some rows, as their calls and as their results have them."""
         steps, _ = self.of_rows(rows)
         functions = [FUNCTIONS[it] for it in self.f[steps].tolist()]
-        keys, values = codes.decode(self.key[steps]), codes.decode(self.value[steps])
-        elements, at = tuple(codes.decode(self.elements(steps)[2])), 0
+        keys = codes.decode(self.key[steps])
+        values = codes.decode(self.value[steps])
+        elements = tuple(codes.decode(self.elements(steps)[2]))
+        at = 0
         for place, length in enumerate(self.length[steps].tolist()):
             if length != NO_LIST:
-                values[place], at = elements[at : at + length], at + length
+                values[place] = elements[at : at + length]
+                at = at + length
         answered = tuple(zip(functions, keys, values, strict=True))
         asked = tuple([(it[0], it[1], None) if it[0] == FUNCTIONS[READ] else it for it in answered])
         bounds = [*pairwise([0, *accumulate(self.count[rows].tolist())])]

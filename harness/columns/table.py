@@ -125,7 +125,8 @@ def table_of(operations: Sequence[Operation]) -> Table:
         TypeError: a value is not hashable.
         OverflowError: a time or a number of an operation needs more than 64 bits.
     """
-    codes, calls = Codes(), [it.call for it in operations]
+    codes = Codes()
+    calls = [it.call for it in operations]
     known: dict[tuple[str, Outcome, str | None, str | None], int] = {}
     common = [(it.call.f, it.outcome, it.error, it.node) for it in operations]
     label = numbers([known.setdefault(it, len(known)) for it in common])

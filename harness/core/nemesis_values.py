@@ -34,8 +34,11 @@ def parse_values(name: FaultName, nemesis: object) -> tuple[str | None, dict[str
     Raises:
         UsageError: a value is unknown or wrong, is given twice, or does not fit the variant.
     """
-    known, variant, parameters = values_of(nemesis), name.variant, dict[str, Value]()
-    shown, family = str(name), name.family
+    known = values_of(nemesis)
+    variant = name.variant
+    parameters = dict[str, Value]()
+    shown = str(name)
+    family = name.family
     for key, _, text in (given.partition("=") for given in name.values):
         if (value := known.get(key)) is None:
             examples = " ".join(f"{other}={known[other].example}" for other in known)

@@ -239,7 +239,8 @@ def short_name(fault: FaultRecord) -> str:
 
 def long_name(fault: FaultRecord) -> str:
     """For example ``the kill fault K1``, or ``the kill fault of step 4``."""
-    kind, name = as_ordinary(fault).kind, short_name(fault)
+    kind = as_ordinary(fault).kind
+    name = short_name(fault)
     return f"the {kind} fault of {name}" if STEP in fault.resolved else f"the {kind} {name}"
 
 

@@ -53,7 +53,8 @@ class _Parts(ast.NodeTransformer):
         self.values: dict[str, Any] = {}
 
     def visit(self, node: ast.AST) -> ast.AST:
-        text, node = ast.unparse(node), self.generic_visit(node)
+        text = ast.unparse(node)
+        node = self.generic_visit(node)
         is_read = not any(isinstance(child, ast.Store) for child in ast.iter_child_nodes(node))
         if not (is_read and isinstance(node, ast.expr)) or isinstance(node, ast.Starred):
             return node
@@ -113,7 +114,8 @@ def _quoted(code: str) -> str:
 async def explain(error: AssertionError) -> FailedAssertion:
     """Waits only if the condition has an ``await``."""
     *_, (frame, line) = traceback.walk_tb(error.__traceback__)
-    file, message = frame.f_code.co_filename, str(error).partition("\n")[0][:200]
+    file = frame.f_code.co_filename
+    message = str(error).partition("\n")[0][:200]
     place = f"({Path(file).name}, line {line})"
     failure = FailedAssertion(f"an assertion {place}", message, state=_digest(message))
     with suppress(Exception):  # The source may be missing, and the system may not answer again.
@@ -141,7 +143,8 @@ def _compiled(source: str, line: int) -> tuple[ast.Assert, CodeType]:
 
 def _with_values(failure: FailedAssertion, parts: _Parts, statement: ast.Assert) -> FailedAssertion:
     condition = parts.deciding(statement.test)
-    data, gap = dict(parts.data(condition)), 0.0
+    data = dict(parts.data(condition))
+    gap = 0.0
     odd: dict[Value, str] = {}
     if isinstance(condition, ast.Compare):
         left, right = (parts.values[_text(s)] for s in (condition.left, *condition.comparators))
@@ -164,7 +167,8 @@ def _differences(operator: ast.cmpop, sides: Mapping[str, Any]) -> Iterator[tupl
     """The elements that make a comparison of collections false, each with a clause."""
     left, right = sides
     if isinstance(operator, ast.In | ast.NotIn):
-        element, verb = recorded(sides[left]), "lacks" if isinstance(operator, ast.In) else "has"
+        element = recorded(sides[left])
+        verb = "lacks" if isinstance(operator, ast.In) else "has"
         yield element, f"{_quoted(right)} {verb} {brief(element)}"
         return
     counts: dict[str, Counter[Value]] = {}

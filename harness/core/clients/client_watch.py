@@ -276,7 +276,8 @@ class ClientWatch:
     def _stop_busy_threads(self) -> None:
         """Interrupts the threads that never sleep after the run, which include a driver's own."""
         busy = self._threads() if self._was_stuck else []
-        ticks, calm_ticks = Counter[threading.Thread](), 0
+        ticks = Counter[threading.Thread]()
+        calm_ticks = 0
         while busy and calm_ticks < BLOCKED_TICKS:
             shares = _awake_shares()
             busy = [thread for thread in busy if shares.get(thread, 0) * TICK_S >= BUSY_S]

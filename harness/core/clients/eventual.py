@@ -38,7 +38,8 @@ class Calls:
     """The calls of operations on one key, in the order in which they began."""
 
     def __init__(self, app: Application, rows: list[Any]) -> None:
-        self._names, self._rows = [method.name for method in app.operations], rows
+        self._names = [method.name for method in app.operations]
+        self._rows = rows
 
     def acknowledged(self, name: str) -> list[MadeCall]:
         """The calls of a method that returned."""
@@ -59,11 +60,13 @@ def calls_by_key(app: Application, operations: Iterable[Operation]) -> dict[Valu
     keys: dict[Value, dict[object, Value]] = {}
     prepared = set()
     for made in sorted(operations, key=lambda made: made.index):
-        call, method = made.call, app.methods[made.call.f]
+        call = made.call
+        method = app.methods[made.call.f]
         if method is app.set_up and made.outcome is Outcome.OK and call.key not in keys:
             prepared.add(call.key)
         elif method in app.operations:
-            rows, identity = keys.setdefault(call.key, {}), call if method.unique else made.index
+            rows = keys.setdefault(call.key, {})
+            identity = call if method.unique else made.index
             if made.outcome is not Outcome.FAIL:
                 row = (method.name, made.outcome.value, call.value, made.result)
                 rows[identity] = row if made.outcome is Outcome.OK else rows.get(identity, row)

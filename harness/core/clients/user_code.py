@@ -120,7 +120,8 @@ def _module(frame: FrameType) -> str:
 
 def _is_users(frame: FrameType) -> bool:
     """Whether code is in a module that the user has passed, or in a file that is not installed."""
-    module, file = _module(frame), frame.f_code.co_filename
+    module = _module(frame)
+    file = frame.f_code.co_filename
     return not file.startswith("<") and (_is_added(module) or not _is_library(module, file))
 
 

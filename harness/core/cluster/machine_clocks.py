@@ -96,7 +96,8 @@ class MachineClock:
 
     def to_harness(self, monotonic_ns: int) -> int:
         """Converts a time of the machine's CLOCK_MONOTONIC. The order of times stays the same."""
-        times, offsets = self._times, self._offsets
+        times = self._times
+        offsets = self._offsets
         after = bisect_right(times, monotonic_ns)
         if not 0 < after < len(times):
             return monotonic_ns - offsets[-1 if after else 0]

@@ -41,7 +41,9 @@ def _with_heading(name: str, table: Any, tables: Mapping[str, Any]) -> str:
     table = table if isinstance(table, Mapping) else {}
     for key in table.keys() - SERVICE_KEYS:
         raise UsageError(f"services.{name}: {unknown('key', str(key), SERVICE_KEYS)}")
-    command, nodes, after = table.get("command"), table.get("nodes", 1), table.get("after", [])
+    command = table.get("command")
+    nodes = table.get("nodes", 1)
+    after = table.get("after", [])
     if not isinstance(command, str) or not _words(command):
         raise UsageError(f'services.{name} needs a command, such as command = "./server".')
     if type(nodes) is not int or not 1 <= nodes <= MOST_NODES:

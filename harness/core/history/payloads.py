@@ -61,7 +61,9 @@ class Payloads:
             return EMPTY if self.has_empty else "an empty value"
         if not (head := _HEAD.match(text)):
             return f"a damaged value of {len(text):,} bytes that begins with {text[:12]!r}"
-        number, written, padding = int(head[1]), head.end() + int(head[2]), text[head.end() :]
+        number = int(head[1])
+        written = head.end() + int(head[2])
+        padding = text[head.end() :]
         if len(text) != written:
             return f"value {number} with {len(text):,} bytes instead of {written:,}"
         if head[3] != _checksum(key, number, padding):

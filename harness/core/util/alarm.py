@@ -58,7 +58,8 @@ class Alarm:
             task = self._task
             if task is None or task.done() or not task.get_loop().is_running():
                 raise
-            self._error, self._waiting = error, True
+            self._error = error
+            self._waiting = True
             signal.setitimer(signal.ITIMER_REAL, BLOCKED_S)
             task.get_loop().call_soon_threadsafe(self._cancel, task)
 

@@ -37,7 +37,8 @@ class Lifeline:
     def __init__(self, group: int) -> None:
         import fcntl  # Windows lacks it.
 
-        self._ends, self._watchdog = os.pipe(), None
+        self._ends = os.pipe()
+        self._watchdog = None
         _lifelines.add(self)
         if not hasattr(fcntl, "F_SETSIG"):
             script = f"read _; kill -s KILL -- -{group} 2>/dev/null"

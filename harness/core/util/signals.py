@@ -19,7 +19,8 @@ class CtrlC:
     """A signal handler that remembers its signal."""
 
     def __init__(self, note: Callable[[], None], outer: object) -> None:
-        self._note, self._outer = note, outer
+        self._note = note
+        self._outer = outer
         self.is_pending = False
 
     def __call__(self, _number: int, _frame: FrameType | None) -> None:

@@ -38,7 +38,9 @@ class Timer:
         self._handle = loop.call_at(self._due, self._wake, loop)
 
     def _wake(self, loop: asyncio.AbstractEventLoop) -> None:
-        now, self._wakes, self._handle = self._wakes, inf, None
+        now = self._wakes
+        self._wakes = inf
+        self._handle = None
         if self._due <= now:
             self._expire()
         elif self._due < inf:
@@ -51,7 +53,9 @@ class TimeLimit:
     def __init__(self) -> None:
         self._timer = Timer(self._expire)
         self._task: asyncio.Task[object] | None = None
-        self._seconds, self._cancellations, self._expired = inf, 0, False
+        self._seconds = inf
+        self._cancellations = 0
+        self._expired = False
 
     def __call__(self, seconds: float) -> TimeLimit:
         """The limit for a block that begins at once."""
@@ -66,13 +70,15 @@ class TimeLimit:
     async def __aenter__(self) -> Self:
         task = self._task = asyncio.current_task()
         assert task is not None
-        self._cancellations, self._expired = task.cancelling(), False
+        self._cancellations = task.cancelling()
+        self._expired = False
         self._timer.set(self._seconds)
         return self
 
     async def __aexit__(self, _kind: object, error: BaseException | None, _trace: object) -> None:
         self._timer.clear()
-        task, self._task = self._task, None
+        task = self._task
+        self._task = None
         is_only_cause = self._expired and task and task.uncancel() <= self._cancellations
         if is_only_cause and isinstance(error, asyncio.CancelledError):
             raise TimeoutError from error

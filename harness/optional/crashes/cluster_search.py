@@ -88,7 +88,8 @@ class ClusterSearch(Search):
         await self._keep(failed, guess(f"{kind} without a fault"))
 
     async def _list_tour(self, views: list[Timeline], until_ns: int) -> None:
-        servers, rare = self.servers, cluster_cases.rare_positions(views)
+        servers = self.servers
+        rare = cluster_cases.rare_positions(views)
         has_caught_up = any(step == LONG_CATCH_UP for _, step in views[0].steps)
         if has_caught_up and not cluster_cases.has_sent_snapshot(views):
             servers.remarks.append(
@@ -99,7 +100,8 @@ class ClusterSearch(Search):
         for view in views:
             positions = range(view.ready_position(), len(view.files) + 1)
             self._queue.points.add(Counter(map(view.point, positions)))
-            risks, until = Risks(view), view.position_at(until_ns)
+            risks = Risks(view)
+            until = view.position_at(until_ns)
             if view.time_of(until) > until_ns:  # A crash comes just before the next operation.
                 until -= 1
             for span in spans.of_tour(view, rare[view.node], until):
@@ -143,7 +145,9 @@ class ClusterSearch(Search):
         A peer was killed too, so its own point may be the cause.
         """
         assert last.failure
-        view, life, seen = case.base, last.life, symptom(last.failure.result)
+        view = case.base
+        life = last.life
+        seen = symptom(last.failure.result)
         if last.failure.exited != view.node:
             view = view.of(last.failure.exited)
             life = replace(life, state=CrashState(view.position_at(last.cut_ns)))
@@ -194,7 +198,8 @@ class ClusterSearch(Search):
         cause = super()._cause(last)
         if not (last.parent and last.failure.exited):
             return cause
-        position, seen = last.parent.position_of(last.life.state), symptom(last.failure.result)
+        position = last.parent.position_of(last.life.state)
+        seen = symptom(last.failure.result)
         of_kill = f"a kill during {phase_of(last.parent, position)}"
         for known, finding in self.tally.findings.items():
             is_alike = finding.failure and symptom(finding.failure) == seen

@@ -114,7 +114,8 @@ class ClusterSteps(Steps):
 
     async def _await_readers(self) -> None:
         """If all nodes run, as many must answer reads as at the start of the tour."""
-        readers, rounds = self.servers.readers, 1
+        readers = self.servers.readers
+        rounds = 1
         while len(self.running) - len(errors := self._silent()) < len(readers):
             if self.away or self.timeline.life.error or await self._gone():
                 return
@@ -139,11 +140,13 @@ class ClusterSteps(Steps):
         }
 
     def _ends_life(self, violation: CheckResult) -> bool:
-        servers, timeline = self.servers, self.timeline
+        servers = self.servers
+        timeline = self.timeline
         if not is_only_stale([violation]):
             return True
         if timeline.life.is_tour and not (timeline.faults or self.away):
-            servers.stale_read, servers.skips_stale_reads = Failure(violation, True), True
+            servers.stale_read = Failure(violation, True)
+            servers.skips_stale_reads = True
         return not servers.skips_stale_reads
 
     @property
@@ -181,7 +184,8 @@ class ClusterSteps(Steps):
 
     async def _start_alone(self) -> None:
         """Gives the victim the time to read its files. An exit is only a suspicion."""
-        node, times_s = self.timeline.node, self.servers.times_s[START] or [self.wait_s]
+        node = self.timeline.node
+        times_s = self.servers.times_s[START] or [self.wait_s]
 
         async def survives(nodes: Sequence[str]) -> Sequence[str]:
             await self._listens(node, median(times_s))
@@ -200,7 +204,8 @@ class ClusterSteps(Steps):
 
     async def _start_majority(self) -> None:
         """Starts the victim with the peers that know least, so that its own data decides."""
-        timeline, count = self.timeline, len(self.servers.nodes) // 2
+        timeline = self.timeline
+        count = len(self.servers.nodes) // 2
         if not self.servers.needs_all:
             for node in timeline.peers[count:]:
                 self._absences[node] = timeline.began_ns, "starts later"

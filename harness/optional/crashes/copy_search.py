@@ -79,7 +79,8 @@ class CopySearch(Search):
 
     def __init__(self, servers: Servers, first: Timeline, folder: Path) -> None:
         super().__init__(servers, first, (0, 1))
-        self._folder, self._run = folder, cast(SystemRun, servers.run)
+        self._folder = folder
+        self._run = cast(SystemRun, servers.run)
         self._seen = SeenMarks()
         self._copies = Copies(DISKS, (), {})
         self._suspects: list[Round] = []
@@ -87,7 +88,8 @@ class CopySearch(Search):
 
     async def record(self, later: list[tuple[str, ...]], is_late: Callable[[], bool]) -> None:  # noqa: ARG002
         """Makes the writes, and chooses those that had the fewest copies."""
-        servers, first = self.servers, self.recording[0]
+        servers = self.servers
+        first = self.recording[0]
         try:
             await self._run.begin_counting(servers.cluster)
         except MarksRefused as error:
@@ -165,7 +167,8 @@ class CopySearch(Search):
             (*self._holders(suspect), *suspect.slow, *self.servers.nodes)
         )
         view = self.recording[0].of(victim)
-        state, steps = CrashState(view.position_at(at_ns), kind), (START, READ, WRITE, JOIN, READ)
+        state = CrashState(view.position_at(at_ns), kind)
+        steps = (START, READ, WRITE, JOIN, READ)
         return Case(view, (Life(state, steps, moment=Moment(at_ns, tuple(peers))),))
 
     async def _explain(self, suspect: Round, last: Timeline) -> None:
@@ -190,7 +193,8 @@ class CopySearch(Search):
     async def _unsynced_commit(self, suspect: Round, last: Timeline) -> Diagnosis | None:
         """Looks for a lost change of the victim without which its synced value does not count."""
         assert last.parent
-        view, life = last.parent, last.life
+        view = last.parent
+        life = last.life
         fates = await self.servers.disk.fates(view.node, view.log, view.in_log(life.state))
         since = view.position_at(suspect.write.start)
         lost: dict[str, FileOperation] = {}

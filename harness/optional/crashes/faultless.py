@@ -37,7 +37,8 @@ async def without_faults(
         life = Life(CrashState(servers.first_position), (START, *steps))
         await servers.disk.return_to(first.node, first.log, life.state)
         plain = Timeline(life, "without faults", [first.node], first.threads)
-        plain.origin_ns, plain.logs[first.node] = first.origin_ns, DiskLog(life.state.position + 1)
+        plain.origin_ns = first.origin_ns
+        plain.logs[first.node] = DiskLog(life.state.position + 1)
         await carry_out(servers, plain, patient=True)
         return plain
 

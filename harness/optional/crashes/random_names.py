@@ -27,11 +27,14 @@ def templates_of(changes: Iterable[FileOperation]) -> list[str]:
     for name in names:
         for width in (width for width in WIDTHS if width < len(name)):
             for start in range(len(name) - width + 1):
-                before, part, after = name[:start], name[start:][:width], name[start + width :]
+                before = name[:start]
+                part = name[start:][:width]
+                after = name[start + width :]
                 if part.replace("_", "a").isalnum():
                     ends = (end and pattern_of(end) for end in (before, after))
                     parts[("?" * width).join(ends)][part] = name
-    templates, covered = [], set[str]()
+    templates = []
+    covered = set[str]()
     # Among many names, a few agree in some of their random letters.
     for template in sorted(parts, key=lambda template: (-len(parts[template]), template)):
         is_whole = "*?" not in template and "?*" not in template

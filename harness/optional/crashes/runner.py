@@ -100,7 +100,9 @@ class Runner:
 
     async def conduct(self, report: Callable[[], None] | None = None) -> None:
         """Searches until the time limit. Calls ``report`` often, or else notes the progress."""
-        run, journal, spec = self.run, self.journal, self.run.plan.spec
+        run = self.run
+        journal = self.journal
+        spec = self.run.plan.spec
         journal.phase("set-up")
         async with (
             watching_clients(run, journal),
@@ -120,7 +122,8 @@ class Runner:
                 text = "\n".join((*servers.new_output(node), ""))
                 first.output.append(Output(-journal.now(), node, text))
             journal.begin_load(run.workload.model, run.checkers, self.settings)
-            first.origin_ns, first.ready_ns = journal.origin_ns, 0
+            first.origin_ns = journal.origin_ns
+            first.ready_ns = 0
             self.search = search = self._search(servers, first)
             self.until = self.until or time.monotonic() + spec.time_limit_s
             load = Load(Injector(cluster, run.target, {}, journal), Pace(0, 1), asyncio.Event())
@@ -158,7 +161,9 @@ class Runner:
         return (ClusterSearch if servers.are_cluster else Search)(servers, first, self.share)
 
     async def _set_up(self, servers: Servers) -> None:
-        run, cluster, spec = self.run, servers.cluster, self.run.plan.spec
+        run = self.run
+        cluster = servers.cluster
+        spec = self.run.plan.spec
         for node in servers.nodes:
             await servers.disk.record(node)
         ready = await set_up(run, cluster, self.journal)
@@ -186,13 +191,15 @@ class Runner:
                 self.share = 0, 1
 
     async def _report(self, report: Callable[[], None] | None) -> None:
-        known, due_s = set[str](), 0.0
+        known = set[str]()
+        due_s = 0.0
         while True:
             await asyncio.sleep(POLL_S)
             if report:
                 report()
                 continue
-            tally, now_s = self.tally(), self.journal.now() / SECOND
+            tally = self.tally()
+            now_s = self.journal.now() / SECOND
             for cause in sorted({one.cause.title for one in tally.findings.values()} - known):
                 known.add(cause)
                 self.journal.note(f"Found: {cause}.")
@@ -207,7 +214,8 @@ class Runner:
         if own or searches == 1 or not is_useful:
             yield
             return
-        workers, loop = Workers(searches - 1, _search_in_worker), asyncio.get_running_loop()
+        workers = Workers(searches - 1, _search_in_worker)
+        loop = asyncio.get_running_loop()
         pipes = {number: Pipe() for number in range(1, searches)}
 
         async def follow(number: int, ours: Connection, theirs: Connection) -> None:
@@ -237,7 +245,9 @@ class Runner:
 
     async def _replay(self, search: Search, then: RunRecord) -> None:
         """Repeats the last life of a finding, on its stored files and after its stored calls."""
-        servers, crash, tally = search.servers, then.crash, search.tally
+        servers = search.servers
+        crash = then.crash
+        tally = search.tally
         assert crash
         nodes = crash.nodes or servers.nodes
         try:
@@ -258,7 +268,8 @@ class Runner:
         timeline = Timeline(life, "replay", nodes, self.run.plan.spec.concurrency)
         timeline.origin_ns -= max((fault.ended_ns or 0 for fault in then.faults), default=0)
         self.journal.origin_ns = timeline.origin_ns
-        timeline.ready_ns, timeline.faults = 0 if crash.is_set_up else None, then.faults
+        timeline.ready_ns = 0 if crash.is_set_up else None
+        timeline.faults = then.faults
         timeline.resume(
             sorted((*crash.calls, *crash.ends), key=attrgetter("index")), timeline.now()
         )

@@ -68,7 +68,8 @@ class Search:
     """The search on one server. ``share`` is its number, and the number of all searches."""
 
     def __init__(self, servers: Servers, first: Timeline, share: tuple[int, int]) -> None:
-        self.servers, self.recording = servers, [first]
+        self.servers = servers
+        self.recording = [first]
         self._rng = derive(servers.run.plan.spec.seed, "crash states")
         self._queue = Queue(self._rng, servers.run.visits, share)
         self.tally = Tally(
@@ -91,7 +92,8 @@ class Search:
 
         A slow server gets only two lives, so that time is left for their states.
         """
-        servers, first = self.servers, self.recording[0]
+        servers = self.servers
+        first = self.recording[0]
         servers.first_position = begin = (await carry_out(servers, first, patient=True)).first
         ready = first.ready_position()
         self._syncs = any(change.verb in ("sync", "writeback") for change in first.files[ready:])
@@ -119,7 +121,8 @@ class Search:
 
     def _is_too_slow(self) -> bool:
         """Whether a suite's search would take many times its limit, at the cost of other runs."""
-        spec, start_s = self.servers.run.plan.spec, min(self.servers.times_s[START], default=0)
+        spec = self.servers.run.plan.spec
+        start_s = min(self.servers.times_s[START], default=0)
         is_slow = "nemeses" not in spec.given and start_s * FEWEST_STARTS > spec.time_limit_s
         if is_slow:
             self.tally.obstacle = f"each start takes {start_s:.0f} s. {MORE_TIME}"
@@ -141,7 +144,9 @@ class Search:
         return not (await self._try(case, patient=True)).failure
 
     async def _list(self, recorded: Timeline, since: int) -> None:
-        steps, end, points = recorded.life.steps, len(recorded.files), self._queue.points
+        steps = recorded.life.steps
+        end = len(recorded.files)
+        points = self._queue.points
         is_long = FILL in steps or steps[: len(LONG_LIFE)] == LONG_LIFE
         parts = [*spans.of_news(recorded, points.occurrences)] if FILL in steps else [(since, end)]
         points.add(Counter(map(recorded.point, range(since, end + 1))))
@@ -278,7 +283,8 @@ class Search:
             last = await self._confirm(last)
         if not is_violation(last):
             return last.failure.result if last.failure else None
-        seen, repairs = signature(last), dict(self._repairs)
+        seen = signature(last)
+        repairs = dict(self._repairs)
         if seen not in self._causes:
             found = await self._examine(last)
             if not isinstance(found, Diagnosis):
@@ -299,7 +305,8 @@ class Search:
         A disk error or an earlier crash may only have led the server to the missing sync. An
         earlier missing sync loses its repair too, so it shows again if it is a defect of its own.
         """
-        findings, failed = self.tally.findings, self.tally.failed
+        findings = self.tally.findings
+        failed = self.tally.failed
         for other, cases in [*self._examined.items()]:
             if not self.tally.may_include(label, other):
                 continue
@@ -372,7 +379,8 @@ class Search:
         if not failed.parent:
             return await self._keep(failed, self._guess(failed))
         examination = Examination(self.servers, failed, self._try)
-        tested, last = await examination.diagnose(syncs=self._syncs), examination.last
+        tested = await examination.diagnose(syncs=self._syncs)
+        last = examination.last
         assert last.failure
         if not tested and fallback and fallback.cause.is_tested:
             self.tally.keep(fallback)
@@ -416,7 +424,8 @@ class Search:
         outline = await described(self.servers, last, diagnosis)
         if not (diagnosis.repair and last.failure and last.failure.message):
             return outline
-        result, message = last.failure.result, last.failure.message
+        result = last.failure.result
+        message = last.failure.message
         anomalies = tuple(replace(anomaly, detail=message) for anomaly in result.anomalies)
         return replace(outline, failure=replace(result, anomalies=anomalies))
 

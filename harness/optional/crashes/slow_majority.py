@@ -74,7 +74,8 @@ class SlowMajority(ClusterSteps):
         self, order: tuple[str, ...], hinder: Callable[[Sequence[str]], Awaitable[int]]
     ) -> float:
         """Writes at the first node, and hinders the last ones. Returns the time of the answer."""
-        self.running, slow = [*order], order[(len(order) - 1) // 2 :]
+        self.running = [*order]
+        slow = order[(len(order) - 1) // 2 :]
         await self._take(WRITE)  # This connects the client.
         await asyncio.sleep(QUIET_S)
         for _ in range(TRIES):

@@ -88,13 +88,17 @@ class Steps:
     """
 
     def __init__(self, servers: Servers, timeline: Timeline, *, patient: bool) -> None:
-        self.servers, self.timeline, self.is_patient = servers, timeline, patient
-        self.cluster, self.target = servers.cluster, servers.run.target
+        self.servers = servers
+        self.timeline = timeline
+        self.is_patient = patient
+        self.cluster = servers.cluster
+        self.target = servers.run.target
         self.running = [timeline.node]
         self.spec = spec = servers.run.plan.spec
         self.workload = make_workload(spec, self.target)
         traits = WorkloadTraits.of(self.workload)
-        self.application, self.catches_up = traits.application, bool(traits.catch_up)
+        self.application = traits.application
+        self.catches_up = bool(traits.catch_up)
         self.may_lag = spec.promise not in FRESH_READS or TXN in self.workload.functions
         self.clients: dict[tuple[int, str], tuple[int, Client]] = {}
         self.wait_s = spec.recovery_timeout_s
@@ -115,7 +119,8 @@ class Steps:
         return self.wait_s
 
     async def run(self) -> None:
-        timeline, planned = self.timeline, self.timeline.life.steps
+        timeline = self.timeline
+        planned = self.timeline.life.steps
         try:
             with suppress(Ended):
                 if not (timeline.life.is_alone or timeline.advance(self.workload)):
@@ -145,7 +150,8 @@ class Steps:
         self, step: str, subjects: tuple[str, ...] = (), *, slow_syncs: bool = False
     ) -> None:
         """Makes a step, and records it."""
-        timeline, servers = self.timeline, self.servers
+        timeline = self.timeline
+        servers = self.servers
         if (error := timeline.life.error) and error.step == len(timeline.steps):
             await servers.disk.fail(timeline.node, error.name, error.skip, error.how)
         await servers.delay_syncs(on=slow_syncs)
@@ -182,8 +188,10 @@ class Steps:
 
     async def _fill(self) -> None:
         """Writes until no new file operations appear."""
-        timeline, disk = self.timeline, self.servers.disk
-        progress, began_ns = filling.Filling(), timeline.now()
+        timeline = self.timeline
+        disk = self.servers.disk
+        progress = filling.Filling()
+        began_ns = timeline.now()
         limit_s = filling.TIME_SHARE * self.spec.time_limit_s
         seen = {node: timeline.logs[node].offset for node in self.running}
 
@@ -217,7 +225,8 @@ class Steps:
 
         delay_s = self.servers.rng.uniform(0, self.servers.actions_s.get(action, 0) / 2)
         async with task_group() as group:
-            acting, threads = group.create_task(self._act(action)), range(self.spec.concurrency)
+            acting = group.create_task(self._act(action))
+            threads = range(self.spec.concurrency)
             for first in threads[:BESIDE_THREADS]:
                 group.create_task(write(threads[first::BESIDE_THREADS]))
         return acting.result()
@@ -300,7 +309,8 @@ class Steps:
         return watched
 
     async def _act(self, step: str) -> bool:
-        timeline, began_ns = self.timeline, self.timeline.now()
+        timeline = self.timeline
+        began_ns = self.timeline.now()
         (node,) = timeline.subjects[len(timeline.steps) - 1]
         try:
             if action := actions_of(self.target, self.cluster).get(step.removesuffix("()")):
@@ -312,7 +322,8 @@ class Steps:
 
     async def _write(self, threads: Sequence[int], *, insists: bool = True) -> None:
         """Makes the workload's calls until a change has an answer."""
-        began_ns, failures = self.timeline.now(), 0
+        began_ns = self.timeline.now()
+        failures = 0
         for draw in range(DRAWS if insists else TURN * len(threads)):
             thread = threads[draw // TURN % len(threads)] % self.spec.concurrency
             if (call := self.workload.next(thread)) is None:
@@ -350,7 +361,9 @@ class Steps:
 
     async def _read(self) -> None:
         """Makes the final reads until all have an answer, and checks the history."""
-        timeline, spec, may_lag = self.timeline, self.spec, self.may_lag
+        timeline = self.timeline
+        spec = self.spec
+        may_lag = self.may_lag
         lag_s = self.wait_s if may_lag and self.is_patient and not spec.is_embedded else 0
         while True:
             if self.catches_up:  # It would continue after the reads of the last round.
@@ -424,22 +437,26 @@ class Steps:
         for node in await self._gone():
             self._exited(node, await self._exit_of(node), findings.SERVER_CRASHED, "exited")
         timeline = self.timeline
-        error, subject = error or "no answer", "all servers run"
+        error = error or "no answer"
+        subject = "all servers run"
         if not self.servers.are_cluster:
             node = self.timeline.node
-            error, subject = error.removeprefix(f"{node}: "), f"{node} runs"
+            error = error.removeprefix(f"{node}: ")
+            subject = f"{node} runs"
         waited = f"{round(self.wait_s, 1):g} s"
         words = f"{subject}, but a {kind} still fails after {waited}: “{quoted(error)}”"
         if self.servers.machine.starvation.is_mostly_starved(
             self.timeline.began_ns, self.timeline.now()
         ):
-            words, is_judged = f"{words}, and {OVERLOADED}", False
+            words = f"{words}, and {OVERLOADED}"
+            is_judged = False
         is_judged = is_judged and bool(self.wait_s and (timeline.began_ns or timeline.faults))
         if is_judged and self.is_patient and not self.timeline.life.error:
             self.servers.patience = 1
             await self.servers.ask_fresh_clients(min(self.wait_s, QUESTION_S))
         if self.servers.stuck_clients:
-            words, is_judged = self.servers.stuck_clients, False
+            words = self.servers.stuck_clients
+            is_judged = False
         if is_judged or timeline.life.error:
             self._end(findings.NO_PROGRESS_AFTER_THE_HEAL if is_proof else "", words)
         result = CheckResult(LIVENESS, Verdict.UNKNOWN, words, figures={UNJUDGED: words})

@@ -94,7 +94,8 @@ class Tally:
 
         A missing sync keeps its place if it does more harm, or if it has the same id anyway.
         """
-        new, old = self.findings.get(label), self.findings.get(other)
+        new = self.findings.get(label)
+        old = self.findings.get(other)
         if not (new and old):
             return False
         is_worse = _rank(old.cause, old.failure) < _rank(new.cause, new.failure)

@@ -141,7 +141,9 @@ class Timeline(Journal):
 
     def __init__(self, life: Life, log: str, nodes: Sequence[str], threads: int) -> None:
         super().__init__()
-        self.life, self.log, self.threads = life, log, threads
+        self.life = life
+        self.log = log
+        self.threads = threads
         self.node, *self.peers = nodes
         self.parent: Timeline | None = None
         self.events: list[Event] = []
@@ -167,7 +169,8 @@ class Timeline(Journal):
     def of(self, node: str) -> Timeline:
         """This life, which has ended, with another victim."""
         view = copy(self)
-        view.node, view.peers = node, [other for other in self.logs if other != node]
+        view.node = node
+        view.peers = [other for other in self.logs if other != node]
         return view
 
     def publish(self, event: RunEvent) -> None:
@@ -180,12 +183,14 @@ class Timeline(Journal):
         Unless it is early, the crash comes just before the next file operation, when most was
         acknowledged.
         """
-        position, cut_ns = self.position_of(life.state), self.crash_time(life)
+        position = self.position_of(life.state)
+        cut_ns = self.crash_time(life)
         peers = sorted(map(self.of, self.peers), key=lambda peer: peer.freshness(cut_ns))
         if life.moment:
             peers = [*map(self.of, life.moment.peers)]
         child = Timeline(life, log, [view.node for view in (self, *peers)], self.threads)
-        child.parent, child.origin_ns = self, self.origin_ns
+        child.parent = self
+        child.origin_ns = self.origin_ns
         child.logs[self.node] = DiskLog(self.offset + position + 1)
         for peer in peers:
             child.logs[peer.node] = DiskLog(peer.offset + peer.position_at(cut_ns) + 1)
@@ -200,14 +205,19 @@ class Timeline(Journal):
         return child
 
     def _fault(self, child: Timeline, point: str) -> FaultRecord:
-        state, victim = child.life.state, tuple[str, ...]((self.node,))
-        words, effects = f"SIGKILL at “{point}”", {Effect.DOWN: (*victim, *self.peers)}
+        state = child.life.state
+        victim = tuple[str, ...]((self.node,))
+        words = f"SIGKILL at “{point}”"
+        effects = {Effect.DOWN: (*victim, *self.peers)}
         if child.is_orderly:
-            words, effects[Effect.SHUT_DOWN] = "SIGTERM", victim
+            words = "SIGTERM"
+            effects[Effect.SHUT_DOWN] = victim
         elif child.life.loses_power:
-            words, effects[Effect.POWER_LOST] = f"power lost at “{point}”", victim
+            words = f"power lost at “{point}”"
+            effects[Effect.POWER_LOST] = victim
         if child.life.moment and child.life.loses_power:
-            words, victim = "power lost just after an acknowledgement", effects[Effect.DOWN]
+            words = "power lost just after an acknowledgement"
+            victim = effects[Effect.DOWN]
             effects[Effect.POWER_LOST] = victim
         elif self.peers:
             words = f"{self.node}: {words}; the others: SIGKILL"
@@ -242,10 +252,12 @@ class Timeline(Journal):
     def _take(self, events: list[Event]) -> None:
         used = {event.process for event in events if isinstance(event, Invoke)}
         last = max((process for process in used if process < FIRST_FINAL), default=-1)
-        self._generations, self._indexes = count(last // (self.threads + 1) + 1), count(len(events))
+        self._generations = count(last // (self.threads + 1) + 1)
+        self._indexes = count(len(events))
         finals = sorted(process for process in used if process >= FIRST_FINAL)
         renamed = {process: self.new_process(self.threads) for process in finals}
-        self.events, self.operations = [], []
+        self.events = []
+        self.operations = []
         for old in events:
             event = old
             if isinstance(event, Complete):
@@ -271,7 +283,8 @@ class Timeline(Journal):
                 # A workload may recognise its calls by their identity.
                 if (call := workload.next(thread)) is None or call != event.call:
                     return False
-                calls[event.index], finals = call, []
+                calls[event.index] = call
+                finals = []
             else:
                 if event.call not in finals:  # Final calls may use up values too.
                     finals = [call for _, call in workload.final()]

@@ -95,7 +95,8 @@ class Timeline:
         for fault in self.record.faults:
             if fault.id not in self.started:
                 continue
-            name, nodes = f"{fault.kind} {fault.id}", self._hit(fault)
+            name = f"{fault.kind} {fault.id}"
+            nodes = self._hit(fault)
             words = f"{name} began: {fault.words if fault.began_ns is not None else fault.error}"
             yield Event(self.started[fault.id], "fault", words, nodes, fault.id)
             if fault.healing_ns is not None:
@@ -128,7 +129,8 @@ class Timeline:
             if it.start > to_ns or (it.end or it.start) < from_ns:
                 continue
             key = "" if it.call.key is None else f" on {show(it.call.key)}"
-            call, nodes = f"{shorten(it.words())}{key} at {it.node}", (it.node or "",)
+            call = f"{shorten(it.words())}{key} at {it.node}"
+            nodes = (it.node or "",)
             kind = "witness call" if it.index in self.anomaly.operations else "call"
             yield Event(it.start, kind, f"{it.who} called {call}", nodes)
             if it.end is not None:
@@ -158,16 +160,17 @@ def _message_events(message: Message) -> Iterator[Event]:
     delays_ns = [it - message.sent_ns for it in message.arrivals_ns]
     delays = [f"{it / MILLISECOND:.1f} ms" for it in delays_ns]
     if not delays:
-        kind, fate = "lost message", ", which never arrived"
+        kind = "lost message"
+        fate = ", which never arrived"
     elif len(delays) > 1:
-        kind, fate = (
-            "duplicated message",
-            f", which arrived after {' and again after '.join(delays)}",
-        )
+        kind = "duplicated message"
+        fate = f", which arrived after {' and again after '.join(delays)}"
     elif delays_ns[0] > LATE_NS:
-        kind, fate = "late message", f", which arrived after {delays[0]}"
+        kind = "late message"
+        fate = f", which arrived after {delays[0]}"
     else:
-        kind, fate = "message", ""
+        kind = "message"
+        fate = ""
     nodes = source, target = message.source, message.target
     yield Event(message.sent_ns, kind, f"{source} sent {message.kind} to {target}{fate}", nodes)
     for number, at_ns in enumerate(message.arrivals_ns):

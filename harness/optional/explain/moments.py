@@ -187,7 +187,8 @@ def confidence(estimates: Sequence[Estimate], before: Estimate, after: Estimate)
     This is Fisher's exact test, one-sided. Any two moments could have been chosen, so the chance
     of an accident is multiplied by the number of pairs (Bonferroni).
     """
-    runs, violations = before.runs + after.runs, before.violations + after.violations
+    runs = before.runs + after.runs
+    violations = before.violations + after.violations
     as_extreme = sum(
         comb(after.runs, late) * comb(before.runs, violations - late)
         for late in range(after.violations, min(after.runs, violations) + 1)

@@ -39,7 +39,8 @@ def sentence(
     estimates: Sequence[Estimate], jumps: Sequence[Jump], *, simulated: bool, complete: bool
 ) -> str:
     """The result of a search that has at least one estimate."""
-    first, last = estimates[0], estimates[-1]
+    first = estimates[0]
+    last = estimates[-1]
     parts = []
     if first.at_ns == 0 and first.violations:
         parts.append(f"The violation needs no fault: it occurred in {_share(first)} without any.")
@@ -67,7 +68,9 @@ def sentence(
 
 def jump_words(jump: Jump, *, simulated: bool) -> str:
     """A sentence about a jump and its likeliest trigger."""
-    before, after, events = jump.before, jump.after, jump.events
+    before = jump.before
+    after = jump.after
+    events = jump.events
     rose = f"The probability rose from {before.probability:.0%} to {after.probability:.0%}"
     during = f" Active faults: {', '.join(jump.during)}." if jump.during else ""
     faults = tuple(it.fault for it in events if it.kind == "fault")

@@ -76,7 +76,8 @@ class Dispatcher:
             return
         try:
             message = json.loads(line)
-            to, body = message["dest"], message["body"]
+            to = message["dest"]
+            body = message["body"]
             valid = isinstance(body["type"], str) and isinstance(to, str)
         except (ValueError, KeyError, TypeError):
             valid = False
@@ -161,7 +162,8 @@ class Dispatcher:
             ConnectionRefusedError: the node is down; nothing was sent.
             ConnectionResetError: the node ended before it answered.
         """
-        member, delays = self.members[node], self.router.client_delays
+        member = self.members[node]
+        delays = self.router.client_delays
         if delay_ns := delays.request_ns(node):
             await asyncio.sleep(delay_ns / 1e9)
         if member.program is None:
@@ -225,7 +227,8 @@ class Processes:
             if member.program is None:
                 spec = announced(member.spec, node, self.before_start)
                 program = Program.start(member.home, spec)
-                member.program, member.initialized = program, False
+                member.program = program
+                member.initialized = False
                 member.starts += 1
                 member.task = asyncio.create_task(self._run(member, program))
 

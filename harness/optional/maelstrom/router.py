@@ -69,12 +69,14 @@ class Router:
         # Draw all numbers for every message, so that one fault does not change the random numbers
         # of another.
         loss, double, order, jitter = (rng.random() for _ in range(4))
-        again_ns, behind_ns = rng.expovariate(late_ns), rng.expovariate(late_ns)
+        again_ns = rng.expovariate(late_ns)
+        behind_ns = rng.expovariate(late_ns)
         if loss < lost:
             counts["lost"] += 1
             return
         delay_ns = max(0.0, behaviour.delay_ns + (2 * jitter - 1) * behaviour.jitter_ns)
-        doubled, reordered = double < behaviour.duplicate, order < behaviour.reorder
+        doubled = double < behaviour.duplicate
+        reordered = order < behaviour.reorder
         counts["delayed"] += bool(behaviour.delay_ns or behaviour.jitter_ns)
         counts.update(duplicated=doubled, reordered=reordered)
         yield (delay_ns + reordered * behind_ns) / 1e9
@@ -136,7 +138,8 @@ class Router:
 
     async def round_trip(self, link: Link, timeout_s: float = 2.0) -> int | None:
         loop = asyncio.get_running_loop()
-        began, back = loop.time(), asyncio.Event()
+        began = loop.time()
+        back = asyncio.Event()
         self.send_message(link, partial(self.send_message, link[::-1], back.set))
         try:
             async with asyncio.timeout(timeout_s):

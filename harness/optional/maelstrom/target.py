@@ -178,7 +178,8 @@ class MaelstromTarget:
         """
         if (await cluster.processes.state(node)).state == "gone":
             raise NodeFailure(f"{node} is down{log_end(cluster, node)}")
-        look, broadcasts = self._language.look, self._workload == "broadcast"
+        look = self._language.look
+        broadcasts = self._workload == "broadcast"
         try:
             reply = await MaelstromClient(cluster, node, "c0", self._workload).ask(look, STATUS_S)
         except (OSError, TimeoutError) as error:

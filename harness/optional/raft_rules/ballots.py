@@ -45,8 +45,11 @@ class Ballots(Rules):
 
     def got_vote(self, _t: int, node: Node, line: Fields) -> None:
         """Notes the traits of a request."""
-        name, other, voters = node.name, line["from"], self.cluster.voters(node)
-        end, state = (line["last_term"], line["last"]), self._state.get(node.name)
+        name = node.name
+        other = line["from"]
+        voters = self.cluster.voters(node)
+        end = (line["last_term"], line["last"])
+        state = self._state.get(node.name)
         traits = {
             "stranger": other not in voters
             and f"{other} is not a voter in the configuration of {name}",

@@ -124,7 +124,8 @@ class Cluster(Replay[Node]):
 
         Other writes can get the same index, so it must be in progress, unless they ``are_dropped``.
         """
-        write, now_ns = self.followed, self.current[0]
+        write = self.followed
+        now_ns = self.current[0]
         if write is None or write.position is None or write.position not in entries:
             return False
         has_ended = now_ns > (write.end or 0) + self.uncertainty_ns
@@ -188,7 +189,8 @@ class Cluster(Replay[Node]):
 
     def on_durable(self, t: int, node: Node, line: Fields) -> None:
         """Notes what a save does to the files."""
-        first, runs = line["from"], line["log"]
+        first = line["from"]
+        runs = line["log"]
         last = runs[-1][1] if runs else min(first - 1, node.log.last)
         entries = f"entry {first}" if first == last else f"the entries {first} to {last}"
         entries += " in the place of older entries" * (first <= node.log.last)

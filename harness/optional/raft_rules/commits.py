@@ -56,7 +56,8 @@ class Commits(Rules):
 
     def on_commit(self, _t: int, node: Node, line: Fields) -> None:
         """Checks a commit of a leader."""
-        index, term = line["index"], line["term"]
+        index = line["index"]
+        term = line["term"]
         if decrease(node, line):
             self.report(Rule.COMMIT_GROWS, f"went from commit index {node.commit} to {index}.")
         # A leader that commits its own removal may record its new role first.
@@ -117,7 +118,8 @@ class Commits(Rules):
 
     def on_ack(self, _t: int, node: Node, line: Fields) -> None:
         """Checks that a write is committed before it is acknowledged."""
-        index, term = line["index"], line["term"]
+        index = line["index"]
+        term = line["term"]
         if index <= node.commit:
             return
         voters = self.cluster.voters(node)

@@ -65,7 +65,8 @@ def first_breach(record: RunRecord, anomaly: Anomaly) -> Breach | None:
     cluster = Cluster(nodes, record.origin_ns, record.uncertainty_ns)
     cluster.followed = write_of(record, anomaly)
     events = Coincidences(cluster, record)
-    requests, states = Requests(cluster, record), States(cluster, record, events)
+    requests = Requests(cluster, record)
+    states = States(cluster, record, events)
     ballots = Ballots(cluster, record)
     is_pre_vote = anomaly.kind == findings.NO_PRE_VOTE
     elections = PreVotedElections if is_pre_vote else Elections
@@ -73,7 +74,8 @@ def first_breach(record: RunRecord, anomaly: Anomaly) -> Breach | None:
     rules: list[Rules] = [*(group(cluster, record) for group in groups), states, requests, events]
     special: Reads | Period | Exits = Reads(cluster, record)
     if anomaly.kind in (*STALLS, *EXITS) and (crash := first_crash(record, until)):
-        anomaly, until = crash, crash.at_ns or 0
+        anomaly = crash
+        until = crash.at_ns or 0
     if anomaly.kind in STALLS:
         since, until = _stalled(record, anomaly, until)
         special = Period(cluster, record, since)
@@ -162,8 +164,11 @@ def replay(
     With ``reads_all``, the number of lines has no limit.
     """
     cluster.watch(cluster.saved, *rules, cluster)
-    error, count, most = record.uncertainty_ns, 0, inf if reads_all else MOST_LINES
-    end_ns, is_found = until_ns + 2 * error + STEP_NS, False
+    error = record.uncertainty_ns
+    count = 0
+    most = inf if reads_all else MOST_LINES
+    end_ns = until_ns + 2 * error + STEP_NS
+    is_found = False
     followed_ns = end_of(cluster.followed) + 2 * error + STEP_NS if cluster.followed else -inf
     try:
         with gc_disabled():

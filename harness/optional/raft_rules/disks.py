@@ -44,7 +44,8 @@ class Disks(Rules):
 
     def on_durable(self, _t: int, node: Node, line: Fields) -> None:
         """Notes removed entries, and checks that new ones leave no gap."""
-        log, first = node.log, line["from"]
+        log = node.log
+        first = line["from"]
         self._unsynced.pop(node.name, None)
         if first > log.last + 1:
             self.report(Rule.NO_GAPS, f"wrote entry {first} directly after entry {log.last}.")
@@ -60,14 +61,16 @@ class Disks(Rules):
         """Explains new entries that have another content than elsewhere."""
         for index, term, known, new in self.cluster.saved.mismatches:
             if known.sum_differs(new.sum):
-                leader, entry = self.cluster.led_by(node.name, term), f"{index} of term {term}"
+                leader = self.cluster.led_by(node.name, term)
+                entry = f"{index} of term {term}"
                 did = f"wrote entry {entry} with another content than {known.node} had before."
                 rule = Rule.APPEND_ONLY if leader else Rule.LOG_MATCHING
                 self.report(rule, did, failed_transfer(leader) if leader else ())
 
     def on_snapshot(self, _t: int, node: Node, line: Fields) -> None:
         """Checks the index and the term of a snapshot."""
-        index, term = line["index"], self.cluster.committed_term(line["index"])
+        index = line["index"]
+        term = self.cluster.committed_term(line["index"])
         did = f"saved a snapshot up to entry {index} of term {line['term']}"
         if term not in (None, line["term"]):
             self.report(Rule.SNAPSHOT_TERM, f"{did}, but this entry is of term {term}.")
@@ -78,7 +81,8 @@ class Disks(Rules):
         """Compares what a server has read from its disk with what it had saved."""
         if not node.booted:
             return
-        log, fault = log_at_boot(line), before_start(self.record, node.name, node.started, t)
+        log = log_at_boot(line)
+        fault = before_start(self.record, node.name, node.started, t)
         if node.has_new_disk(line):
             self._removed[node.name].clear()
             if log.last and not (fault and destroys(fault)):
@@ -90,7 +94,8 @@ class Disks(Rules):
         if cut_short(self.record, node.name, t):
             return
         if found := dict(self._differences(node, line, log)):
-            rule, did = next(iter(found)), " It also ".join(found.values())
+            rule = next(iter(found))
+            did = " It also ".join(found.values())
             did += f" The restart followed {fault_words(fault)}." if fault else ""
             if fault and fault.nodes_with(Effect.DISK_EMPTIED):
                 self.report(Rule.NEW_IDENTITY, did)
@@ -134,7 +139,8 @@ class Disks(Rules):
         leader = self.cluster.leaders.get(node.term)
         for index, term in enumerate(log.terms, log.base + 1):
             known = self.cluster.saved.entries.get((index, term))
-            did, ours = f"started with entry {index} of term {term}", log.term(index - 1)
+            did = f"started with entry {index} of term {term}"
+            ours = log.term(index - 1)
             back = node.log.term(index) != term and (index, term) in self._removed[node.name]
             if back and leader is not None and leader.term_at(index) not in (None, term):
                 yield f"{did}, which it had removed."
@@ -144,7 +150,8 @@ class Disks(Rules):
                 yield f"{did} after one of term {ours}, but it follows one of term {known.before}."
 
     def _has_lost_entries(self, node: Node, log: DurableLog) -> bool:
-        first, leader = log.last + 1, self.cluster.leaders.get(node.term)
+        first = log.last + 1
+        leader = self.cluster.leaders.get(node.term)
         # If the last entry is a new one, it has replaced the missing ones.
         replaced = node.log.term(log.last) not in (None, log.term(log.last))
         term = node.log.term(first)

@@ -41,7 +41,9 @@ class Elections(Rules):
 
     def on_vote(self, _t: int, node: Node, line: Fields) -> None:
         """Checks a vote that a node has saved."""
-        term, vote, kept = line["term"], line["vote"], (node.kept_term, node.kept_vote)
+        term = line["term"]
+        vote = line["vote"]
+        kept = (node.kept_term, node.kept_vote)
         did = f"saved {ballot(term, vote)}. Before, it had {ballot(*kept)}."
         hints = hint("transfer", (term, vote) in self._transfers, "The election was a transfer.")
         if went_back(kept, line) == findings.VOTE_CHANGED:
@@ -84,7 +86,8 @@ class Elections(Rules):
 
     def sent_vote_ok(self, _t: int, node: Node, line: Fields) -> None:
         """Checks that a vote is on disk before it is sent."""
-        term, kept = line["term"], ballot(node.kept_term, node.kept_vote)
+        term = line["term"]
+        kept = ballot(node.kept_term, node.kept_vote)
         for to in () if line["pre"] or node.kept_term > term else line["to"]:
             if node.name not in self.cluster.saved.votes[term, to]:
                 self.report(Rule.SAVE_VOTE, f"sent {ballot(term, to)}, but its disk had {kept}.")
@@ -108,7 +111,8 @@ class Elections(Rules):
 
     def on_role(self, _t: int, node: Node, line: Fields) -> None:
         """Checks a change of the role or the term."""
-        term, role = line["term"], line["role"]
+        term = line["term"]
+        role = line["role"]
         self._newer.pop(node.name, None)
         if decrease(node, line):
             self.report(Rule.TERM_GROWS, f"went from term {node.term} to term {term}.")
@@ -121,7 +125,8 @@ class Elections(Rules):
             self._elected(node, term)
 
     def _elected(self, node: Node, term: int) -> None:
-        cluster, key = self.cluster, (term, node.name)
+        cluster = self.cluster
+        key = (term, node.name)
         voters = cluster.voters(node)
         lost = cluster.emptied(node, voters)
 
@@ -170,7 +175,8 @@ class PreVotedElections(Elections):
     def sent_vote(self, _t: int, node: Node, line: Fields) -> None:
         """Checks that a pre-vote has succeeded before a request for real votes."""
         super().sent_vote(_t, node, line)
-        key, voters = (line["term"], node.name), self.cluster.voters(node)
+        key = (line["term"], node.name)
+        voters = self.cluster.voters(node)
         granted = {node.name, *self._pre_votes[key]} & {*voters}
         if line["pre"]:
             self._polls.add(key)

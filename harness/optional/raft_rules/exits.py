@@ -43,7 +43,8 @@ class Exits(Rules):
     def on_message(self, t: int, node: Node, _line: Fields) -> None:
         """Notes the last lines, because those of a restart may follow."""
         if t <= self._until_ns:
-            self._last[node.name], self._lines[node.name] = t, node.lines()
+            self._last[node.name] = t
+            self._lines[node.name] = node.lines()
 
     on_boot = on_durable = on_operator = on_role = on_commit = on_apply = on_message
 
@@ -52,7 +53,8 @@ class Exits(Rules):
 
         Some faults can restart a server at any time. But a start that fails would fail again.
         """
-        last, until = self._last.get(node.name, node.started), self._until_ns
+        last = self._last.get(node.name, node.started)
+        until = self._until_ns
         if until - last <= STEP_NS or not before_start(self.record, node.name, last, until):
             return False
         record = self.record
@@ -71,7 +73,9 @@ class Exits(Rules):
 
     def explain(self, node: Node, quoted: str, *, crashed: bool) -> Breach:
         """Why a server ended. ``quoted`` is what the finding quotes of its log."""
-        record, name, t = self.record, node.name, self._until_ns
+        record = self.record
+        name = node.name
+        t = self._until_ns
         ended = self._last.get(name, node.started)
         hints = _exception(record.logs.get(name, ""), quoted)
         if crashed and not self._is_starting(node):
@@ -80,7 +84,8 @@ class Exits(Rules):
                 hints = losses(record, node, t) or rejected(node.files, quoted) * is_named
             events = self._events.during(name, ended - STEP_NS, t)
             hints += hint("events", events, f"In its last step, it had {listed(events)}.")
-            did, lines = f"{name} died. {node.summary()}", self._lines.get(name, ())
+            did = f"{name} died. {node.summary()}"
+            lines = self._lines.get(name, ())
             return Breach(Rule.KEEP_RUNNING, t, name, did, hints, lines)
         fault = before_start(record, name, ended - STEP_NS, t, first=True)
         after = f" after {fault_words(fault)}" if fault else ""

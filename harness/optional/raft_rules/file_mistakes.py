@@ -21,7 +21,8 @@ _POSITION = re.compile(r"\b(?:byte|offset|position)\W+(\d{1,18})\b")
 
 def losses(record: RunRecord, node: Node, t: int) -> list[Hint]:
     """The first sign that a server did not sync its saved data, or did not keep it."""
-    files, failed = node.files, ignored_sync(record, node.name, t)
+    files = node.files
+    failed = ignored_sync(record, node.name, t)
     hints = hint("failed-sync", failed, failed)
     for did in (*files.destroyed, *files.missing()):
         hints += hint("destroyed", True, f"It had {did}, although it still needed this data.")
@@ -59,7 +60,8 @@ def _origin(name: str, file: File, position: int) -> list[Hint]:
     """Describes the append that wrote a byte."""
     for before, write in zip([None, *file.writes], file.writes, strict=False):
         if write.start <= position < write.end:
-            at, is_first = f"Byte {position} of {name} belongs to", write.start == position
+            at = f"Byte {position} of {name} belongs to"
+            is_first = write.start == position
             hints = hint("saved", write.saved, f"{at} the save of {listed(write.saved)}.")
             hints += hint("torn", not write.saved, f"{at} an unfinished save, so it may be torn.")
             hints += hint("tail", write is file.writes[-1], "That is the last write to the file.")

@@ -93,9 +93,13 @@ class Files:
                 self.present[name] = File(size, size)
             case "append":
                 file.writes.append(Write(min(file.size, size), size, self.life, file.is_cut))
-                file.size, file.is_cut, self._appended = size, False, name
+                file.size = size
+                file.is_cut = False
+                self._appended = name
             case "sync":
-                file.size, file.synced, file.is_passed = size, size, False
+                file.size = size
+                file.synced = size
+                file.is_passed = False
             case "truncate":
                 saved = max((it.end for it in file.writes if it.saved), default=0)
                 if size < min(saved, file.synced) and file.writes[-1].life < self.life:

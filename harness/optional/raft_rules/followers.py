@@ -65,11 +65,13 @@ class Followers(Rules):
 
     def got_append(self, _t: int, node: Node, line: Fields) -> None:
         """Notes how far an append shows that the logs agree."""
-        own, prev = self._of[node.name], line["prev"]
+        own = self._of[node.name]
+        prev = line["prev"]
         if line["term"] < node.term:
             own.stale = line if line["entries"] and not own.senders else own.stale
             return
-        heard, end = own.terms[line["term"]], prev + line["entries"]
+        heard = own.terms[line["term"]]
+        end = prev + line["entries"]
         heard.commit = max(heard.commit, line["commit"])
         agreed = 0 if own.senders else self._agreed(node, line)
         heard.agreed[prev] = min(agreed, heard.agreed.get(prev, agreed))
@@ -84,7 +86,8 @@ class Followers(Rules):
 
     def _agreed(self, node: Node, line: Fields) -> int:
         """The last entry up to the previous one of an append that is on both disks, or 0."""
-        prev, leader = line["prev"], self.cluster.leaders.get(line["term"])
+        prev = line["prev"]
+        leader = self.cluster.leaders.get(line["term"])
         if node.log.term(prev) == line["prev_term"]:
             return int(prev)
         indexes = range(min(prev - 1, node.log.last), node.log.snapshot, -1) if leader else ()
@@ -94,7 +97,8 @@ class Followers(Rules):
         """Whether a node has an entry on its disk, or may have it in memory."""
         if node.log.term(index) == term:
             return True
-        leaders, own = self.cluster.leaders, self._of[node.name]
+        leaders = self.cluster.leaders
+        own = self._of[node.name]
         if self.cluster.led_by(node.name, term) and index > node.log.last:
             return True
         return bool(own.senders) and any(
@@ -110,16 +114,20 @@ class Followers(Rules):
             own = self._of[node.name]
             heard = own.terms[line["term"]]
             heard.compared = max(heard.compared, index)
-            own.may_commit, own.stale = max(own.may_commit, index), None
+            own.may_commit = max(own.may_commit, index)
+            own.stale = None
 
     def on_commit(self, _t: int, node: Node, line: Fields) -> None:
         """Checks a commit of a follower."""
-        index, term, own = line["index"], line["term"], self._of[node.name]
+        index = line["index"]
+        term = line["term"]
+        own = self._of[node.name]
         leader = self.cluster.leaders.get(node.term)
         as_leader = self.cluster.led_by(node.name, term) and self._was_leading(node, index)
         if node.role == "leader" or as_leader or index <= node.commit:
             return
-        theirs, heard = leader and leader.term_at(index), own.terms[node.term]
+        theirs = leader and leader.term_at(index)
+        heard = own.terms[node.term]
         did = f"raised its commit index from {node.commit} to {index}."
         if differs := term and theirs and term != theirs:
             did += f" Its entry {index} is of term {term}, and the leader's of term {theirs}."
@@ -140,12 +148,17 @@ class Followers(Rules):
 
     def sent_append_ok(self, _t: int, node: Node, line: Fields) -> None:
         """Checks that a follower has on disk what it confirms."""
-        index, term, own = line["index"], line["term"], self._of[node.name]
-        heard, leader = own.terms[term], self.cluster.leaders.get(term)
+        index = line["index"]
+        term = line["term"]
+        own = self._of[node.name]
+        heard = own.terms[term]
+        leader = self.cluster.leaders.get(term)
         if index <= heard.confirmed or term < node.term or leader is None:
             return
-        entries, heard.confirmed = range(heard.confirmed + 1, index + 1), index
-        theirs, ours = leader.term_at(index), node.log.term(index)
+        entries = range(heard.confirmed + 1, index + 1)
+        heard.confirmed = index
+        theirs = leader.term_at(index)
+        ours = node.log.term(index)
         if index <= node.log.snapshot or (ours is not None and theirs in (None, ours)):
             return
         has = f"its disk had an entry of term {ours} there, and the leader one of term {theirs}"
@@ -154,14 +167,18 @@ class Followers(Rules):
         did = f"confirmed entry {index} to {leader.node}, but {has}."
         rule = Rule.REPLACE_CONFLICTS
         if index > max(heard.compared, node.commit):
-            rule, did = Rule.CONFIRM_MATCHED, f"{did} Appends had matched up to {heard.compared}."
+            rule = Rule.CONFIRM_MATCHED
+            did = f"{did} Appends had matched up to {heard.compared}."
         elif ours is None:
-            rule, did = Rule.CONFIRM_SAVED, f"{did} Its commit index was {node.commit}."
+            rule = Rule.CONFIRM_SAVED
+            did = f"{did} Its commit index was {node.commit}."
         self.report(rule, did, entries=entries)
 
     def sent_append_no(self, _t: int, node: Node, line: Fields) -> None:
         """Checks that a follower still has what it has confirmed or saved."""
-        prev, index, heard = line["prev"], line["index"], self._of[node.name].terms[line["term"]]
+        prev = line["prev"]
+        index = line["index"]
+        heard = self._of[node.name].terms[line["term"]]
         agreed = heard.agreed.get(prev, 0)
         did = (
             f"rejected an append after entry {prev} and pointed to entry {index}, although it had "
@@ -178,9 +195,15 @@ class Followers(Rules):
 
     def on_durable(self, _t: int, node: Node, line: Fields) -> None:
         """Checks the entries that a node writes, and those that it removes."""
-        own, log, first, runs = self._of[node.name], node.log, line["from"], line["log"]
-        last, leader = runs[-1][1] if runs else first - 1, self.cluster.leaders.get(node.term)
-        stale, own.stale, own.senders = own.stale, None, set()
+        own = self._of[node.name]
+        log = node.log
+        first = line["from"]
+        runs = line["log"]
+        last = runs[-1][1] if runs else first - 1
+        leader = self.cluster.leaders.get(node.term)
+        stale = own.stale
+        own.stale = None
+        own.senders = set()
         writer = self.cluster.leaders.get(runs[-1][2]) if runs else None
         is_foreign = writer and writer.node != node.name
         if stale and is_foreign and last == stale["prev"] + stale["entries"]:

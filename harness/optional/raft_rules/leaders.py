@@ -42,7 +42,8 @@ class Leaders(Rules):
 
     def got_append_ok(self, _t: int, node: Node, line: Fields) -> None:
         """Checks that a follower answers a broadcast that has taken place."""
-        leader, sent = self.cluster.leadership(node), self._rounds.get(line["term"])
+        leader = self.cluster.leadership(node)
+        sent = self._rounds.get(line["term"])
         if leader and leader.term == line["term"] and sent is not None and line["round"] > sent:
             did = f"had reached round {sent}, but {line['from']} answered round {line['round']}."
             self.report(Rule.ECHO_ROUND, f"{did} That confirms later reads in advance.")
@@ -56,7 +57,8 @@ class Leaders(Rules):
 
     def sent_snapshot(self, _t: int, node: Node, line: Fields) -> None:
         """Checks the last entry of a snapshot."""
-        leader, term = self._leader(node, line), self.cluster.committed_term(line["index"])
+        leader = self._leader(node, line)
+        term = self.cluster.committed_term(line["index"])
         did = f"sent a snapshot up to entry {line['index']} of term {line['last_term']}"
         if leader and line["index"] < leader.log.snapshot:
             self.report(Rule.NEWEST_SNAPSHOT, f"{did}, but had one up to {leader.log.snapshot}.")

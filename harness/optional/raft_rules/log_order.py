@@ -53,7 +53,8 @@ class LogOrder:
 
     def describe(self, wrong: Operation, copy: int | None) -> Breach:
         """The cause for a wrong result. ``copy`` is a later entry with the same request."""
-        index, commits = wrong.position or 0, self._cluster.commits
+        index = wrong.position or 0
+        commits = self._cluster.commits
         error = f" ({wrong.error})" if wrong.error else ""
         did = f"{wrong.node} answered “{wrong.words()[:QUOTED]}”{error} at entry {index}."
         did += (

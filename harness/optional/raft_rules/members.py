@@ -32,11 +32,13 @@ class Members(Rules):
 
     def on_durable(self, _t: int, node: Node, _line: Fields) -> None:
         """Checks a leader's change when its entry is saved."""
-        change, leader = self._changes.pop(node.name, None), self.cluster.leaders.get(node.term)
+        change = self._changes.pop(node.name, None)
+        leader = self.cluster.leaders.get(node.term)
         if change is None or leader is None or leader.node != node.name:
             return
         previous, new = change
-        changed, inherited = {*previous[1]} ^ {*new[1]}, leader.log.last
+        changed = {*previous[1]} ^ {*new[1]}
+        inherited = leader.log.last
         did = f"appended {_words(new)} after {_words(previous)}, with commit index {node.commit}."
         if previous[0] > max(node.commit, inherited) or len(changed) > 1:
             self.report(Rule.ONE_CHANGE, did)

@@ -27,8 +27,11 @@ class Outcomes:
 
     def __init__(self, requests: Requests, states: States, anomaly: Anomaly, until_ns: int) -> None:
         requests.catch_up()
-        self._requests, self._states, self._anomaly = requests, states, anomaly
-        self._record, self._cluster = requests.record, requests.cluster
+        self._requests = requests
+        self._states = states
+        self._anomaly = anomaly
+        self._record = requests.record
+        self._cluster = requests.cluster
         self._named = named_by(self._record, anomaly)
         self._culprit = culprit_of(self._record, anomaly)
         named = {it.index for it in self._named}
@@ -87,7 +90,8 @@ class Outcomes:
 
     def _way(self, write: Operation, index: int) -> list[Hint]:
         """How a write got into the log."""
-        requests, content = self._requests, self._cluster.committed_sum(index)
+        requests = self._requests
+        content = self._cluster.committed_sum(index)
         hints = hint("no-session", not requests.has_sessions, "The write has no session.")
         return hints + requests.way(content, write.node, write.start, end_of(write))
 
@@ -170,7 +174,8 @@ class Outcomes:
 
     def _out_of_order(self) -> Iterator[Breach]:
         """A result contradicts the entries before it, whichever doubtful writes took effect."""
-        requests, repeated = self._requests, [*self._repeated()]
+        requests = self._requests
+        repeated = [*self._repeated()]
         possible = [it[0] for it in repeated if self._states.changed_by(it[2]) is not False]
         last = ((it, answers[-1][2]) for it, answers in requests.answers.items())
         refused = (it for it, answer in last if answer["definite"] and not answer["index"])

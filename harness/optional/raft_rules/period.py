@@ -97,7 +97,8 @@ class Period(Rules):
         start or its election are left out.
         """
         leader = self.cluster.leadership(node)
-        since, last = leader.t if leader else node.started, {}
+        since = leader.t if leader else node.started
+        last = {}
         for key, step in sorted(self._last[node.name].items(), key=lambda it: it[1][0]):
             if key[1] in kinds and step[0] >= since and (peer is None or peer.name == key[0]):
                 last[key[1:]] = step
@@ -133,7 +134,9 @@ class Period(Rules):
 
     def is_linked(self, one: Node, other: Node) -> bool:
         """Whether it is certain that no fault affects two nodes or the link between them."""
-        window, pair, faults = self._window, {one.name, other.name}, self.record.faults
+        window = self._window
+        pair = {one.name, other.name}
+        faults = self.record.faults
         if window and pair <= window.healthy:
             return pair not in map(set, window.cut)
         others = (it for it in faults if not it.spans(Effect.MEMBERS_CHANGED))

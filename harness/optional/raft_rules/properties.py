@@ -33,7 +33,8 @@ class Rule(Enum):
     """
 
     def __init__(self, cause: str, text: str) -> None:
-        self.cause, self.text = cause, text
+        self.cause = cause
+        self.text = text
 
     @property
     def id(self) -> str:

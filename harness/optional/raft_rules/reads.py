@@ -78,7 +78,8 @@ class Reads(Rules):
         self._events[node.name, "got"].append((t, line["from"], line["id"], line["index"]))
 
     def _during(self, node: str, kind: str, since: int, until: int) -> Sequence[Event]:
-        events, time = self._events[node, kind], itemgetter(0)
+        events = self._events[node, kind]
+        time = itemgetter(0)
         return events[bisect_left(events, since, key=time) : bisect_right(events, until, key=time)]
 
     def _last(self, node: str, kind: str, t: int) -> Event | None:
@@ -99,7 +100,8 @@ class Reads(Rules):
         """
         error = self.record.uncertainty_ns
         for read, seen in old_reads(self.record, self.record.duration_ns):
-            node, period = read.node or "", (read.start - error, end_of(read) + error)
+            node = read.node or ""
+            period = (read.start - error, end_of(read) + error)
             has_asked = any(self._during(node, kind, *period) for kind in ("round", "asked", "got"))
             is_certain = end_of(read) <= sound_ns or (self.cluster.has_messages and not has_asked)
             # A leader that stepped down may have served the read as a follower.
@@ -123,8 +125,10 @@ class Reads(Rules):
 
     def _skipped_step(self, read: Operation, index: int | None) -> Breach | None:
         """The step that was skipped for a read. ``index`` is the entry that it lacks, if any."""
-        node, error = read.node or "", self.record.uncertainty_ns
-        since, until = read.start - error, end_of(read) + error
+        node = read.node or ""
+        error = self.record.uncertainty_ns
+        since = read.start - error
+        until = end_of(read) + error
         led = self._led(node, since, until)
         answers = self._during(node, "got", since, until)
         if led and not answers:
@@ -176,7 +180,8 @@ class Reads(Rules):
         self, leader: Leader, index: int | None, since: int, until: int
     ) -> Breach | None:
         """Why a leader chose a read index below ``index`` for a read between two times."""
-        name, hints = leader.node, self._unconfirmed(leader, since, until)
+        name = leader.node
+        hints = self._unconfirmed(leader, since, until)
         commit = (self._last(name, "commit", since) or (0, 0))[1]
         did = f"{name} led term {leader.term}, with commit index {commit}."
         if index is None:

@@ -91,7 +91,8 @@ class Requests(Rules):
 
     def sent_answer(self, t: int, node: Node, line: Fields) -> None:
         """Checks that an answer is about the entry of its own request."""
-        index, content = line["index"], line["sum"]
+        index = line["index"]
+        content = line["sum"]
         self.answers[content].append((t, node.name, line))
         there = self.cluster.committed_sum(index)
         if not there or there == content:

@@ -78,7 +78,8 @@ class Breach:
         """Describes the breach."""
         when = f"At {self.t / SECOND:.3f} s" if self.t >= 0 else "Before the load began"
         sentences = [f"Broken rule “{self.rule.id}”: {self.rule.text}", f"{when}, {self.evidence}"]
-        evidence, trace = " ".join((*sentences, *(it.text for it in self.hints))), ""
+        evidence = " ".join((*sentences, *(it.text for it in self.hints)))
+        trace = ""
         if self.lines:
             lines = "; ".join(f"{t / SECOND:.3f} s {_line(it)}" for t, it in self.lines)
             trace = f"Last in the trace of {self.lines[0][1]['node']}: {lines}."
@@ -137,7 +138,8 @@ class Rules:
     """
 
     def __init__(self, cluster: Cluster, record: RunRecord) -> None:
-        self.cluster, self.record = cluster, record
+        self.cluster = cluster
+        self.record = record
         self.found: dict[str, list[Breach]] = {}
         """The id of a rule → its breaches."""
         self._start()
@@ -161,9 +163,11 @@ class Rules:
         indices that the step commits or acknowledges, and ``dropped`` are those that it loses.
         """
         t, name = self.cluster.current
-        lines, is_of_proof = self.cluster.nodes[name].lines(), self.cluster.is_followed(entries)
+        lines = self.cluster.nodes[name].lines()
+        is_of_proof = self.cluster.is_followed(entries)
         is_of_proof |= self.cluster.is_followed(dropped, are_dropped=True)
-        write, concerned = self.cluster.followed, entries or dropped
+        write = self.cluster.followed
+        concerned = entries or dropped
         if is_of_proof and write:
             evidence += f" The write of the proof was entry {write.position}."
         elif concerned and write and write.position is not None:

@@ -39,7 +39,8 @@ def changing_leaders(period: Period) -> Iterator[Breach]:
 
 def _deposed(period: Period, leader: Leader, elections: int) -> Breach:
     """How a leadership ended."""
-    node, term = period.cluster.nodes[leader.node], leader.term
+    node = period.cluster.nodes[leader.node]
+    term = leader.term
     answered = {it["from"] for it in period.got(node, *ANSWERS) if it["term"] == term}
     sent = Counter(
         it["kind"] for it in period.sent(node, "append", "transfer") if it["term"] == term
@@ -92,7 +93,8 @@ def _not_newer(nodes: Sequence[Node], candidate: Node) -> set[str]:
 
 def _obstacles(period: Period, ballots: Ballots, node: Node, asked: list[Fields]) -> list[Hint]:
     """Why a candidate is not elected. Empty if faults or other candidates can explain it."""
-    cluster, terms = period.cluster, {it["term"] for it in asked if not it["pre"]}
+    cluster = period.cluster
+    terms = {it["term"] for it in asked if not it["pre"]}
     voters = [it for it in cluster.nodes.values() if it.name in cluster.voters(node)]
     granted = {it["from"] for it in period.got(node, "vote-ok") if it["pre"] != bool(terms)}
     if period.is_majority(node, granted):

@@ -39,7 +39,8 @@ def mute(period: Period, node: Node) -> Iterator[Breach]:
 
 def behind(period: Period, leader: Node, node: Node) -> Iterator[Breach]:
     """The log of a follower does not grow."""
-    before, appends = period.before[node.name], period.got(node, "append", sender=leader)
+    before = period.before[node.name]
+    appends = period.got(node, "append", sender=leader)
     if node.commit > before.commit or node.log.last > before.last:
         return
     lines = period.last(leader, APPENDS, node)
@@ -60,7 +61,8 @@ def _exchange(period: Period, node: Node, appends: Sequence[Fields]) -> list[Hin
     """What a follower got from its leader, and what it rejected."""
     offsets = [it["offset"] for it in period.got(node, "snapshot")]
     rejected = [it["prev"] for it in period.sent(node, "append-no")]
-    lowest, has_data = min(rejected, default=0), offsets or any(it["entries"] for it in appends)
+    lowest = min(rejected, default=0)
+    has_data = offsets or any(it["entries"] for it in appends)
     is_empty = node.emptied is not None and not node.log.last
     return [
         *hint("heartbeats", not has_data, "It got neither entries nor pieces of a snapshot."),
@@ -73,7 +75,8 @@ def _exchange(period: Period, node: Node, appends: Sequence[Fields]) -> list[Hin
 
 def uninformed(period: Period, leader: Node, node: Node) -> Iterator[Breach]:
     """A follower has all entries, but does not commit them."""
-    appends, before = period.got(node, "append", sender=leader), period.before
+    appends = period.got(node, "append", sender=leader)
+    before = period.before
     stays = before[node.name].commit == node.commit < before[leader.name].commit
     if stays and len(appends) >= SEVERAL and node.end >= leader.end:
         allowed = max(min(it["commit"], it["prev"] + it["entries"]) for it in appends)

@@ -33,7 +33,8 @@ def at_leader(period: Period, leader: Node, requests: Requests) -> Iterator[Brea
     answers = period.sent(leader, "answer")
     refused = [it for it in answers if it["error"] and it["definite"] and not it["index"]]
     answered = {(to, it["id"]) for it in period.sent(leader, "forward-ok") for to in it["to"]}
-    before, lines = period.before[leader.name], period.last(leader, WRITES)
+    before = period.before[leader.name]
+    lines = period.last(leader, WRITES)
     if leader.log.last <= before.last and len(refused) + len(answered) >= SEVERAL:
         did = f"refused {len(refused) + len(answered)} writes, and appended none."
         yield period.breach(Rule.SERVE_WRITES, leader, did, lines)
@@ -61,7 +62,8 @@ def refused_changes(period: Period, leader: Node) -> Iterator[Breach]:
     results = [it for it in period.results[leader.name] if it["request"] in CHANGES]
     if len(results) < SEVERAL or any(it["result"] == "ok" for it in results):
         return
-    about, last = results[-1]["about"], period.before[leader.name].last
+    about = results[-1]["about"]
+    last = period.before[leader.name].last
     answers = period.got(leader, "append-ok")
     if leader.commit >= last and any(it["from"] == about and it["index"] >= last for it in answers):
         did = f"refused {len(results)} requests “{results[-1]['request']} {about}” "
@@ -76,7 +78,8 @@ def unserved_reads(period: Period, leader: Node, node: Node) -> Iterator[Breach]
         yield period.breach(Rule.FIRST_ENTRY, leader, "had no entry of its term.", leader.lines())
     if node is leader or len(period.got(node, "append", sender=leader)) < SEVERAL:
         return
-    asked, given = period.sent(node, "read"), period.got(node, "read-ok")
+    asked = period.sent(node, "read")
+    given = period.got(node, "read-ok")
     did = f"served no reads. It asked for {len(asked)} read indexes, got {len(given)}, "
     did += f"and applied entry {node.applied}. {leader.summary()}"
     if asked and len(given) < SEVERAL:
@@ -93,7 +96,8 @@ def at_follower(period: Period, leader: Node, node: Node) -> Iterator[Breach]:
     """Why a follower that hears its leader does not serve its clients."""
     if node.term != leader.term or len(period.got(node, "append", sender=leader)) < SEVERAL:
         return
-    passed, answers = period.sent(node, "forward", "read"), period.sent(node, "answer")
+    passed = period.sent(node, "forward", "read")
+    answers = period.sent(node, "answer")
     refused = [it for it in answers if it["error"] and not it["index"]]
     results = [it for it in period.got(node, "forward-ok") if not it.get("refused")]
     if len(passed) >= SEVERAL and not period.sent(node, "forward", "read", to=leader):

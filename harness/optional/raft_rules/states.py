@@ -57,7 +57,8 @@ class States(Rules):
 
     def on_apply(self, t: int, node: Node, line: Fields) -> None:
         """Checks the states that a node has reached."""
-        index, pieces = line["index"], self._pieces[node.name]
+        index = line["index"]
+        pieces = self._pieces[node.name]
         if line.get("term") and self.cluster.committed_term(index) not in (None, line["term"]):
             self._diverged = self._diverged or index  # The logs differ, so the states must differ.
         if index <= node.applied and pieces and pieces[-1]["index"] <= node.applied:
@@ -90,7 +91,8 @@ class States(Rules):
 
     def changed_by(self, index: int) -> bool | None:
         """Whether an entry changed the state. None if the traces do not show it."""
-        before, after = self._states.get(index - 1), self._states.get(index)
+        before = self._states.get(index - 1)
+        after = self._states.get(index)
         return None if before is None or after is None else before.fingerprint != after.fingerprint
 
     def on_parts(self, _t: int, _node: Node, line: Fields) -> None:
@@ -125,13 +127,16 @@ class States(Rules):
             same = self._indexes.get(it.fingerprint, index)
             text = f"The state of {it.node} is the one after entry {same}."
             self._hints += hint("other-index", same != index, text)
-        start, is_newer = self._states.get(late.loaded), late.loaded > other.loaded
+        start = self._states.get(late.loaded)
+        is_newer = late.loaded > other.loaded
         if late.loaded == index or (is_newer and start and start.loaded == late.loaded):
-            rule, did = Rule.SNAPSHOT_STATE, f"{did} It had {late.how}."
+            rule = Rule.SNAPSHOT_STATE
+            did = f"{did} It had {late.how}."
             self._hints += self._of_snapshot(t, late)
         else:
             agreed = min(self._agreed[state.node, first.node], index - 1)
-            rule, did = Rule.SAME_STATE, f"{did} They last agreed after entry {agreed}."
+            rule = Rule.SAME_STATE
+            did = f"{did} They last agreed after entry {agreed}."
             text = f"{late.node} had {late.how}, which may omit data that has no fingerprint."
             self._hints += hint("snapshot", is_newer and index - late.loaded <= FRESH, text)
             self._hints += self._repetition(agreed, index)
@@ -151,7 +156,8 @@ class States(Rules):
         offsets = [it["offset"] for it in self._pieces[state.node] if it["index"] == state.loaded]
         is_mixed = any(offsets) and (offsets[0] or offsets != sorted({*offsets}))
         text = f"Its pieces were repeated, missing or out of order (offsets {offsets[-8:]})."
-        hints, files = hint("pieces", is_mixed, text), self.cluster.nodes[state.node].files
+        hints = hint("pieces", is_mixed, text)
+        files = self.cluster.nodes[state.node].files
         for where, fault in accepted_damage(self.record, state.node, t).items():
             # Nothing is appended to the file of a snapshot.
             is_hit = any(name in where and not it.writes for name, it in files.present.items())

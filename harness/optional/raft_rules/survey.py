@@ -126,9 +126,11 @@ def _first_election_after(broken: Sequence[list[Breach]], cluster: Cluster) -> f
 def _independent(
     broken: Sequence[list[Breach]], diverged_ns: float, error_ns: int
 ) -> list[Mistake]:
-    found, step_ns = list[Mistake](), error_ns + STEP_NS
+    found = list[Mistake]()
+    step_ns = error_ns + STEP_NS
     for breaches in sorted(broken, key=lambda breaches: breaches[0].t):
-        rule, at_ns = breaches[0].rule, breaches[0].t
+        rule = breaches[0].rule
+        at_ns = breaches[0].t
         origins = [one for one in found if _explains(one, rule)]
         is_doubtful = rule not in _OF_OWN_STEPS and diverged_ns <= at_ns + step_ns
         if is_doubtful:  # An early acknowledgement changes no log.

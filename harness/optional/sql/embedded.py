@@ -38,7 +38,8 @@ class HostedConnection:
     """Adds a connection in autocommit mode to an object with ``connect()``."""
 
     def __init__(self, client: Any, opened: ExitStack) -> None:
-        self._client, self._connection = client, connection_of(client.connect(), opened)
+        self._client = client
+        self._connection = connection_of(client.connect(), opened)
         opened.callback(self._connection.close)
         if not (dialect := dialect_of_library(self.driver_modules())):
             raise UsageError("The harness has no SQL for this library. Define transaction(ops).")

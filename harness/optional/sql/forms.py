@@ -110,11 +110,13 @@ def conditional(
     data. The first one sets a whole list, so it loses an element unless it is atomic.
     """
     f, key, value = step
-    name, column = table.name, form.column if table.secondary else "k"
+    name = table.name
+    column = form.column if table.secondary else "k"
     new, value = (f"{old},{value}", str(value)) if f == APPEND else (value, value)
     (insert,) = attempts((INSERT, key, new), table, dialect)
     relative = dialect.concat.format(f"{name}.v") if f == APPEND else "?"
-    same, other = f"{name}.v = ?", f"{name}.v NOT IN (?, ?)"
+    same = f"{name}.v = ?"
+    other = f"{name}.v NOT IN (?, ?)"
     if form.guard == GUARDED_MERGE:
         text = (
             f"MERGE INTO {name} USING (SELECT 1) AS one ON {column} = ? "

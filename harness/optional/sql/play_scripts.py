@@ -124,7 +124,8 @@ def _played(
 @asynccontextmanager
 async def _database(run: PreparedRun, folder: Path) -> AsyncIterator[tuple[SqlTarget, Cluster]]:
     """The database of a run that has ended. If its nodes ended too, new ones are started."""
-    spec, runtime = run.plan.spec, run.runtime
+    spec = run.plan.spec
+    runtime = run.runtime
     assert isinstance(run, SystemRun)
     is_new = not run.system.servers.outlive_run
     target = System(spec).target if is_new else run.target

@@ -39,7 +39,8 @@ class PublishedBug:
         """Whether a release, such as ``PostgreSQL 15.18``, may have the bug."""
         if not (found := re.match(rf"{self.server} (\d+)\.(\d+)", release)):
             return False
-        major, minor = int(found[1]), int(found[2])
+        major = int(found[1])
+        minor = int(found[2])
         is_fixed = any(major == branch and minor >= first for branch, first in self.fixed_in)
         return (major, minor) <= self.last_seen and not is_fixed
 

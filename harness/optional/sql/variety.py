@@ -156,7 +156,8 @@ class Variety:
 
     def forms_of(self, steps: Sequence[Step], rng: Random) -> list[Form]:
         """Draws a form for each step of a transaction."""
-        newest, may_lock = 0, False
+        newest = 0
+        may_lock = False
         for f, key, _ in steps:
             newest = abs(key) if type(key) is int and abs(key) > newest else newest
             # A replica may get a transaction that only reads, and would refuse to lock.

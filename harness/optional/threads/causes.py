@@ -73,7 +73,8 @@ def _weights(record: RunRecord, anomaly: Anomaly, holds: list[Hold]) -> dict[Hol
     The calls of its proof count, and so does a write of its key that has overtaken another one. The
     proof of a lost addition cannot say which addition was lost.
     """
-    calls, until_ns = named_by(record, anomaly), anomaly.at_ns or record.duration_ns
+    calls = named_by(record, anomaly)
+    until_ns = anomaly.at_ns or record.duration_ns
     since_ns = min((call.start for call in calls), default=until_ns - BEFORE_NS)
     named = [call for call in calls if call.call.function.changes]
     of_key = having(record.history.operations, "key", {call.call.key for call in calls})

@@ -27,7 +27,8 @@ class FileServer:
 
     def __init__(self, inputs: Mapping[str, str], recorded: Mapping[str, str]) -> None:
         """The answers in ``recorded`` replace today's answers."""
-        self.inputs, self._recorded = {**inputs}, recorded
+        self.inputs = {**inputs}
+        self._recorded = recorded
         self._paths = {_inode(it): it for it in ("/", *(it.partition(" ")[2] for it in inputs))}
 
     def answer(self, request: bytes, /) -> bytes:
@@ -86,7 +87,8 @@ def _inode(path: str) -> int:
 def _folder_entries(folder: str, listing: str, offset: int, size: int) -> bytes:
     found = b""
     for number, line in enumerate(listing.split("/")[offset:], offset + 1):
-        kind, name = int(line[0], 16), os.fsencode(line[1:])
+        kind = int(line[0], 16)
+        name = os.fsencode(line[1:])
         inode = _inode(posixpath.normpath(posixpath.join(folder, line[1:])))
         entry = struct.pack("<QQII", inode, number, len(name), kind) + name + bytes(-len(name) % 8)
         if len(found) + len(entry) > size:

@@ -72,11 +72,13 @@ class _Host:
     """
 
     def __init__(self, run: PreparedRun, folder: Path, observer: Subscriber) -> None:
-        self._folder, self._observer = folder, observer
+        self._folder = folder
+        self._observer = observer
         self._live = None
         self._new: tuple[Order, ...] = ()
         if isinstance(run, Repetition):
-            self._recipe, self._new = run.recipe, run.orders
+            self._recipe = run.recipe
+            self._new = run.orders
         else:
             self._recipe = Recipe.of(run)
             if model := judged_live(run.workload, run.checkers):
@@ -95,7 +97,8 @@ class _Host:
     def conduct(self, stack: ExitStack, stop: threading.Event) -> Recording:
         """Runs the guest from the latest snapshot that fits, and makes the missing snapshots."""
         self._observer(PhaseBegan(0, "set-up"))
-        keys, self._stop = self._keys(), stop
+        keys = self._keys()
+        self._stop = stop
         with snapshots.locked([*keys.values()][-1]):
             snapshot, missing = self._restore(keys)
             answers = {init.FILES: self._files.answer, init.HARNESS: self._answer}
@@ -116,7 +119,8 @@ class _Host:
         return replace(self._recipe, orders=(*self._given,), inputs=read, outputs=outputs)
 
     def _keys(self) -> dict[str | int, str]:
-        recipe, lead_ns = self._recipe, LEAD_TICKS * TICK_NS
+        recipe = self._recipe
+        lead_ns = LEAD_TICKS * TICK_NS
         booted = key_of(snapshots.hardware(), recipe.qemu, recipe.boot, recipe.start)
         ready = key_of(booted, recipe.set_up, recipe.secrets)
         loaded = key_of(ready, recipe.plan, recipe.orders)
@@ -126,7 +130,8 @@ class _Host:
     def _restore(self, keys: Mapping[str | int, str]) -> tuple[IO[bytes] | None, list[str | int]]:
         """Returns the latest snapshot that fits, and the places after it."""
         missing: list[str | int] = []
-        state, file = HostState({}), None
+        state = HostState({})
+        file = None
         for place in reversed([*keys]):
             if found := snapshots.find(keys[place], self._fits):
                 state, file = found

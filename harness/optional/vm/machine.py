@@ -58,7 +58,9 @@ class Machine:
     def __init__(
         self, stack: ExitStack, boot: Boot, answers: Mapping[int, Callable[[bytes], bytes]]
     ) -> None:
-        self._stack, self._boot, self._answers = stack, boot, answers
+        self._stack = stack
+        self._boot = boot
+        self._answers = answers
         self._console = stack.enter_context(TemporaryFile("a+b"))  # noqa: SIM115
         self._silent_s = 0.0
         self._state = [memfd_create(it) for it in ("mailboxes", "memory", "devices")]
@@ -181,7 +183,8 @@ class Machine:
             )
 
     def _ended(self) -> EnvironmentFailure:
-        status, text = self._process.wait(), self.console().decode(errors="replace")
+        status = self._process.wait()
+        text = self.console().decode(errors="replace")
         if re.search("panic.*(Out of memory|deadlocked on memory)", text):
             return EnvironmentFailure(
                 f"The guest is full: its programs and files need more than {self._boot.memory_mb} "

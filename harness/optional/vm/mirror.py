@@ -21,7 +21,8 @@ class Mirror:
 
     def news(self) -> list[tuple[str, int, bytes]]:
         """What has changed since the last call, for :func:`apply`."""
-        found, room = [], MOST_BYTES
+        found = []
+        room = MOST_BYTES
         for name, path in self._paths.items():
             with suppress(FileNotFoundError):
                 now, (inode, size) = path.stat(), self._sent.get(name, (0, 0))

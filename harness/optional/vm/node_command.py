@@ -42,7 +42,8 @@ def run_on(
             own["PID"] = "2" if service.init else "1"
         else:
             enter = ["nsenter", "--target", outer[pid], "--net"]
-            shell[-1], own["PID"] = str(server / "root"), outer[pid]
+            shell[-1] = str(server / "root")
+            own["PID"] = outer[pid]
     with (home / OUTPUT).open("wb") as output, (home / LOG).open("a+b") as log:
         done = subprocess.run(
             ["timeout", "--verbose", "--kill-after", "1", str(LIMIT_S), *enter, *shell],

@@ -58,7 +58,8 @@ def _cpio(files: Mapping[str, bytes]) -> bytes:
     folders = {str(it) for name in files for it in PurePosixPath(name).parents}
     archive = bytearray()
     for name in (*sorted({*files, *folders}), "TRAILER!!!"):
-        content, kind = files.get(name, b""), stat.S_IFDIR if name in folders else stat.S_IFREG
+        content = files.get(name, b"")
+        kind = stat.S_IFDIR if name in folders else stat.S_IFREG
         fields = (0, kind | 0o755, 0, 0, 1, 0, len(content), 0, 0, 0, 0, len(name) + 1, 0)
         head = f"070701{''.join(f'{it:08x}' for it in fields)}{name}\0".encode()
         for part in (head, content):

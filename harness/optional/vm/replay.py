@@ -59,7 +59,8 @@ def needed_files(recipe: Recipe) -> list[Path]:
     Raises:
         EnvironmentFailure: a file has changed, and its old content is gone.
     """
-    boot, read = recipe.boot, dict(inputs.cached(recipe.inputs))
+    boot = recipe.boot
+    read = dict(inputs.cached(recipe.inputs))
     lost = inputs.changed({it: digest for it, digest in read.items() if not cache.has(digest)})
     for name, digest in (("the kernel", boot.kernel), ("the harness or its Python", boot.ram_disk)):
         if not cache.has(digest) and kernel.modules():
@@ -88,7 +89,9 @@ def changed_inputs(folder: Path) -> Iterator[str]:
 
 def first_difference(then: Path, now: Path) -> str | None:
     """Where the files of two runs differ. Those of a run that was cut off may be shorter."""
-    is_whole, before, after = bool(Recipe.load(then).outputs), outputs_of(then), outputs_of(now)
+    is_whole = bool(Recipe.load(then).outputs)
+    before = outputs_of(then)
+    after = outputs_of(now)
     for name in sorted({*before, *after}, key=lambda it: (it != HISTORY, it)):
         old, new = ((it / name).read_bytes() if (it / name).exists() else b"" for it in (then, now))
         new = new if is_whole else new[: len(old)]
@@ -133,8 +136,10 @@ class VmReplay(Replay):
 
 
 def _same_files(then: RunRecord, now: RunRecord) -> Replayed:
-    code, why = now.ending.command_exit_code, [*changed_inputs(then.folder)]
-    before, after = Recipe.load(then.folder), Recipe.load(now.folder)
+    code = now.ending.command_exit_code
+    why = [*changed_inputs(then.folder)]
+    before = Recipe.load(then.folder)
+    after = Recipe.load(now.folder)
     where = first_difference(then.folder, now.folder)
     if where is None:
         words = "The run repeated exactly: the history, the faults and the logs have the same bytes"

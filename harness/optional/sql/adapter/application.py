@@ -46,7 +46,8 @@ class Connection:
 
     def __init__(self, session: Session, pauses: Pauses | None) -> None:
         """Without ``pauses`` there is no transaction, so the caller may send anything."""
-        self._session, self._pauses = session, pauses
+        self._session = session
+        self._pauses = pauses
         self.failure: Exception | None = None
 
     def __getattr__(self, name: str) -> Any:
@@ -110,7 +111,8 @@ class Rows(list[Any]):
         cursor = self._send(statement, parameters)
         self.description = cursor.description
         self[:] = cursor.fetchall() if self.description else ()
-        self.rowcount, self.lastrowid = cursor.rowcount, getattr(cursor, "lastrowid", None)
+        self.rowcount = cursor.rowcount
+        self.lastrowid = getattr(cursor, "lastrowid", None)
         return self
 
     def fetchone(self) -> Any:
@@ -119,7 +121,8 @@ class Rows(list[Any]):
 
     def fetchall(self) -> list[Any]:
         """The remaining rows."""
-        rows, self[:] = [*self], ()
+        rows = [*self]
+        self[:] = ()
         return rows
 
 
@@ -142,7 +145,8 @@ class ApplicationClient(SqlClient):
     """Makes a new object of the application's class for each call."""
 
     def _carry_out(self, session: Session, call: Call) -> Value:
-        app, name = self._database.options.application, call.function.method
+        app = self._database.options.application
+        name = call.function.method
         assert app is not None
         db = Connection(session, self._pauses)
         try:

@@ -102,13 +102,15 @@ class Transaction:
             case "transfer":
                 self._transfer(f"{key}/{value[0]}", f"{key}/{value[1]}", value[2])
             case _:
-                steps, rng = as_steps(value), self._rng
+                steps = as_steps(value)
+                rng = self._rng
                 forms = self._variety.forms_of(steps, rng) if rng else [PLAIN] * len(steps)
                 return tuple(map(self.step, steps, forms))
         return None
 
     def _transfer(self, source: str, to: str, amount: int) -> None:
-        have, other = self._read(source), self._read(to)
+        have = self._read(source)
+        other = self._read(to)
         if have is None or other is None or have < amount:
             raise Failed(MISMATCH)
         self.step((WRITE, source, have - amount))
@@ -125,15 +127,18 @@ class Transaction:
             time.sleep(max(pause_s, min(factor * pause_s, SLOWEST_S)))
         f, key, _ = step
         table = self._variety.table_of(key)
-        dialect, is_guarded = self._session.dialect, form.guard and f in (APPEND, WRITE)
+        dialect = self._session.dialect
+        is_guarded = form.guard and f in (APPEND, WRITE)
         statements = attempts(step, table, dialect, form)
         sent: list[str] = []
-        needs_row, answered_ns = False, None
+        needs_row = False
+        answered_ns = None
         try:
             if f in READING:
                 step = f, key, _answer(step, table, self._rows(statements, sent))
             elif is_guarded and (old := self._old(key, table, sent)) is not None:
-                statements, needs_row = conditional(step, old, table, dialect, form), True
+                statements = conditional(step, old, table, dialect, form)
+                needs_row = True
                 self._write(partial(self._send_all, statements, key, sent), form.savepoint, sent)
             else:
                 send = partial(self._send_until_changed, statements, sent)

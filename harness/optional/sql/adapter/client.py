@@ -92,7 +92,9 @@ class SqlClient(Closing):
         """Carries out a call in one transaction."""
         self._answering = self._node
         # The thread takes this before COMMIT. If a time-out takes it first, there is no COMMIT.
-        undecided, session, is_usable = Lock(), None, False
+        undecided = Lock()
+        session = None
+        is_usable = False
         try:
             async with self._limit(timeout_s):
                 session = await self._session_for(call)
@@ -101,7 +103,8 @@ class SqlClient(Closing):
                     self._transact, session, call, undecided
                 )
         except (SqlError, Failed, TimeoutError) as raised:
-            result, error = None, raised
+            result = None
+            error = raised
         finally:
             committing = not undecided.acquire(blocking=False)
             if session and not is_usable:
@@ -184,7 +187,8 @@ class SqlClient(Closing):
         known = (it for node, it in self._sessions.items() if node != REPLICA and not it.read_only)
         if found := next(known, None):
             return found
-        database, problem = self._database, "the database is read-only"
+        database = self._database
+        problem = "the database is read-only"
         nodes = called_nodes(self._cluster) if database.per_node else [self._node]
         for node in sorted(nodes, key=lambda it: it != database.primary):
             if node in self._sessions:  # It may have been promoted since.

@@ -59,7 +59,8 @@ class LargeTransaction(Transaction):
         return step
 
     def _change_neighbours(self, key: int, rng: Random) -> None:
-        table, dialect = self._variety.table_of(key), self._session.dialect
+        table = self._variety.table_of(key)
+        dialect = self._session.dialect
         self._change(*attempts((DELETE, key + 1, None), table, dialect))
         if rng.random() < 0.5:
             self._change(*attempts((INSERT, key + 1, UNUSED), table, dialect))

@@ -153,7 +153,8 @@ def for_driver(given: Mapping[str, str], driver: str, *, is_jdbc: bool) -> dict[
         found.setdefault("sslmode", "verify-full")
     # The first one counts, and sslMode replaces older parameters such as useSSL.
     for name in sorted(given.keys() - own, key=lambda it: (_bare(it) != "sslmode", it)):
-        bare, value = _bare(name), re.sub(r"^\((.*)\)$", r"\1", given[name])
+        bare = _bare(name)
+        value = re.sub(r"^\((.*)\)$", r"\1", given[name])
         if bare in _IGNORED:
             continue
         if choices := _CHOICES[driver].get(bare):

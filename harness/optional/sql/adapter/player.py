@@ -35,7 +35,9 @@ async def play(script: Script, database: Database, cluster: Cluster, deadline: f
 
 class _Player:
     def __init__(self, script: Script, database: Database, cluster: Cluster) -> None:
-        self._lines, self._database, self._cluster = script.lines, database, cluster
+        self._lines = script.lines
+        self._database = database
+        self._cluster = cluster
         self._own = {it.name: OwnTable(it) for it in script.tables}
 
     def _client(self) -> SqlClient:

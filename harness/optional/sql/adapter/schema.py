@@ -65,7 +65,8 @@ class Schema:
         The first table comes last, so a replica that has it has all.
         """
         if not self.own.exists:
-            indexes, clock = cycle(self._indexes(session.dialect)), asyncio.get_running_loop().time
+            indexes = cycle(self._indexes(session.dialect))
+            clock = asyncio.get_running_loop().time
             self.own.table = self.own.table._replace(secondary=next(indexes))
             generations = (1 + COMPANIONS) // max(self._width, WIDTH)
             number = self._width * (generations if variety.FRESH_TABLES in self.wanted else 1)

@@ -48,7 +48,9 @@ class OwnTable:
         table = self.table
         while not (self.exists or await self._created(session, table)):
             table = table._replace(name=next(names))
-        was_there, self.table, self.exists = self.exists, table, True
+        was_there = self.exists
+        self.table = table
+        self.exists = True
         if not was_there:
             self.table = await with_index(session, table)
         if not await self.is_at(session):

@@ -55,7 +55,8 @@ class _Parts(NamedTuple):
         Raises:
             UsageError: the scheme is unknown, or the end of the password is not clear.
         """
-        driver, text = dialect_of_url(url).driver, url.partition("://")[2]
+        driver = dialect_of_url(url).driver
+        text = url.partition("://")[2]
         ends = [] if text.startswith("/") else [it.start() for it in re.finditer("@", text)]
         for end in (-1, *ends):
             place, _, query = text[end + 1 :].partition("?")
@@ -197,9 +198,11 @@ class Url:
             UsageError: it is not valid, or names an environment variable that is not set.
         """
         text = as_url(text)
-        dialect, parts = dialect_of_url(text), _Parts.of(text)
+        dialect = dialect_of_url(text)
+        parts = _Parts.of(text)
         if not dialect.port:
-            slash, file = text.partition("://")[2][:1], _expanded(text.partition(":///")[2])
+            slash = text.partition("://")[2][:1]
+            file = _expanded(text.partition(":///")[2])
             file, _, query = file.partition("?")
             if slash != "/" or file in ("", ":memory:") or (query and not dialect.variables):
                 raise UsageError(f"This URL must name only a file: {dialect.name}:///test.db")

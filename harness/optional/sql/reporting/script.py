@@ -168,7 +168,9 @@ class _Script:
         *,
         as_timed: bool,
     ) -> None:
-        self.anomaly, self.operations, self.database = anomaly, operations, database
+        self.anomaly = anomaly
+        self.operations = operations
+        self.database = database
         self.transactions = {it.index: it for it in anomaly.transactions}
         steps = [step for it in anomaly.transactions for step in it.steps]
         self.lists = any(f == APPEND or (f == READ and type(it) is tuple) for f, _, it in steps)
@@ -296,7 +298,8 @@ class _Script:
                 yield f"-- operation {index}: {clean(renamed(it, names))};"
 
     def _introduction(self) -> Iterator[str]:
-        dialect, number = self.database.dialect, len({*self.sessions.values()})
+        dialect = self.database.dialect
+        number = len({*self.sessions.values()})
         yield (
             f"For {dialect.title}. Open {counted(number, 'session')} with {dialect.shell}, and run "
             "the statements in this order. If a statement waits for a lock, fails or gives another "

@@ -52,9 +52,11 @@ def what_ran(anomaly: Anomaly, record: RunRecord, bystander: int | None = None) 
     wanted = {*shown} if bystander is None else {*shown, bystander}
     transcripts = record.transcripts(wanted) if record.transcripts else {}
     written = {step[1:] for it in shown.values() for step in it.steps if not is_read(step)}
-    ran, newer_rows = Ran(), set[Value]()
+    ran = Ran()
+    newer_rows = set[Value]()
     for operation in having(record.history.operations, "index", [*transcripts]):
-        index, transcript = operation.index, transcripts[operation.index]
+        index = operation.index
+        transcript = transcripts[operation.index]
         done = as_steps(
             operation.result if operation.outcome is Outcome.OK else operation.call.value
         )

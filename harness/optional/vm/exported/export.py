@@ -77,7 +77,8 @@ def export(containers: Containers, names: Sequence[str], cache: Path) -> Project
                 raise features.refusal(it.service, f"the mount {it.target} ({it.unfit})")
         moved = data_folders.redirected(file, choice, _on_disk)
         on_disks = data_folders.choose(moved, folder, (), (), engine.image_volumes).mounts
-        preparers, services = compose_data.preparers(file, choice), {}
+        preparers = compose_data.preparers(file, choice)
+        services = {}
         for name, image in found.items():
             unpacked = images.provide(engine, image["Id"], cache)
             mounts = choice.mounts if name in preparers else on_disks

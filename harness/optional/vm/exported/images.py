@@ -49,7 +49,10 @@ def unpack(archive: tarfile.TarFile, root: Path) -> list[Owner]:
     """
     root.mkdir()
     root.chmod(0o755)
-    folders, others, times, owners = {root}, set[Path](), {root: 0.0}, []
+    folders = {root}
+    others = set[Path]()
+    times = {root: 0.0}
+    owners = []
     for entry in archive:
         if (path := root / entry.name) == root or entry.isdev():
             continue

@@ -34,7 +34,8 @@ class ExportedRuntime(NetnsRuntime):
     _agent_mode = "exported"
 
     def __init__(self, project: Project) -> None:
-        self._project, self.why_nodes = project, project.why_nodes
+        self._project = project
+        self.why_nodes = project.why_nodes
 
     def missing(self) -> str | None:
         return "exported images need root" if os.geteuid() else super().missing()
@@ -48,7 +49,8 @@ class ExportedRuntime(NetnsRuntime):
     @asynccontextmanager
     async def provision(self, request: Provision) -> AsyncIterator[Cluster]:
         """Provides a cluster in which all services have started."""
-        project, request = self._project, replace(request, folder=request.folder.resolve())
+        project = self._project
+        request = replace(request, folder=request.folder.resolve())
         if request.disks:
             if project.lacks_data:
                 raise EnvironmentFailure(f"Disk faults do not work here: {project.lacks_data}.")
@@ -59,7 +61,8 @@ class ExportedRuntime(NetnsRuntime):
         async with AsyncExitStack() as stack:
             stack.callback((request.folder / _SCRATCH).rmdir)
             made = await stack.enter_async_context(super().provision(request))
-            cluster, plain = cast(NetnsCluster, made), cast(Processes, made.processes)
+            cluster = cast(NetnsCluster, made)
+            plain = cast(Processes, made.processes)
             services = Services(plain.agent, plain.spawn, plain.ended, project=project, logs=logs)
             cluster.processes = services
             addresses = await cluster.agent.request("create", _SET_UP_S)
@@ -78,7 +81,8 @@ class ExportedRuntime(NetnsRuntime):
     async def _start_agent(self, agent: Agent, request: Provision) -> None:
         await super()._start_agent(agent, request)
         logs = {name: str(it) for name, it in self._logs(request).items()}
-        project, scratch = asdict(self._project), str(request.folder / _SCRATCH)
+        project = asdict(self._project)
+        scratch = str(request.folder / _SCRATCH)
         await agent.request("project", _SET_UP_S, project=project, scratch=scratch, logs=logs)
 
     async def _connect(
