@@ -24,7 +24,7 @@ from harness.core.programs import Program
 from harness.core.protocols import Client, ExternalContainers, NodeStatus, TargetOptions
 from harness.core.results.settings import Settings
 from harness.core.transactions import READ, TRANSACTION_MODELS, TXN
-from harness.core.util.tasks import together
+from harness.core.util.tasks import cancel_all, together
 from harness.core.values import Value, show
 from harness.target.adapters.custom.client_actions import ClassActions, ProgramActions
 from harness.target.adapters.custom.client_errors import HAS_A_MISTAKE, ClientErrors
@@ -51,6 +51,7 @@ from harness.target.adapters.custom.command_line import (
 )
 from harness.target.adapters.custom.connections import watch_libraries
 from harness.target.adapters.custom.entry import EntrySearch, Trials
+from harness.target.adapters.custom.leader_clients import LEADER_S, LeaderClients
 from harness.target.adapters.custom.log_client import LogClient
 from harness.target.adapters.custom.program_client import LEADER, SETTINGS, ProgramClient
 from harness.target.adapters.custom.program_pool import ProgramPool
@@ -109,9 +110,6 @@ NO_VALUE: Mapping[str, tuple[Value, ...]] = {
 
 ABSENT = "no-value"
 """A key that is never written."""
-
-LEADER_S = 5.0
-"""The time limit for one call of a client's ``leader()``."""
 
 EXITS = 3
 """How often a client program may exit before the load until the harness looks for the reason."""
@@ -193,7 +191,9 @@ class CustomTarget:
         self._settings_answer: Completion | None = None
         self._classes = self._client, options.application and options.application.kind
         self._variables = variables_in(*self._classes)
+        self._leader_clients: LeaderClients | None = None
         if isinstance(self._client, type):
+            self._leader_clients = LeaderClients(self._client)
             add_user_class(self._client)
             watch_libraries()
             # Without a workload, the client may have only methods of its own.
@@ -290,9 +290,11 @@ class CustomTarget:
         """Closes the clients that the load has not used, and ends all client programs."""
         unused, self._waiting = self._waiting, {}
         await asyncio.gather(*(it.close() for it in chain(*unused.values())))
+        await cancel_all([*self._leader_calls.values()])
+        self._leader_calls.clear()
+        if self._leader_clients:
+            await self._leader_clients.close()
         if isinstance(self._client, str):
-            for task in self._leader_calls.values():
-                task.cancel()
             await asyncio.gather(*(program.close() for program in self._leader_programs.values()))
             self._shared.kill()
             await self._pool.close()
@@ -615,7 +617,7 @@ class CustomTarget:
         return found
 
     async def _ask_leader(self, cluster: Cluster, node: str) -> Any:
-        if isinstance(self._client, str):
+        if self._leader_clients is None:
             key = node, cluster.addresses[node]
             if key not in self._leader_programs:
                 self._leader_programs[key] = self._caller(cluster, node)
@@ -624,10 +626,7 @@ class CustomTarget:
             return done.value
         try:
             # This fails, too, if the cluster has ended since the question was asked.
-            client = Instance(self._client, self._node(cluster, node))
-            async with client, asyncio.timeout(LEADER_S):
-                await client.make()
-                return await client.ask("leader")
+            return await self._leader_clients.ask(self._node(cluster, node))
         except Exception as error:  # a client may raise anything if its node is down
             self._leader_error = f"the client's leader() raised {with_place(error)}"
             self._errors.add(error, cluster, node)

@@ -17,7 +17,7 @@ import re
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
-from functools import cache, partial
+from functools import cache, lru_cache, partial
 from keyword import iskeyword
 from socket import gaierror
 from typing import Any
@@ -403,6 +403,7 @@ def _was_refused(error: BaseException | None) -> bool:
     return False
 
 
+@lru_cache(maxsize=64)
 def is_async(kind: Callable[[Node], Any]) -> bool:
     """Whether the operations of a class are coroutines."""
     tiers = (_on_one_key(), method_names(TXN))

@@ -29,7 +29,8 @@ from harness.optional.sql.script import REPLICA, Script
 from harness.optional.sql.variety import NAMES, SHORT_KEYS, Variety
 from harness.target.adapters.custom.client_node import Node
 from harness.target.adapters.custom.entry import Trials
-from harness.target.adapters.custom.target import LEADER_S, CustomTarget, Progress
+from harness.target.adapters.custom.leader_clients import LEADER_S
+from harness.target.adapters.custom.target import CustomTarget, Progress
 from harness.target.adapters.readiness import FIRST_POLL_S, await_ready, log_tail, running_nodes
 
 _REJECTED = re.compile(
