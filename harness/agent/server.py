@@ -599,6 +599,12 @@ class Agent:
                 answer["exit_code"] = first.wait(0 if found else 0.1)
         return answer
 
+    async def _do_await_exit(self, nodes: list[str], timeout_s: float) -> None:
+        """Answers when a process that was last seen in one of the nodes has ended, or earlier."""
+        known = [self._machine(node).last_pids for node in nodes]
+        if all(known):
+            await processes.await_exit([pid for pids in known for pid in pids], timeout_s)
+
     def _do_wipe(self, node: str, keep: list[str]) -> Answer:
         """Empties the node's home, except ``log.txt`` and ``keep``.
 

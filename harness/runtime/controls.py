@@ -469,6 +469,13 @@ class Processes:
             pid, code = None, code or next(reversed(inner), None) or code
         return ProcessState(state, pid, self._starts[node], code, inner_exits=inner)
 
+    async def await_exit(self, nodes: Collection[str], limit_s: float) -> None:
+        """Implements :class:`~harness.core.cluster.AwaitsExits`."""
+        if isinstance(self.agent, Agent):  # Several agents would all have to answer.
+            await self.agent.request(
+                "await_exit", ANSWER_S + limit_s, nodes=[*nodes], timeout_s=limit_s
+            )
+
 
 class Clocks:
     """Changes the clocks of servers.

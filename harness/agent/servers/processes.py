@@ -8,7 +8,7 @@ import signal
 import subprocess
 import time
 from collections.abc import Callable, Collection, Mapping, Sequence
-from contextlib import closing, suppress
+from contextlib import ExitStack, closing, suppress
 
 from harness.agent import linux
 from harness.agent.machines import Machine, Process, has_exited, is_unchanged
@@ -129,6 +129,19 @@ async def _await_release(ended: Collection[Process], ports: Ports) -> None:
         return all(map(has_exited, ended)) and ports.are_free()
 
     await until(is_released, _EXIT_S, poll_s=0.001)
+
+
+async def await_exit(pids: Collection[int], limit_s: float) -> None:
+    """Waits until one of the processes has ended. Returns at once if the kernel cannot tell."""
+    loop = asyncio.get_running_loop()
+    ended = asyncio.Event()
+    with suppress(OSError, asyncio.TimeoutError), ExitStack() as stack:
+        for pid in pids:
+            pidfd = linux.pidfd_open(pid)
+            stack.callback(os.close, pidfd)
+            loop.add_reader(pidfd, ended.set)
+            stack.callback(loop.remove_reader, pidfd)
+        await asyncio.wait_for(ended.wait(), limit_s)
 
 
 def state(processes: Sequence[Process]) -> tuple[str, int | None]:

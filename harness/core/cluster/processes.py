@@ -86,6 +86,14 @@ class ExplainsExits(Protocol):
 
 
 @runtime_checkable
+class AwaitsExits(Protocol):
+    """A :class:`ProcessControl` that need not be asked often whether its servers still run."""
+
+    async def await_exit(self, nodes: Collection[str], limit_s: float) -> None:
+        """Waits until a process that ``state`` has seen in a node ends. It may return earlier."""
+
+
+@runtime_checkable
 class Supervised(Protocol):
     """A :class:`ProcessControl` whose servers are restarted by another system, such as Kubernetes.
 

@@ -12,7 +12,7 @@ from types import FrameType
 from harness.core.util.alarm import Alarm
 from harness.core.util.signals import CtrlC, raise_lost_ctrl_c
 
-STOP_POLL_S = 0.1
+STOP_POLL_S = 0.3
 
 
 @dataclass(slots=True)

@@ -38,10 +38,15 @@ class Stalls:
     journal: Journal
     served_ns: dict[Scope, int] = field(default_factory=dict)
     ignored: set[int] = field(default_factory=set)
+    _seen: int = 0
+    """How many operations had ended at the last update."""
 
     def update(self) -> None:
         """Looks at the newest operations."""
-        for done in self.journal.operations[-SAMPLE:]:
+        operations = self.journal.operations
+        first = max(self._seen, len(operations) - SAMPLE)
+        self._seen = len(operations)
+        for done in operations[first:]:
             if self._is_served(done) and (kind := kind_of(done.call)):
                 for scope in (Scope(kind, None), Scope(kind, called_node(done))):
                     self.served_ns[scope] = max(done.end or 0, self.served_ns.get(scope, 0))

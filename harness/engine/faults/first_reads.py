@@ -39,10 +39,13 @@ class FirstReads:
     tasks: asyncio.TaskGroup
     _started_ns: dict[str, int] = field(default_factory=dict)
     _reading: set[str] = field(default_factory=set)
+    _listening: set[str] = field(default_factory=set)
+    """The nodes that have opened a port since their last start."""
 
     def starting(self, node: str, may_call: Callable[[], bool]) -> None:
         """Is called just before a server starts."""
         self._started_ns[node] = self.worker.journal.now()
+        self._listening.discard(node)
         if node not in self._reading and (reads := self._reads()):
             self._reading.add(node)
             start_unless_ending(self.tasks, self._read(node, reads, may_call))
@@ -89,7 +92,10 @@ class FirstReads:
 
     async def _listens(self, node: str) -> bool:
         """True also if the runtime cannot tell."""
+        if node in self._listening:
+            return True
         network = self.worker.cluster.network
         with suppress(HarnessError, OSError, TimeoutError):
-            return not isinstance(network, SeesConnections) or bool(await network.listening(node))
-        return False
+            if not isinstance(network, SeesConnections) or await network.listening(node):
+                self._listening.add(node)
+        return node in self._listening

@@ -20,18 +20,20 @@ from pathlib import Path
 from typing import Any
 
 from harness.analysis.exits import STOPPED, Exited
-from harness.core.cluster import Cluster, ProcessState, Supervised
+from harness.core.cluster import AwaitsExits, Cluster, ProcessState, Supervised
 from harness.core.cluster.node_logs import log_size, save_times
 from harness.core.cluster.views import view_of
 from harness.core.errors import HarnessError
 from harness.core.events import RunEvent, StepTaken, Subscriber
 from harness.core.service_events import ServerExit
-from harness.core.util.tasks import shielded
+from harness.core.util.tasks import cancel_all, shielded
 from harness.engine.file_changes import FileWatch
 from harness.engine.liveness.exits import Exits
 from harness.engine.liveness.repairs import Repairs
 
 POLL_S = 0.25
+CALM_S = 2.0
+"""The time between two looks while no process ends or starts, if the runtime tells of exits."""
 LOG_POLL_S = 0.02
 SETTLED_S = 3.0
 """How long a process id must stay the same before a new one counts as a restart.
@@ -72,6 +74,7 @@ class ProcessWatch:
         """Node → how many starts and kills the harness has begun."""
         self._restarts = {node: asyncio.Lock() for node in cluster.nodes}
         self._settled_s = 0.0
+        self._has_started = asyncio.Event()
         processes = cluster.processes
         own: dict[str, object] = {"state": self._state}
         for name in (*ENDS, *STARTS):
@@ -81,9 +84,28 @@ class ProcessWatch:
 
     async def run(self) -> None:
         """Looks at the servers again and again, until it is cancelled."""
+        processes = self._real.processes
+        told = processes if isinstance(processes, AwaitsExits) else None
         while True:
+            self._has_started.clear()
             await self.look()
             await asyncio.sleep(POLL_S)
+            if told and self._are_settled():
+                await self._await_change(told)
+
+    def _are_settled(self) -> bool:
+        """Whether the last look has seen all processes. A start script makes further ones."""
+        now_s = asyncio.get_running_loop().time()
+        is_young = any(now_s < life.pid_since_s + CALM_S for life in self._lives.values())
+        return not (is_young or self._has_started.is_set())
+
+    async def _await_change(self, processes: AwaitsExits) -> None:
+        ending = asyncio.create_task(processes.await_exit([*self._lives], CALM_S))
+        starting = asyncio.create_task(self._has_started.wait())
+        try:
+            await asyncio.wait((ending, starting), return_when=asyncio.FIRST_COMPLETED)
+        finally:
+            await cancel_all((ending, starting))
 
     async def look(self) -> None:
         """Looks at every server that should be running. Asking at once wakes the agent less."""
@@ -116,6 +138,7 @@ class ProcessWatch:
             self._repairs.note_start(node)
         await self._real.processes.start(node)
         self._lives[node] = life
+        self._has_started.set()
 
     async def _after_exit(self, node: str, life: _Life, state: ProcessState) -> bool:
         """Repairs a failed start, or else records the exit. Returns whether the server runs."""
@@ -195,6 +218,7 @@ class ProcessWatch:
             # find the server still running, and the exit would then look like a crash.
             return await shielded(act(node, *arguments, **named))
         result = await act(node, *arguments, **named)
+        self._has_started.set()
         # Another fault may have killed the server meanwhile.
         if self._orders[node] == number:
             self._lives[node] = (

@@ -49,6 +49,8 @@ class StallWatch:
                 await asyncio.sleep(POLL_S)
                 stalls.update()
                 self.fresh.evidence.print_news()
+                if self._is_excused():
+                    continue
                 for scope in sorted(stalls.served_ns, key=lambda scope: scope.node or ""):
                     if self._is_due(scope) and (question := self._question(scope)):
                         await self.fresh.take_over(question, scope, partial(self._ends, scope))
@@ -61,6 +63,11 @@ class StallWatch:
         await self.fresh.take_over(partial(self._takes_write, scope, nodes), scope)
         blockage = None if self.fresh.can_ask() else self.fresh.evidence.look_stuck()
         return f"{blockage}, and no fresh client could ask" if blockage else ""
+
+    def _is_excused(self) -> bool:
+        """Whether a fault is in force, and so may explain any outage."""
+        has_fault = any(not fault.ended_ns for fault in self.faults.values())
+        return has_fault and not self.fresh.evidence.look_stuck()
 
     def _is_due(self, scope: Scope) -> bool:
         spec = self.plan.spec
