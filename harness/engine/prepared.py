@@ -6,6 +6,7 @@ import asyncio
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
+from socket import socket
 from typing import Protocol
 
 from harness.core.cluster import Cluster, Runtime
@@ -66,6 +67,8 @@ class PreparedRun:
     """How long a server may take to stop at the end, before it is killed."""
     checks_live: bool = field(default=True, kw_only=True)
     """Whether a check during the load can end the load at a violation."""
+    live_orders: socket | None = field(default=None, kw_only=True)
+    """Takes the orders for a process that makes the live checks of several runs."""
     when_ready: Callable[[], PreparedRun] | None = field(default=None, kw_only=True)
     """Returns the run that takes over the started servers. So seeds can share a set-up."""
     on_start: Callable[[float], None] | None = field(default=None, kw_only=True)

@@ -38,16 +38,18 @@ class Workers(ProcessPoolExecutor):
         _make_room_for_socket()
         # forkserver forks from a process without threads, which is safe.
         context = multiprocessing.get_context("forkserver")
-        context.set_forkserver_preload([job.__module__])
-        self._others = multiprocessing.active_children()
+        context.set_forkserver_preload([job.__module__, "harness.runs.before_forks"])
+        self.started = 0
+        """The number of jobs so far."""
         super().__init__(most, context, _in_a_worker, (dict(os.environ), apart))
 
     def start(self, job: Callable[[Order], Result], order: Order) -> Future[Done[Result]]:
+        self.started += 1
         return self.submit(_make, job, order, {*REMEMBERED}, {**known_answers()})
 
     def kill(self) -> None:
         """Kills the processes, and waits for their end."""
-        workers = {*multiprocessing.active_children()} - {*self._others}
+        workers = [*(self._processes or {}).values()]
         self.shutdown(wait=False, cancel_futures=True)
         for worker in workers:
             worker.kill()

@@ -12,6 +12,7 @@ from functools import partial
 from io import BytesIO, TextIOWrapper
 from multiprocessing.connection import Connection
 from pathlib import Path
+from socket import socket
 from tempfile import TemporaryDirectory
 
 from harness.analysis.overload import was_overloaded
@@ -201,6 +202,7 @@ class Job:
         until: the end of the budget, in seconds since the epoch.
         yes: allows faults on other machines.
         parent: see :class:`Deadline`.
+        live_orders: see :class:`PreparedRun`.
         visits: those of earlier runs to fault points, by :func:`scope_of`. The caller updates them.
         accepted: the user's accepted findings. Other machines do not have the file.
         syncs: the missing syncs that earlier runs have found, by system. The caller updates them.
@@ -214,6 +216,7 @@ class Job:
     until: float = float("inf")
     yes: bool = field(default=False, kw_only=True)
     parent: Connection | None = field(default=None, kw_only=True)
+    live_orders: socket | None = field(default=None, kw_only=True)
     visits: Mapping[object, Mapping[str, int]] = field(default_factory=dict, kw_only=True)
     accepted: Accepted = field(default=NOTHING, kw_only=True)
     syncs: Mapping[str, frozenset[str]] = field(default_factory=dict, kw_only=True)
@@ -244,6 +247,7 @@ class Job:
                 if spec.target in self.stuck:
                     run = replace(run, plan=replace(run.plan, patience=1))
                 run = replace(run, visits=self.visits.get(scope_of(spec), {}))
+                run = replace(run, live_orders=self.live_orders)
                 run = replace(run, on_start=partial(self._started, spec, deadline, time.time()))
                 record = self.make(replace(run, on_load=deadline.on_load), out, deadline)
         except Exception as raised:

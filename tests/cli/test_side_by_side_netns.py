@@ -8,7 +8,6 @@ from dataclasses import replace
 
 import pytest
 
-from harness.core.errors import EnvironmentFailure
 from harness.core.plan import RunSpec
 from harness.core.verdict import ExitCode
 from harness.series.driver import run_series
@@ -36,10 +35,11 @@ class Fake(Job):
     def __call__(self, spec):
         assert self.parent
         how = spec.options[0] if spec.seed == 1 and not (self.folder / "1").exists() else ""
-        if how == "dies":
-            os._exit(1)
         if how != "no start":
             self.parent.send(os.getpid())
+        if how == "dies":
+            (self.folder / "1").touch()
+            os._exit(1)
         until(lambda: spec.seed or (self.folder / "1").exists(), 60, "the second run has ended")
         if spec.seed == 1 and not how:
             assert (self.folder / "0").exists()
@@ -67,9 +67,10 @@ def test_only_a_run_that_others_may_have_disturbed_is_repeated_alone(tmp_path, h
     assert bool(lines) is (how == "no start")
 
 
-def test_a_worker_that_dies_ends_the_series(tmp_path):
-    with pytest.raises(EnvironmentFailure):
-        fake_series(tmp_path, "dies")
+def test_a_worker_that_dies_costs_no_other_run_its_verdict(tmp_path):
+    done, _ = fake_series(tmp_path, "dies")
+    assert [run.exit_code for run in done] == [ExitCode.VALID, ExitCode.ENVIRONMENT, ExitCode.VALID]
+    assert done[1].sentence.startswith("The process of a run died")
 
 
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGKILL])

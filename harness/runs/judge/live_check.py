@@ -1,7 +1,7 @@
 """The live check: searches for a violation while the run continues.
 
-It runs in its own process (:mod:`harness.runs.judge.live_process`), so that it never delays the
-engine's event loop.
+It runs in another process (:mod:`harness.runs.judge.live_process`), so that it never delays the
+engine's event loop. Runs side by side share this process, unless it must load the user's code.
 
 A simulated run has its live check in the process of the harness. It cannot delay the run there,
 because virtual time does not pass during a search.
@@ -14,10 +14,11 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Collection
+from contextlib import ExitStack, closing
 from dataclasses import dataclass, replace
 from math import inf
 from pathlib import Path
-from subprocess import PIPE
+from socket import socket
 
 from harness.checker.live import LiveVerdict
 from harness.checker.models.registry import parse_model
@@ -26,11 +27,11 @@ from harness.core.isolation import ISOLATION_LEVELS
 from harness.core.operations import Complete, Invoke
 from harness.core.protocols import Workload
 from harness.core.run import Noticed
-from harness.core.util.children import Child
 from harness.core.util.clock import Timekeeper
 from harness.engine import PreparedRun, Watch
 from harness.engine.journal import Journal
 from harness.runs.judge import live_process
+from harness.runs.judge.live_service import LiveService, verdicts_for
 from harness.store.codec import parse
 
 EVERY = 64
@@ -45,7 +46,8 @@ def live_checker(run: PreparedRun, history: Path) -> Watch | None:
         return None
     if isinstance(asyncio.get_running_loop(), Timekeeper):
         return InlineLiveChecker(model, keep_going, isolation_level(run.checkers))
-    return LiveChecker(history, model, keep_going, isolation_level(run.checkers))
+    order = live_process.Order(str(history.absolute()), model, isolation_level(run.checkers))
+    return LiveChecker(order, keep_going, None if order.needs_users_code else run.live_orders)
 
 
 def _application_file(run: PreparedRun) -> str | None:
@@ -125,12 +127,15 @@ class InlineLiveChecker:
 
 @dataclass(frozen=True, slots=True)
 class LiveChecker:
-    """The live check in its own process. If that process ends early, the run continues."""
+    """The live check in another process. If that process ends early, the run continues.
 
-    history: Path
-    model: str
+    Attributes:
+        shared: takes the orders for a process that runs already.
+    """
+
+    order: live_process.Order
     keep_going: bool
-    level: str = ""
+    shared: socket | None = None
 
     async def until_stop(
         self, journal: Journal, may_stop: Callable[[int], bool] = _always
@@ -139,20 +144,20 @@ class LiveChecker:
 
         Never returns if ``keep_going`` is set, because the load then continues after a violation.
         """
-        command = live_process.command(self.history, self.model, self.level)
-        try:
-            child = Child(command, stdin=PIPE, stdout=PIPE)
-        except OSError as error:
-            journal.note(f"no live check: {error}")
-        else:
+        with ExitStack() as held:
             try:
+                orders = self.shared or held.enter_context(closing(LiveService())).orders
+            except OSError as error:
+                journal.note(f"no live check: {error}")
+            else:
+                connection = verdicts_for(self.order, orders)
+                lines, writer = await asyncio.open_unix_connection(sock=connection)
+                held.callback(writer.transport.abort)
                 observer = LiveResults(journal, self.keep_going, may_stop)
-                async for line in await child.reader():
+                async for line in lines:
                     if noticed := observer.take(parse(line, LiveVerdict, "the search")):
                         return noticed
                 journal.note("the live check has ended early; the check after the run decides")
-            finally:
-                await child.stop()
         return await asyncio.Future[Noticed]()  # It never ends, so the load continues.
 
 

@@ -1,20 +1,23 @@
-"""The process of the live check: reads history.jsonl while the engine writes it.
+"""The process of the live checks: reads each history.jsonl while an engine writes it.
 
-The process ends when its standard input closes. Each run on real nodes starts one, so this module
-does not import the engine, the store or asyncio.
+Its standard output is a datagram socket, on which each :class:`Order` comes with a connection. The
+verdicts of that run go to this connection, until the run closes it. The process ends when its
+standard input closes. A single run starts one too, so this module does not import the engine, the
+store or asyncio.
 """
 
 from __future__ import annotations
 
 import os
-import select
-import signal
+import selectors
+import socket
 import sys
 import time
-from contextlib import redirect_stdout
+from contextlib import closing
 from io import BytesIO
 from math import inf
 from pathlib import Path
+from typing import NamedTuple
 
 import msgspec
 
@@ -34,23 +37,32 @@ NICE = 10
 """The nice value of the process, so that the nodes and the clients have a higher priority."""
 
 LOOK_S = 0.25
+"""The pause between two looks at all histories."""
+LOOK_S_PER_RUN = 0.05
+"""With many runs the pause is longer, because each verdict wakes an engine."""
 SHARE = 4
-"""How often the live check searches for a violation.
+"""The searches of one run take at most a quarter (1/``SHARE``) of the time."""
+ORDER_BYTES = 1 << 16
 
-A search starts at least ``LOOK_S`` seconds after the start of the previous one. After a long search
-the pause is longer, so that searches take at most a quarter (1/``SHARE``) of the time.
-"""
-
-_PROGRAM = (
+COMMAND = (
+    sys.executable,
+    "-c",
     # Modules are never garbage, so the collector need not visit them.
     "import gc; gc.disable(); from harness.runs.judge.live_process import main; "
-    "gc.freeze(); gc.enable(); main()"
+    "gc.freeze(); gc.enable(); main()",
 )
 
 
-def command(history: Path, model: str, level: str = "") -> tuple[str, ...]:
-    """The command line that starts the process."""
-    return sys.executable, "-c", _PROGRAM, str(history), model, level
+class Order(NamedTuple):
+    """What to check. Without an isolation ``level``, it is linearizability."""
+
+    history: str
+    model: str
+    level: str = ""
+
+    @property
+    def needs_users_code(self) -> bool:
+        return self.model.partition(":")[0] not in {*MODELS, *TRANSACTION_MODELS}
 
 
 def live_search(model: Model | str, level: str, limits: Limits) -> LiveCheck | LiveTransactions:
@@ -58,56 +70,59 @@ def live_search(model: Model | str, level: str, limits: Limits) -> LiveCheck | L
     return LiveTransactions(str(model), level, limits) if level else LiveCheck(model, limits)
 
 
-def follow(history: Path, model: Model | str, level: str = "") -> None:
-    """Checks a growing history until standard input closes, and prints each new result.
+class _Run:
+    """Follows one growing history."""
 
-    Searches start at least ``LOOK_S`` seconds apart, and take at most 1/``SHARE`` of the time.
-    """
-    search, tail = live_search(model, level, LIMITS), Tail()
-    if isinstance(search, LiveTransactions):
-        _follow_transactions(history, search)
-        return
-    due = 0.0
-    changed = False
-    with history.open("rb") as file:
-        while not select.select([sys.stdin], [], [], LOOK_S)[0]:
-            for event in tail.read(file.read()):
-                search.feed(event)
-                changed = True
-            began = time.monotonic()
-            if changed and began >= due:
-                changed = False
-                with redirect_stdout(sys.stderr):  # A user's model may print.
-                    so_far = search.check()
-                _print(so_far)
-                due = began + max(LOOK_S, SHARE * (time.monotonic() - began))
-                if so_far.violation is not None:
-                    due = inf
+    def __init__(self, order: Order, connection: socket.socket) -> None:
+        self._path = Path(order.history)
+        self._connection = connection
+        model = order.model
+        own = _own_model(self._path.parent, model) if order.needs_users_code else model
+        self._search = live_search(own, order.level, LIMITS)
+        self._tail = Tail()
+        self._read_bytes = 0
+        self._due_s = 0.0
 
+    def look(self) -> None:
+        """Searches if the history has grown, and sends the verdict."""
+        began_s = time.monotonic()
+        if began_s < self._due_s:
+            return
+        if isinstance(self._search, LiveTransactions):
+            so_far = self._check_transactions(self._search)
+            is_final = so_far is not None and so_far.verdict is not Verdict.VALID
+        else:
+            so_far = self._check_new_events(self._search)
+            is_final = so_far is not None and so_far.violation is not None
+        if so_far is not None:
+            self._connection.sendall(msgspec.json.encode(so_far) + b"\n")
+        self._due_s = inf if is_final else began_s + SHARE * (time.monotonic() - began_s)
 
-def _follow_transactions(path: Path, search: LiveTransactions) -> None:
-    """Reads the whole file for each analysis. The reader makes no Python objects."""
-    # The check of linearizability starts sooner without these.
-    from harness.histories.own_format import read_own
-    from harness.histories.source import Source
+    def _check_new_events(self, search: LiveCheck) -> LiveVerdict | None:
+        with self._path.open("rb") as file:
+            file.seek(self._read_bytes)
+            new = file.read()
+        self._read_bytes += len(new)
+        events = self._tail.read(new)
+        for event in events:
+            search.feed(event)
+        return search.check() if events else None
 
-    size = 0.0
-    due = 0.0
-    while not select.select([sys.stdin], [], [], LOOK_S)[0]:
-        if (began := time.monotonic()) < due or path.stat().st_size <= GROWTH * size:
-            continue
-        lines = path.read_bytes()
+    def _check_transactions(self, search: LiveTransactions) -> LiveVerdict | None:
+        """Reads the whole file for each analysis. The reader makes no Python objects."""
+        # The check of linearizability starts sooner without these.
+        from harness.histories.own_format import read_own
+        from harness.histories.source import Source
+
+        if self._path.stat().st_size <= GROWTH * self._read_bytes:
+            return None
+        lines = self._path.read_bytes()
         lines = lines[: lines.rindex(b"\n") + 1]
-        history = read_own(Source(BytesIO(lines), str(path))).history
+        history = read_own(Source(BytesIO(lines), str(self._path))).history
         completed = lines.count(b"\n") - 1 - len(history)
-        size, lines = len(lines), b""
-        so_far = search.verdict_of(history, completed, history.until_ns())
-        _print(so_far)
-        due = began + SHARE * (time.monotonic() - began) if so_far.verdict is Verdict.VALID else inf
-
-
-def _print(so_far: LiveVerdict) -> None:
-    os.write(sys.stdout.fileno(), msgspec.json.encode(so_far) + b"\n")
+        self._read_bytes = len(lines)
+        del lines
+        return search.verdict_of(history, completed, history.until_ns())
 
 
 def _own_model(folder: Path, model: str) -> Model | str:
@@ -118,17 +133,54 @@ def _own_model(folder: Path, model: str) -> Model | str:
     from harness.store import load_run
 
     plan = load_run(folder).plan
-    with redirect_stdout(sys.stderr):  # The standard output is for verdicts.
-        for file in plan.spec.plugins if plan else ():
-            plug_in(file)
-        app = application(model)
-        return States(app).model(invariants=True) if app else model
+    for file in plan.spec.plugins if plan else ():
+        plug_in(file)
+    app = application(model)
+    return States(app).model(invariants=True) if app else model
+
+
+class _Runs:
+    """All runs. One whose check fails loses its connection, and the others continue."""
+
+    def __init__(self, orders: socket.socket) -> None:
+        self._orders = orders
+        self._runs: dict[socket.socket, _Run] = {}
+        self._selector = selectors.DefaultSelector()
+
+    def serve(self) -> None:
+        self._selector.register(sys.stdin, selectors.EVENT_READ)
+        self._selector.register(self._orders, selectors.EVENT_READ)
+        while True:
+            pause_s = max(LOOK_S, LOOK_S_PER_RUN * len(self._runs))
+            for key, _ in self._selector.select(pause_s if self._runs else None):
+                if key.fileobj is sys.stdin:
+                    return
+                if key.fileobj is self._orders:
+                    self._add()
+                else:
+                    self._remove(key.data)
+            for connection, run in self._runs.copy().items():
+                try:
+                    run.look()
+                except Exception:
+                    self._remove(connection)
+
+    def _add(self) -> None:
+        message, (descriptor,), _, _ = socket.recv_fds(self._orders, ORDER_BYTES, 1)
+        connection = socket.socket(fileno=descriptor)
+        connection.setblocking(False)  # A run that reads nothing must not hold up the others.
+        self._runs[connection] = _Run(msgspec.json.decode(message, type=Order), connection)
+        self._selector.register(connection, selectors.EVENT_READ, connection)
+
+    def _remove(self, connection: socket.socket) -> None:
+        self._selector.unregister(connection)
+        del self._runs[connection]
+        connection.close()
 
 
 def main() -> None:
-    """Runs the live check as a separate process."""
-    signal.signal(signal.SIGPIPE, signal.SIG_DFL)
+    """Runs the live checks as a separate process."""
     os.nice(NICE)
-    history, model = Path(sys.argv[1]), sys.argv[2]
-    is_ours = model.partition(":")[0] in {*MODELS, *TRANSACTION_MODELS}
-    follow(history, model if is_ours else _own_model(history.parent, model), *sys.argv[3:])
+    with closing(socket.socket(fileno=os.dup(sys.stdout.fileno()))) as orders:
+        os.dup2(sys.stderr.fileno(), sys.stdout.fileno())  # A user's model may print.
+        _Runs(orders).serve()

@@ -3,10 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-import os
-import subprocess
-import sys
-from pathlib import Path
+from contextlib import ExitStack, closing
 from types import SimpleNamespace
 from typing import cast
 
@@ -19,8 +16,9 @@ from harness.core.values import Value
 from harness.core.verdict import Verdict
 from harness.engine.journal import Journal
 from harness.histories.jsonl import Header, HistoryWriter
-from harness.runs.judge import live_process
 from harness.runs.judge.live_check import EVERY, InlineLiveChecker, judged_live
+from harness.runs.judge.live_process import Order
+from harness.runs.judge.live_service import LiveService, verdicts_for
 from tests.support.pairing import pair
 
 
@@ -93,26 +91,28 @@ def on_another_key(events: list[Event], by: int) -> list[Event]:
     return moved
 
 
-def test_the_live_process_reads_the_growing_history_and_ends_with_its_input(tmp_path: Path) -> None:
-    path = tmp_path / "history.jsonl"
-    writer = HistoryWriter(path, Header(model="register"))
-    with subprocess.Popen(
-        live_process.command(path, "register"),
-        stdin=subprocess.PIPE,
-        stdout=subprocess.PIPE,
-        env={**os.environ, "PYTHONPATH": os.pathsep.join(filter(None, sys.path))},
-        text=True,
-    ) as process:
-        assert process.stdin is not None and process.stdout is not None
-        line = ""
-        for event in write_and_reads(9, last=2) + on_another_key(write_and_reads(9), 9):
-            writer.write(event)
-        while '"violation":16' not in line:
-            line = process.stdout.readline()
-            assert line, "the live check ended without a violation"
-        process.stdin.close()
-        assert process.wait(timeout=20) == 0
-    writer.close()
+def test_one_live_process_follows_several_histories_whatever_becomes_of_others(tmp_path) -> None:
+    right = write_and_reads(9)
+    wrong = write_and_reads(9, last=2) + on_another_key(write_and_reads(9), 9)
+    with ExitStack() as held:
+        service = held.enter_context(closing(LiveService()))
+
+        def followed(name, events):
+            path = tmp_path / name
+            writer = held.enter_context(closing(HistoryWriter(path, Header(model="register"))))
+            connection = verdicts_for(Order(str(path), "register"), service.orders)
+            for event in events:
+                writer.write(event)
+            with connection:
+                return held.enter_context(connection.makefile())
+
+        with verdicts_for(Order(str(tmp_path / "missing"), "register"), service.orders) as failed:
+            assert failed.recv(1) == b""
+        followed("ended", right).close()
+        of_wrong = followed("wrong", wrong)
+        of_right = followed("right", right)
+        assert any('"violation":16' in line for line in of_wrong)
+        assert any('"valid","checked":9' in line for line in of_right)
 
 
 def test_progress_includes_the_verdict_and_the_delay() -> None:
