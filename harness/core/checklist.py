@@ -49,7 +49,6 @@ class Row(NamedTuple):
         episode: the method that draws a walk's steps for it. Empty if other steps reach the row on
             their way.
         weight: its episodes' share of the time, in proportion to the other weights.
-        early_weight: a lower weight for the first minutes, if the row's bugs mostly take longer.
         usual: about how often one walk on fast servers reaches it.
         needs: the ways that the walk must be allowed, and the questions that the client must
             answer: ``leader`` and ``members``. ``a|b`` means one of the two.
@@ -59,7 +58,6 @@ class Row(NamedTuple):
     words: str
     episode: str = ""
     weight: int = 0
-    early_weight: int = 0
     usual: int = 1
     needs: tuple[str, ...] = ()
     least_nodes: int = 3
@@ -186,15 +184,14 @@ ROWS: Mapping[str, Row] = {
     DISK_ERROR: Row(
         "A file operation failed, and then its node was needed",
         "disks.error",
-        weight=14,
+        weight=30,
         usual=3,
         needs=("io-error|full|lost-sync",),
     ),
     DISK_WAIT: Row(
         "A file operation waited while the cluster moved on",
         "disks.wait",
-        weight=20,
-        early_weight=6,
+        weight=30,
         usual=3,
         needs=("wait",),
     ),

@@ -61,6 +61,9 @@ class OwnCalls(Protocol):
         With ``since_ns``, it reads those since this time instead, and a few older ones.
         """
 
+    def read_latest(self, node: str) -> Future[None]:
+        """Reads the last few writes of :meth:`write`, which a change of the leader may lose."""
+
     def read_interrupted(self, node: str, since_ns: int) -> None:
         """Waits for a node's open calls. Then reads there what any client has asked it to write
         between this time and now. Such writes may have been lost, or applied twice."""
@@ -95,6 +98,7 @@ class Observations:
         longest_recovery_s: how long servers that run may take before they are blamed.
         has_stated_limit: whether the user has set this time, so that no wait may exceed it.
         promises: what the system owes.
+        starved_ns: for how long the machine has been overloaded so far.
     """
 
     operations: Sequence[Operation] = ()
@@ -121,6 +125,7 @@ class Observations:
     longest_recovery_s: float = field(default=0.0, kw_only=True)
     has_stated_limit: bool = field(default=False, kw_only=True)
     promises: Promises = field(default=Promises(), kw_only=True)
+    starved_ns: Callable[[], int] = field(default=int, kw_only=True)
 
     def called_for(self, nodes: Collection[str]) -> list[str]:
         """The nodes that clients call in order to use these nodes."""

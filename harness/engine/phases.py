@@ -18,6 +18,7 @@ from harness.core.cluster import Cluster
 from harness.core.cluster.services import tested_disks
 from harness.core.faults import Effect, FaultRecord
 from harness.core.history.payloads import LARGE
+from harness.core.modes import mode_of
 from harness.core.protocols import (
     HasLeader,
     Target,
@@ -53,6 +54,8 @@ from harness.engine.set_up import SetUp
 T = TypeVar("T")
 
 SAMPLE_PERIOD_S = 0.5
+WALK_SAMPLE_PERIOD_S = 1.0
+"""The steps of a walk ask for the leader themselves, and tell of it."""
 LOADING_NS = 3 * SECOND
 """A violation can stop the load just after a restart. The final reads then wait for this time, so
 that data which is still being loaded does not count as lost for good."""
@@ -106,11 +109,13 @@ class Phases:
             is_delayed=bool(delay_doubt(run.plan) or run.plan.lasting.client_trip_ms),
             patience=run.plan.patience,
             promises=run.plan.promises,
+            starved_ns=self._machine.starved_ns,
         )
 
     def _observers(self, repairs: Repairs | None) -> list[asyncio.Task[None]]:
         run, cluster, injector = self._run, self._cluster, self._injector
-        work = {"sampler": _sample(cluster, self._delays.target, injector)}
+        period_s = WALK_SAMPLE_PERIOD_S if mode_of(run.plan.spec).chooses_steps else SAMPLE_PERIOD_S
+        work = {"sampler": _sample(cluster, self._delays.target, injector, period_s)}
         if not run.simulated:
             work["machine"] = self._machine.run(self._journal)
         if not run.plan.spec.is_remote:
@@ -238,7 +243,7 @@ async def _cancel_all(tasks: Sequence[asyncio.Task[None]]) -> None:
             await task
 
 
-async def _sample(cluster: Cluster, target: Target, injector: Injector) -> None:
+async def _sample(cluster: Cluster, target: Target, injector: Injector, period_s: float) -> None:
     if not isinstance(target, HasLeader):
         return
     while True:
@@ -246,4 +251,4 @@ async def _sample(cluster: Cluster, target: Target, injector: Injector) -> None:
             await asyncio.sleep(SAMPLE_PERIOD_S / 10)
             continue
         injector.journal.sample(await target.statuses(cluster, SAMPLE_PERIOD_S))
-        await asyncio.sleep(SAMPLE_PERIOD_S)
+        await asyncio.sleep(period_s)

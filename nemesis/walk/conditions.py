@@ -30,14 +30,17 @@ from harness.nemesis.admin.rejoin import changed_nodes, start_exited
 from harness.nemesis.faults import REFUSED, in_state, until
 from harness.nemesis.servers import RESTART_LIMIT_S, is_free, listens
 from harness.nemesis.walk.files import Files
+from harness.nemesis.walk.pauses import EARLY_S, patiently, pause_after
 
 MOMENT_S = 0.005
 """The time in which a call or a message usually reaches a server."""
 POLL_S = 0.04
 WAITING_S = 0.3
 """A node gets a second call if the first has waited this long, because it may be lost."""
-LOOK_S = 0.5
+LOOK_S = 1.0
 """How often a wait looks for servers that have exited."""
+WRITE_S = 0.5
+"""A client that writes without pauses begins its next write after this time at the latest."""
 ASK_S = (0.08, 0.3, 1.0)
 """The time limits for statuses. The first is short, because a paused node uses it up."""
 READ_S = 3.0
@@ -120,7 +123,8 @@ class Conditions:
             while self._calls and self.can_be_quiet:
                 write = self._calls.write(self._writers(present, 0)[0], overwrites=True)
                 await asyncio.sleep(MOMENT_S)
-                await asyncio.wait([write], timeout=LOOK_S)
+                if not write.done():
+                    await asyncio.wait([write], timeout=WRITE_S)
 
         tasks = [asyncio.create_task(keep_writing()) for _ in range(writers)]
         if writers and not self.can_be_quiet:
@@ -143,14 +147,17 @@ class Conditions:
             for node in nodes:
                 self._latest[node, False] = self._seen.now(), self._calls.read(node)
 
-    async def read_copies(
-        self, nodes: Collection[str], since_ns: int, limit_s: float = READ_S
-    ) -> None:
+    async def read_copies(self, nodes: Collection[str], since_ns: int) -> None:
         """Reads at each node what the walk has written since this time."""
         if self._calls and nodes:
-            await asyncio.wait(
-                [self._calls.read(node, since_ns) for node in nodes], timeout=limit_s
-            )
+            reads = [self._calls.read(node, since_ns) for node in nodes]
+            await asyncio.wait(reads, timeout=READ_S)
+
+    async def read_latest(self, nodes: Collection[str]) -> None:
+        """Reads the walk's last few writes at each node. The next heal reads more."""
+        if self._calls and nodes:
+            reads = [self._calls.read_latest(node) for node in nodes]
+            await asyncio.wait(reads, timeout=WAITING_S)
 
     async def look_at(self, nodes: Collection[str], since_ns: int) -> list[str]:
         """Reads the writes since this time, and some older ones. Returns the nodes that answer."""
@@ -169,7 +176,7 @@ class Conditions:
 
     async def listen(self, node: str) -> None:
         """Waits until a server that has just started has opened a port."""
-        await until(partial(self.is_listening, node), READ_S, POLL_S)
+        await patiently(partial(self.is_listening, node), READ_S, POLL_S / 2)
 
     async def is_listening(self, node: str) -> bool:
         """True also if the runtime cannot tell."""
@@ -258,14 +265,16 @@ class Conditions:
 
         It gives up if a server exits at each start. After a repair, the time begins again.
         """
-        looked_ns, repairs = self._seen.now(), len(self._seen.repairs)
+        began_ns = looked_ns = self._seen.now()
+        repairs = len(self._seen.repairs)
         limit_ns, self.exited = until_ns - looked_ns, []
         exits_ns = defaultdict[str, list[int]](list)
         while not (found := find()) and self._seen.now() < until_ns and not self._is_stopped():
+            pause_s = min(pause_after(self._seen.now() - began_ns, POLL_S), EARLY_S)
             if calls := [call for _, call in self._latest.values() if not call.done()]:
-                await asyncio.wait(calls, timeout=POLL_S, return_when=asyncio.FIRST_COMPLETED)
+                await asyncio.wait(calls, timeout=pause_s, return_when=asyncio.FIRST_COMPLETED)
             else:
-                await asyncio.sleep(POLL_S)
+                await asyncio.sleep(pause_s)
             if self._seen.now() > looked_ns + LOOK_S * SECOND:
                 for node in await self._start_exited(nodes):
                     exits_ns[node].append(self._seen.now())
@@ -299,7 +308,7 @@ class Conditions:
             assert self._calls
             asked_ns, call = self._latest.get((node, writes), (0, None))
             waited_s = (asked_ns - since_ns) / SECOND
-            pause_s = max(POLL_S, waited_s / 8)
+            pause_s = pause_after(asked_ns - since_ns, POLL_S)
             if call and not call.done():
                 pause_s = max(WAITING_S, waited_s / 2) * (2 if writes else 1)
             if asked_ns < since_ns or now_ns >= asked_ns + min(pause_s, READ_S) * SECOND:

@@ -11,10 +11,13 @@ from harness.core.cluster.network import GateOrder
 from harness.nemesis.network.shapes import between
 from harness.nemesis.walk.conditions import MOMENT_S
 from harness.nemesis.walk.links import ANSWER_NS, OPEN, OneSidedLink
+from harness.nemesis.walk.pauses import pause_after
 from harness.nemesis.walk.walker import Walker, listed
 
 STAR_SHARE = 0.4
 """After this share of its time, a hop opens the other links, because its centre cannot win."""
+LATEST_S = 0.08
+"""The longest time between two looks at the gates. A held message delays an election."""
 
 Fate = tuple[int, Literal["kept", "lost", "overtaken"]]
 """How many old messages of a link arrive, and what becomes of the rest."""
@@ -136,11 +139,11 @@ class Delivery:
 
     async def await_messages(self, until_ns: int) -> dict[Link, int]:
         """The messages that wait between the nodes, as soon as there are any."""
-        walker, pause_s = self._walker, MOMENT_S
+        walker = self._walker
+        since_ns = walker.now()
         while walker.now() < until_ns and not walker.is_over:
             walker.conditions.keep_calling(self._nodes, self.began_ns)
-            await asyncio.sleep(pause_s)
-            pause_s = min(1.5 * pause_s, 4 * MOMENT_S)
+            await asyncio.sleep(min(pause_after(walker.now() - since_ns, MOMENT_S), LATEST_S))
             if walker.now() > self.star_until_ns and self.is_star:
                 await self.connect(self.inner, is_stepwise=True)
             waiting = await self._gates.look(self._connected & self.inner)

@@ -45,6 +45,7 @@ FEWEST_STEPS = 3
 """A walk that chooses its steps proves too little unless majorities have served this often."""
 MOST_FAILED = 0.25
 """The highest share of faults without an effect."""
+LONGEST_REST_S = 3.0
 LISTEN_S = 0.3
 """How long a walk looks for datagrams between the nodes, to learn their ports."""
 
@@ -77,6 +78,7 @@ class WalkFault:
         self._orders: list[tuple[int, tuple[str, ...]]] = []
         self._situations: Counter[str] = Counter()
         self._spent_ns: Counter[type[Step]] = Counter()
+        self._rested_for_ns = 0
 
     async def begin(self, context: FaultContext) -> Resolved:
         words = "hops from one majority to the next"
@@ -90,8 +92,9 @@ class WalkFault:
         order = [node for node in self.order if node in context.cluster.nodes]
         walker = self._walker = Walker(context, parts, order, self._usable_ways(context), self.seed)
         ports, _ = await asyncio.gather(self._ports(context), walker.begin())
+        until_ns = began_ns + round(duration_s * SECOND)
         try:
-            steps = iter(self._steps(walker, ports, began_ns + round(duration_s * SECOND)))
+            steps = iter(self._steps(walker, ports, until_ns))
             for step in steps:
                 if not isinstance(step, Disturbance):
                     await self._end_storm(walker)
@@ -100,6 +103,8 @@ class WalkFault:
                     walker.tally.misses += [(one.number, "the walk had ended") for one in left]
                     break
                 await self._take(walker, step)
+                if isinstance(step, Heal) and self.steps is None:
+                    await self._rest(walker, until_ns)
             await self._end_storm(walker)
         finally:
             await cancel_all([*walker.storm.tasks.values()] if walker.storm else [])
@@ -115,6 +120,18 @@ class WalkFault:
         if walker.obstacle and not parts.is_stopped():
             parts.note(f"The walk ends, because {walker.obstacle}.")
             parts.end_load()
+
+    async def _rest(self, walker: Walker, until_ns: int) -> None:
+        """Leaves a healed cluster alone for as long as the machine was overloaded since last time.
+
+        So walks side by side take turns, until the harness is punctual again.
+        """
+        starved_ns = walker.context.seen.starved_ns
+        rest_ns = min(starved_ns() - self._rested_for_ns, until_ns - walker.now())
+        if rest_ns > 0 and not walker.is_over:
+            walker.conditions.set_quiet(is_quiet=True)
+            await asyncio.sleep(min(rest_ns / SECOND, LONGEST_REST_S))
+        self._rested_for_ns = starved_ns()
 
     async def _ports(self, context: FaultContext) -> list[int]:
         """The ports to cut. If the nodes use only one, an ordinary cut does the same."""

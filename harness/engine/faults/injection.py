@@ -111,6 +111,7 @@ class Injector:
         is_delayed: whether lasting delays may exceed the time-outs of the system or its client.
         repairs: see :attr:`Observations.repairs`.
         patience, promises: see :class:`~harness.core.plan.Plan`.
+        starved_ns: see :attr:`Observations.starved_ns`.
         requests: those that have worked, by their method.
     """
 
@@ -133,6 +134,7 @@ class Injector:
     repairs: list[str] = field(default_factory=list, init=False)
     patience: int = field(default=1, kw_only=True)
     promises: Promises = field(default=Promises(), kw_only=True)
+    starved_ns: Callable[[], int] = field(default=int, kw_only=True)
     requests: dict[str, Request] = field(default_factory=dict, init=False)
     _begun: bool = False
     claims: ReferenceCounts = field(default_factory=ReferenceCounts)
@@ -195,6 +197,7 @@ class Injector:
             overtake=extra.overtake,
             repairs=self.repairs,
             promises=self.promises,
+            starved_ns=self.starved_ns,
             fails_over=self.promises.failover != OFF,
         )
         self._seen.points.visits.update(self.visits)

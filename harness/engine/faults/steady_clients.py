@@ -30,6 +30,8 @@ limit their connections.
 """
 LATEST_READS, OTHER_READS, OLD_READS = 12, 12, 4
 """A look at a node reads the latest keys, some others of its period, and some from before."""
+BRIEF_READS = 4
+"""A look between two majorities reads only this number of the latest keys."""
 POLL_S = 0.05
 CONNECT_S = 3.0
 """How long the clients of a tail may take to connect."""
@@ -118,6 +120,10 @@ class SteadyClients:
             recent = (read for _, read in reversed(self._written[first:]))
             reads = [*_some(recent), *(read for _, read in older)]
         return self._start(node, partial(self._read, reads))
+
+    def read_latest(self, node: str) -> asyncio.Future[None]:
+        latest = [read for _, read in reversed(self._written[-LATEST_READS:])]
+        return self._start(node, partial(self._read, [*dict.fromkeys(latest)][:BRIEF_READS]))
 
     def read_interrupted(self, node: str, since_ns: int) -> None:
         journal, entry = self.worker.journal, self.entry(node)

@@ -53,6 +53,10 @@ class MachineWatch:
                 journal.publish(self._periods[-1])
             since, blocked_before = now, blocked
 
+    def starved_ns(self) -> int:
+        """The length of all periods so far."""
+        return sum(period.until_ns - period.since_ns for period in self._periods)
+
     def has_lacked_memory(self) -> bool:
         """Whether the kernel has just killed a process, because memory ran out."""
         return bool(self._kills) and _memory_kills() > self._kills[0]

@@ -15,6 +15,8 @@ IN_VAIN = 2 / 3
 """A run that reaches nothing counts as this part of a visit, because a row may be out of reach."""
 MOST_TRIES = 3
 """A needed row gives a group the first place for at most this number of runs."""
+OTHERS_PER_HEAVY_RUN = 16
+"""A further heavy run begins only beside this many other runs for each heavy one."""
 
 
 @dataclass(slots=True)
@@ -51,6 +53,10 @@ def due(groups: Sequence[Group], progress: Progress) -> Group:
     untried = (group for group in groups if not (running[group.name] or ended[group.name]))
     if first := decisive or [group for group in untried if group.is_urgent]:
         return first[0]
+
+    heavy = sum(running[group.name] for group in groups if group.is_heavy)
+    if running.total() - heavy < OTHERS_PER_HEAVY_RUN * heavy:
+        groups = [group for group in groups if not group.is_heavy] or groups
 
     def fullness(group: Group) -> float:
         """Half of the next run counts, so that the groups with a low weight begin late."""

@@ -77,6 +77,7 @@ class Group:
             to the weights of the other groups that have a possible run.
         least_budget_s: a suite with a smaller budget leaves the group out.
         is_urgent: whether it gets one early run, however low its weight is.
+        is_heavy: whether its runs keep a processor busy, unlike walks, which mostly wait.
         rows: those of the checklist that its runs aim at.
     """
 
@@ -85,6 +86,7 @@ class Group:
     scenarios: tuple[Scenario, ...]
     least_budget_s: float = 0.0
     is_urgent: bool = False
+    is_heavy: bool = False
     rows: tuple[str, ...] = ()
 
 
@@ -173,10 +175,12 @@ CLUSTER = (
     WALKS,
     Group("small network walk", 2.8, (_SMALL_NETWORK_WALK,), rows=_OF_HOPS),
     Group("network walk", 1.8, (_NETWORK_WALK,), rows=_OF_HOPS),
-    Group("cluster states", 1.8, (_CLUSTER_STATES,), least_budget_s=120),
-    Group("cluster", 1.1, _CLUSTER_SCENARIOS),
-    Group("states", 0.6, (STATES,)),
-    Group("single node", 0.6, (_POWER, _RESTARTS, _LOST_SYNC, _SLOW_READERS, _IO_ERROR)),
+    Group("cluster states", 1.8, (_CLUSTER_STATES,), least_budget_s=120, is_heavy=True),
+    Group("cluster", 1.1, _CLUSTER_SCENARIOS, is_heavy=True),
+    Group("states", 0.6, (STATES,), is_heavy=True),
+    Group(
+        "single node", 0.6, (_POWER, _RESTARTS, _LOST_SYNC, _SLOW_READERS, _IO_ERROR), is_heavy=True
+    ),
 )
 """For a system that can walk. The cheapest way to a needed row comes first.
 

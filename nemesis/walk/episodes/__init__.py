@@ -22,7 +22,7 @@ from harness.core.walks import WORKED
 from harness.nemesis.walk import ways
 from harness.nemesis.walk.abilities import REFUSALS
 from harness.nemesis.walk.demands import PATIENCE
-from harness.nemesis.walk.episodes.agenda import Agenda
+from harness.nemesis.walk.episodes.agenda import EPISODE_FAILOVERS, Agenda
 from harness.nemesis.walk.episodes.dealer import Dealer
 from harness.nemesis.walk.episodes.disks import Disks
 from harness.nemesis.walk.episodes.hops import Hops
@@ -108,7 +108,8 @@ class Episodes:
     def _agenda(self) -> Agenda:
         dealer, walker = self.dealer, self.walker
         crashes = "with" if ways.KILL in dealer.allowed else "without"
-        ahead_ms = {row: 1000 * dealer.failover_s * dealer.rng.random() for row in rows.ROWS}
+        episode_ms = 1000 * EPISODE_FAILOVERS * dealer.failover_s
+        ahead_ms = {row: episode_ms * dealer.rng.random() for row in rows.ROWS}
         return Agenda(walker.learnt, f"on {len(walker.order)} nodes {crashes} crashes", ahead_ms)
 
     def _circle(self) -> Iterator[Step]:

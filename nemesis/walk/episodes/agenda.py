@@ -13,8 +13,8 @@ ACCOUNT = "ms for "
 """Begins the name under which a suite counts the time of a row's episodes."""
 SHORTEST_MS = 100
 """An episode counts with at least this time. Otherwise one without steps would stay due."""
-EARLY_MS = 300_000
-"""Rows have their early weights for this time of episodes. They then make up what they lack."""
+EPISODE_FAILOVERS = 6
+"""About how long an episode takes."""
 
 
 @dataclass(slots=True)
@@ -23,8 +23,8 @@ class Agenda:
 
     Attributes:
         kind: walks of one kind share their accounts of the time.
-        ahead_ms: a random time that each row is charged in advance. It keeps walks that begin
-            together apart, and lets the rows with a high weight come first.
+        ahead_ms: a random time that each row is charged in advance. It is at most that of an
+            episode, so that many short walks side by side also give each row its share.
         tried: the rows that have had an episode in this walk.
     """
 
@@ -43,20 +43,13 @@ class Agenda:
         self.tried.add(row)
         self.learnt.add(self._account(row), max(SHORTEST_MS, took_ns // MILLISECOND))
 
-    def _weights(self) -> dict[str, int]:
-        is_early = sum(self.learnt[self._account(name)] for name in rows.ROWS) < EARLY_MS
-        return {
-            name: row.early_weight if is_early and row.early_weight else row.weight
-            for name, row in rows.ROWS.items()
-        }
-
     def due(self, possible: Collection[str], reached: Collection[str]) -> str:
         """The row with the least time for its weight. Hops get the time of impossible rows.
 
         They get it only when each row has had an episode, because slow servers allow only a few.
         A row that neither the suite nor this walk has ``reached`` has twice its weight.
         """
-        every = self._weights()
+        every = {name: row.weight for name, row in rows.ROWS.items()}
         weights = {name: every[name] for name in possible if rows.ROWS[name].episode}
         if not any(map(self.is_untried, weights)):
             weights[rows.HOP] += sum(every.values()) - sum(weights.values())

@@ -11,9 +11,10 @@ from harness.core import checklist as rows
 from harness.core.operators import actions_of
 from harness.core.points import LOAD
 from harness.core.util.tasks import cancel_all
-from harness.nemesis.faults import REFUSED, until
+from harness.nemesis.faults import REFUSED
 from harness.nemesis.walk.conditions import MOMENT_S, WAITING_S
 from harness.nemesis.walk.harms import harm, may_harm
+from harness.nemesis.walk.pauses import patiently
 from harness.nemesis.walk.steps.base import NodeStep, Place
 from harness.nemesis.walk.traps import IN_SYNC, MISSED_POINT, Trap, Where, where_words
 from harness.nemesis.walk.walker import NO_WRITE, OPERATOR_S, Walker
@@ -121,7 +122,7 @@ class CrashInWrites(CrashStep, frozen=True, kw_only=True, tag="crash in writes")
             if self.after_ms:
                 await trap.look()
                 await trap.arm(LOAD, self.point)
-            await until(trap.look, WORK_S, 2 * MOMENT_S)
+            await patiently(trap.look, WORK_S, 2 * MOMENT_S)
         return rows.IN_WRITE
 
     def subject(self, order: Sequence[str]) -> str:
@@ -153,7 +154,7 @@ class CrashInAction(CrashStep, frozen=True, kw_only=True, tag="crash in action")
         acting = asyncio.create_task(act())
         try:
             async with walker.conditions.writing(walker.majority, self.writers):
-                await until(is_over, OPERATOR_S, 2 * MOMENT_S)
+                await patiently(is_over, OPERATOR_S, 2 * MOMENT_S)
         finally:
             await cancel_all([acting])
         return rows.IN_COMPACTION

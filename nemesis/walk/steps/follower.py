@@ -17,6 +17,7 @@ from harness.nemesis.network.shapes import across, between
 from harness.nemesis.walk.conditions import MOMENT_S, READ_S
 from harness.nemesis.walk.demands import await_write
 from harness.nemesis.walk.links import ANSWER_NS, CLOSED, LOSING, OPEN
+from harness.nemesis.walk.pauses import patiently, pause_after
 from harness.nemesis.walk.steps.base import NodeStep, Place
 from harness.nemesis.walk.steps.crashes import CrashStep
 from harness.nemesis.walk.traps import Trap
@@ -110,15 +111,17 @@ class CutCatchUp(NodeStep, frozen=True, kw_only=True, tag="cut catch-up"):
         await gates.order(dict.fromkeys({*gates.links} - incoming, OPEN))
         since_ns, passed = walker.now(), 0
         until_ns = since_ns + walker.catch_up_ns
+        passed_ns = since_ns
         while walker.now() < until_ns and not walker.is_over:
             calls.keep_calling([node], since_ns)
-            await asyncio.sleep(2 * MOMENT_S)
+            await asyncio.sleep(pause_after(walker.now() - passed_ns, 2 * MOMENT_S))
             waiting = [*await gates.look(incoming)]
             if waiting and passed == self.messages:
                 break
             if waiting:
                 await gates.order({waiting[passed % len(waiting)]: GateOrder(False, 1)})
                 passed += 1
+                passed_ns = walker.now()
         walker.expect(passed == self.messages, "too few messages were sent")
         if not calls.has_answered(node, since_ns):
             walker.evidence.note(rows.CUT_CATCH_UP, node)
@@ -175,7 +178,8 @@ class Return(CrashStep, frozen=True, kw_only=True, tag="return"):
         async with calls.writing(walker.others(node), self.writers):
             while not (await trap.look() or walker.is_over) and walker.now() < until_ns:
                 until_ns = min(until_ns, self._end_ns(walker, trap, since_ns))
-                await asyncio.sleep(2 * MOMENT_S)
+                pause_s = pause_after(walker.now() - since_ns, 2 * MOMENT_S)
+                await asyncio.sleep(min(pause_s, SETTLE_NS / SECOND))
         if self.way and not trap.point and calls.followers_serve:
             walker.expect(calls.has_answered(node, since_ns), "the node had not caught up")
         if not self.way:
@@ -216,7 +220,7 @@ async def _start(walker: Walker, trap: Trap, *, awaits_ports: bool = False) -> N
 
     await walker.gates.order(dict.fromkeys(across([trap.node], walker.others(trap.node)), LOSING))
     await walker.end_absence(walker.stopped[trap.node])
-    await until(is_over, READ_S, 4 * MOMENT_S)
+    await patiently(is_over, READ_S, 4 * MOMENT_S)
     if awaits_ports:
         await walker.conditions.await_ports(trap.node, trap.look)
     for _ in range(MOST_SETTLES):

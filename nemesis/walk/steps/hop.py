@@ -16,7 +16,7 @@ from harness.core.verdict import Sign
 from harness.nemesis.admin.rejoin import changed_nodes
 from harness.nemesis.network.shapes import across, between
 from harness.nemesis.selectors import majority
-from harness.nemesis.walk.conditions import ASK_S, MOMENT_S, WAITING_S
+from harness.nemesis.walk.conditions import ASK_S, MOMENT_S
 from harness.nemesis.walk.delivery import Delivery
 from harness.nemesis.walk.demands import (
     WRITE,
@@ -26,6 +26,7 @@ from harness.nemesis.walk.demands import (
 )
 from harness.nemesis.walk.harms import harm, may_harm
 from harness.nemesis.walk.links import ANSWER_NS, OPEN
+from harness.nemesis.walk.pauses import pause_after
 from harness.nemesis.walk.steps.base import Place, Step
 from harness.nemesis.walk.traps import MISSED_POINT
 from harness.nemesis.walk.walker import Walker, listed
@@ -310,7 +311,7 @@ class _Hopping:
         if not walker.leader and (rest := {*nodes} - {*likely}):
             walker.leader = await calls.leader(rest, ASK_S[:1])
         if server and calls.followers_serve:
-            await calls.read_copies(nodes, walker.healed_ns, WAITING_S)
+            await calls.read_latest(nodes)
         if server and hop.writes:
             calls.write(walker.leader or server, hop.writes - 1)
             server = await calls.await_write(nodes, walker.leader or server, self._links.until_ns)
@@ -361,7 +362,7 @@ class _Hopping:
             await self._links.connect(self._outer_links() | self._links.inner, is_stepwise=False)
             while not (trap.point or walker.is_over) and walker.now() < self._links.until_ns:
                 self._calls.keep_calling(self._nodes, self._links.began_ns, writes=True)
-                await asyncio.sleep(2 * MOMENT_S)
+                await asyncio.sleep(pause_after(walker.now() - self._links.opened_ns, 2 * MOMENT_S))
                 await trap.look()
             walker.say(f"{listed(self._nodes)} met.")
             walker.expect(trap.point, MISSED_POINT)

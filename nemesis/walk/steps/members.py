@@ -17,6 +17,7 @@ from harness.nemesis.admin.rejoin import member_operator
 from harness.nemesis.faults import REFUSED, until
 from harness.nemesis.walk.conditions import ASK_S, MOMENT_S, POLL_S, WAITING_S
 from harness.nemesis.walk.demands import await_write, request
+from harness.nemesis.walk.pauses import patiently
 from harness.nemesis.walk.steps.base import Place, Step
 from harness.nemesis.walk.steps.hop import Hop
 from harness.nemesis.walk.walker import NO_WRITE, OPERATOR_S, Walker, listed
@@ -67,7 +68,8 @@ class _Change(Step, frozen=True, kw_only=True):
         try:
             await asyncio.sleep(POLL_S * len(nodes))
             if self.kind == "add":  # A server that joins may make the request itself.
-                await until(partial(walker.conditions.is_listening, nodes[0]), WAITING_S, MOMENT_S)
+                is_listening = partial(walker.conditions.is_listening, nodes[0])
+                await patiently(is_listening, WAITING_S, MOMENT_S)
             for hop in self.hops:
                 if not walker.is_over:
                     await hop.take(walker)

@@ -1,13 +1,14 @@
 """Tests the pure rules by which a suite chooses its runs, and a walk its episodes."""
 
 from collections import Counter
+from random import Random
 
 from hypothesis import given
 from hypothesis import strategies as st
 
 from harness.core import checklist as rows
 from harness.nemesis.walk.abilities import Learnt
-from harness.nemesis.walk.episodes.agenda import EARLY_MS, Agenda
+from harness.nemesis.walk.episodes.agenda import Agenda
 from harness.nemesis.walk.ways import WAYS
 from harness.series.choice.progress import Progress, due
 from harness.series.choice.scenarios import CLUSTER
@@ -81,12 +82,17 @@ def test_each_row_gets_its_share_even_if_each_walk_is_short(costs_s):
         assert spent_s[row] - costs_s[row] <= (seconds_per_weight + 0.5) * weight
 
 
-def test_waits_get_little_of_the_first_minutes_and_then_make_up_for_it():
-    costs_s, early_s = dict.fromkeys(WEIGHTS, 1), EARLY_MS // 1000
-    early = spent_by_suite(costs_s, 1, early_s)
-    assert early[rows.DISK_WAIT] < early[rows.STORM]
-    later = spent_by_suite(costs_s, 1, 4 * sum(WEIGHTS.values()))
-    assert abs(later[rows.DISK_WAIT] - 4 * WEIGHTS[rows.DISK_WAIT]) <= 1
+def test_short_walks_that_know_nothing_of_each_other_also_give_each_row_its_share():
+    rng, spent = Random(1), Counter()
+    for _ in range(300):
+        ahead_ms = {row: 1000 * rng.random() for row in WEIGHTS}
+        agenda = Agenda(Learnt({}, {}), "", ahead_ms)
+        for _ in range(12):
+            row = agenda.due(WEIGHTS, WEIGHTS)
+            agenda.add(row, 10**9)
+            spent[row] += 1
+    for row, weight in WEIGHTS.items():
+        assert abs(spent[row] / spent.total() - weight / sum(WEIGHTS.values())) < 0.015
 
 
 def test_hops_get_the_time_of_the_rows_that_are_impossible():
