@@ -55,8 +55,8 @@ def commands_for(record: RunRecord, *, has_cause: bool) -> tuple[Command, ...]:
         found["accept"] = Command(
             findings.ACCEPT, command, "Lets later runs pass with this finding."
         )
-        if new.folder and record.ending.own and record.ending.own.accepted:
-            again = folder_command("replay", record.folder.resolve() / new.folder)
+        if new.witness.folder and record.ending.own and record.ending.own.accepted:
+            again = folder_command("replay", record.folder.resolve() / new.witness.folder)
             found["crash"] = Command(
                 "Repeat the new one", again, "Repeats the new finding's crash."
             )
@@ -150,11 +150,11 @@ def _offered(record: RunRecord) -> dict[str, Command]:
 def _for_further_finding(record: RunRecord, found: dict[str, Command]) -> dict[str, Command]:
     """Commands examine the finding in the run's headline, unless another check selects this one."""
     how = record.ending
-    checks = [one.violation[0] for one in how.findings if one.violation and not one.folder]
-    own = how.own.violation[0] if how.own and how.own.violation else ""
+    checks = [one.witness.check for one in how.findings if not one.witness.folder]
+    own = how.own.witness.check if how.own else ""
     of_headline = "confirm", "explain", "shrink"
     kept = {name: command for name, command in found.items() if name not in of_headline}
-    if (shrink := found.get("shrink")) and checks.count(own) == 1:
+    if (shrink := found.get("shrink")) and own and checks.count(own) == 1:
         kept["shrink"] = replace(shrink, text=clean(f"{shrink.text} --check {shlex.quote(own)}"))
     return kept
 

@@ -29,7 +29,7 @@ from harness.core import findings
 from harness.core.effects import DATA_LOSS, Effect, EffectSpan, damaged_name
 from harness.core.faults import FaultRecord
 from harness.core.operations import Operation, Outcome, is_answer
-from harness.core.results.findings import Harm
+from harness.core.results.harms import Harm
 from harness.core.run import RunRecord
 from harness.core.units import SECOND, show_ms
 from harness.core.verdict import Anomaly, gravity

@@ -43,21 +43,22 @@ def status(finding: Finding) -> str:
 
 def file_in_run(finding: Finding, name: str) -> str:
     """The path of a finding's report or bug report, within the folder of its run."""
-    file = file_of(name, finding.id if finding.is_beside else "")
-    return f"{finding.folder}/{file}" if finding.folder else file
+    file = file_of(name, finding.id if finding.witness.is_beside else "")
+    return f"{finding.witness.folder}/{file}" if finding.witness.folder else file
 
 
 def has_page(finding: Finding, ending: Ending) -> bool:
     """False for a check that has failed without naming a violation."""
-    return bool(finding.folder or not finding.is_beside or finding in ending.beside)
+    return bool(finding.witness.folder or not finding.witness.is_beside or finding in ending.beside)
 
 
 def further_words(finding: Finding) -> str:
     """A finding that is not in the headline of its run."""
-    name = f"{finding.title} ({', '.join(filter(None, (finding.id, finding.folder)))})"
+    name = f"{finding.title} ({', '.join(filter(None, (finding.id, finding.witness.folder)))})"
     if finding.accepted:
         return f"{shorten(name)}, accepted: “{_reason(finding)}”"
-    words = " ".join(filter(None, (f"{name}.", finding.sentence, finding.cause)))
+    sentence = "" if finding.witness.is_most_severe else finding.witness.sentence
+    words = " ".join(filter(None, (f"{name}.", sentence, finding.cause)))
     return " ".join(filter(None, (shorten(words), status(finding))))
 
 

@@ -230,7 +230,7 @@ def _of_own_finding(record: RunRecord, result: CheckResult) -> list[Anomaly] | N
     own = leading_violation(how.own, record.results)
     if not (how.beside and own):
         return examples(result)
-    others = (one for one in how.findings if one is not how.own and not one.folder)
+    others = (one for one in how.findings if one is not how.own and not one.witness.folder)
     taken = {seen.kind for one in others for seen in one.sightings}
     if own[0] is not result and any(anomaly.kind in taken for anomaly in result.anomalies):
         return None

@@ -15,7 +15,6 @@ from harness.core.events import JudgedSoFar
 from harness.core.faults import PART_OF, FaultRecord
 from harness.core.findings import kind_of
 from harness.core.plan import Option, Plan, RunSpec
-from harness.core.results.causes import UNKNOWN
 from harness.core.results.findings import Finding
 from harness.core.results.outcome import ACCEPTED, RunOutcome
 from harness.core.run import Noticed
@@ -102,7 +101,7 @@ TESTED, GUESSED = "Cause (tested)", "Likely cause (a guess)"
 
 def cause_label(finding: Finding | None) -> str:
     """The words before the cause of a finding. A cause that was not tested is called a guess."""
-    if finding and finding.cause.startswith(UNKNOWN):
+    if finding and finding.likely_cause.is_unknown:
         return "Evidence"
     return TESTED if finding and finding.is_tested else GUESSED
 

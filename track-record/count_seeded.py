@@ -112,9 +112,11 @@ def violation(folder: Path) -> Found | None:
             continue
         if not ending.get("findings"):
             return Found(ending["sentence"])
-        defect, cause = ending["findings"][0], (ending["cause"] or {}).get("id", "")
+        finding = ending["findings"][0]
+        is_tested = finding["likely_cause"]["test"] is not None
+        cause = (ending["cause"] or {}).get("id", "")
         cause = OF_SEARCHES.get(cause, cause)
-        return Found(ending["sentence"], defect["symptom"], cause, defect["is_tested"])
+        return Found(ending["sentence"], finding["symptom"], cause, is_tested)
     return None
 
 

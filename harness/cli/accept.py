@@ -77,9 +77,9 @@ def _accept(
     if not (reason := reason.strip() or next(earlier, "")):
         raise UsageError(f'Say why {finding.id} is accepted. Pass --reason "TEXT".')
     runs = shown.runs
-    if not (finding.is_doubt or any(run.sightings for run in runs)):
+    if not (finding.doubt or any(run.sightings for run in runs)):
         raise UsageError(f"An older version has stored {finding.id}. Make a new run.")
-    if faults and finding.is_doubt:
+    if faults and finding.doubt:
         raise UsageError("A doubt is accepted in all runs of its system. Remove --faults.")
     faults = _checked(faults, shown)
     missing = [run for run in runs if faults or not accepted.judge(run).accepted]

@@ -13,7 +13,7 @@ from harness.core.faults import FaultRecord
 from harness.core.operations import History
 from harness.core.plan import Plan
 from harness.core.protocols import Limits
-from harness.core.results.causes import Account, Cause
+from harness.core.results.causes import Cause
 from harness.core.results.crash_findings import StoredCrash
 from harness.core.results.explanation import Explanation
 from harness.core.results.extras import NOT_SHOWN, Extras
@@ -138,22 +138,22 @@ class Ending:
     @property
     def own(self) -> Finding | None:
         """The finding of the violation in the headline."""
-        here = (one for one in self.findings if not one.folder)
+        here = (one for one in self.findings if not one.witness.folder)
         if self.focus:
             return next((one for one in here if one.id == self.focus), None)
-        return next((one for one in here if not one.is_beside), None)
+        return next((one for one in here if one.witness.has_headline), None)
 
     @property
     def beside(self) -> tuple[Finding, ...]:
         """The further findings that have their evidence in this run, and a page of their own."""
-        here = (one for one in self.findings if one.is_beside and not one.folder)
-        return tuple(one for one in here if one.violation and (one.sentence or one.account))
+        here = (one for one in self.findings if one.witness.is_beside and not one.witness.folder)
+        return tuple(one for one in here if one.witness.check and one.witness.sentence)
 
     @property
     def own_remarks(self) -> tuple[str, ...]:
         """The remarks about the violation in the headline, and those about the whole run."""
-        own = self.own.account.remarks if self.own and self.own.account else ()
-        taken = {words for one in self.findings if one.account for words in one.account.remarks}
+        own = self.own.witness.remarks if self.own else ()
+        taken = {words for one in self.findings for words in one.witness.remarks}
         remarks = *own, *(words for words in self.remarks if words not in taken)
         has_failed = any(self.otherwise is one.exit_code for one in FAILED_TO_RUN)
         if has_failed and not self.is_accepted:  # An accepted run shows this as its obstacle.
@@ -162,10 +162,13 @@ class Ending:
 
     def led_by(self, finding: Finding) -> Ending:
         """The ending with the headline and the cause of another one of its findings."""
-        short = Cause(finding.cause_id, evidence=(finding.cause,) if finding.cause else ())
-        account = finding.account or Account(short)  # Earlier versions did not store it.
-        sentence = account.sentence or finding.sentence
-        return replace(self, sentence=sentence, cause=account.cause, needed=(), plain_restarts=())
+        return replace(
+            self,
+            sentence=finding.witness.sentence,
+            cause=finding.likely_cause,
+            needed=(),
+            plain_restarts=(),
+        )
 
     def about(self, finding: Finding) -> Ending:
         """The ending as the page of a finding in :attr:`beside` shows it."""
@@ -318,7 +321,7 @@ class RunRecord:
     def about_check(self, check: str) -> RunRecord:
         """The run as an example of the finding that a check shows, if possible the headline's."""
         findings = (one for one in (self.ending.own, *self.ending.beside) if one)
-        shown = (one for one in findings if one.violation and one.violation[0] == check)
+        shown = (one for one in findings if one.witness.check == check)
         return next(map(self.about, shown), self)
 
     @property

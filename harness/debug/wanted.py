@@ -19,12 +19,13 @@ from typing import NamedTuple
 
 from harness.core.errors import UsageError
 from harness.core.plan import VM
-from harness.core.results.findings import Sighting, leading_violation
+from harness.core.results.findings import leading_violation
 from harness.core.results.likeness import Likeness, is_milder, likeness
+from harness.core.results.sightings import Sighting
 from harness.core.run import RunRecord
 from harness.core.verdict import IDLE, UNJUDGED, Anomaly, ExitCode, Verdict, gravity
 from harness.debug.course import Course
-from harness.runs.triage.sightings import symptom_of
+from harness.runs.triage.sightings import signs_of
 from harness.runs.triage.steps import with_findings
 
 
@@ -63,6 +64,7 @@ class Wanted:
 
     Attributes:
         detail: tells two assertions, exit messages or rules of an application apart.
+        place: where in its source a server has crashed, if that is known.
         is_named: whether the user has named the check, so that no other check can stand for it.
         varies: whether even simulated runs vary, because they have other seeds or other code.
         ids: those of the finding. It counts even if the user has accepted it.
@@ -73,6 +75,7 @@ class Wanted:
     checker: str
     kind: str
     detail: str = ""
+    place: str = ""
     is_named: bool = field(default=False, compare=False)
     varies: bool = field(default=False, compare=False)
     ids: frozenset[str] = field(default=frozenset(), compare=False)
@@ -83,7 +86,8 @@ class Wanted:
 
     @classmethod
     def like(cls, checker: str, anomaly: Anomaly) -> Wanted:
-        return cls(checker, anomaly.kind, Sighting(symptom_of(anomaly)).detail)
+        signs = signs_of(anomaly)
+        return cls(checker, anomaly.kind, signs.words, signs.place)
 
     def as_in(self, record: RunRecord) -> Wanted:
         """The finding with what a failed run knows about it, including the course to it."""
@@ -94,7 +98,7 @@ class Wanted:
         accepted = {one.cause_id for one in record.ending.findings if one.accepted}
         return replace(
             self,
-            ids=frozenset({own.id, *own.other_ids}),
+            ids=own.ids,
             is_tested=own.is_tested,
             cause=own.cause_id,
             accepted_causes=frozenset(() if own.accepted else accepted),
@@ -140,7 +144,7 @@ class Wanted:
         """The ids of guesses are too coarse, unless an accepted finding is to be told from it."""
         ending = record.ending
         is_search = record.plan is not None and record.plan.searches_crashes
-        ids = (name for one in ending.findings for name in (one.id, *one.other_ids))
+        ids = (name for one in ending.findings for name in one.ids)
         return (is_search or ending.is_accepted) and not self.ids.isdisjoint(ids)
 
     def _is_told_apart(self, record: RunRecord) -> bool:
@@ -158,18 +162,19 @@ class Wanted:
 
     @property
     def _sighting(self) -> Sighting:
-        return Sighting(f"{self.kind}: {self.detail}" if self.detail else self.kind)
+        return Sighting(self.kind, words=self.detail, place=self.place)
 
     def _likeness(self, new: Sighting, *, in_one_run: bool = False) -> Likeness:
         known = self._sighting
-        if self.detail and new.symptom.startswith(f"{known.symptom} in "):
-            new = replace(new, symptom=known.symptom)  # Only the new run has a place in the code.
+        if known.words and not known.place and (new.kind, new.words) == (known.kind, known.words):
+            new = replace(new, place="")  # Only the new run has a place in the code.
         return likeness(known, new, in_one_run=in_one_run)
 
     def is_related_to(self, other: Wanted) -> bool:
         """Whether one of two violations can follow from the other, or both have one message."""
         nearest = max(self._likeness(other._sighting), other._likeness(self._sighting))
-        return nearest >= Likeness.FOLLOWS or (bool(self.detail) and self.detail == other.detail)
+        detail = self._sighting.detail
+        return nearest >= Likeness.FOLLOWS or (bool(detail) and detail == other._sighting.detail)
 
     def may_give_way_to(self, other: Wanted) -> bool:
         """Whether a reduced run may show another violation. A milder one would hide harm."""
@@ -279,7 +284,7 @@ def worst_violation(record: RunRecord, check: str | None = None) -> Wanted | Non
     """
     how = record.ending
     shown = leading_violation(how.own, record.results)
-    has_choice = len(how.findings) > 1 or bool(how.own and how.own.sentence)
+    has_choice = len(how.findings) > 1 or bool(how.own and not how.own.witness.is_most_severe)
     if shown and has_choice and check in (None, shown[0].checker):
         return Wanted.like(shown[0].checker, shown[1])
     found = [pair for pair in violations(record) if check in (None, pair[0].checker)]

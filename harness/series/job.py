@@ -180,17 +180,17 @@ def _figures(record: RunRecord) -> RunFigures:
     return public(figures, redactor_for(record.plan.spec, record.secrets))
 
 
-def in_suite(record: RunRecord, finding: Finding) -> Finding:
-    """A finding of a run with its headline and its evidence, because the run may not be kept."""
-    if finding.folder and is_run_folder(record.folder / finding.folder):
-        record = load_run(record.folder / finding.folder)
-    sentence = finding.sentence or " ".join((record.ending.sentence, *record.not_shown))
-    if not (record.plan and (shown := leading_violation(finding, record.results))):
-        return replace(finding, sentence=sentence)
+def first_sentences(record: RunRecord, finding: Finding) -> tuple[str, ...]:
+    """The evidence with which the report of one of a run's findings begins."""
+    folder = record.folder / finding.witness.folder
+    if finding.witness.folder and is_run_folder(folder):
+        record = load_run(folder)
+    shown = leading_violation(finding, record.results)
+    if not (record.plan and shown):
+        return ()
     tell = partial(evidence_of, record, shown[1], finding.harm)
     lines = record.extras.attempt("evidence", tell, Evidence())
-    evidence = public(tuple(filter(None, lines)), redactor_for(record.plan.spec, record.secrets))
-    return replace(finding, sentence=sentence, evidence=evidence)
+    return public(tuple(filter(None, lines)), redactor_for(record.plan.spec, record.secrets))
 
 
 @dataclass(frozen=True, slots=True)
@@ -405,7 +405,8 @@ class SuiteJob(Job):
             cause=(record.ending.cause or Cause()).id,
             shape=shape,
             packed=pack(record.folder),
-            findings=tuple(in_suite(record, one) for one in record.ending.findings),
+            findings=record.ending.findings,
+            evidence={one.id: first_sentences(record, one) for one in record.ending.findings},
         )
 
     def _needed_faults(self, record: RunRecord, tried: RunSummary) -> str:

@@ -23,7 +23,7 @@ from harness.privacy.public import public, redactor_for
 from harness.reports.exports.suites import title
 from harness.reports.words import budget_words, counted
 from harness.series.confirmation import measure_unreduced
-from harness.series.job import in_suite
+from harness.series.job import first_sentences
 from harness.series.reduction.driver import INTERRUPTED, is_reducible, reduce_run
 from harness.series.reduction.repeatable import Effort, Order
 from harness.store.latest import point_to_latest
@@ -134,4 +134,5 @@ class SmallRuns:
         reduction, own = reduced.reduction, record.ending.own
         size = reduction.plain or counted(reduction.length or len(reduction.steps), "step")
         self.say(f"Reduced it to {size}, in {counted(reduced.trials, 'trial')}.")
-        return SmallRun(reduction, record.ending.sentence, own and in_suite(record, own))
+        evidence = first_sentences(record, own) if own else ()
+        return SmallRun(reduction, record.ending.sentence, own, evidence)

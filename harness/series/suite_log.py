@@ -182,7 +182,7 @@ class SuiteLog:
             new = [one for one in run.unaccepted if self._is_new(run.spec.target, one)]
             for finding in new:
                 self._read_failures()
-                words = f"{label(combination)}, seed {run.spec.seed}: {finding.sentence}"
+                words = f"{label(combination)}, seed {run.spec.seed}: {finding.witness.sentence}"
                 self.progress.log(public(words, redactor_for(run.spec)))
         elif run.wall_s > (loaded_s := load_s(run.spec.time_limit_s, run.tally)) and not run.judged:
             self._extra_s.append(run.wall_s - loaded_s)
@@ -273,7 +273,7 @@ class SuiteLog:
         with reporting_full_disk(folder):
             unpack(run.packed, folder)
         # Reports contain the paths of their folders.
-        for name in dict.fromkeys(("", *(one.folder for one in run.findings))):
+        for name in dict.fromkeys(("", *(one.witness.folder for one in run.findings))):
             record = load_run(folder / name)
             reports.write_if_possible(record)
             if FULL_DISK in record.missing:

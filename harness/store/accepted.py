@@ -11,7 +11,9 @@ from pathlib import Path
 from typing import Any
 
 from harness.core.errors import UsageError, unknown
-from harness.core.results.findings import ID_LENGTH, Finding, Harm
+from harness.core.results.finding_ids import ID_LENGTH
+from harness.core.results.findings import Finding
+from harness.core.results.harms import Harm
 from harness.core.results.stored_formats import STORED
 from harness.core.util.files import replace_file
 from harness.core.verdict import Anomaly

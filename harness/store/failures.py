@@ -16,7 +16,7 @@ from harness.store.codec import parse
 from harness.store.findings import Row, rows
 from harness.store.upgrade.results import was_stored_as
 from harness.suite_results.campaign import Combination, Example, Share, SuiteFailure
-from harness.suite_results.grouping import FindingGroup, each_id_once, gist, group
+from harness.suite_results.grouping import Bucket, each_id_once, gist, group
 from harness.suite_results.novelty import Tally, Tested, origin
 
 RUNS = "from runs r join combinations c on c.number = r.combination"
@@ -62,7 +62,8 @@ class _Failed:
 
     def showing(self, row: Row) -> _Failed:
         """Only the finding in the headline was shrunk."""
-        example, shape = row.example(self.spec), "" if row.finding.place else self.shape
+        example = row.example(self.spec)
+        shape = self.shape if row.finding.witness.has_headline else ""
         return replace(self, example=example, kind=row.kind, shape=shape, finding=row.finding)
 
     def rank(self, cause: str) -> tuple[bool, bool, int, bool, str]:
@@ -74,7 +75,7 @@ class _Failed:
             not self.example.folder,
             has_other_cause,
             finding.harm.rank,
-            finding.is_beside,
+            finding.witness.is_beside,
             self.at,
         )
 
@@ -84,7 +85,7 @@ class _Found:
     """The runs with one failure, each of them once. Only violations have a ``group``."""
 
     runs: Sequence[_Failed]
-    group: FindingGroup | None = None
+    group: Bucket | None = None
 
     def continues(self, earlier: _Found, *, is_same_release: bool) -> bool:
         if not (self.group and earlier.group):
@@ -146,7 +147,6 @@ def failures(
         yield SuiteFailure(
             system=first.system,
             word=first.word,
-            title=finding.title if finding else "",
             cause=cause,
             symptoms=dict(Counter(one.symptom for one in findings if finding).most_common()),
             kind=first.kind,

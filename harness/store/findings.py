@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import sqlite3
 from collections import defaultdict
 from collections.abc import Iterator, Mapping
@@ -18,7 +19,7 @@ FINDINGS = """
 create table if not exists findings (
   combination integer not null, seed integer not null, id text not null, symptom text not null,
   is_accepted integer not null, folder text not null, kind text not null, sentence text not null,
-  finding text not null)
+  finding text not null, evidence text not null)
 """
 
 
@@ -31,39 +32,70 @@ class Row(NamedTuple):
     kind: str
     sentence: str
     finding: Finding
+    evidence: tuple[str, ...] = ()
 
     def example(self, spec: RunSpec) -> Example:
         """``spec`` is that of the combination."""
-        finding, spec = self.finding, replace(spec, seed=self.seed)
-        beside = finding.id if finding.is_beside else ""
-        return Example(spec, self.sentence, self.folder, beside, finding.evidence)
+        beside = self.finding.id if self.finding.witness.is_beside else ""
+        spec = replace(spec, seed=self.seed)
+        return Example(spec, self.sentence, self.folder, beside, self.evidence)
 
     def insert(self, db: sqlite3.Connection) -> None:
-        finding = self.finding
-        keys = self.combination, self.seed, finding.id, finding.symptom, bool(finding.accepted)
-        texts = self.folder, self.kind, self.sentence, to_json(finding).decode()
-        db.execute("insert into findings values (?, ?, ?, ?, ?, ?, ?, ?, ?)", (*keys, *texts))
+        values = (
+            self.combination,
+            self.seed,
+            self.finding.id,
+            self.finding.symptom,
+            bool(self.finding.accepted),
+            self.folder,
+            self.kind,
+            self.sentence,
+            to_json(self.finding).decode(),
+            json.dumps(self.evidence),
+        )
+        db.execute("insert into findings values (?, ?, ?, ?, ?, ?, ?, ?, ?, ?)", values)
 
 
 def add_findings(db: sqlite3.Connection, combination: int, run: RunSummary, folder: str) -> None:
     """Stores the findings of a run. ``folder`` is empty if the run is not kept."""
+    redactor = redactor_for(run.spec)
     for finding in (*run.unaccepted, *run.accepted):
-        place = folder and f"{folder}/{finding.folder}".rstrip("/")
-        check = finding.violation[:1] if finding.violation else ()
-        kind = ": ".join((*check, finding.symptom)) if finding.place else run.kind
-        shared = public((finding.sentence or run.sentence, finding), redactor_for(run.spec))
-        Row(combination, run.spec.seed, place, kind, *shared).insert(db)
+        row = Row(
+            combination=combination,
+            seed=run.spec.seed,
+            folder=folder and f"{folder}/{finding.witness.folder}".rstrip("/"),
+            kind=_kind(finding, run),
+            sentence=public(_sentence(finding, run), redactor),
+            finding=public(finding, redactor),
+            evidence=public(run.evidence.get(finding.id, ()), redactor),
+        )
+        row.insert(db)
+
+
+def _kind(finding: Finding, run: RunSummary) -> str:
+    """See :class:`RunSummary`."""
+    if finding.witness.has_headline:
+        return run.kind
+    return ": ".join(filter(None, (finding.witness.check, finding.symptom)))
+
+
+def _sentence(finding: Finding, run: RunSummary) -> str:
+    """The headline of a broken run also says what its report lacks."""
+    is_of_run = finding.witness.has_headline and not (finding.accepted or finding.doubt)
+    return run.sentence if is_of_run else finding.witness.sentence or run.sentence
 
 
 def rows(db: sqlite3.Connection, suite: int, *, accepted: bool) -> Iterator[Row]:
     """The accepted findings of a suite, or the others, in the order of their runs."""
     query = (
-        "select combination, seed, folder, kind, sentence, finding from findings "
+        "select combination, seed, folder, kind, sentence, finding, evidence from findings "
         "join combinations on number = combination where suite = ? and is_accepted = ? "
         "order by findings.rowid"
     )
-    for *fields, text in db.execute(query, (suite, accepted)).fetchall():
-        yield Row._make((*fields, parse(text.encode(), Finding, "results.sqlite")))
+    for *fields, text, evidence in db.execute(query, (suite, accepted)).fetchall():
+        finding = parse(text.encode(), Finding, "results.sqlite")
+        sentences = parse(evidence.encode(), tuple[str, ...], "results.sqlite")
+        yield Row._make((*fields, finding, sentences))
 
 
 def kept(db: sqlite3.Connection, suite: int, finding: Finding) -> int:

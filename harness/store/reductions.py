@@ -9,6 +9,7 @@ from dataclasses import dataclass, replace
 from math import inf
 
 from harness.core.results.findings import Finding
+from harness.core.results.harms import worst_harm
 from harness.core.results.reduction import Reduction
 from harness.store.codec import parse, to_json
 from harness.suite_results.campaign import Example, Share, SuiteFailure
@@ -27,13 +28,15 @@ class SmallRun:
     Attributes:
         reduction: None if only the rate of the finding's own run was measured.
         sentence: the headline of the reduced run. Empty if there is none.
-        defect: its finding, which replaces that of the suite. It has another id if a test has named
+        finding: its own, which replaces that of the suite. It has another id if a test has named
             a missing sync, or if the same steps have shown the worse violation that explains it.
+        evidence: the sentences that its report states first.
     """
 
     reduction: Reduction | None
     sentence: str = ""
     finding: Finding | None = None
+    evidence: tuple[str, ...] = ()
 
 
 def add_small_run(
@@ -61,15 +64,17 @@ def with_small_runs(
 
 
 def _reduced(failure: SuiteFailure, small: SmallRun) -> SuiteFailure:
-    known, has_rate = failure.finding, not (small.reduction and small.reduction.obstacle)
+    known = failure.finding
+    has_rate = not (small.reduction and small.reduction.obstacle)
     failure = replace(failure, reduction=small.reduction, has_rate=has_rate)
     if not (small.finding and small.reduction and known):
         return failure
-    folder, evidence = small.reduction.folder, small.finding.evidence
-    first = Example(failure.first.spec, small.sentence, folder, evidence=evidence)
+    first = Example(
+        failure.first.spec, small.sentence, small.reduction.folder, evidence=small.evidence
+    )
     failure = replace(failure, first=first, shown=(*failure.shown, small.finding))
-    harm = min(small.finding.harm, known.harm, key=lambda harm: harm.rank)
-    return replace(failure, finding=replace(small.finding, harm=harm), title=small.finding.title)
+    harm = worst_harm(small.finding.harm, known.harm)
+    return replace(failure, finding=replace(small.finding, harm=harm))
 
 
 def _comparable(one: SuiteFailure, other: SuiteFailure) -> tuple[SuiteFailure, SuiteFailure]:

@@ -33,8 +33,11 @@ from harness.core.modes import mode_of
 from harness.core.plan import RunSpec
 from harness.core.results.causes import RACE
 from harness.core.results.crash_findings import Diagnosis
-from harness.core.results.findings import Absent, Finding, Harm, Sighting, id_of
+from harness.core.results.finding_ids import id_of
+from harness.core.results.findings import Absent, Finding
+from harness.core.results.harms import Harm, worst_harm
 from harness.core.results.likeness import Likeness, is_milder, likeness
+from harness.core.results.sightings import Sighting
 from harness.core.run import RunRecord
 from harness.core.util.chances import chance_of_none
 from harness.core.verdict import Anomaly, Doubt, Sign
@@ -86,7 +89,7 @@ class AcceptedEntry:
         if not (is_specific(finding, seen) or (self.symptoms and (self.faults or self.nemeses))):
             return "its entry states no scope, which only a tested repair can replace"
         if self.tested_cause and finding.tested_id:
-            if self.tested_cause not in (finding.id, *finding.other_ids):
+            if self.tested_cause not in finding.ids:
                 return "it was accepted for another tested cause"
         elif self.symptoms and not any(stands_for(one, seen) for one in self.symptoms):
             return f"its scope lacks the symptom “{seen.symptom}”"
@@ -175,17 +178,16 @@ class Accepted:
     def judge(self, finding: Finding) -> Finding:
         """The finding with the user's reason, or else with what its scope lacks."""
         finding = replace(finding, accepted="", outside="")
-        ids = {finding.id, *finding.other_ids}
-        entries = [entry for entry in self.entries if ids & entry.ids]
+        entries = [entry for entry in self.entries if finding.ids & entry.ids]
+        if not (entries and finding.sightings):
+            return finding
         covering = []
-        for seen in finding.sightings if entries else ():
+        for seen in finding.sightings:
             misses = [entry.misses(finding, seen) for entry in entries]
             if all(misses):
                 is_named = finding.id in entries[-1].ids
                 return replace(finding, outside=misses[-1] if is_named else "")
             covering.append(entries[misses.index("")])
-        if not covering:
-            return finding
         first = covering[0]
         title = first.title if first.guess and first.title else finding.title
         return replace(finding, id=first.id, title=title, accepted=first.reason)
@@ -201,7 +203,8 @@ class Accepted:
         """The accepted findings that some conclusive runs have not shown."""
         ids = {finding.id for finding in shown}
         present = {entry.id for entry in self.entries if ids & entry.ids}
-        sought, gone = set[str](), set[str]()
+        sought: set[str] = set()
+        gone: set[str] = set()
         for entry in self.entries:
             if runs := sum(self._can_show(entry, spec) for spec in tested):
                 sought.add(entry.id)
@@ -267,7 +270,7 @@ def nemesis_of(spec: RunSpec) -> str:
 
 
 def _is_failed_start(symptom: str) -> bool:
-    seen = Sighting(symptom)
+    seen = Sighting.from_symptom(symptom)
     return seen.kind == DOES_NOT_START_AGAIN and bool(seen.exit_message)
 
 
@@ -277,7 +280,7 @@ def _in_order(nemeses: str) -> str:
 
 def stands_for(symptom: str, seen: Sighting) -> bool:
     """Whether a symptom in a scope covers a sighting. Another one needs a known cause."""
-    known = Sighting(symptom, seen.cause)
+    known = Sighting.from_symptom(symptom, seen.cause)
     return likeness(known, seen) is Likeness.SAME_KIND or bool(
         seen.cause and is_milder(known, seen)
     )
@@ -290,28 +293,40 @@ def entries_for(
 
     ``faults`` is the user's scope for the runs without a tested cause.
     """
-    if finding.is_doubt:
+    if finding.doubt:
         return [AcceptedEntry(finding.id, system, finding.title, reason)]
     merged: dict[AcceptedEntry, AcceptedEntry] = {}
-    for defect in sorted(shown, key=lambda defect: (not defect.is_tested, defect.id != finding.id)):
-        guess = "" if defect.id == finding.id else defect.id
-        harm = min(finding.harm, defect.harm, key=lambda harm: harm.rank)
-        blank = AcceptedEntry(finding.id, system, finding.title, reason, harm.value, guess)
-        if defect.is_tested and harm is not Harm.NEW_NODE:
-            syncs = fix_of(defect)
-            blank = replace(blank, added_syncs=syncs, avoid=() if syncs else defect.faults)
-        if defect.tested_id not in ("", finding.id):
-            blank = replace(blank, tested_cause=defect.tested_id)
-        for seen in defect.sightings:
-            entry = replace(blank, found_with=(seen.nemesis,))
-            if not is_specific(defect, seen):
-                entry = _with_scope(entry, seen, faults)
-            elif seen.exit_message and entry.tested_cause:
-                entry = _with_scope(entry, seen, sorted({*defect.faults, *seen.faults}))
-            entry = replace(entry, avoid=entry.avoided)
+    named = AcceptedEntry(finding.id, system, finding.title, reason)
+    for run in sorted(shown, key=lambda run: (not run.is_tested, run.id != finding.id)):
+        unlimited = _for_run(named, worst_harm(finding.harm, run.harm), run)
+        for seen in run.sightings:
+            entry = _for_sighting(unlimited, run, seen, faults)
             key = replace(entry, **dict.fromkeys(_MERGED, ()))  # type: ignore[arg-type]
             merged[key] = _union(merged.get(key, entry), entry)
     return [*merged.values()]
+
+
+def _for_run(entry: AcceptedEntry, harm: Harm, run: Finding) -> AcceptedEntry:
+    """Adds the ids and the repair that one run has given the finding."""
+    entry = replace(entry, harm=harm.value, guess="" if run.id == entry.id else run.id)
+    if run.is_tested and harm is not Harm.NEW_NODE:
+        syncs = fix_of(run)
+        entry = replace(entry, added_syncs=syncs, avoid=() if syncs else run.faults)
+    if run.tested_id not in ("", entry.id):
+        entry = replace(entry, tested_cause=run.tested_id)
+    return entry
+
+
+def _for_sighting(
+    entry: AcceptedEntry, run: Finding, seen: Sighting, faults: Sequence[str]
+) -> AcceptedEntry:
+    """Adds a scope, unless the id stands for one repair."""
+    entry = replace(entry, found_with=(seen.nemesis,))
+    if not is_specific(run, seen):
+        entry = _with_scope(entry, seen, faults)
+    elif seen.exit_message and entry.tested_cause:
+        entry = _with_scope(entry, seen, sorted({*run.faults, *seen.faults}))
+    return replace(entry, avoid=entry.avoided)
 
 
 def with_rate(
@@ -328,10 +343,8 @@ _MERGED = ("found_with", "symptoms", "rules", "faults", "workloads", "nodes")
 
 def _with_scope(entry: AcceptedEntry, seen: Sighting, faults: Sequence[str]) -> AcceptedEntry:
     """A likely cause or a message is part of the id. Otherwise only the run's options are known."""
-    kind = seen.symptom.partition(": ")[0]
-    needs_workload = family_of(kind) == Family.APPLICATION or not (
-        seen.cause or faults or Harm.of(kind) is Harm.NO_SERVICE
-    )
+    is_recognisable = seen.cause or faults or Harm.of(seen.kind) is Harm.NO_SERVICE
+    needs_workload = family_of(seen.kind) == Family.APPLICATION or not is_recognisable
     entry = replace(
         entry,
         symptoms=(seen.symptom,),

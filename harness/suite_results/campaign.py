@@ -68,7 +68,9 @@ class RunSummary:
         points: the visits to fault points, by their kind and name. Only suites determine them.
         tally: what the run's walk has learnt, if it has one. Only suites determine it.
         checks: the name, the promise and the result of each check. Only suites determine them.
-        findings: those of its violations, accepted or not. Suites give each its ``sentence``.
+        findings: those of its violations, accepted or not.
+        evidence: by the id of each finding, the sentences that its report states first. Only suites
+            determine them, because they may not keep the run.
         judged: the run's ending, if the user's file has accepted some of its findings or doubts.
         doubt: its first open doubt, unless a violation decides. Only suites determine it.
         lacks_writes: whether reads were served, and many writes have all failed.
@@ -108,6 +110,7 @@ class RunSummary:
     checks: tuple[tuple[str, str, str], ...] = field(default=(), kw_only=True)
     tally: Tally | None = field(default=None, kw_only=True)
     findings: tuple[Finding, ...] = field(default=(), kw_only=True)
+    evidence: Mapping[str, tuple[str, ...]] = field(default_factory=dict, kw_only=True)
     judged: Ending | None = field(default=None, kw_only=True)
     doubt: Doubt | None = field(default=None, kw_only=True)
     lacks_writes: bool = field(default=False, kw_only=True)
@@ -124,7 +127,7 @@ class RunSummary:
     def unaccepted(self) -> tuple[Finding, ...]:
         """The findings that fail a suite. Without a violation, this may be an open doubt."""
         if self.doubt and self.exit_code is ExitCode.UNKNOWN:
-            return (replace(doubt_as_finding(self.doubt), sentence=str(self.doubt)),)
+            return (doubt_as_finding(self.doubt),)
         return tuple(one for one in self.findings if not one.accepted)
 
     @property
@@ -136,7 +139,8 @@ class RunSummary:
         """The run as it counts for a series."""
         if not (self.judged and self.judged.is_accepted):
             return self
-        code, word = self.judged.command_exit_code, self.judged.shown_word
+        code = self.judged.command_exit_code
+        word = self.judged.shown_word
         return replace(
             self,
             word=word,
@@ -341,7 +345,6 @@ class SuiteFailure:
     Attributes:
         system: the system under test.
         word: the outcome of the runs.
-        title: the harm, for people. Empty without a violation.
         cause: the id of the cause (:mod:`harness.core.results.causes`). Empty if it is unknown.
         symptoms: for each finding, the number of runs in which it was the most severe one.
         kind: the kind of the first run, see :class:`RunSummary`.
@@ -351,7 +354,7 @@ class SuiteFailure:
         origin: when the failure began, in this suite or an earlier one.
         first: the earliest run of this suite with the worst harm. Runs with a folder are preferred.
         quickest: the run of this suite that found the failure in the shortest time.
-        defect: its id, cause and harm, and whether it is accepted. None without a violation.
+        finding: its id, cause and harm, and whether it is accepted. None without a violation.
         shown: the findings of its runs. Those without a tested cause may have other ids.
         reduction: what the suite has made of a run. With a reduced run, ``first`` is that run.
         folders: those of its kept runs, in the order in which they suit as ``first``.
@@ -360,7 +363,6 @@ class SuiteFailure:
 
     system: str
     word: str
-    title: str
     cause: str
     symptoms: Mapping[str, int]
     kind: str
@@ -377,9 +379,14 @@ class SuiteFailure:
     has_rate: bool = False
 
     @property
+    def title(self) -> str:
+        """The harm, for people. Empty without a violation."""
+        return self.finding.title if self.finding else ""
+
+    @property
     def doubt(self) -> Finding | None:
         """The open doubt of undecided runs."""
-        return next((one for one in self.shown if one.is_doubt), None)
+        return next((one for one in self.shown if one.doubt), None)
 
     @property
     def new(self) -> bool:

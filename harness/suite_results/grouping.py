@@ -17,11 +17,14 @@ from __future__ import annotations
 from collections.abc import Hashable, Iterable
 from dataclasses import dataclass, field, replace
 from functools import partial
+from typing import NamedTuple
 
 from harness.core import findings
 from harness.core.findings import Severity, kind_of
 from harness.core.results import causes
-from harness.core.results.findings import Finding, Harm, Sighting
+from harness.core.results.causes import Cause
+from harness.core.results.findings import Finding, Witness
+from harness.core.results.harms import Harm, worst_harm
 from harness.core.results.likeness import (
     Likeness,
     depth_of,
@@ -30,17 +33,18 @@ from harness.core.results.likeness import (
     likeness,
     reads_own_copy,
 )
+from harness.core.results.sightings import Sighting
 from harness.core.results.titles import titled
 
 _NOT_RECOVERED = (findings.DOES_NOT_START_AGAIN, findings.NO_PROGRESS_AFTER_THE_HEAL)
 _OF_ANY_FILE = (causes.NOT_ON_DISK, causes.EXITS)
 """Guesses that fit any mistake with files."""
-_OF_ANY_EXIT = (causes.EXITS, causes.PERHAPS, findings.SERVER_CRASHED)
-"""The beginnings of guesses that fit any exit message."""
+_OF_ANY_EXIT = (causes.EXITS, findings.SERVER_CRASHED)
+"""Guesses that fit any exit message."""
 
 
 @dataclass(slots=True)
-class FindingGroup:
+class Bucket:
     """The findings of one system that are one failure. ``cause`` is empty if none has shown it."""
 
     cause: str
@@ -93,7 +97,7 @@ class FindingGroup:
             return False
         return self.finding.harm is not Harm.NO_SERVICE or new.cause_id in _OF_ANY_FILE
 
-    def is_repeated_in(self, other: FindingGroup) -> bool:
+    def is_repeated_in(self, other: Bucket) -> bool:
         """Whether another group has a violation of the same family."""
         return any(
             self.likeness_of(new) >= Likeness.SAME_FAMILY and not self._has_other_message(new)
@@ -128,7 +132,7 @@ class FindingGroup:
             return is_of_followers(self.shown[0].first) and self.takes(new)
         return self._is_of_files and new.cause_id in _OF_ANY_FILE and self.takes(new)
 
-    def continues(self, earlier: FindingGroup) -> bool:
+    def continues(self, earlier: Bucket) -> bool:
         """Whether this is the failure that an earlier suite found."""
         if self.worst.first.exit_message and earlier.worst.first.exit_message:
             is_same_test = self.finding.is_tested and self.cause == earlier.cause
@@ -136,6 +140,11 @@ class FindingGroup:
         if self.cause and earlier.cause:
             return self.cause == earlier.cause
         return earlier.takes(self.worst)
+
+    @property
+    def variant(self) -> str:
+        """What tells it from other failures with its cause. It is usually empty."""
+        return self.shown[0].likely_cause.variant
 
     @property
     def worst(self) -> Finding:
@@ -146,66 +155,70 @@ class FindingGroup:
     def finding(self) -> Finding:
         """The finding, with the best cause of any run and the worst harm."""
         own = sorted((one for one in self.shown if one.cause_id == self.cause), key=_rank)
-        best = min(own, key=lambda one: (not one.is_tested, one.harm.rank, one.is_beside))
-        harm = min((one.harm for one in self.shown), key=lambda harm: harm.rank)
+        best = min(own, key=lambda one: (not one.is_tested, one.harm.rank, one.witness.is_beside))
+        harm = worst_harm(*(one.harm for one in self.shown))
         return titled(replace(best, harm=harm, symptom=self.worst.symptom))
 
 
 def gist(finding: Finding) -> Hashable:
     """Findings with the same gist join the same failure, so one of them can stand for all."""
-    blank = replace(finding, title="", cause="", sentence="", message="", evidence=())
-    return replace(blank, violation=None, account=None)
+    cause = Cause(test=finding.likely_cause.test, variant=finding.likely_cause.variant)
+    witness = Witness(folder=finding.witness.folder, is_beside=finding.witness.is_beside)
+    return replace(finding, title="", likely_cause=cause, witness=witness)
 
 
-def group(found: Iterable[Finding]) -> list[FindingGroup]:
+def group(found: Iterable[Finding]) -> list[Bucket]:
     """Divides the findings of one system into failures.
 
     Different causes are different failures, unless one replaces the other. So are different exit
     messages, unless they have the same tested cause. A finding without a cause joins a failure that
     explains it, if possible one with the same symptom.
     """
-
-    def order(one: Finding) -> tuple[object, ...]:
-        is_replaceable = one.cause_id in (causes.HELD, causes.OLD_LEADER)
-        return not one.is_tested, not one.cause_id, is_replaceable, _rank(one)
-
-    groups: list[FindingGroup] = []
-    for new in sorted(found, key=order):
-        if new.cause_id:
-            fitting = [known for known in groups if known.cause == new.cause_id]
-            if not new.is_tested and new.cause_id.startswith(_OF_ANY_EXIT):
-                message = new.first.exit_message
-                fitting = [it for it in fitting if it.shown[0].first.exit_message == message]
-            fitting = [known for known in groups if known.replaces(new)] or fitting
+    buckets: list[Bucket] = []
+    for new in sorted(found, key=_certainty):
+        variant = new.likely_cause.variant
+        fitting = [known for known in _fitting(buckets, new) if known.variant == variant]
+        if fitting:
+            max(fitting, key=partial(Bucket.likeness_of, new=new)).shown.append(new)
         else:
-            fitting = [known for known in groups if known.takes(new)]
-        fitting = [known for known in fitting if known.shown[0].detail == new.detail]
-        if not fitting:
-            groups.append(FindingGroup(new.cause_id))
-        nearest = max(fitting, key=partial(FindingGroup.likeness_of, new=new), default=groups[-1])
-        nearest.shown.append(new)
-    return _without_vague(groups)
+            buckets.append(Bucket(new.cause_id, [new]))
+    return _without_vague(buckets)
 
 
-def _without_vague(groups: list[FindingGroup]) -> list[FindingGroup]:
+def _fitting(buckets: list[Bucket], new: Finding) -> list[Bucket]:
+    """The failures that a finding can join."""
+    if not new.cause_id:
+        return [known for known in buckets if known.takes(new)]
+    if better := [known for known in buckets if known.replaces(new)]:
+        return better
+    same_cause = [known for known in buckets if known.cause == new.cause_id]
+    fits_any_exit = new.cause_id in _OF_ANY_EXIT or causes.is_vague(new.cause_id)
+    if new.is_tested or not fits_any_exit:
+        return same_cause
+    message = new.first.exit_message
+    return [known for known in same_cause if known.shown[0].first.exit_message == message]
+
+
+def _without_vague(buckets: list[Bucket]) -> list[Bucket]:
     """A search that has found no cause only names its crash. Other runs may fail without it."""
-    vague = [one for one in groups if one.cause.startswith(causes.PERHAPS)]
-    guessed = [one for one in groups if one not in vague and not one.finding.is_tested]
+    vague = [one for one in buckets if causes.is_vague(one.cause)]
+    guessed = [one for one in buckets if one not in vague and not one.finding.is_tested]
     for one in vague:
-        searched = FindingGroup(one.cause, [found for found in one.shown if found.cause_id])
+        searched = Bucket(one.cause, [found for found in one.shown if found.cause_id])
+        without_cause = Bucket("", [found for found in one.shown if not found.cause_id])
         if other := next(filter(searched.is_repeated_in, guessed), None):
             other.shown += one.shown
-            groups.remove(one)
-        elif searched.is_repeated_in(FindingGroup("", one.shown[len(searched.shown) :])):
+            buckets.remove(one)
+        elif searched.is_repeated_in(without_cause):
             one.cause = ""
-    return groups
+    return buckets
 
 
-def each_id_once(groups: Iterable[FindingGroup]) -> list[FindingGroup]:
+def each_id_once(buckets: Iterable[Bucket]) -> list[Bucket]:
     """Joins the failures to which their runs have given the same id."""
-    joined: dict[str, FindingGroup] = {}
-    for one in groups:
-        joined.setdefault(one.finding.id, FindingGroup(one.cause)).shown.extend(one.shown)
+    joined: dict[str, Bucket] = {}
+    for one in buckets:
+        joined.setdefault(one.finding.id, Bucket(one.cause)).shown.extend(one.shown)
     return [*joined.values()]
 
 
@@ -216,18 +229,44 @@ def _faults(finding: Finding) -> frozenset[str]:
 def _is_independent(finding: Finding) -> bool:
     """Whether its run has shown that it does not follow from lost or wrong data."""
     is_early = any(seen.nemesis != "none" and not seen.faults for seen in finding.sightings)
-    return bool(depth_of(finding.symptom)) and (finding.is_beside or is_early)
+    return bool(depth_of(finding.symptom)) and (finding.witness.is_beside or is_early)
 
 
-def _rank(finding: Finding) -> tuple[int, Severity, str, str, bool, int, list[str], str]:
-    """Orders findings so that each comes after those that can explain it."""
+class _Rank(NamedTuple):
+    """Orders findings so that each comes after those that can explain it.
+
+    A finding without faults can explain most, and then one with many. The texts only settle ties.
+    """
+
+    depth: int
+    severity: Severity
+    symptom: str
+    cause: str
+    has_faults: bool
+    fewer_faults: int
+    faults: list[str]
+    exit_message: str
+
+
+def _rank(finding: Finding) -> _Rank:
     faults = _faults(finding)
-    reach = bool(faults), -len(faults), sorted(faults)
-    return (
-        depth_of(finding.symptom),
-        kind_of(finding.symptom).severity,
-        finding.symptom,
-        finding.cause_id,
-        *reach,
-        finding.first.exit_message,
+    return _Rank(
+        depth=depth_of(finding.symptom),
+        severity=kind_of(finding.symptom).severity,
+        symptom=finding.symptom,
+        cause=finding.cause_id,
+        has_faults=bool(faults),
+        fewer_faults=-len(faults),
+        faults=sorted(faults),
+        exit_message=finding.first.exit_message,
     )
+
+
+def _certainty(finding: Finding) -> tuple[int, _Rank]:
+    """Orders findings so that the most certain causes begin the failures."""
+    if finding.is_tested:
+        return 0, _rank(finding)
+    if not finding.cause_id:
+        return 3, _rank(finding)
+    is_replaceable = finding.cause_id in (causes.HELD, causes.OLD_LEADER)
+    return (2 if is_replaceable else 1), _rank(finding)

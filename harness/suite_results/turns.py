@@ -55,7 +55,10 @@ class Turn:
             wall_s=run.wall_s,
             sentence=run.sentence,
             symptom=run.symptom,
-            causes=(run.cause, *(one.cause_id for one in run.findings if one.place)),
+            causes=(
+                run.cause,
+                *(one.cause_id for one in run.findings if not one.witness.has_headline),
+            ),
             found_by=run.found_by,
             faults=tuple(dict.fromkeys(run.faults)),
             operations=run.operations,

@@ -101,8 +101,7 @@ def context_data(record: RunRecord) -> dict[str, object]:
 def _finding_data(record: RunRecord, finding: Finding) -> dict[str, object]:
     """A finding with its headline, and the paths of its own page and bug report."""
     how = record.ending
-    sentence = finding.account.sentence if finding.account else ""
-    sentence = how.sentence if finding is how.own else sentence or finding.sentence
+    sentence = how.sentence if finding is how.own else finding.witness.sentence
 
     def path_of(name: str) -> str | None:
         path = record.folder / findings.file_in_run(finding, name)

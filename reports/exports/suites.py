@@ -81,7 +81,7 @@ def message_of(finding: Finding | None) -> str:
     if finding is None:
         return ""
     own = (seen.exit_message for seen in finding.sightings if seen.kind == finding.symptom)
-    return clean(finding.message or next(own, ""))
+    return clean(finding.witness.message or next(own, ""))
 
 
 def quotation(failure: SuiteFailure) -> str:
@@ -91,7 +91,7 @@ def quotation(failure: SuiteFailure) -> str:
 
 def answers(failure: SuiteFailure) -> Sequence[tuple[str, str]]:
     """For a question about the system's design, each answer with its line of harness.toml."""
-    return failure.doubt.answers if failure.doubt else ()
+    return failure.doubt.doubt.answers if failure.doubt and failure.doubt.doubt else ()
 
 
 def violations(suite: Suite) -> list[SuiteFailure]:

@@ -116,7 +116,7 @@ def count(begun, tmp_path, monkeypatch):
                 "exit_code": code,
                 "sentence": "It lost data.",
                 "cause": {"id": causes.UNREPLICATED},
-                "findings": [{"symptom": "lost write", "is_tested": False}],
+                "findings": [{"symptom": "lost write", "likely_cause": {"test": None}}],
             }
             (folder := cwd / "runs/a/b").mkdir(parents=True)
             (folder / "verdict.json").write_text(json.dumps({"ending": ending}))

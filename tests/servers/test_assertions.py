@@ -13,7 +13,7 @@ import harness
 from harness.core import findings
 from harness.core.cluster import Provision, ServerSpec
 from harness.core.protocols import Containers
-from harness.core.results.findings import id_of
+from harness.core.results.finding_ids import id_of
 from harness.core.server_assertions import satisfied
 from harness.core.verdict import ExitCode
 from harness.engine.assertions.check import Assertions

@@ -7,7 +7,8 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from harness.core.results.findings import Harm, id_of
+from harness.core.results.finding_ids import id_of
+from harness.core.results.harms import Harm
 from harness.core.util.interruptible import STOP_POLL_S
 from harness.core.verdict import ExitCode, gravest
 from harness.optional.crashes import cases, runner

@@ -7,7 +7,7 @@ import pytest
 from harness.core import checklist as rows
 from harness.core import findings
 from harness.core.results.causes import EXITS
-from harness.core.results.findings import id_of
+from harness.core.results.finding_ids import id_of
 from harness.core.verdict import REPAIRS
 from harness.core.walks import story_of, tallies_of
 from harness.nemesis.walk.steps import CrashInStart, Heal, Stop, Without

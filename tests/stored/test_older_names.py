@@ -19,7 +19,8 @@ from pathlib import Path
 import pytest
 
 from harness.core.plan import RunSpec
-from harness.core.results.findings import Sighting, guessed
+from harness.core.results.findings import guessed
+from harness.core.results.sightings import Sighting
 from harness.store import digest, load_run
 from harness.store.accepted import accepted_for
 from harness.store.load import parse_plan

@@ -26,6 +26,7 @@ from harness.cli import main
 from harness.core.plan import Plan
 from harness.core.results.causes import UNREPLICATED
 from harness.core.results.crash_findings import DATA_FILE
+from harness.core.results.findings import Finding
 from harness.core.results.stored_formats import STORED
 from harness.core.verdict import ExitCode
 from harness.core.walks import story_of, walks_of
@@ -42,6 +43,7 @@ from harness.store.upgrade.names import todays_fault
 from harness.suite_results.campaign import Combination, RunSummary
 from harness.suite_results.novelty import Novelty, Tested
 from tests.cli.commands import harness, last_json, need
+from tests.stored.flat_findings import flat
 from tests.stored.make import (
     describe,
     describe_later,
@@ -116,6 +118,8 @@ def differences(then: Any, now: Any, where: str = "") -> Iterator[str]:
                 yield f"{where}: {list(then)} became {list(now)}"
             for key, item in now.items():
                 yield from differences(then.get(str(key)), item, f"{where}.{key}")
+        case dict(), Finding():
+            yield from differences(then, flat(now, then), where)
         case dict(), _:
             made = {"title"} if GROUPED.search(where) else set()
             for name in then.keys() - MADE_BY_READERS - made:

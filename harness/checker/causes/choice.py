@@ -89,5 +89,6 @@ def choose(record: RunRecord, anomaly: Anomaly, rows: Iterable[Row]) -> Cause:
     sentences = [sentence for hint in hints for sentence in hint.evidence]
     if sentences and not found:
         sentences[0] = f"{UNKNOWN} {sentences[0]}"
+        return Cause(evidence=tuple(dict.fromkeys(sentences)), is_unknown=True)
     evidence = [sentence for cause in found for sentence in cause.evidence] + sentences
     return replace(found[0] if found else Cause(), evidence=tuple(dict.fromkeys(evidence)))

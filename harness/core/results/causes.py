@@ -1,7 +1,7 @@
 """The cause of a violation, and the ids by which suites group failed runs.
 
 Suites store the id of a cause, so an id never changes. A violation in the nodes' traces is a cause
-too. Its id is the id of its finding, unless :data:`OF_TRACES` has another one.
+too. Its id is the id of its kind, unless :data:`OF_TRACES` has another one.
 """
 
 from __future__ import annotations
@@ -9,6 +9,21 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from harness.core import findings
+
+
+@dataclass(frozen=True, slots=True)
+class CauseTest:
+    """What a test has shown in which the failure was gone without its cause.
+
+    Attributes:
+        id: that of a finding with this repair. Empty for a race, because all races have one id.
+        faults: the families of the faults that can show the failure. Empty if it needs none.
+        syncs: those that simulate the repair.
+    """
+
+    id: str = ""
+    faults: tuple[str, ...] = ()
+    syncs: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -21,6 +36,9 @@ class Cause:
         at_ns: when the mistake was made or first seen, in run nanoseconds.
         evidence: texts for people. They may quote a server's log, so a view must escape them.
         trace: the records in the node's trace just before the mistake. Summaries leave them out.
+        is_unknown: whether the evidence has only facts that explain nothing.
+        test: None for a guess.
+        variant: the rule or the symptom that tells it from another cause with this id in its run.
     """
 
     id: str = ""
@@ -28,25 +46,14 @@ class Cause:
     at_ns: int | None = None
     evidence: tuple[str, ...] = ()
     trace: str = ""
+    is_unknown: bool = False
+    test: CauseTest | None = None
+    variant: str = ""
 
     @property
     def words(self) -> str:
         """The evidence and the trace as one text."""
         return " ".join(filter(None, (*self.evidence, self.trace)))
-
-
-@dataclass(frozen=True, slots=True)
-class Account:
-    """What the page of a finding says first, if its run has several findings.
-
-    Attributes:
-        sentence: its headline.
-        remarks: those that are only about its violation.
-    """
-
-    cause: Cause
-    sentence: str = ""
-    remarks: tuple[str, ...] = ()
 
 
 UNREPLICATED = findings.ACKNOWLEDGED_TOO_EARLY
@@ -84,13 +91,15 @@ LEFTOVER_DATA = "leftover data"
 
 OF_TRACES = dict.fromkeys(
     (
-        *(findings.LOGS_DO_NOT_MATCH, findings.TWO_WRITES_IN_ONE_PLACE),
-        *(findings.COMMITTED_ENTRY_CHANGED, findings.COMMITTED_ENTRY_WAS_DROPPED),
+        findings.LOGS_DO_NOT_MATCH,
+        findings.TWO_WRITES_IN_ONE_PLACE,
+        findings.COMMITTED_ENTRY_CHANGED,
+        findings.COMMITTED_ENTRY_WAS_DROPPED,
         findings.LEADER_LACKS_A_COMMITTED_ENTRY,
     ),
     LOGS_DIVERGE,
 )
-"""Findings in the traces that have one cause, because chance decides which of them comes first."""
+"""Violations in the traces that have one cause, because chance decides which comes first."""
 
 TITLES = {
     UNREPLICATED: "writes are acknowledged before a majority has them",
@@ -123,7 +132,7 @@ TITLES = {
     SEPARATE_NODES: "the nodes never formed one cluster",
     LEFTOVER_DATA: "the data of an earlier run is still there",
 }
-"""The names of the causes for people. Other causes have the name of their finding."""
+"""The names of the causes for people. Other causes have the name of their kind."""
 
 
 def sentence_about(cause: str) -> str:
@@ -142,7 +151,13 @@ UNKNOWN = "The cause is unknown."
 """This precedes facts that explain nothing."""
 
 PERHAPS = "perhaps "
-"""The start of a cause that only names the crash after which a search has seen a violation."""
+"""The prefix of the ids that :func:`is_vague` recognises."""
+
+
+def is_vague(cause: str) -> bool:
+    """Whether an id only names the crash after which a search has seen a violation."""
+    return cause.startswith(PERHAPS)
+
 
 LOSE_DATA = frozenset({UNREPLICATED, NOT_ON_DISK, LOST_DISK})
 """The causes that explain lost data, even if no run with this cause has shown a loss."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from pathlib import Path, PurePosixPath
 
-from harness.core.results.findings import ID_LENGTH
+from harness.core.results.finding_ids import ID_LENGTH
 
 
 def file_of(name: str, finding: str) -> str:

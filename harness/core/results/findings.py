@@ -4,152 +4,78 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
-from enum import Enum
-from hashlib import sha256
 
-from harness.core import findings
-from harness.core.findings import Family, Severity, family_of, kind_of
-from harness.core.results.causes import Account
+from harness.core.results.causes import Cause
+from harness.core.results.finding_ids import guess_key, harm_name, id_of
+from harness.core.results.harms import Harm
+from harness.core.results.sightings import Sighting
 from harness.core.verdict import Anomaly, CheckResult, Doubt, Sign, gravest
-
-ID_LENGTH = 7
-
-_HARM_NAMES: dict[str, str] = {
-    Family.LOST: "lost",
-    Family.DIFFERENT: "different",
-    Family.EXTRA: "extra",
-    Family.DOUBLED: "doubled",
-    Family.DIRTY: "dirty",
-    Family.NO_SNAPSHOT: "no snapshot",
-    Family.WRITE_SKEW: "write skew",
-    Family.OUTAGE: "no service",
-    Family.NO_START: "no service",
-    Family.CRASH: findings.SERVER_CRASHED,
-}
-"""Ids contain these names, so they must never change."""
-INCONSISTENT = "inconsistent"
-"""The name of the harm for all other built-in kinds of violations."""
-
-
-class Harm(Enum):
-    """What a defect does to the users of a system. The worst comes first."""
-
-    LOST = "lost data"
-    WRONG = "wrong data"
-    INCONSISTENT = "inconsistent answers"
-    NO_SERVICE = "no service"
-    NEW_NODE = "a new node cannot start"
-
-    @classmethod
-    def of(cls, symptom: str) -> Harm:
-        """The harm of a kind of violation."""
-        if family_of(symptom) in (Family.OUTAGE, Family.NO_START, Family.CRASH):
-            return cls.NO_SERVICE
-        of_data = {
-            Severity.LOST: cls.LOST,
-            Severity.DIFFERENT: cls.WRONG,
-            Severity.WRONG: cls.WRONG,
-        }
-        return of_data.get(kind_of(symptom).severity, cls.INCONSISTENT)
-
-    @property
-    def rank(self) -> int:
-        """0 for the worst harm."""
-        return [*Harm].index(self)
 
 
 @dataclass(frozen=True, slots=True)
-class Sighting:
-    """How a finding has shown in a run. The scope of an accepted finding is compared with it.
+class Witness:
+    """The violation that the report of a finding shows, and where it is.
 
     Attributes:
-        symptom: the kind of the violation, and after a colon its detail, if it has one.
-        cause: the id of the likely cause. Empty if it is unknown.
-        nemesis: the value of ``--nemesis``.
-        faults: those that took effect. Without a cause, only those before the violation count.
-        rule: the rule of Raft or of storage that the traces show as broken, if any.
+        sentence: its headline.
+        check, position: the check that lists it, and its position among this check's anomalies.
+            ``check`` is empty if no check lists it.
+        message: the last words of a dead server, without their time and their folders.
+        remarks: those of the run that are only about this violation.
+        folder: that of its run, relative to the search that has found it. Else empty.
+        is_most_severe: whether its run has no worse violation.
+        is_beside: whether another finding has the headline of its run.
     """
 
-    symptom: str
-    cause: str = ""
-    nemesis: str = "none"
-    workload: str = ""
-    nodes: int = 1
-    isolation: str = ""
-    faults: tuple[str, ...] = ()
-    rule: str = ""
+    sentence: str = ""
+    check: str = ""
+    position: int = 0
+    message: str = ""
+    remarks: tuple[str, ...] = ()
+    folder: str = ""
+    is_most_severe: bool = True
+    is_beside: bool = False
 
     @property
-    def kind(self) -> str:
-        """The kind of the violation."""
-        return self.symptom.partition(": ")[0]
-
-    @property
-    def detail(self) -> str:
-        """A server's exit message or assertion, or an application's rule. Else empty."""
-        return self.symptom.partition(": ")[2]
-
-    @property
-    def exit_message(self) -> str:
-        """What a dead server is known by. Empty for other violations."""
-        return self.detail if Harm.of(self.kind) is Harm.NO_SERVICE else ""
+    def has_headline(self) -> bool:
+        """Whether it has the headline of the run or the search that has found it."""
+        return not (self.folder or self.is_beside)
 
 
 @dataclass(frozen=True, slots=True)
 class Finding:
-    """A finding of a run or of a suite. Its texts may quote a server, so a view must escape them.
+    """The violations of a run that have one cause, or else a doubt.
+
+    Its texts may quote a server, so a view must escape them.
 
     Attributes:
         id: the same for other seeds, workloads and machines.
         title: a short phrase that names the harm (:mod:`.titles`).
         symptom: the kind of its most severe violation (:mod:`harness.core.findings`).
-        cause: one or two sentences. Empty if there is not even a guess.
-        is_tested: whether the failure was gone when the harness removed this cause. Otherwise the
-            cause is a guess.
-        accepted: the user's reason, if the finding is accepted.
-        folder: that of the run which shows it, relative to the run that has found it.
-        faults: the families of the faults that can show a tested finding. Empty if it needs none.
         sightings: the finding is accepted only if the user's file covers all of them.
-        outside: why the finding is not accepted, although the user's file has its id.
-        is_beside: whether another finding has the headline of its run.
-        sentence: its own headline. In a run's ending, it is empty for the most severe violation.
-        violation: the check that shows it, and the position among this check's anomalies.
         other_ids: those that it has beside other findings, or without a test. Entries with them
             cover it too.
-        detail: the rule or the symptom that tells it from another finding with the same cause.
-        missing_syncs: those that simulate the fix of a tested finding. For a guess, those that may
-            have kept its server from starting.
-        tested_id: the id of its tested cause. It differs from ``id`` if a server has died.
-        account: what its own page needs. None if its run has no other finding.
-        is_doubt: whether it stands for a doubt. Its id is enough to accept it.
-        message: the last words of a dead server, without their time and their folders.
-        evidence: in a suite, the sentences that the report of its run states first.
-        answers: those of a doubt that is a question about the system's design.
+        accepted: the user's reason, if the finding is accepted.
+        outside: why the finding is not accepted, although the user's file has its id.
+        doubt: set if it has no violation. Then its id is enough to accept it.
     """
 
     id: str
     title: str
     harm: Harm
     symptom: str = ""
-    cause: str = ""
-    is_tested: bool = False
-    accepted: str = ""
-    folder: str = ""
-    faults: tuple[str, ...] = ()
     sightings: tuple[Sighting, ...] = ()
-    outside: str = ""
-    is_beside: bool = False
-    sentence: str = ""
-    violation: tuple[str, int] | None = None
+    likely_cause: Cause = field(default_factory=Cause)
+    witness: Witness = field(default_factory=Witness)
     other_ids: tuple[str, ...] = ()
-    detail: str = ""
-    missing_syncs: tuple[str, ...] = ()
-    tested_id: str = ""
-    account: Account | None = field(default=None, repr=False)
-    is_doubt: bool = field(default=False, repr=False)
-    message: str = field(default="", repr=False)
-    evidence: tuple[str, ...] = field(default=(), repr=False)
-    answers: tuple[tuple[str, str], ...] = field(default=(), repr=False)
+    accepted: str = ""
+    outside: str = ""
+    doubt: Doubt | None = None
+
+    @property
+    def ids(self) -> frozenset[str]:
+        """All ids by which the user's file can name it."""
+        return frozenset({self.id, *self.other_ids})
 
     @property
     def first(self) -> Sighting:
@@ -157,14 +83,35 @@ class Finding:
         return self.sightings[0] if self.sightings else Sighting(self.symptom)
 
     @property
+    def cause(self) -> str:
+        """Its cause in one or two sentences. Empty if there is not even a guess."""
+        return next(iter(self.likely_cause.evidence), "")
+
+    @property
     def cause_id(self) -> str:
         """The id of its cause. Empty if that is unknown."""
         return self.first.cause
 
     @property
-    def place(self) -> str:
-        """Tells the findings of a run apart. Empty for the one with the headline."""
-        return f"{self.folder}#{self.id}" if self.is_beside else self.folder
+    def is_tested(self) -> bool:
+        """Whether the failure was gone when the harness removed its cause. Else that is a guess."""
+        return self.likely_cause.test is not None
+
+    @property
+    def tested_id(self) -> str:
+        """The id of its tested cause. It differs from :attr:`id` if a server has died."""
+        return self.likely_cause.test.id if self.likely_cause.test else ""
+
+    @property
+    def faults(self) -> tuple[str, ...]:
+        """The families of the faults that can show a tested finding. Empty if it needs none."""
+        return self.likely_cause.test.faults if self.likely_cause.test else ()
+
+    @property
+    def missing_syncs(self) -> tuple[str, ...]:
+        """The syncs that simulate the fix of a tested finding, or else the suspects of a guess."""
+        test = self.likely_cause.test
+        return test.syncs if test else self.first.undone_syncs
 
 
 @dataclass(frozen=True, slots=True)
@@ -180,59 +127,44 @@ class Absent:
     is_gone: bool = False
 
 
-def harm_name(kind: str) -> str:
-    """What the id of a finding stands for if the cause is unknown. A plug-in's kind is its own."""
-    return _HARM_NAMES.get(family_of(kind), INCONSISTENT) if kind in findings.BUILT_IN else kind
-
-
-def guess_key(name: str) -> str:
-    """The key of a finding that was not tested, from its cause or the name of its harm."""
-    return f"guess: {name}"
-
-
-def exit_key(message: str) -> str:
-    """The key of a finding in which a server has died, whether or not its cause was tested."""
-    return f"exit: {message}"
-
-
-def id_of(system: str, key: str) -> str:
-    """The id of a defect. Users commit ids, so the keys that callers pass must never change."""
-    return sha256(f"{system}\n{key}".encode(errors="replace")).hexdigest()[:ID_LENGTH]
-
-
 def guessed(system: str, seen: Sighting, cause: str = "") -> Finding:
     """The finding of a violation whose cause was not tested. ``cause`` describes the guess."""
-    name = id_of(system, guess_key(seen.cause or harm_name(seen.kind)))
-    return Finding(name, "", Harm.of(seen.kind), seen.kind, cause, sightings=(seen,))
+    return Finding(
+        id=id_of(system, guess_key(seen.cause or harm_name(seen.kind))),
+        title="",
+        harm=Harm.of(seen.kind),
+        symptom=seen.kind,
+        sightings=(seen,),
+        likely_cause=Cause(seen.cause, evidence=(cause,) if cause else ()),
+    )
+
+
+def doubt_as_finding(doubt: Doubt) -> Finding:
+    """A doubt in the form in which suites and the user's file keep findings."""
+    quotes_server = doubt.kind in (Sign.EXIT, Sign.PANIC)
+    return Finding(
+        id=doubt.id,
+        title=f"{doubt.kind} ({doubt.detail})" if doubt.detail else str(doubt.kind),
+        harm=Harm.LOST if doubt.kind is Sign.FEW_COPIES else Harm.NO_SERVICE,
+        witness=Witness(str(doubt), message=doubt.detail if quotes_server else ""),
+        accepted=doubt.accepted,
+        doubt=doubt,
+    )
 
 
 def leading_violation(
     finding: Finding | None, results: Sequence[CheckResult]
 ) -> tuple[CheckResult, Anomaly] | None:
     """The violation that shows a finding. Without a finding, it is the most severe one."""
-    if finding and finding.sentence and finding.violation:
-        checker, position = finding.violation
-        for result in results:
-            if result.checker == checker and position < len(result.anomalies):
-                return result, result.anomalies[position]
+    if finding is None or finding.witness.is_most_severe:
+        return gravest(results)
+    witness = finding.witness
+    for result in results:
+        if result.checker == witness.check and witness.position < len(result.anomalies):
+            return result, result.anomalies[witness.position]
     return gravest(results)
 
 
-def ordered(found: Iterable[Finding]) -> tuple[Finding, ...]:
+def ordered(findings: Iterable[Finding]) -> tuple[Finding, ...]:
     """The worst harm first, and accepted findings last."""
-    return tuple(sorted(found, key=lambda finding: (bool(finding.accepted), finding.harm.rank)))
-
-
-def doubt_as_finding(doubt: Doubt) -> Finding:
-    """A doubt in the form in which suites and the user's file keep findings. It has no symptom."""
-    title = f"{doubt.kind} ({doubt.detail})" if doubt.detail else str(doubt.kind)
-    harm = Harm.LOST if doubt.kind is Sign.FEW_COPIES else Harm.NO_SERVICE
-    return Finding(
-        doubt.id,
-        title,
-        harm,
-        accepted=doubt.accepted,
-        is_doubt=True,
-        message=doubt.detail if doubt.kind in (Sign.EXIT, Sign.PANIC) else "",
-        answers=doubt.answers,
-    )
+    return tuple(sorted(findings, key=lambda finding: (bool(finding.accepted), finding.harm.rank)))

@@ -16,7 +16,8 @@ from enum import IntEnum
 
 from harness.core.findings import BUILT_IN, Family, family_of
 from harness.core.results import causes
-from harness.core.results.findings import Harm, Sighting
+from harness.core.results.harms import Harm
+from harness.core.results.sightings import Sighting
 
 
 class Likeness(IntEnum):
@@ -44,6 +45,7 @@ _ANSWERS = frozenset(
 _ISOLATION = frozenset({Family.DIRTY, Family.NO_SNAPSHOT, Family.WRITE_SKEW})
 _TOO_MUCH = frozenset({Family.EXTRA, Family.DOUBLED})
 _NO_SERVICE = frozenset({Family.OUTAGE, Family.NO_START, Family.CRASH})
+_NEVER_MILDER = _NO_SERVICE | {Family.APPLICATION}
 
 _CONSEQUENCES: dict[str, frozenset[Family]] = {
     Family.LOST: _ISOLATION | _ANSWERS | {Family.DIFFERENT},
@@ -77,12 +79,14 @@ def likeness(known: Sighting, new: Sighting, *, in_one_run: bool = False) -> Lik
     Two exit messages, two assertions, or two rules of an application are different defects.
     """
     if in_one_run and reads_own_copy(known) and reads_own_copy(new):
-        known, new = replace(known, cause=""), replace(new, cause="")
+        known = replace(known, cause="")
+        new = replace(new, cause="")
     if _differ(_cause(known), _cause(new)):
         return Likeness.OTHER
     if known.symptom == new.symptom:
         return Likeness.SAME_KIND
-    origin, family = family_of(known.kind), family_of(new.kind)
+    origin = family_of(known.kind)
+    family = family_of(new.kind)
     if origin == family:
         return Likeness.OTHER if _differ(known.detail, new.detail) else Likeness.SAME_FAMILY
     following = {*_CONSEQUENCES.get(origin, ())}
@@ -107,10 +111,7 @@ def is_milder(known: Sighting, new: Sighting) -> bool:
     differ need a known cause.
     """
     for seen in (known, new):
-        if seen.symptom not in BUILT_IN or family_of(seen.kind) in {
-            *_NO_SERVICE,
-            Family.APPLICATION,
-        }:
+        if seen.detail or seen.kind not in BUILT_IN or family_of(seen.kind) in _NEVER_MILDER:
             return False
     if family_of(new.kind) == Family.DIFFERENT and not new.cause:
         return False

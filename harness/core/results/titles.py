@@ -18,7 +18,8 @@ from harness.core.findings import (
     kind_of,
 )
 from harness.core.results.causes import TITLES
-from harness.core.results.findings import Finding, Harm
+from harness.core.results.findings import Finding
+from harness.core.results.harms import Harm
 from harness.core.verdict import OBJECT_PROMISES
 
 NO_START = "a server does not start again"
@@ -44,13 +45,13 @@ def _harm(finding: Finding) -> str:
         return str(Harm.NEW_NODE.value)
     if family_of(kind.id) == Family.NO_START:
         return NO_START
-    if (
-        harm := harm_words(kind.id, finding.violation[0] if finding.violation else "")
-    ) != UNKNOWN_HARM:
+    witness = finding.witness
+    harm = harm_words(kind.id, witness.check)
+    if harm != UNKNOWN_HARM:
         return harm
     # A check that lists no violations has only its own name and its reason.
-    is_bare = finding.is_beside and finding.sentence and not finding.violation
-    return finding.sentence.removesuffix(".") if is_bare else str(kind)
+    is_bare = witness.is_beside and witness.sentence and not witness.check
+    return witness.sentence.removesuffix(".") if is_bare else str(kind)
 
 
 def _fact(finding: Finding) -> str:
@@ -59,7 +60,7 @@ def _fact(finding: Finding) -> str:
         return TITLES.get(finding.cause_id, finding.cause_id)
     own = (seen for seen in finding.sightings if seen.kind == finding.symptom)
     if detail := next((seen.detail for seen in own), ""):
-        return finding.message or detail
+        return finding.witness.message or detail
     return str(kind_of(finding.symptom)) if _is_vague(finding.symptom) else ""
 
 

@@ -26,7 +26,7 @@ from harness.core.isolation import ISOLATION_LEVELS
 from harness.core.operations import History
 from harness.core.points import visits_of
 from harness.core.results.crash_findings import CRASH_STATES
-from harness.core.results.findings import Harm
+from harness.core.results.harms import Harm
 from harness.core.results.outcome import FAILED_TO_RUN, RunOutcome, decide
 from harness.core.run import Adequacy, Ending, RunRecord
 from harness.core.verdict import (

@@ -11,6 +11,7 @@ from harness.checker.causes.separate_nodes import separate_nodes
 from harness.core.cluster.set_up_signs import SetUpSigns
 from harness.core.results.causes import SEPARATE_NODES, UNKNOWN, Cause
 from harness.core.results.crash_findings import Diagnosis, listed_crashes
+from harness.core.results.findings import Finding
 from harness.core.results.likeness import Likeness, is_repetition
 from harness.core.run import RunRecord
 from harness.core.verdict import Anomaly, gravest
@@ -48,16 +49,22 @@ def cause_of(
     if diagnosis:
         rows.append(Row(Basis.TESTED, lambda _record, _anomaly: diagnosed(record, diagnosis)))
     cause = likely_cause(record, anomaly, *rows)
-    earlier = context.original.ending.findings if context.original and not cause.id else ()
-    for finding in (one for one in earlier if one.cause_id and not one.folder):
-        if is_repetition(finding.symptom, anomaly.kind, Likeness.SAME_KIND):
-            words = f"In the original run: {finding.cause or finding.title}"
-            own = [
-                f"In this run: {first.removeprefix(UNKNOWN).strip()}"
-                for first in cause.evidence[:1]
-            ]
-            return Cause(finding.cause_id, evidence=(words, *own, *cause.evidence[1:]))
+    if cause.id or context.original is None:
+        return cause
+    for finding in context.original.ending.findings:
+        is_same = is_repetition(finding.symptom, anomaly.kind, Likeness.SAME_KIND)
+        if is_same and finding.cause_id and not finding.witness.folder:
+            return _inherited(finding, cause)
     return cause
+
+
+def _inherited(original: Finding, own: Cause) -> Cause:
+    """The cause of the original run, followed by the facts of its replay."""
+    evidence = [f"In the original run: {original.cause or original.title}"]
+    if own.evidence:
+        first, *rest = own.evidence
+        evidence += [f"In this run: {first.removeprefix(UNKNOWN).strip()}", *rest]
+    return Cause(original.cause_id, evidence=tuple(evidence))
 
 
 def _separate_nodes(record: RunRecord, anomaly: Anomaly) -> Cause | None:

@@ -12,7 +12,8 @@ from functools import partial
 from harness.core.faults import FaultRecord
 from harness.core.plan import Plan
 from harness.core.results.causes import EXITS
-from harness.core.results.findings import Finding, Harm
+from harness.core.results.findings import Finding
+from harness.core.results.harms import Harm
 from harness.core.verdict import Anomaly
 from harness.core.walks import ordinary_faults
 from harness.engine.liveness.repairs import KnownFailures

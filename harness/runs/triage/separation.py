@@ -20,7 +20,7 @@ from harness.core import findings
 from harness.core.findings import Severity
 from harness.core.results.causes import Cause
 from harness.core.results.crash_findings import CRASH_STATES
-from harness.core.results.findings import Harm, Sighting
+from harness.core.results.harms import Harm
 from harness.core.results.likeness import (
     Likeness,
     implies,
@@ -28,18 +28,19 @@ from harness.core.results.likeness import (
     is_repetition,
     likeness,
 )
+from harness.core.results.sightings import Sighting
 from harness.core.run import RunRecord
 from harness.core.verdict import REPAIRS, Anomaly, Verdict, gravity
 from harness.runs.triage.cause import cause_of
 from harness.runs.triage.context import Context
-from harness.runs.triage.sightings import as_compared, sighting_of, symptom_of
+from harness.runs.triage.sightings import as_compared, sighting_of, signs_of
 
 EXAMINED = 5
 """The causes of this many violations of each symptom are compared, and that of the earliest."""
 
 
 @dataclass(frozen=True, slots=True)
-class Part:
+class Representative:
     """A violation that stands for a defect.
 
     Attributes:
@@ -56,13 +57,13 @@ class Part:
         return replace(sighting_of(record, self.anomaly, self.cause.id), rule=self.rule)
 
 
-def separate(record: RunRecord, worst: Part, context: Context) -> list[Part]:
+def separate(record: RunRecord, worst: Representative, context: Context) -> list[Representative]:
     """The most severe violation, each further broken rule, and what these do not imply."""
     parts, of_logs = _of_rules(record, worst) if record.traces else ([worst], None)
     others = [
         _traced(record, anomaly, worst.cause, of_logs, context)
         if record.traces and worst.cause.id
-        else Part(anomaly, cause_of(record, anomaly, context))
+        else Representative(anomaly, cause_of(record, anomaly, context))
         for anomaly in _examined(record)
         if not any(anomaly is part.anomaly for part in parts)
     ]
@@ -82,7 +83,7 @@ def _examined(record: RunRecord) -> Iterator[Anomaly]:
     alike = defaultdict[str, list[Anomaly]](list)
     for result in record.results:
         for anomaly in result.anomalies:
-            alike[symptom_of(anomaly)].append(anomaly)
+            alike[signs_of(anomaly).symptom].append(anomaly)
         is_bare = result.verdict is Verdict.INVALID and not result.anomalies
         if is_bare and result.checker != CRASH_STATES:
             yield Anomaly(result.checker, result.reason)
@@ -92,7 +93,9 @@ def _examined(record: RunRecord) -> Iterator[Anomaly]:
             yield earliest
 
 
-def _of_rules(record: RunRecord, worst: Part) -> tuple[list[Part], Cause | None]:
+def _of_rules(
+    record: RunRecord, worst: Representative
+) -> tuple[list[Representative], Cause | None]:
     """A part for each mistake in the traces, and the cause that explains wrong logs, if any."""
     found = trace_rules().broken_rules(record)
     name = worst.cause.id
@@ -101,7 +104,7 @@ def _of_rules(record: RunRecord, worst: Part) -> tuple[list[Part], Cause | None]
     parts = [replace(worst, rule=own.rule if own else "")]
     others = [one for one in found if one is not own]
     for one in others:
-        parts.append(Part(_shown_by(record, one), one.cause, one.rule))
+        parts.append(Representative(_shown_by(record, one), one.cause, one.rule))
     if own is None or own.is_of_logs:
         return parts, worst.cause
     return parts, next((one.cause for one in others if one.is_of_logs), None)
@@ -120,23 +123,24 @@ def _shown_by(record: RunRecord, mistake: BrokenRule) -> Anomaly:
 
 def _traced(
     record: RunRecord, anomaly: Anomaly, worst: Cause, of_logs: Cause | None, context: Context
-) -> Part:
+) -> Representative:
     """The broken rules stand for wrong answers and logs, but never for an outage."""
     if Harm.of(anomaly.kind) is Harm.NO_SERVICE or anomaly.kind == findings.NO_PRE_VOTE:
         cause = cause_of(record, anomaly, context)
         is_known = cause.id in (worst.id, of_logs and of_logs.id)
-        return Part(anomaly, Cause() if is_known else cause)
+        return Representative(anomaly, Cause() if is_known else cause)
     if anomaly in in_traces(record):
-        return Part(anomaly, of_logs or cause_of(record, anomaly, context))
-    return Part(anomaly, worst)
+        return Representative(anomaly, of_logs or cause_of(record, anomaly, context))
+    return Representative(anomaly, worst)
 
 
-def _implies(record: RunRecord, known: Part, part: Part) -> bool:
-    origin, seen = known.sighting(record), part.sighting(record)
+def _implies(record: RunRecord, known: Representative, part: Representative) -> bool:
+    origin = known.sighting(record)
+    seen = part.sighting(record)
     return implies(origin, seen) and _had_faults_for(record, known, part)
 
 
-def _has_led_to(record: RunRecord, known: Part, part: Part) -> bool:
+def _has_led_to(record: RunRecord, known: Representative, part: Representative) -> bool:
     """A cause that only the new violation has is a sign of another defect.
 
     A crash or an outage follows from wrong data only if it comes later. Nothing follows from a
@@ -144,10 +148,8 @@ def _has_led_to(record: RunRecord, known: Part, part: Part) -> bool:
     """
     if any(one.checker == REPAIRS and known.anomaly in one.anomalies for one in record.results):
         return False
-    origin, seen = (
-        replace(one.sighting(record), symptom=symptom_of(as_compared(record, one.anomaly)))
-        for one in (known, part)
-    )
+    origin = replace(known.sighting(record), kind=as_compared(record, known.anomaly).kind)
+    seen = replace(part.sighting(record), kind=as_compared(record, part.anomaly).kind)
     is_outage = Harm.of(seen.kind) is Harm.NO_SERVICE
     least = (
         Likeness.FOLLOWS if origin.cause or not seen.cause or is_outage else Likeness.SAME_FAMILY
@@ -168,9 +170,10 @@ def _first_ns(record: RunRecord, kind: str) -> float:
     return min((at_ns for at_ns in times if at_ns is not None), default=inf)
 
 
-def _had_faults_for(record: RunRecord, known: Part, part: Part) -> bool:
+def _had_faults_for(record: RunRecord, known: Representative, part: Representative) -> bool:
     """A violation before all faults does not follow from one after a fault."""
-    origin, seen = known.sighting(record), part.sighting(record)
+    origin = known.sighting(record)
+    seen = part.sighting(record)
     if likeness(origin, seen) is Likeness.SAME_KIND:
         origin = sighting_of(record, known.anomaly, "")
     return bool(seen.faults) or not origin.faults

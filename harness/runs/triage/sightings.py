@@ -13,7 +13,8 @@ from harness.analysis.rare_lines import message_of
 from harness.checker.causes.requests import refused_repetition
 from harness.core.findings import READ_FAILED_WRITE
 from harness.core.plan import Plan
-from harness.core.results.findings import Harm, Sighting
+from harness.core.results.harms import Harm
+from harness.core.results.sightings import Sighting
 from harness.core.run import RunRecord
 from harness.core.verdict import Anomaly
 from harness.suite_results.accepted import nemesis_of
@@ -53,14 +54,14 @@ def sighting_of(record: RunRecord, anomaly: Anomaly, cause: str) -> Sighting:
 def sighting_in(plan: Plan, faults: Iterable[str], anomaly: Anomaly, cause: str) -> Sighting:
     """The same for a run that has no record yet, after the faults with these names."""
     spec = plan.spec
-    return Sighting(
-        symptom_of(anomaly),
-        cause,
-        nemesis_of(spec),
-        spec.workload_name,
-        len(plan.nodes),
-        spec.isolation,
-        tuple(sorted(faults)),
+    return replace(
+        signs_of(anomaly),
+        cause=cause,
+        nemesis=nemesis_of(spec),
+        workload=spec.workload_name,
+        nodes=len(plan.nodes),
+        isolation=spec.isolation,
+        faults=tuple(sorted(faults)),
     )
 
 
@@ -70,13 +71,12 @@ def as_compared(record: RunRecord, anomaly: Anomaly) -> Anomaly:
     return replace(anomaly, kind=READ_FAILED_WRITE) if is_refused else anomaly
 
 
-def symptom_of(anomaly: Anomaly) -> str:
+def signs_of(anomaly: Anomaly) -> Sighting:
     """The kind of a violation, and the part of its detail that is the same in all runs."""
-    detail = " ".join(anomaly.detail.split())
-    if Harm.of(anomaly.kind) is Harm.NO_SERVICE:
-        words = lasting_words(anomaly.message or anomaly.detail)
-        detail = " in ".join(filter(None, (words, anomaly.place)))
-    return ": ".join(filter(None, (anomaly.kind, detail)))
+    if Harm.of(anomaly.kind) is not Harm.NO_SERVICE:
+        return Sighting(anomaly.kind, words=" ".join(anomaly.detail.split()))
+    words = lasting_words(anomaly.message or anomaly.detail)
+    return Sighting(anomaly.kind, words=words, place=anomaly.place)
 
 
 def lasting_words(message: str) -> str:

@@ -20,7 +20,7 @@ from harness.core.nemeses.names import parse_fault
 from harness.core.plan import FLAGS, RunSpec
 from harness.core.results.causes import NEVER_SYNCS, NOT_ON_DISK
 from harness.core.results.crash_findings import FEWEST_STATES
-from harness.core.results.findings import Harm
+from harness.core.results.harms import Harm
 from harness.core.verdict import ExitCode
 from harness.core.walks import WORKED, Tally
 from harness.runs.plan.all_faults import loses_unsynced, needs_files, spares_servers

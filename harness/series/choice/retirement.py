@@ -7,7 +7,8 @@ from collections import defaultdict, deque
 from harness.core.checklist import FAILED_IN
 from harness.core.modes import mode_of
 from harness.core.plan import RunSpec
-from harness.core.results.findings import Finding, Sighting, guessed
+from harness.core.results.findings import Finding, guessed
+from harness.core.results.sightings import Sighting
 from harness.core.verdict import ExitCode
 from harness.reports.words import counted
 from harness.suite_results.grouping import group

@@ -10,7 +10,8 @@ from pathlib import Path
 from harness.checker.causes.likely import known_facts, shared_guess
 from harness.core.findings import Family, family_of
 from harness.core.plan import VM, Plan
-from harness.core.results.findings import Finding, Harm
+from harness.core.results.findings import Finding
+from harness.core.results.harms import Harm
 from harness.core.results.reduction import Reduction, SmallStep
 from harness.core.results.setup import Repeats
 from harness.core.run import RunRecord

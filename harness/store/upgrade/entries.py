@@ -22,17 +22,11 @@ from harness.checker.causes.choice import Basis, Row, choose
 from harness.checker.causes.likely import EARLY_ANSWERS
 from harness.core.findings import NO_PRE_VOTE, Family, family_of
 from harness.core.results import causes
-from harness.core.results.findings import (
-    INCONSISTENT,
-    Finding,
-    Harm,
-    Sighting,
-    exit_key,
-    guess_key,
-    harm_name,
-    id_of,
-)
+from harness.core.results.finding_ids import INCONSISTENT, exit_key, guess_key, harm_name, id_of
+from harness.core.results.findings import Finding
+from harness.core.results.harms import Harm
 from harness.core.results.likeness import implies
+from harness.core.results.sightings import Sighting
 from harness.core.run import RunRecord
 from harness.core.verdict import Anomaly
 from harness.privacy.public import public, redactor_for
@@ -81,7 +75,8 @@ def _with_symptom(entry: AcceptedEntry, earlier: Sequence[str], today: str) -> A
 
 def _judged(accepted: Accepted, found: Named) -> Finding:
     """The finding has its earlier ids only while it is compared."""
-    finding, record = found.finding, found.record
+    finding = found.finding
+    record = found.record
     assert record.plan
     symptoms = public(_symptoms(found.anomaly), redactor_for(record.plan.spec, record.secrets))
 
@@ -93,7 +88,7 @@ def _judged(accepted: Accepted, found: Named) -> Finding:
 
     with_old_ids = replace(finding, other_ids=(*finding.other_ids, *_ids(found)))
     result = Accepted(tuple(map(today, accepted.entries))).judge(with_old_ids)
-    return replace(result, other_ids=tuple(sorted({finding.id, *finding.other_ids} - {result.id})))
+    return replace(result, other_ids=tuple(sorted(finding.ids - {result.id})))
 
 
 def _has_suspected(entry: AcceptedEntry, finding: Finding) -> bool:
@@ -115,12 +110,16 @@ def _ids(found: Named) -> Iterator[str]:
 
 
 def _keys(found: Named) -> Iterator[str]:
-    finding, anomaly, diagnosis = found.finding, found.anomaly, found.diagnosis
+    finding = found.finding
+    anomaly = found.anomaly
+    diagnosis = found.diagnosis
     seen = finding.first
-    if seen.rule and finding.detail:  # An entry of 0.5.0 names no rule, so it would cover both.
+    if (
+        seen.rule and finding.likely_cause.variant
+    ):  # An entry of 0.5.0 names no rule, so it would cover both.
         return
     if seen.exit_message:
-        yield exit_key(Sighting(_symptom_in_0_8(anomaly)).detail)
+        yield exit_key(Sighting.from_symptom(_symptom_in_0_8(anomaly)).detail)
     if diagnosis:
         yield from filter(None, (diagnosis.key, diagnosis.former_key, *diagnosis.guesses))
         return
@@ -147,7 +146,7 @@ def _was_implied(known: Named, accepted_id: str, other: Named) -> bool:
 
 def _withdrawn_cause(found: Named) -> str:
     record = found.record
-    if found.diagnosis or (record.traces and found.finding.is_beside):
+    if found.diagnosis or (record.traces and found.finding.witness.is_beside):
         return ""
     return withdrawn_cause(record, found.anomaly, found.finding.cause_id)
 
@@ -157,7 +156,8 @@ def withdrawn_cause(record: RunRecord, anomaly: Anomaly, today: str) -> str:
     # It guessed from times, although the copies contradicted it.
     is_refuted = not today and copies.was_on_majority(record, anomaly)
     refuted = choose(record, anomaly, EARLY_ANSWERS).id if is_refuted else ""
-    withdrawn, cause = choose(record, anomaly, _WITHDRAWN).id, today or refuted
+    withdrawn = choose(record, anomaly, _WITHDRAWN).id
+    cause = today or refuted
     family = family_of(anomaly.kind)
     if withdrawn == causes.NOT_RETURNED:
         was_preferred = not cause and family == Family.LOST

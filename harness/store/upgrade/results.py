@@ -13,31 +13,41 @@ from __future__ import annotations
 
 import json
 import sqlite3
-from collections.abc import Collection, Iterator
-from dataclasses import replace
+from collections.abc import Callable, Collection, Iterator
+from dataclasses import dataclass, replace
+from functools import partial
 from typing import Any
 
 from harness.core import findings
 from harness.core.nemeses.names import parse_fault
 from harness.core.plan import RunSpec
 from harness.core.results import causes
-from harness.core.results.findings import Finding, Sighting, guessed
+from harness.core.results.findings import Finding, guessed
+from harness.core.results.sightings import Sighting
 from harness.core.results.titles import titled
 from harness.store.codec import parse
 from harness.store.findings import FINDINGS, Row
 from harness.store.suite_files import FILE
+from harness.store.upgrade.findings import todays_finding
 from harness.store.upgrade.names import rename_in_spec, todays_faults
 from harness.suite_results.accepted import nemesis_of
-from harness.suite_results.grouping import FindingGroup
+from harness.suite_results.grouping import Bucket
+
+
+@dataclass(frozen=True, slots=True)
+class _OldEvidence:
+    """The field of a finding that has become a column."""
+
+    evidence: tuple[str, ...] = ()
 
 
 def convert(db: sqlite3.Connection, version: int) -> None:
     """Brings a database of this version to the current one. The caller adds missing tables."""
-    steps = (
+    steps: tuple[tuple[int, Callable[[sqlite3.Connection], None]], ...] = (
         (2, _add_causes),
         (3, _add_coverage),
         (5, _rename_faults),
-        (5, _join_findings),
+        (6, partial(_convert_findings, version=version)),
         (6, _convert_reductions),
     )
     for added_in, step in steps:
@@ -85,11 +95,9 @@ def _todays_turn(text: str) -> str:
     return json.dumps(turn)
 
 
-def _join_findings(db: sqlite3.Connection) -> None:
-    found = [*_failed(db)]
-    for number, seed, text, sentence, folder in _table(db, "accepted"):
-        found.append(Row(number, seed, folder, "", sentence, _defect(text)))
-    db.execute("drop view if exists findings")
+def _convert_findings(db: sqlite3.Connection, version: int) -> None:
+    found = [*(_of_one_table(db) if version == 5 else _of_several_tables(db))]
+    db.execute(f"drop {'table' if version == 5 else 'view'} if exists findings")
     for table in ("further_findings", "defects", "accepted"):
         db.execute(f"drop table if exists {table}")
     db.execute(FINDINGS)
@@ -97,10 +105,24 @@ def _join_findings(db: sqlite3.Connection) -> None:
         row.insert(db)
 
 
+def _of_one_table(db: sqlite3.Connection) -> Iterator[Row]:
+    for number, seed, _, _, _, folder, kind, sentence, text in _table(db, "findings"):
+        evidence = parse(text.encode(), _OldEvidence, FILE).evidence
+        yield Row(number, seed, folder, kind, sentence, _finding(text), evidence)
+
+
+def _of_several_tables(db: sqlite3.Connection) -> Iterator[Row]:
+    yield from _failed(db)
+    for number, seed, text, sentence, folder in _table(db, "accepted"):
+        yield Row(number, seed, folder, "", sentence, _finding(text))
+
+
 def _convert_reductions(db: sqlite3.Connection) -> None:
     for suite, system, name, text in _table(db, "reductions"):
         small = json.loads(text)
-        small["finding"] = small.pop("defect", None)
+        if old := small.pop("defect", None):
+            small["finding"] = todays_finding(old)
+            small["evidence"] = old.get("evidence", [])
         query = "update reductions set small_run = ? where (suite, system, id) = (?, ?, ?)"
         db.execute(query, (json.dumps(small), suite, system, name))
 
@@ -115,7 +137,7 @@ def _failed(db: sqlite3.Connection) -> Iterator[Row]:
     for row in (*db.execute(query).fetchall(), *_table(db, "further_findings")):
         number, seed, kind, symptom, cause, sentence, folder = row
         keys = (number, seed, f"{cause}\n{sentence}"), (number, seed, cause)
-        finding = next((_defect(stored[key]) for key in keys if key in stored), None)
+        finding = next((_finding(stored[key]) for key in keys if key in stored), None)
         if symptom and not (finding and finding.sightings):
             system, seen = _sighting(db, number, seed, Sighting(symptom, cause))
             finding = replace(finding or titled(guessed(system, seen)), sightings=(seen,))
@@ -145,8 +167,8 @@ def _sighting(
     )
 
 
-def _defect(text: str) -> Finding:
-    return parse(text.encode(), Finding, FILE)
+def _finding(text: str) -> Finding:
+    return parse(text.encode(), Finding, FILE, upgrade=todays_finding)
 
 
 def _table(db: sqlite3.Connection, name: str) -> list[Any]:
@@ -156,9 +178,9 @@ def _table(db: sqlite3.Connection, name: str) -> list[Any]:
 
 
 def was_stored_as(
-    failure: FindingGroup,
+    failure: Bucket,
     kinds: Collection[str],
-    earlier: FindingGroup,
+    earlier: Bucket,
     earlier_kinds: Collection[str],
 ) -> bool:
     """Whether a suite of another release has stored a failure under another name.

@@ -9,8 +9,9 @@ import pytest
 
 from harness.core import findings
 from harness.core.results import causes
-from harness.core.results.findings import Harm, Sighting
+from harness.core.results.harms import Harm
 from harness.core.results.likeness import Likeness, is_milder, likeness
+from harness.core.results.sightings import Sighting
 from harness.core.run import RunRecord
 from harness.core.verdict import Anomaly, Verdict
 from harness.debug.wanted import Wanted, wanted_of
@@ -30,7 +31,11 @@ LOSS, STALE = Sighting(findings.LOST_WRITE), Sighting(findings.STALE_READ)
         (replace(LOSS, cause=causes.NOT_ON_DISK), LOSS, Likeness.SAME_KIND),
         (replace(LOSS, cause="one"), replace(LOSS, cause="other"), Likeness.OTHER),
         (Sighting("G2-item"), Sighting(findings.SERVER_CRASHED), Likeness.OTHER),
-        (Sighting("server crashed: bad sum"), Sighting("server crashed: no key"), Likeness.OTHER),
+        (
+            Sighting("server crashed", words="bad sum"),
+            Sighting("server crashed", words="no key"),
+            Likeness.OTHER,
+        ),
         (Sighting("sold twice"), Sighting("sold twice"), Likeness.SAME_KIND),
         (Sighting("sold twice"), Sighting("never shipped"), Likeness.OTHER),
     ],

@@ -13,7 +13,9 @@ from hypothesis import strategies as st
 from harness.core import findings
 from harness.core.effects import Undone
 from harness.core.plan import RunSpec, Script
-from harness.core.results.findings import Finding, Harm, Sighting
+from harness.core.results.findings import Finding
+from harness.core.results.harms import Harm
+from harness.core.results.sightings import Sighting
 from harness.core.units import SECOND
 from harness.core.util.chances import chance_of_none, passes_needed
 from harness.core.verdict import Anomaly, Verdict

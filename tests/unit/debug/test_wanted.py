@@ -7,7 +7,8 @@ import pytest
 from harness.core import findings
 from harness.core.faults import Proof
 from harness.core.operations import Call, History, Outcome
-from harness.core.results.findings import Finding, Harm
+from harness.core.results.findings import Finding
+from harness.core.results.harms import Harm
 from harness.core.results.setup import Setup
 from harness.core.server_assertions import ASSERTIONS, EVALUATED, UNREACHABLE
 from harness.core.verdict import IDLE, Anomaly, CheckResult, ExitCode, Verdict

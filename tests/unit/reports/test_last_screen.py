@@ -7,8 +7,9 @@ from pathlib import Path
 
 import pytest
 
-from harness.core.results.causes import Cause
-from harness.core.results.findings import Finding, Harm
+from harness.core.results.causes import Cause, CauseTest
+from harness.core.results.findings import Finding, Witness
+from harness.core.results.harms import Harm
 from harness.core.results.settings import Settings
 from harness.core.run import RoleSpan, RunRecord
 from harness.reports import build, final
@@ -55,11 +56,8 @@ def test_the_findings_of_a_search_share_the_screen(number: int) -> None:
             "1",
             f"<{place}>",
             Harm.LOST,
-            "",
-            f"Cause {place}. " + "Long. " * 50,
-            True,
-            "",
-            f"findings/{place}" * bool(place),
+            likely_cause=Cause(evidence=(f"Cause {place}. " + "Long. " * 50,), test=CauseTest()),
+            witness=Witness(folder=f"findings/{place}" if place else ""),
         )
         for place in range(number)
     )

@@ -17,8 +17,11 @@ from harness.checker.service.questions import question
 from harness.core.checklist import CHECKLIST, FAILOVER, HOP
 from harness.core.plan import Plan, RunSpec
 from harness.core.results import causes
-from harness.core.results.findings import Finding, Harm, Sighting
+from harness.core.results.causes import Cause, CauseTest
+from harness.core.results.findings import Finding, Witness
+from harness.core.results.harms import Harm
 from harness.core.results.reduction import Reduction, SmallStep
+from harness.core.results.sightings import Sighting
 from harness.core.run import Listed
 from harness.core.units import SECOND
 from harness.core.verdict import Doubt, ExitCode, Sign
@@ -136,9 +139,11 @@ def test_each_finding_has_its_cause(project: Project) -> None:
     suite = project.suite(OLD, LOSS)
     (failure,) = suite.failures
     assert failure.finding is not None
-    for is_tested, label in ((True, "Cause (tested)"), (False, "Likely cause (a guess)")):
-        defect = replace(failure.finding, cause="<b> is not synced.", is_tested=is_tested)
-        known = replace(suite, failures=(replace(failure, defect=defect),))
+    for test, label in ((CauseTest(), "Cause (tested)"), (None, "Likely cause (a guess)")):
+        defect = replace(
+            failure.finding, likely_cause=Cause(evidence=("<b> is not synced.",), test=test)
+        )
+        known = replace(suite, failures=(replace(failure, finding=defect),))
         assert f"  {label}: <b> is not synced." in printed(known)
         assert f"{label}:</b> &lt;b&gt; is not synced." in page_of(known)
 
@@ -286,7 +291,10 @@ def test_a_run_with_two_findings_of_a_later_failure_counts_once(project: Project
         guessed(replace(STALE, cause=cause)) for cause in (causes.OLD_LEADER, causes.NEW_LEADER)
     )
     project.suite(
-        OLD, replace(one, findings=(*one.findings, replace(other.findings[0], folder="b")))
+        OLD,
+        replace(
+            one, findings=(*one.findings, replace(other.findings[0], witness=Witness(folder="b")))
+        ),
     )
     (failure,) = project.suite(NEW, STALE).failures
     assert failure.origin.novelty is Novelty.KNOWN
@@ -349,7 +357,7 @@ def test_a_failed_reduction_keeps_the_original_and_says_so(project: Project) -> 
 def test_a_walk_with_the_missing_sync_of_a_search_is_no_second_finding(project: Project) -> None:
     seen = Sighting("lost element", "a missing sync of snap")
     title = f"lost data ({seen.cause})"
-    sync = Finding("0123abc", title, Harm.LOST, seen.symptom, is_tested=True, sightings=(seen,))
+    sync = Finding("0123abc", title, Harm.LOST, seen.symptom, (seen,), Cause(test=CauseTest()))
     search = replace(LOSS, cause=seen.cause, findings=(sync,))
     walk = guessed(replace(STALE, cause=causes.OLD_LEADER))
     assert len(project.suite(OLD, search, walk).failures) == 2

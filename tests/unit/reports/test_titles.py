@@ -8,15 +8,21 @@ import pytest
 
 from harness.core import findings
 from harness.core.results import causes
-from harness.core.results.findings import Finding, Harm, Sighting
+from harness.core.results.causes import CauseTest
+from harness.core.results.findings import Finding, Witness
+from harness.core.results.harms import Harm
+from harness.core.results.sightings import Sighting
 from harness.core.results.titles import titled
 from harness.suite_results.grouping import group
+from tests.support.summaries import with_test
 
 
 def defect(symptom: str, cause: str = "", *, is_tested: bool = False) -> Finding:
-    seen = Sighting(symptom, cause)
-    found = Finding("a", "", Harm.of(seen.kind), seen.kind, is_tested=is_tested, sightings=(seen,))
-    return replace(found, violation=("linearizable", 0))
+    seen = Sighting.from_symptom(symptom, cause)
+    found = Finding(
+        "a", "", Harm.of(seen.kind), seen.kind, (seen,), witness=Witness(check="linearizable")
+    )
+    return with_test(found, CauseTest() if is_tested else None)
 
 
 @pytest.mark.parametrize(
@@ -30,9 +36,9 @@ def defect(symptom: str, cause: str = "", *, is_tested: bool = False) -> Finding
         (defect("G2-item"), "let transactions interfere (write skew)"),
         (defect("no service"), "stopped serving"),
         (defect("not sequential"), "gave contradictory answers"),
-        (replace(defect("negative stock"), violation=("shop", 0)), "negative stock"),
+        (replace(defect("negative stock"), witness=Witness(check="shop")), "negative stock"),
         (
-            replace(defect("audit"), violation=None, sentence="Two owners.", is_beside=True),
+            replace(defect("audit"), witness=Witness("Two owners.", is_beside=True)),
             "Two owners",
         ),
         (replace(defect("does not start again"), harm=Harm.NEW_NODE), "a new node cannot start"),

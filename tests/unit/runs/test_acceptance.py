@@ -17,9 +17,12 @@ from harness.core import findings
 from harness.core.errors import EnvironmentFailure, UsageError
 from harness.core.plan import RunSpec
 from harness.core.results import causes
-from harness.core.results.causes import Cause
+from harness.core.results.causes import Cause, CauseTest
 from harness.core.results.crash_findings import CRASH_STATES
-from harness.core.results.findings import Finding, Harm, Sighting, id_of
+from harness.core.results.finding_ids import id_of
+from harness.core.results.findings import Finding, Witness
+from harness.core.results.harms import Harm
+from harness.core.results.sightings import Sighting
 from harness.core.run import Noticed, RunRecord
 from harness.core.verdict import UNJUDGED, Anomaly, CheckResult, ExitCode, Verdict
 from harness.debug.wanted import wanted_of
@@ -38,11 +41,17 @@ from harness.store.results import Results
 from harness.suite_results.accepted import FILE, NOTHING, Accepted, AcceptedEntry, entries_for
 from harness.suite_results.campaign import Combination, RunSummary
 from harness.suite_results.turns import Turn
+from tests.support.summaries import with_test
 from tests.unit.reports import records
 
 LOSS = findings.LOST_WRITE
 BEFORE_FAULTS = records.ms(1000)
-TESTED = Finding("abc1234", "a missing sync", Harm.NEW_NODE, is_tested=True, faults=("power",))
+TESTED = Finding(
+    "abc1234",
+    "a missing sync",
+    Harm.NEW_NODE,
+    likely_cause=Cause(test=CauseTest(faults=("power",))),
+)
 IN_SEARCH = (Sighting(findings.DOES_NOT_START_AGAIN, "a missing sync", "crash:every"),)
 
 
@@ -397,7 +406,7 @@ def test_a_tested_cause_needs_no_scope_but_covers_no_worse_harm() -> None:
     elsewhere = replace(defect, sightings=(Sighting(findings.SERVER_CRASHED, nodes=3),))
     assert accepted.judge(elsewhere).accepted == "known"
     assert not accepted.judge(replace(defect, harm=Harm.LOST)).accepted
-    assert not accepted.judge(replace(defect, is_tested=False)).accepted
+    assert not accepted.judge(with_test(defect, None)).accepted
     assert not accepted.judge(replace(defect, id="abc1235")).accepted
 
 
@@ -482,7 +491,7 @@ def test_a_replay_follows_the_worst_violation_and_keeps_its_id() -> None:
 def test_a_race_needs_a_scope_even_if_it_was_tested() -> None:
     race = replace(TESTED, sightings=(Sighting(findings.STALE_READ, causes.RACE),))
     accepted = Accepted((*entries_for("db", race, [race], "known"),))
-    assert accepted.judge(replace(race, is_tested=False)).accepted
+    assert accepted.judge(with_test(race, None)).accepted
     assert not accepted.judge(replace(race, sightings=(Sighting(LOSS, causes.RACE),))).accepted
 
 
@@ -547,7 +556,7 @@ def test_every_view_shows_the_reason_as_text() -> None:
 
 def test_a_search_counts_with_the_findings_that_are_not_accepted() -> None:
     own = replace(TESTED, accepted="known")
-    other = replace(TESTED, id="2222222", folder="findings/2")
+    other = replace(TESTED, id="2222222", witness=Witness(folder="findings/2"))
     found = RunSummary(RunSpec(), "invalid", ExitCode.VIOLATION, "", kind="a kind")
     judged = replace(run(violation()).ending, findings=(other, own))
     counted = replace(found, findings=judged.findings, judged=judged).without_accepted()
@@ -559,7 +568,7 @@ def test_a_search_counts_with_the_findings_that_are_not_accepted() -> None:
 
 def test_the_screen_of_a_search_leads_to_the_finding_that_is_not_accepted() -> None:
     record = run(violation())
-    new = replace(TESTED, id="2222222", title="the second", folder="findings/2")
+    new = replace(TESTED, id="2222222", title="the second", witness=Witness(folder="findings/2"))
     defects = new, replace(TESTED, accepted="known")
     lines = final.lines(build(replace(record, ending=replace(record.ending, findings=defects))))
     assert lines[0].startswith("✕ BROKEN") and lines[-1].endswith("/findings/2")

@@ -11,8 +11,11 @@ from harness.analysis.exits import Exited
 from harness.analysis.failed_starts import failed_start
 from harness.core import checklist as rows
 from harness.core import findings
-from harness.core.results.causes import EXITS
-from harness.core.results.findings import Finding, Harm, Sighting, id_of
+from harness.core.results.causes import EXITS, CauseTest
+from harness.core.results.finding_ids import id_of
+from harness.core.results.findings import Finding
+from harness.core.results.harms import Harm
+from harness.core.results.sightings import Sighting
 from harness.core.verdict import REPAIRS, Anomaly, CheckResult, ExitCode, Verdict
 from harness.debug.wanted import Shown, wanted_of
 from harness.reports.exports.checklist import repair_words
@@ -23,6 +26,7 @@ from harness.series.job import summary_of
 from harness.suite_results.accepted import Accepted, AcceptedEntry, entries_for
 from harness.suite_results.checklist import Checklist, counts_of
 from harness.suite_results.turns import Turn
+from tests.support.summaries import with_test
 from tests.unit.reports import records
 
 MESSAGE = "fatal: cannot read data/log.17: unexpected end"
@@ -131,9 +135,8 @@ def test_a_suite_counts_the_repairs():
 
 def test_faults_are_avoided_only_for_what_no_repair_helps():
     def avoided(symptom, harm):
-        seen = Sighting(symptom, faults=("power",))
-        tested = Finding("1", "", harm, is_tested=True, faults=("power",), sightings=(seen,))
-        defect = replace(tested, tested_id="2")
+        seen = replace(Sighting.from_symptom(symptom), faults=("power",))
+        defect = with_test(Finding("1", "", harm, sightings=(seen,)), CauseTest("2", ("power",)))
         return [entry.avoid for entry in entries_for("raft", defect, [defect], "known")]
 
     assert avoided(SYMPTOM, Harm.NO_SERVICE) == [()]

@@ -17,7 +17,9 @@ from harness.core.effects import Effect, EffectSpan, Undone
 from harness.core.plan import RunSpec
 from harness.core.results.causes import EXITS, Cause
 from harness.core.results.crash_findings import CRASH_STATES, Diagnosis
-from harness.core.results.findings import Finding, Harm, id_of
+from harness.core.results.finding_ids import id_of
+from harness.core.results.findings import Finding
+from harness.core.results.harms import Harm
 from harness.core.run import RunRecord
 from harness.core.values import freeze
 from harness.core.verdict import Anomaly, CheckResult, ExitCode, Verdict
@@ -34,7 +36,7 @@ from harness.runs.execute import going_on
 from harness.runs.judge.remarks import remarks
 from harness.runs.judge.verdict import ending
 from harness.runs.plan.prepare import prepare
-from harness.runs.triage.naming import _one_for_each_test
+from harness.runs.triage.grouping import _one_for_each_test
 from harness.runs.triage.steps import triage
 from harness.series.job import SuiteJob
 from harness.series.suite_log import SuiteLog

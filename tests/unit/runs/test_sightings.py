@@ -6,8 +6,8 @@ import pytest
 
 from harness.analysis.exits import Exited
 from harness.core import findings
-from harness.core.results.findings import Sighting
 from harness.core.results.likeness import Likeness, likeness
+from harness.core.results.sightings import Sighting
 from harness.core.verdict import Anomaly
 from harness.runs.triage.sightings import sighting_of
 from tests.unit.reports import records

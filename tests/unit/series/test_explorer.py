@@ -16,8 +16,9 @@ from harness.core import checklist as rows
 from harness.core.checklist import CHECKLIST
 from harness.core.modes import COPY_SEARCH, mode_of
 from harness.core.results import causes
-from harness.core.results.findings import Sighting, guessed
+from harness.core.results.findings import guessed
 from harness.core.results.outcome import RunOutcome
+from harness.core.results.sightings import Sighting
 from harness.core.verdict import Doubt, ExitCode, Sign
 from harness.optional.sql.variety import GROUPS, OF_FORMS
 from harness.runs.plan.options import spec_from

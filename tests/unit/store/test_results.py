@@ -20,6 +20,7 @@ from hypothesis import strategies as st
 
 from harness.core.errors import EnvironmentFailure, UsageError
 from harness.core.plan import RunSpec
+from harness.core.results.findings import Witness
 from harness.core.verdict import ExitCode
 from harness.reports.exports.suites import coverage
 from harness.series.job import scope_of
@@ -179,7 +180,7 @@ def test_each_finding_is_a_failure_and_visits_outlast_the_process(results, tmp_p
     for seed, causes in enumerate(("ab", "bc")):
         own, other = (summary(spec, seed, "set: lost", cause=cause) for cause in causes)
         points = {"call": {"commit": 2, "begin": seed, "rollback": 0}}
-        findings = *own.findings, replace(other.findings[0], folder="2")
+        findings = *own.findings, replace(other.findings[0], witness=Witness(folder="2"))
         open_log().add(replace(own, findings=findings, points=points), COMBINATIONS[0])
     suite = results.suite(number)
     assert {found.cause: found.share.found for found in suite.failures} == {"a": 1, "b": 2, "c": 1}

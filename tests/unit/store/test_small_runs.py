@@ -5,7 +5,8 @@ from unittest.mock import Mock
 
 import pytest
 
-from harness.core.results.findings import Finding, Harm
+from harness.core.results.findings import Finding
+from harness.core.results.harms import Harm
 from harness.core.results.reduction import Reduction, SmallStep
 from harness.store import reductions
 from harness.suite_results.campaign import Share
@@ -15,7 +16,7 @@ def finding(steps, failed):
     reduction = Reduction(steps=(SmallStep(1, ""),) * steps, failed=failed, tried=5)
     defect = Finding("1234567", "", Harm.LOST)
     fields = {"symptoms": {}, "seen": (), "share": Share(1, 1), "shown": ()}
-    return SimpleNamespace(system="db", defect=defect, reduction=reduction, **fields)
+    return SimpleNamespace(system="db", finding=defect, reduction=reduction, **fields)
 
 
 @pytest.mark.parametrize("order", [1, -1])

@@ -10,9 +10,13 @@ import pytest
 from harness.core import findings
 from harness.core.findings import COMMITTED_ENTRY_FORGOTTEN as FORGOTTEN
 from harness.core.results import causes
-from harness.core.results.findings import Finding, Harm, Sighting, guessed
+from harness.core.results.causes import Cause, CauseTest
+from harness.core.results.findings import Finding, guessed
+from harness.core.results.harms import Harm
+from harness.core.results.sightings import Sighting
 from harness.store.upgrade.results import was_stored_as
 from harness.suite_results.grouping import group
+from tests.support.summaries import with_test
 
 
 def run(symptom: str, cause: str = "", faults: str = "") -> Finding:
@@ -20,16 +24,18 @@ def run(symptom: str, cause: str = "", faults: str = "") -> Finding:
 
 
 def searched(symptom: str, cause: str, harm: Harm, faults: str = "crash power") -> Finding:
-    found = replace(run(symptom, cause, faults="crash"), id=cause, harm=harm, cause="Sync it.")
-    return replace(found, is_tested=True, faults=tuple(faults.split()))
+    found = replace(run(symptom, cause, faults="crash"), id=cause, harm=harm)
+    test = CauseTest(faults=tuple(faults.split()))
+    return replace(found, likely_cause=Cause(cause, evidence=("Sync it.",), test=test))
 
 
 def refusal(cause: str, message: str, *syncs: str) -> Finding:
     """A server does not start. ``syncs`` are the tested fix, or those that may be missing."""
     symptom, is_tested = findings.DOES_NOT_START_AGAIN, cause.startswith("a missing sync")
     found = searched(symptom, cause, Harm.NO_SERVICE)
-    seen = replace(found.first, symptom=f"{symptom}: {message}")
-    return replace(found, is_tested=is_tested, sightings=(seen,), missing_syncs=syncs)
+    seen = replace(found.first, words=message, undone_syncs=() if is_tested else syncs)
+    test = CauseTest(faults=found.faults, syncs=syncs) if is_tested else None
+    return with_test(replace(found, sightings=(seen,)), test)
 
 
 NO_SYNC = searched("lost write", "a missing sync of log", Harm.LOST)
@@ -68,7 +74,7 @@ FAILURES = {
         [refusal("perhaps a kill", "no snapshot")],
     ],
     "an exit after the loss of other files": [
-        [replace(NO_SYNC, missing_syncs=("sync log",))],
+        [with_test(NO_SYNC, CauseTest(faults=NO_SYNC.faults, syncs=("sync log",)))],
         [refusal(causes.EXITS, "no snapshot", "sync snap")],
     ],
     "two tested causes": [[NO_SYNC], [searched("lost write", "a missing sync of b", Harm.LOST)]],
