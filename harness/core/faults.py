@@ -112,7 +112,7 @@ class Proof:
         return Proof(self.holds, self.words + words, {**self.figures, **figures})
 
 
-UNCHECKED = Proof(False, "the run ended before the effect was checked")
+UNCHECKED = Proof(False, "the run ended before the effect was checked", {"unchecked": True})
 """Stored runs contain this proof, and are recognised by it. So its words never change."""
 TOO_LATE = Proof(False, "the load ended first", {"too_late": True})
 
@@ -209,7 +209,7 @@ class FaultRecord:
     @property
     def is_unchecked(self) -> bool:
         """Whether the run ended during the fault, so that its effect is unknown."""
-        return self.took_effect == UNCHECKED
+        return bool(self.took_effect.figures.get("unchecked"))
 
     @property
     def is_too_late(self) -> bool:

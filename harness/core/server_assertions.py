@@ -25,7 +25,9 @@ assertion fails during a disk fault.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass, field
+from enum import StrEnum
 from typing import cast
 
 from harness.core.values import thaw
@@ -43,8 +45,60 @@ EVALUATED, UNREACHABLE = "evaluated", "unreachable"
 """The keys in its figures for the messages of each ``always`` and ``unreachable`` that was hit."""
 
 
+class Gap(StrEnum):
+    """A reason why reports may be missing. Runs store the values."""
+
+    SKIPPED = "skipped"
+    OVERWRITTEN = "overwritten"
+    UNREADABLE = "unreadable"
+    BUFFERED = "buffered"
+    TOO_MANY = "too many"
+    EMPTIED = "emptied"
+    CUT = "cut"
+
+
+@dataclass(frozen=True, slots=True)
+class FailedReport:
+    """A report of a false ``always``, or of a reached ``unreachable``.
+
+    Attributes:
+        at_ns: when the harness read it. It is negative before the load.
+        place: the file and the line of the assertion, if the SDK reports them.
+        details: those that the server has attached, as one line of JSON.
+    """
+
+    node: str
+    at_ns: int
+    is_unreachable: bool = False
+    place: str = ""
+    details: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class AssertionsSeen:
+    """What the servers of a run have reported. The first three fields are by message.
+
+    Attributes:
+        invariants: how often each ``always`` and ``unreachable`` was evaluated.
+        satisfied: how often each ``sometimes`` and ``reachable`` was true.
+        gaps: for each node that has some, the reasons why reports may be missing.
+        complaints: for each node whose SDK cannot use its file, the line in its log.
+    """
+
+    invariants: Mapping[str, int] = field(default_factory=dict)
+    satisfied: Mapping[str, int] = field(default_factory=dict)
+    failures: Mapping[str, tuple[FailedReport, ...]] = field(default_factory=dict)
+    gaps: Mapping[str, tuple[Gap, ...]] = field(default_factory=dict)
+    complaints: Mapping[str, str] = field(default_factory=dict)
+
+    @property
+    def is_empty(self) -> bool:
+        """Whether there is no sign that the servers have assertions."""
+        return not (self.invariants or self.satisfied or self.gaps or self.complaints)
+
+
 def listed_in(results: Iterable[CheckResult], key: str) -> list[str]:
-    """The messages in one of the last two figures."""
+    """The messages in the figure :data:`EVALUATED` or :data:`UNREACHABLE`."""
     figures = (result.figures.get(key, ()) for result in results if result.checker == ASSERTIONS)
     return [message for some in figures for message in cast("tuple[str, ...]", some)]
 

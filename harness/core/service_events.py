@@ -9,12 +9,18 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Literal, TypeAlias, TypeVar
 
+from harness.core.cluster.services import Service
+from harness.core.faults import Proof
+from harness.core.server_assertions import AssertionsSeen
+from harness.core.units import SECOND
 from harness.core.values import Value
 from harness.core.verdict import CheckResult
 
 T = TypeVar("T")
 Shortage: TypeAlias = Literal["", "memory", "space"]
 
+LATE_EXIT_NS = 5 * SECOND
+"""How long after a fault a real server may still fail because of an error that it caused."""
 RECENT_S = 3.0
 """Stuck clients give a new sign within this time, plus the time limit of a call."""
 
@@ -210,8 +216,46 @@ class ClientSigns:
 
 
 @dataclass(frozen=True, slots=True)
+class LastingDelay:
+    """A delay with ``for=run`` that was in force during the load."""
+
+    id: str
+    words: str
+    took_effect: Proof
+
+
+@dataclass(frozen=True, slots=True)
+class FolderUse:
+    """How a service has used its files during the load.
+
+    Attributes:
+        has_disks: whether faults can reach a data folder of one of its nodes.
+        syncs, rereads: how often its servers have synced these disks, and read a file again.
+        is_busy: whether these syncs kept pace with the clients' writes.
+        outside: the largest file that it has changed elsewhere. A busy service is not searched.
+        has_restarted: whether one of its servers had a reason to read its files.
+    """
+
+    service: Service
+    has_disks: bool = False
+    syncs: int = 0
+    rereads: int = 0
+    is_busy: bool = False
+    outside: str = ""
+    has_restarted: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class FoldersUsed:
+    """The use of the files by each service. ``aims`` are those of the requested disk faults."""
+
+    uses: tuple[FolderUse, ...]
+    aims: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
 class Measured:
-    """The result of a check whose data only the running cluster has, such as a search."""
+    """A result of a search of crash states, whose data no single run has."""
 
     result: CheckResult
 
@@ -225,6 +269,9 @@ ServiceEvent: TypeAlias = (
     | Probe
     | Damage
     | ClientSigns
+    | AssertionsSeen
+    | LastingDelay
+    | FoldersUsed
     | Measured
 )
 

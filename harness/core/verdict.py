@@ -116,6 +116,7 @@ class Anomaly:
             message with which a server has exited, as it is quoted.
         message: what a dead server is known by: its whole message, or else its fatal signal.
         place: where in the source the server has crashed, if its log has a stack.
+        items: the values that it is about, such as the id of a lost order.
     """
 
     kind: str
@@ -138,6 +139,7 @@ class Anomaly:
     detail: str = ""
     message: str = ""
     place: str = ""
+    items: tuple[Value, ...] = field(default=(), kw_only=True)
 
 
 class Sign(StrEnum):

@@ -1,4 +1,4 @@
-"""Keeps the delays with ``for=run`` in force during the load, and makes the check ``delays``.
+"""Keeps the delays with ``for=run`` in force during the load.
 
 These delays belong to the network under test, so they are not among the run's records of faults.
 Checks excuse a lack of service during a fault, and would otherwise judge no part of such a run.
@@ -15,15 +15,12 @@ from harness.core.cluster import Cluster
 from harness.core.cluster.network import CLIENT_DELAY
 from harness.core.errors import EnvironmentFailure
 from harness.core.faults import FaultRecord, FaultStep
+from harness.core.service_events import LastingDelay
 from harness.core.traits import NemesisTraits
-from harness.core.values import Value, freeze
-from harness.core.verdict import IDLE, REMARK, UNJUDGED, CheckResult, Verdict
 from harness.engine.faults.delay_views import DelayLayer, PatientClients
 from harness.engine.faults.injection import Injector
 from harness.engine.journal import Journal
 from harness.engine.prepared import PreparedRun
-
-DELAYS = "delays"
 
 
 class LastingDelays:
@@ -71,19 +68,7 @@ class LastingDelays:
             spec = replace(spec, services=())
         return await stack.enter_async_context(injector.holding(step, spec))
 
-    def result(self) -> CheckResult | None:
-        """Whether each delay has proven its effect. None if there is nothing to judge."""
-        records = [record for record in self._records.values() if record.began_ns is not None]
-        if not records:
-            return None
-        reason = "; ".join(f"{record.words} ({record.took_effect.words})" for record in records)
-        figures: dict[str, Value] = {
-            record.id: freeze(record.took_effect.figures) for record in records
-        }
-        if failed := next((record for record in records if not record.took_effect.holds), None):
-            doubt = f"the delay {failed.words} had no effect: {failed.took_effect.words}"
-            figures |= {IDLE: True, UNJUDGED: doubt}
-        else:
-            delays = ", ".join(record.words for record in records)
-            figures[REMARK] = f"These delays lasted for the whole load: {delays}."
-        return CheckResult(DELAYS, Verdict.VALID, reason, figures=figures)
+    def held(self) -> list[LastingDelay]:
+        """The delays that have begun, each with the proof of its effect."""
+        begun = (record for record in self._records.values() if record.began_ns is not None)
+        return [LastingDelay(record.id, record.words, record.took_effect) for record in begun]

@@ -23,14 +23,14 @@ from harness.core.protocols import (
     HasLeader,
     Target,
 )
-from harness.core.service_events import Damage, Measured, Recovery
+from harness.core.service_events import Damage, Recovery
 from harness.core.simulation import ReportsExits
 from harness.core.units import SECOND
 from harness.core.util.clock import is_real_time
 from harness.core.util.reference_counts import MAY_EXIT_LATER, NO_SAMPLES
 from harness.engine.clients.fresh_clients import FreshClients
 from harness.engine.clients.queues import Queues
-from harness.engine.faults.data_reach import data_reach
+from harness.engine.faults.folder_use import folders_used
 from harness.engine.faults.injection import Injector
 from harness.engine.final_reads.phase import read_all
 from harness.engine.lasting_delays import LastingDelays
@@ -146,8 +146,8 @@ class Phases:
         finally:
             self._journal.abandon("the run ended before the answer")
         await self._during_load.aclose()
-        if delays := self._delays.result():
-            self._journal.publish(Measured(delays))
+        for delay in self._delays.held():
+            self._journal.publish(delay)
         self._exits.require_no_shortage()
 
     async def recover(self) -> Recovery:
@@ -212,12 +212,12 @@ class Phases:
                 await repeat_request(prober, request, prober.calls(Service(WRITE, operations)))
 
     async def measure_folders(self, recovery: Recovery) -> None:
-        """Looks whether the faults of the disks have reached the data."""
+        """Records which files the servers have used."""
         spec = self._run.plan.spec
         if self._run.simulated:
             return
-        if result := await data_reach(self._injector, spec, recovery.since_ns):
-            self._journal.publish(Measured(result))
+        if used := await folders_used(self._injector, spec, recovery.since_ns):
+            self._journal.publish(used)
 
     async def look_at_servers(self) -> None:
         """Records the last exits."""

@@ -6,7 +6,7 @@ However the run ends, its faults are undone first, and then the cluster is remov
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Mapping, Sequence
+from collections.abc import AsyncIterator, Sequence
 from contextlib import AsyncExitStack, aclosing, asynccontextmanager, suppress
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -20,9 +20,8 @@ from harness.core.protocols import (
     ExternalContainers,
     Target,
 )
-from harness.core.service_events import Measured
 from harness.core.util.tasks import shielded
-from harness.engine.assertions.check import Assertions
+from harness.engine.assertions.collector import Assertions
 from harness.engine.clients.fresh_clients import FreshClients
 from harness.engine.journal import Journal
 from harness.engine.liveness.process_watch import timing_logs
@@ -83,9 +82,10 @@ async def run_phases(
             removed.
     """
     recording = recording if recording is not None else Recording()
-    journal, faults = Journal(*subscribers), dict[str, FaultRecord]()
+    journal = Journal(*subscribers)
+    faults: dict[str, FaultRecord] = {}
     journal.phase("set-up")
-    async with _started(run, folder, run_id, journal, faults, recording) as (ready, fresh):
+    async with _started(run, folder, run_id, journal, recording) as (ready, fresh):
         phases = Phases(ready, fresh, faults)
         try:
             async with phases.watching():
@@ -115,11 +115,11 @@ async def _started(
     folder: Path,
     run_id: str,
     journal: Journal,
-    faults: Mapping[str, FaultRecord],
     recording: Recording,
 ) -> AsyncIterator[tuple[SetUp, FreshClients]]:
     """Keeps a cluster that serves, and its clients, during the block."""
-    has_local_logs, assertions = run.plan.runtime in LOCAL_LOGS, Assertions()
+    has_local_logs = run.plan.runtime in LOCAL_LOGS
+    assertions = Assertions()
     try:
         async with (
             watching_clients(run, journal),
@@ -137,8 +137,9 @@ async def _started(
             async with aclosing(fresh_clients(ready.run, cluster, journal)) as fresh:
                 yield ready, fresh
     finally:  # The logs of containers are complete only now.
-        if result := assertions.result(recording.origin_ns, [*faults.values()]):
-            journal.publish(Measured(result))
+        seen = assertions.seen(recording.origin_ns)
+        if not seen.is_empty:
+            journal.publish(seen)
 
 
 async def stop_servers(cluster: Cluster, target: Target, limit_s: float = USUAL_STOP_S) -> None:

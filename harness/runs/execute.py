@@ -316,7 +316,9 @@ def _judge(
     folder.seal()
     record = load_run(folder.path)
     evidence = replace(load_evidence(folder.path, record), application=application)
-    of_servers = service_results(replace(evidence, events=[*evidence.events, *folder.measured]))
+    # A full disk may have kept these events out of the folder.
+    events = [*evidence.events, *folder.measured, folder.assertions]
+    of_servers = service_results(replace(evidence, events=events))
     results: list[CheckResult] = []
     unexplained: dict[str, CheckResult] = {}
 

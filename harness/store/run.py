@@ -33,6 +33,7 @@ from harness.core.operations import Complete, Function, Invoke
 from harness.core.plan import Plan, RunSpec
 from harness.core.results.stored_formats import STORED
 from harness.core.run import Ending
+from harness.core.server_assertions import AssertionsSeen
 from harness.core.service_events import Measured, ServiceEvent
 from harness.core.util.clock import HOST, here
 from harness.core.util.files import copy_files, replace_file
@@ -73,7 +74,7 @@ class RunFolder:
     Attributes:
         full: the first error that a full disk has caused.
         had_room_ns: the last moment of the run at which the disk was known to have free space.
-        measured: the results among the events, which also count if they did not fit on the disk.
+        measured, assertions: the events that also count if they did not fit on the disk.
     """
 
     path: Path
@@ -85,6 +86,7 @@ class RunFolder:
     _events: BinaryIO | None = field(default=None, kw_only=True)
     _sound_bytes: int = field(default=0, kw_only=True)
     measured: list[Measured] = field(default_factory=list, kw_only=True)
+    assertions: AssertionsSeen = field(default_factory=AssertionsSeen, kw_only=True)
     full: DiskFull | None = field(default=None, kw_only=True)
     had_room_ns: float = field(default=-inf, kw_only=True)
     _reserved: ExitStack = field(default_factory=ExitStack, kw_only=True)
@@ -181,6 +183,8 @@ class RunFolder:
         """
         if type(event) is Measured:
             self.measured.append(event)
+        elif type(event) is AssertionsSeen:
+            self.assertions = event
         if self.full is None:
             try:
                 self._record(event)

@@ -10,13 +10,14 @@ from types import SimpleNamespace
 import pytest
 
 import harness
+from harness.checker.service.assertions import judge_assertions
 from harness.core import findings
 from harness.core.cluster import Provision, ServerSpec
 from harness.core.protocols import Containers
 from harness.core.results.finding_ids import id_of
 from harness.core.server_assertions import satisfied
 from harness.core.verdict import ExitCode
-from harness.engine.assertions.check import Assertions
+from harness.engine.assertions.collector import Assertions
 from harness.nemesis.faults import until
 from harness.runtime.docker.runtime import DockerRuntime
 from harness.runtime.netns import NetnsRuntime
@@ -116,7 +117,7 @@ def test_the_reports_of_rust_survive_a_restart(tmp_path, version):
                     assert await until(has_ended, 60)
 
     asyncio.run(start_twice())
-    result = assertions.result(0)
+    result = judge_assertions(assertions.seen(0))
     assert [anomaly.sentence for anomaly in result.anomalies] == [
         '“one leader” was false on n1 at src/main.rs:7, with {"term": 7}.',
         'n1 reached the unreachable “gap” at src/main.rs:9, with {"term": 7}.',
@@ -135,7 +136,7 @@ def test_a_service_of_a_compose_file_reports_across_restarts(tmp_path, image):
     assertions = Assertions()
 
     async def has_started(times):
-        return satisfied(filter(None, [assertions.result(0)])) == {"starts": times}
+        return satisfied(filter(None, [judge_assertions(assertions.seen(0))])) == {"starts": times}
 
     async def start_twice():
         request = Provision(secrets.token_hex(4), ("a",), tmp_path / "nodes", target=target)

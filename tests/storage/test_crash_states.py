@@ -559,7 +559,7 @@ def test_all_emptied_files_are_named():
             (file := tarfile.TarInfo(name)).size = size
             files.addfile(file, BytesIO(bytes(size)))
     changes = [FileOperation(1, "write", path, "") for path in ("LOG", "new", "table")]
-    changes.append(FileOperation(2, "rename", "new", "", detail="to MANIFEST"))
+    changes.append(FileOperation(2, "rename", "new", "", new_path="MANIFEST"))
     assert description._emptied(archive.getvalue(), changes) == ("LOG", "MANIFEST")
 
 

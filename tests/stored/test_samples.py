@@ -23,6 +23,7 @@ from typing import Any
 import pytest
 
 from harness.cli import main
+from harness.core.faults import UNCHECKED, Proof
 from harness.core.plan import Plan
 from harness.core.results.causes import UNREPLICATED
 from harness.core.results.crash_findings import DATA_FILE
@@ -113,6 +114,9 @@ def differences(then: Any, now: Any, where: str = "") -> Iterator[str]:
     Fields that the earlier version did not have are ignored.
     """
     match then, now:
+        case {"holds": False, "words": UNCHECKED.words}, Proof():  # It has gained a figure.
+            if now != UNCHECKED:
+                yield f"{where}: an unchecked effect became {now!r}"
         case dict(), Mapping():
             if then.keys() != {str(key) for key in now}:
                 yield f"{where}: {list(then)} became {list(now)}"

@@ -298,7 +298,16 @@ def _operation(change: Change) -> tuple[object, ...]:
     positions = change.only or range(change.at, change.at + len(change.data))
     size = "1 byte" if len(positions) == 1 else f"{len(positions):,} bytes"
     detail = f"{size} at {positions.start:,}" if positions else change.detail
-    return change.at_ns, verb, path, _name(change), detail, change.is_mapped, change.has_failed
+    return (
+        change.at_ns,
+        verb,
+        path,
+        _name(change),
+        detail,
+        change.is_mapped,
+        change.has_failed,
+        change.new_path,
+    )
 
 
 def _name(change: Change) -> str:

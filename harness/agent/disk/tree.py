@@ -73,6 +73,7 @@ class Change:
     inode: Inode
     path: str = ""
     detail: str = ""
+    new_path: str = field(default="", kw_only=True)
     initial: Inode | None = None
     entries: tuple[DirectoryEntry, ...] = ()
     attributes: Mapping[str, Any] | None = None
@@ -163,7 +164,9 @@ class Tree:
             DirectoryEntry(source, old, moved, other if swap else None),
             DirectoryEntry(to, new, other, moved),
         )
-        self.do(Change("rename", moved, source.below(old), f"to {to.below(new)}", entries=entries))
+        path = source.below(old)
+        new_path = to.below(new)
+        self.do(Change("rename", moved, path, f"to {new_path}", entries=entries, new_path=new_path))
 
     def resize(self, file: Inode, size: int) -> None:
         """Shortens a file, or appends zeros."""
@@ -199,7 +202,9 @@ class Tree:
     def do(self, change: Change) -> None:
         """Makes a new change, unless the guard refuses it."""
         if self.guard and (error := self.guard(change)):
-            self.do(Change(change.verb, change.inode, change.path, change.detail, has_failed=True))
+            failed = Change(change.verb, change.inode, change.path, change.detail, has_failed=True)
+            failed.new_path = change.new_path
+            self.do(failed)
             raise OSError(error, change.path)
         self.apply(change)
         change.moment, self.latest = self.moment, change

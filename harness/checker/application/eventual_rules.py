@@ -104,7 +104,8 @@ def _violation(
     sentence = f"{capitalized(rule)} did not hold{waited}{values}."
     step = f"The rule {look.call.function.method} still failed at {failure.assertion}{values}."
     found = with_steps(BROKEN_RULE, sentence, _concerned(app, failure, changes), look, step)
-    return replace(found, detail=look.call.function.method or "")
+    items = failure.odd or tuple(sorted(_words(failure.values)))
+    return replace(found, detail=look.call.function.method or "", items=items)
 
 
 def _concerned(

@@ -143,7 +143,7 @@ def _first_violations(app: Application, calls: Sequence[Operation]) -> Iterator[
         others = _leading_to(culprit, calls, rows)
         which = f"breaks {broken(method, culprit.call.value, culprit.result)}"
         found = violation(BROKEN_INVARIANT, which, others, culprit, f"{part} {which}.")
-        yield replace(found, detail=name)
+        yield replace(found, detail=name, items=(*found.items, *rows))
 
 
 def _wrong_rows(method: Method, culprit: Operation) -> tuple[Value, ...]:

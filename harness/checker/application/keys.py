@@ -88,7 +88,10 @@ def violation(
     """
     answer = f"{asked(culprit)}{in_key(culprit.call.key)} returned {brief(culprit.result)}"
     sentence = f"The call {answer}, which {which}."
-    return with_steps(kind, sentence, others, culprit, f"{_step(culprit)} {why}")
+    found = with_steps(kind, sentence, others, culprit, f"{_step(culprit)} {why}")
+    if isinstance(culprit.result, tuple):  # Most rows of a list have no part in a violation.
+        return replace(found, items=(culprit.call.value,))
+    return replace(found, items=(culprit.call.value, culprit.result))
 
 
 def with_steps(

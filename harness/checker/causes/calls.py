@@ -5,7 +5,6 @@ The values of a violation cannot be seen in compressed or encrypted calls.
 
 from __future__ import annotations
 
-import re
 from collections import Counter, defaultdict
 from collections.abc import Sequence
 
@@ -25,7 +24,8 @@ MOST_HITS, MOST_ANOMALIES = 3, 30
 
 def hit_at_call(record: RunRecord, anomaly: Anomaly) -> Cause | None:
     """Rule: a call that got a fault contained an argument or the key of the anomaly's calls."""
-    ranked, calls = suspects(record, anomaly), named_by(record, anomaly)
+    ranked = suspects(record, anomaly)
+    calls = named_by(record, anomaly)
     sentences = [
         f"{hit.words}, while it worked on {_work(value, calls)} (at {show_ms(hit.at_ns)})."
         for hit, value in ranked[:MOST_HITS]
@@ -74,9 +74,9 @@ def _arguments(call: Call) -> set[str]:
 
 
 def _items(anomaly: Anomaly, calls: Sequence[Operation]) -> set[str]:
-    """The arguments that a violation quotes, such as the id of a lost order."""
-    quoted = re.findall(r"\w+", anomaly.sentence)
-    return {value for call in calls for value in _arguments(call.call)}.intersection(quoted)
+    """The arguments of these calls that a violation is about, such as the id of a lost order."""
+    items = _arguments(Call("", None, anomaly.items))
+    return items & {value for call in calls for value in _arguments(call.call)}
 
 
 def suspects(record: RunRecord, anomaly: Anomaly) -> list[tuple[Hit, str]]:
@@ -96,7 +96,7 @@ def suspects(record: RunRecord, anomaly: Anomaly) -> list[tuple[Hit, str]]:
 
 
 def _matches(record: RunRecord, anomaly: Anomaly, hits: list[Hit]) -> dict[str, tuple[Hit, str]]:
-    """The key counts only if the anomaly singles out no calls, and quotes no item.
+    """The key counts only if the anomaly singles out no calls, and has no item.
 
     Any read of the key has it too, although it has nothing to do with a lost item.
     """

@@ -10,6 +10,7 @@ from __future__ import annotations
 from abc import abstractmethod
 from collections import Counter
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 from itertools import chain
 
 from harness.checker.anomalies.losses import Loss, loss_words, node_of, summed
@@ -285,7 +286,7 @@ def _lacking(kind: str, known: GrowOnly, lacks: frozenset[Value], read: Read) ->
     after = (it for it in known.reads if it.start > (lacking.acknowledged or 0))
     seen_ns = min(it.end for it in after if lacking.value not in it.present)
     shown = [lacking.operation, read.operation]
-    return anomaly(kind, sentence, shown, at_ns=seen_ns)
+    return replace(anomaly(kind, sentence, shown, at_ns=seen_ns), items=tuple(first[:NAMED]))
 
 
 def out_of_order(growth: GrowOnly, budget: Budget) -> Iterator[Anomaly]:

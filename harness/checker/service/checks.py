@@ -4,16 +4,28 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from harness.checker.service.assertions import judge_assertions
 from harness.checker.service.copies import CopyCheck, owes_copies
 from harness.checker.service.crashes import CrashCheck, exits_of
+from harness.checker.service.data_folders import judge_folders
+from harness.checker.service.delays import judge_delays
 from harness.checker.service.detectors import DetectorCheck
 from harness.checker.service.liveness import LivenessCheck
 from harness.checker.service.outages import OutageCheck
 from harness.checker.service.repairs import RepairCheck
 from harness.core import findings
+from harness.core.plan import Plan
 from harness.core.protocols import Checker, Evidence, Limits
-from harness.core.server_assertions import ASSERTIONS
-from harness.core.service_events import Measured, Recovery, Repair, events_of, last_of
+from harness.core.server_assertions import ASSERTIONS, AssertionsSeen
+from harness.core.service_events import (
+    FoldersUsed,
+    LastingDelay,
+    Measured,
+    Recovery,
+    Repair,
+    events_of,
+    last_of,
+)
 from harness.core.verdict import CRASHES, IDLE, LIVENESS, REPAIRS, CheckResult
 
 CHECKS: tuple[Checker, ...] = (
@@ -28,7 +40,8 @@ CHECKS: tuple[Checker, ...] = (
 
 def service_results(evidence: Evidence) -> list[CheckResult]:
     """The results of the checks that have data, and the measured ones, the most telling first."""
-    events, plan = evidence.events, evidence.plan
+    events = evidence.events
+    plan = evidence.plan
     if plan is None:
         return []
     exits = exits_of(evidence)
@@ -47,7 +60,17 @@ def service_results(evidence: Evidence) -> list[CheckResult]:
     # Most servers run without a detector, so a pass of this check would promise too much.
     results = [one for one in results if one.checker != DetectorCheck.name or one.word != IDLE]
     measured = {event.result.checker: event.result for event in events_of(events, Measured)}
-    return _in_order([*results, *measured.values()])
+    return _in_order([*results, *_of_observations(evidence, plan), *measured.values()])
+
+
+def _of_observations(evidence: Evidence, plan: Plan) -> list[CheckResult]:
+    """The results of the checks that exist only in runs with their events."""
+    results = [judge_delays(events_of(evidence.events, LastingDelay))]
+    if used := last_of(evidence.events, FoldersUsed):
+        results.append(judge_folders(used, plan.spec))
+    if seen := last_of(evidence.events, AssertionsSeen):
+        results.append(judge_assertions(seen, evidence.faults))
+    return [result for result in results if result]
 
 
 def _in_order(results: Sequence[CheckResult]) -> list[CheckResult]:

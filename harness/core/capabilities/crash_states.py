@@ -31,6 +31,7 @@ class FileOperation(NamedTuple):
         detail: such as ``4,096 bytes at 8,192`` or ``to snapshot``.
         is_mapped: whether the kernel wrote pages that the server had changed earlier in memory.
         has_failed: whether :meth:`RecordsFiles.fail` has hit it.
+        new_path: for a rename, the path after it.
     """
 
     at_ns: int
@@ -40,6 +41,7 @@ class FileOperation(NamedTuple):
     detail: str = ""
     is_mapped: bool = False
     has_failed: bool = False
+    new_path: str = ""
 
     @property
     def pattern(self) -> str:

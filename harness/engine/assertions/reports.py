@@ -12,8 +12,8 @@ import stat
 from contextlib import suppress
 from pathlib import Path
 
+from harness.core.server_assertions import Gap
 from harness.core.units import SECOND
-from harness.engine.assertions.gaps import Gap
 from harness.engine.assertions.parsing import Parser, Report
 
 CHUNK_BYTES = 1 << 20

@@ -22,15 +22,13 @@ from harness.core.effects import Effect
 from harness.core.errors import DiskFull, EnvironmentFailure
 from harness.core.faults import FaultRecord
 from harness.core.protocols import StaysUp
-from harness.core.service_events import ServerExit, Setting, Shortage
+from harness.core.service_events import LATE_EXIT_NS, ServerExit, Setting, Shortage
 from harness.core.traits import NemesisTraits
 from harness.core.units import FOREVER, SECOND
 from harness.core.util.reference_counts import MAY_EXIT, MAY_EXIT_LATER
 from harness.core.walks import ordinary_faults
 from harness.engine.faults.injection import Injector
 
-LATE_EXIT_NS = 5 * SECOND
-"""How long after a fault a real server may still exit because of an error that the fault caused."""
 AFTERMATH_NS = 30 * SECOND
 """How long after any fault a server may still give up, for example because its lease expired."""
 NEARLY_FULL_BYTES = 16 << 20

@@ -192,6 +192,6 @@ def _written_files(recorded: Timeline) -> set[str]:
             paths.discard(change.path)
         elif change.verb == "rename":
             moved = {path for path in paths if f"{path}/".startswith(f"{change.path}/")}
-            new = change.detail.removeprefix("to ")
+            new = change.new_path
             paths = (paths - moved) | {new + path.removeprefix(change.path) for path in moved}
     return paths

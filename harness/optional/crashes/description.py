@@ -163,7 +163,7 @@ def _emptied(archive: bytes, changes: Sequence[FileOperation]) -> tuple[str, ...
         if change.verb == "write":
             written.add(change.path)
         elif change.verb == "rename" and change.path in written:
-            written.add(change.detail.removeprefix("to "))
+            written.add(change.new_path)
     with tarfile.open(fileobj=BytesIO(archive)) as files:
         empty = {file.name for file in files if file.isreg() and not file.size}
     return tuple(map(_text, sorted(written & empty)))

@@ -58,7 +58,7 @@ class Site(NamedTuple):
         change = self.change
         if change.verb not in OF_FOLDERS:
             return change.path
-        path = change.detail.removeprefix("to ") if change.verb == "rename" else change.path
+        path = change.new_path if change.verb == "rename" else change.path
         return str(PurePosixPath(path).parent)
 
     @property

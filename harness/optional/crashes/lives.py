@@ -6,6 +6,7 @@ from harness.analysis.detectors import excerpts
 from harness.core.capabilities.crash_states import KILL, CrashState, SavedLog
 from harness.core.errors import EnvironmentFailure
 from harness.core.verdict import Verdict
+from harness.optional.crashes.assertions import take_violation
 from harness.optional.crashes.cluster_steps import ClusterSteps
 from harness.optional.crashes.random_names import renamed
 from harness.optional.crashes.servers import Servers
@@ -42,9 +43,7 @@ async def carry_out(servers: Servers, timeline: Timeline, *, patient: bool) -> S
     if servers.are_cluster:
         kind = Tour if timeline.life.is_tour else ClusterSteps
     await kind(servers, timeline, patient=patient).run()
-    violation = servers.assertions.take_violation(
-        timeline.origin_ns, had_disk_error=bool(timeline.life.error)
-    )
+    violation = take_violation(servers, timeline)
     failure = timeline.failure
     if violation and not (failure and failure.result.verdict is Verdict.INVALID):
         timeline.failure = Failure(violation, is_certain=True)

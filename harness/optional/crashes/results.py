@@ -31,6 +31,7 @@ from harness.core.verdict import (
     gravest,
 )
 from harness.engine import Recording
+from harness.optional.crashes.assertions import final_result
 from harness.optional.crashes.description import Outline
 from harness.optional.crashes.runner import Runner
 from harness.optional.crashes.tally import Tally
@@ -102,7 +103,7 @@ def store_search(
             reports = "".join(tally.reports.values()).encode()
             replace_file(folder.nodes / runner.run.plan.nodes[0] / REPORTS_FILE, reports)
     has_assertions = any(event.result.checker == ASSERTIONS for event in folder.measured)
-    assertions = runner.search and runner.search.servers.assertions.result(done.origin_ns)
+    assertions = runner.search and final_result(runner.search.servers, done.origin_ns)
     if assertions and not has_assertions:
         folder(Measured(assertions))
     plan = runner.run.plan

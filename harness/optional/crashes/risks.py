@@ -61,5 +61,5 @@ class Risks:
 
 def _brings_back(path: str, change: FileOperation) -> bool:
     if change.verb == "rename":
-        return change.detail == f"to {path}"
+        return change.new_path == path
     return change.verb in ("create", "link", "write") and change.path == path

@@ -18,7 +18,7 @@ from harness.core.operators import actions_of
 from harness.core.units import MILLISECOND
 from harness.core.util.rng import derive
 from harness.engine import PreparedRun
-from harness.engine.assertions.check import Assertions
+from harness.engine.assertions.collector import Assertions
 from harness.engine.clients.fresh_clients import FreshClients
 from harness.engine.liveness.overload import MachineWatch
 from harness.optional.crashes.timeline import READ, START, WRITE, Failure, Timeline
@@ -61,6 +61,8 @@ class Servers:
         self.first_position = 0
         self.templates: Collection[str] = ()
         self.assertions = Assertions()
+        self.first_assertion = ""
+        """Why the check of the assertions has failed in the first state in which it did."""
         self.machine = MachineWatch()
         self.patience = run.plan.patience
         self.times_s = {step: deque[float](maxlen=9) for step in (START, READ, WRITE)}

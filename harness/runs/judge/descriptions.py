@@ -7,10 +7,10 @@ from dataclasses import replace
 
 from harness.checker.checks.registry import CHECKERS
 from harness.checker.service.checks import CHECKS
+from harness.checker.service.delays import DELAYS
 from harness.core.server_assertions import ASSERTIONS
 from harness.core.traits import CheckerTraits
 from harness.core.verdict import CheckResult
-from harness.engine.lasting_delays import DELAYS
 
 _MEASURED = {
     ASSERTIONS: "No server reports a false `always` or a reached `unreachable`.",

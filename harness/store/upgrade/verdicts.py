@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import replace
@@ -19,7 +20,15 @@ def todays_verdict(verdict: Any) -> Any:
     if verdict.get("version", 1) < 2:
         with suppress(AttributeError, LookupError, TypeError, ValueError):
             convert_ending(verdict["ending"])
+            for result in verdict["results"]:
+                _add_items(result)
     return verdict
+
+
+def _add_items(result: Any) -> None:
+    """Only the sentence of a violation has named its items. Causes ignore the other words."""
+    for anomaly in result.get("anomalies", ()):
+        anomaly["items"] = re.findall(r"\w+", anomaly["sentence"])
 
 
 def completed(old: Judgement, nodes: Sequence[str]) -> Judgement:

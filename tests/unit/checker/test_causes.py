@@ -621,7 +621,7 @@ def test_a_race_needs_one_node_overlapping_writes_and_no_fault() -> None:
 
 def test_a_fault_at_a_call_is_blamed_only_for_the_request_that_it_hit() -> None:
     place = op(0, 1, Call("add", "customer", 123456), 1000, 1100, node="n1")
-    lost = Anomaly("broken rule", "The order 123456 was not charged.", (0,), at_ns=ms(6e4))
+    lost = Anomaly("broken rule", "It was not charged.", (0,), at_ns=ms(6e4), items=(123456,))
 
     def hit(at_ms: int, call: str, value: str) -> Hit:
         step = Step("api", call, "kill-after")

@@ -8,11 +8,13 @@ from types import SimpleNamespace
 import pytest
 
 from harness.checker.causes.assertions import failed_assertion
+from harness.checker.service.assertions import judge_assertions
 from harness.core.effects import Effect, EffectSpan
 from harness.core.faults import FaultRecord, Proof
 from harness.core.server_assertions import ASSERTIONS_FILE, satisfied
 from harness.core.verdict import REMARK, UNJUDGED, Verdict
-from harness.engine.assertions import check, parsing, reports
+from harness.engine.assertions import collector, parsing, reports
+from harness.store.events import event_line, event_of
 
 
 def line(kind="always", message="m", **fields):
@@ -25,7 +27,7 @@ def judged(home, *lives, faults=()):
 
     Instead of a text, a function can write to the file.
     """
-    assertions, processes = check.Assertions(), SimpleNamespace(before_start=None)
+    assertions, processes = collector.Assertions(), SimpleNamespace(before_start=None)
     place = SimpleNamespace(home=home)
     cluster = SimpleNamespace(
         nodes=["n1"], processes=processes, home=lambda _: home, place=lambda _: place
@@ -40,7 +42,8 @@ def judged(home, *lives, faults=()):
                 path.unlink()
 
     asyncio.run(live())
-    return assertions.result(0, faults)
+    stored = json.loads(event_line(assertions.seen(0)))
+    return judge_assertions(event_of(stored, "events.jsonl"), faults)
 
 
 @pytest.mark.parametrize(
@@ -120,7 +123,7 @@ def test_what_was_read_takes_no_space(tmp_path):
 
 
 def test_a_full_file_still_gets_the_failure(tmp_path, monkeypatch):
-    monkeypatch.setattr(check, "MOST_KEPT_BYTES", 1000)
+    monkeypatch.setattr(collector, "MOST_KEPT_BYTES", 1000)
     judged(tmp_path, "".join(line("sometimes", f"m{number}") for number in range(99)) + line())
     kept = (tmp_path / ASSERTIONS_FILE).read_text()
     assert kept.endswith(line())
@@ -162,7 +165,7 @@ def test_output_that_may_hide_a_failure_is_mentioned(tmp_path, text, figure):
 
 
 def test_a_violation_does_not_hide_that_other_reports_are_missing(tmp_path):
-    many = "".join(line(message=f"m{number}") for number in range(check.MOST_FAILURES + 1))
+    many = "".join(line(message=f"m{number}") for number in range(collector.MOST_FAILURES + 1))
     result = judged(tmp_path, many)
     assert result.verdict is Verdict.INVALID and UNJUDGED in result.figures
 

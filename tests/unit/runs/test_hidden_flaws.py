@@ -5,14 +5,14 @@ from dataclasses import replace
 
 import pytest
 
+from harness.checker.service.data_folders import judge_folders
 from harness.core.aims import EACH
-from harness.core.capabilities.power import LostFiles
 from harness.core.cluster.services import Service
 from harness.core.effects import EffectSpan
 from harness.core.faults import PART_OF, Effect, FaultSpec, FaultStep
 from harness.core.plan import Plan, RunSpec
+from harness.core.service_events import FoldersUsed, FolderUse
 from harness.core.verdict import IDLE, REMARK, UNJUDGED
-from harness.engine.faults.data_reach import Use, judged
 from harness.engine.faults.requested_faults import ENOUGH_PARTS, RequestedFaults
 from tests.unit.checker.make import fault
 
@@ -64,25 +64,29 @@ def test_a_walk_that_never_stops_all_nodes_counts_after_many_steps():
 
 STORE, API = Service("kv", NODES, talks_to=NODES), Service("api", ("api",))
 OTHER = Service("other", ("other",), serves_clients=False, has_folder=True)
-LOG, DATA = [LostFiles("", "", True)], [LostFiles("", "", True, rereads=1)]
+LOG, DATA = {"has_disks": True}, {"has_disks": True, "rereads": 1}
 
 
 @pytest.mark.parametrize(
     ("uses", "aim", "figure"),
     [
-        ([Use(STORE, LOG, outside="/state")], EACH, UNJUDGED),
-        ([Use(STORE, LOG, has_restarted=True)], "n2", UNJUDGED),
-        ([Use(STORE), Use(OTHER, DATA)], EACH, UNJUDGED),
-        ([Use(STORE, outside="/state"), Use(OTHER, DATA, is_busy=True)], EACH, UNJUDGED),
-        ([Use(API, outside="/state"), Use(OTHER, DATA)], EACH, UNJUDGED),
-        ([Use(STORE, outside="/state"), Use(OTHER, DATA)], "other", REMARK),
-        ([Use(STORE, DATA, outside="/log", has_restarted=True)], EACH, REMARK),
-        ([Use(API, outside="/log"), Use(OTHER, DATA, is_busy=True)], EACH, REMARK),
-        ([Use(API), Use(OTHER, DATA)], EACH, None),
-        ([Use(STORE, DATA, has_restarted=True)], EACH, None),
+        ([FolderUse(STORE, **LOG, outside="/state")], EACH, UNJUDGED),
+        ([FolderUse(STORE, **LOG, has_restarted=True)], "n2", UNJUDGED),
+        ([FolderUse(STORE), FolderUse(OTHER, **DATA)], EACH, UNJUDGED),
+        (
+            [FolderUse(STORE, outside="/state"), FolderUse(OTHER, **DATA, is_busy=True)],
+            EACH,
+            UNJUDGED,
+        ),
+        ([FolderUse(API, outside="/state"), FolderUse(OTHER, **DATA)], EACH, UNJUDGED),
+        ([FolderUse(STORE, outside="/state"), FolderUse(OTHER, **DATA)], "other", REMARK),
+        ([FolderUse(STORE, **DATA, outside="/log", has_restarted=True)], EACH, REMARK),
+        ([FolderUse(API, outside="/log"), FolderUse(OTHER, **DATA, is_busy=True)], EACH, REMARK),
+        ([FolderUse(API), FolderUse(OTHER, **DATA)], EACH, None),
+        ([FolderUse(STORE, **DATA, has_restarted=True)], EACH, None),
     ],
 )
 def test_a_requested_fault_of_a_disk_must_reach_the_data(uses, aim, figure):
-    result = judged(uses, {aim}, RunSpec(compose="compose.yaml"))
+    result = judge_folders(FoldersUsed(tuple(uses), (aim,)), RunSpec(compose="compose.yaml"))
     assert (result and {*result.figures}) == (figure and {IDLE, figure})
     assert result is None or "--data" in result.reason

@@ -58,10 +58,12 @@ FIX = "sync the folder snap"
 SEARCH, WALK = RunSpec(nemeses=("crash:every",), nodes=3), RunSpec(nemeses=("walk",), nodes=3)
 
 
-def searched(verb: str, path: str, name: str, detail: str = "") -> Diagnosis:
+def searched(verb: str, path: str, name: str, new_path: str = "") -> Diagnosis:
     """What a search says about an operation that lacks a sync."""
     life = Timeline(Life(CrashState(0), (START,)), "log", ["n1"], 1)
-    life.logs["n1"] = DiskLog(0, [FileOperation(1, verb, path, f"{verb} {name}", detail)])
+    life.logs["n1"] = DiskLog(
+        0, [FileOperation(1, verb, path, f"{verb} {name}", new_path=new_path)]
+    )
     return missing_sync(Site(life, 0), 1)
 
 
@@ -82,8 +84,8 @@ def keys(record: RunRecord) -> list[str]:
 @pytest.mark.parametrize(
     ("operation", "undone"),
     [
-        (("rename", "snap/7.db", "snap/*.db", "to snap/db"), RENAME),
-        (("rename", "tmp/7.db", "tmp/*.db", "to snap/db"), Undone("rename", "tmp/*.db", "snap")),
+        (("rename", "snap/7.db", "snap/*.db", "snap/db"), RENAME),
+        (("rename", "tmp/7.db", "tmp/*.db", "snap/db"), Undone("rename", "tmp/*.db", "snap")),
         (("create", "log", "log"), Undone("create", "log", ".")),
         (("write", "wal/7.log", "wal/*.log"), WRITE),
         (("truncate", "log", "log"), Undone("truncate", "log")),
