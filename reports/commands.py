@@ -77,73 +77,100 @@ def commands_for(record: RunRecord, *, has_cause: bool) -> tuple[Command, ...]:
 
 
 def _offered(record: RunRecord) -> dict[str, Command]:
-    plan, outcome = record.plan, RunOutcome.of(record.ending.command_exit_code)
+    """All commands that apply to a run, by their names."""
+    plan = record.plan
     # The link `latest` will lead to another run when the reader uses the command.
     folder = record.folder.resolve() if plan and record.folder.is_symlink() else record.folder
     found = {}
     if plan is not None:
         promise = record.check_options.get("--promise", plan.spec.promise)
         plan = replace(plan, spec=replace(plan.spec, promise=promise))
-        again = run_command(plan) if plan.follows else folder_command("replay", folder)
-        words = "Repeats the faults and calls in a new cluster."
-        words = "Repeats the calls." if plan.runtime == "none" else words
-        found["again"] = Command("Reproduce this run", again, words)
-        if plan.runtime == VM and record.history.operations:
-            exactly = folder_command("replay", folder)
-            found["again"] = replace(found["again"], text=exactly, does="Repeats it byte for byte.")
-        elif plan.follows and story_of(record.faults):
-            # The steps that a walk chooses depend on the elections, and on earlier runs of a suite.
-            steps = folder_command("replay", folder)
-            found["again"] = replace(found["again"], text=steps, does="Takes the same steps.")
-            found["walk"] = Command("Make a new walk", again, "Its steps can differ.")
-        elif plan.follows and has_secret(plan.spec):
-            words = "Takes the hidden secrets from the run's folder."
-            found["replay"] = Command("Replay it", folder_command("replay", folder), words)
-        if outcome is RunOutcome.PASSED and plan.follows:
-            words = "Makes 20 runs with different seeds."
-            found["seeds"] = Command("Try more seeds", f"{again} --test-count 20", words)
-        if outcome is RunOutcome.INCONCLUSIVE and plan.follows:
-            spec = plan.spec
-            more = replace(
-                spec,
-                rate=max(spec.rate, RunSpec().rate) if spec.rate else 0,
-                time_limit_s=max(2 * spec.time_limit_s, RunSpec().time_limit_s),
-            )
-            words = "Sends more requests over a longer time."
-            found["more"] = Command("Test more", run_command(replace(plan, spec=more)), words)
-        if plan.follows and (other := _with_other_setting(record, plan)):
-            found["setting"] = other
+        found |= _repetitions(record, plan, folder)
+        if plan.follows:
+            found |= _variations(record, plan)
     if record.crash:
-        words = "Starts the server on the stored files, and checks its answers."
         found.pop("replay", None)
-        found["crash"] = Command("Repeat this crash", folder_command("replay", folder), words)
-        if (script := folder / START_FILE).is_file():
-            command = clean(shlex.join(("sh", path_words(script))))
-            found["start"] = Command("Start on its data", command, "Only starts the server.")
-    if (
-        outcome is RunOutcome.BROKEN
-        and plan
-        and plan.shrunk_from
-        and REPLAYS in record.repeats.counts
-    ):
+        found |= _of_crash(folder)
+    is_broken = record.ending.command_exit_code is RunOutcome.BROKEN.exit_code
+    if is_broken and plan and plan.shrunk_from and REPLAYS in record.repeats.counts:
         words = "Repeats the run often enough to tell whether the violation is gone."
         found["confirm"] = Command("Confirm a fix", folder_command("confirm", folder), words)
     if record.history.operations:
         found["check"] = _check_again(record, folder)
         # The other commands know only the promise and the model of the stored run.
         as_stored = plan == record.plan and "--model" not in record.check_options
-        mode = mode_of_run(record)
-        if outcome is RunOutcome.BROKEN and plan and as_stored and mode.shrinks:
-            words = f"Finds the fewest {mode.shrinks} that still fail."
-            smaller = folder_command("shrink", folder)
-            found["shrink"] = Command("Make it smaller", smaller, words)
-            # On real nodes, the moments of an explanation are the faults.
-            is_explained = record.explanation is not None and record.explanation.complete
-            has_moments = plan.simulated or plan.runtime == VM or plan.schedule
-            if has_moments and mode.can_explain and not is_explained:
-                words = "Finds when the violation became inevitable."
-                explain = folder_command("explain", folder)
-                found["explain"] = Command("Find when it went wrong", explain, words)
+        if is_broken and plan and as_stored:
+            found |= _examinations(record, plan, folder)
+    return found
+
+
+def _repetitions(record: RunRecord, plan: Plan, folder: Path) -> dict[str, Command]:
+    """The commands that make the same run again."""
+    label = "Reproduce this run"
+    replay = folder_command("replay", folder)
+    if plan.runtime == VM and record.history.operations:
+        return {"again": Command(label, replay, "Repeats it byte for byte.")}
+    if plan.follows and story_of(record.faults):
+        # The steps that a walk chooses depend on the elections, and on earlier runs of a suite.
+        return {
+            "again": Command(label, replay, "Takes the same steps."),
+            "walk": Command("Make a new walk", run_command(plan), "Its steps can differ."),
+        }
+    words = "Repeats the faults and calls in a new cluster."
+    if plan.runtime == "none":
+        words = "Repeats the calls."
+    found = {"again": Command(label, run_command(plan) if plan.follows else replay, words)}
+    if plan.follows and has_secret(plan.spec):
+        words = "Takes the hidden secrets from the run's folder."
+        found["replay"] = Command("Replay it", replay, words)
+    return found
+
+
+def _variations(record: RunRecord, plan: Plan) -> dict[str, Command]:
+    """The commands that make the run with other options."""
+    outcome = RunOutcome.of(record.ending.command_exit_code)
+    found = {}
+    if outcome is RunOutcome.PASSED:
+        words = "Makes 20 runs with different seeds."
+        found["seeds"] = Command("Try more seeds", f"{run_command(plan)} --test-count 20", words)
+    if outcome is RunOutcome.INCONCLUSIVE:
+        spec = plan.spec
+        more = replace(
+            spec,
+            rate=max(spec.rate, RunSpec().rate) if spec.rate else 0,
+            time_limit_s=max(2 * spec.time_limit_s, RunSpec().time_limit_s),
+        )
+        words = "Sends more requests over a longer time."
+        found["more"] = Command("Test more", run_command(replace(plan, spec=more)), words)
+    if other := _with_other_setting(record, plan):
+        found["setting"] = other
+    return found
+
+
+def _of_crash(folder: Path) -> dict[str, Command]:
+    """The commands for the files that a crash has left."""
+    words = "Starts the server on the stored files, and checks its answers."
+    found = {"crash": Command("Repeat this crash", folder_command("replay", folder), words)}
+    if (script := folder / START_FILE).is_file():
+        command = clean(shlex.join(("sh", path_words(script))))
+        found["start"] = Command("Start on its data", command, "Only starts the server.")
+    return found
+
+
+def _examinations(record: RunRecord, plan: Plan, folder: Path) -> dict[str, Command]:
+    """The commands that shrink and explain a violation."""
+    mode = mode_of_run(record)
+    if not mode.shrinks:
+        return {}
+    words = f"Finds the fewest {mode.shrinks} that still fail."
+    found = {"shrink": Command("Make it smaller", folder_command("shrink", folder), words)}
+    is_explained = record.explanation is not None and record.explanation.complete
+    # On real nodes, the moments of an explanation are the faults.
+    has_moments = plan.simulated or plan.runtime == VM or plan.schedule
+    if has_moments and mode.can_explain and not is_explained:
+        words = "Finds when the violation became inevitable."
+        explain = folder_command("explain", folder)
+        found["explain"] = Command("Find when it went wrong", explain, words)
     return found
 
 

@@ -11,8 +11,10 @@ LONGEST_PATH = 30
 
 def lines(record: RunRecord) -> list[str]:
     """A table for each crash or disk error, with the oldest operation first."""
+    if record.crash is None:
+        return []
     found = []
-    for incident in record.crash.incidents if record.crash else ():
+    for incident in record.crash.incidents:
         rows = [
             (f"{MARKS.get(line.fate, ' ')} {line.fate}", tail(line.path), clean(line.words))
             for line in incident.lines

@@ -72,9 +72,10 @@ class Proof:
         wanted = [it.index for it in anomaly.transactions]
         found = having(record.history.operations, "index", wanted) if record else ()
         database = sql_proofs().database(anomaly, promise, record)
+        every_fault = record.ordinary_faults if record else ()
         faults = tuple(
             fault
-            for fault in (record.ordinary_faults if record else ())
+            for fault in every_fault
             if any(overlaps(fault, it.start, it.end or it.start) for it in found)
         )
         extras = record.extras if record else Extras()
@@ -136,7 +137,10 @@ class Proof:
     @property
     def lines(self) -> list[str]:
         """The heading, a line for each transaction, and one for each step of the cycle."""
-        rows = [f"{name}{f' ({about})' * bool(about)}: {steps}" for name, about, steps in self.rows]
+        rows = [
+            f"{name} ({about}): {steps}" if about else f"{name}: {steps}"
+            for name, about, steps in self.rows
+        ]
         return [self.heading, *rows, *self.reasons]
 
     @property

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cache
 from pathlib import Path
@@ -40,7 +40,12 @@ from harness.privacy.public import public_record
 from harness.reports import findings
 from harness.reports.commands import Command, commands_for
 from harness.reports.copies import FollowedWrite
-from harness.reports.counterexample import MOST_DRAWN, Counterexample, counterexample_of
+from harness.reports.counterexample import (
+    MOST_DRAWN,
+    Counterexample,
+    ShownOperation,
+    counterexample_of,
+)
 from harness.reports.curve import Curve
 from harness.reports.evidence import Evidence, evidence_of
 from harness.reports.figures import is_mismatch
@@ -162,6 +167,11 @@ class Report:
     facts: Facts = field(default_factory=dict)
     wait_words: str = ""
     evidence: Evidence = field(default_factory=Evidence)
+
+    @property
+    def drawn_actors(self) -> Sequence[ShownOperation]:
+        """The operations in the picture of the counterexample. Empty without a picture."""
+        return self.counterexample.actors if self.counterexample and self.drawn else ()
 
     @property
     def next_step(self) -> Command | None:
@@ -304,23 +314,14 @@ def build(run: RunRecord | Report) -> Report:
     run = replace(run, read_logs=run.read_logs and cache(run.read_logs))
     failed_check, anomaly, others = _pick(run.results, run.ending.own)
     operations = run.history.operations
-    # A whole walk is listed only if its record says what went wrong. A violation may cut it short.
-    is_stopped = run.noticed is not None and run.noticed.stopped
-    walks = (walk for walk in walks_of(run.faults) if not (walk.proven or is_stopped))
-    faults = [*walks, *run.ordinary_faults]
+    faults = _listed_faults(run)
     proven = [_without_healing(fault) for fault in faults if fault.had_any_effect]
     attempt = run.extras.attempt
-    cause = run.ending.cause or Cause()
-    harm, evidence = run.ending.own.harm if run.ending.own else None, Evidence()
+    evidence = Evidence()
     if anomaly:
+        harm = run.ending.own.harm if run.ending.own else None
         evidence = attempt("evidence", lambda: evidence_of(run, anomaly, harm), evidence)
-    told = tuple(words for words in cause.evidence if clean(words) not in evidence.actor)
-    told = told or (*filter(None, [sentence_about(cause.id)]),)
-    if small := _small_run(run):
-        sync = small.missing_sync.words if small.missing_sync else ""
-        rest = (one.removeprefix(f"{UNKNOWN} ").removeprefix(small.guess) for one in told)
-        told = tuple(one.strip() for one in rest if one not in ("", sync))
-    found = (*map(clean, told), *_needed_faults(run)) if anomaly else ()
+    found = _causes(run, evidence) if anomaly else ()
     commands = commands_for(run, has_cause=bool(found))
     settings, unknown_settings = _settings(run)
     curve = example = followed = lost = None
@@ -474,6 +475,26 @@ def strengths(record: RunRecord) -> tuple[str, ...]:
     return tuple(found)
 
 
+def _listed_faults(run: RunRecord) -> list[FaultRecord]:
+    """A whole walk is listed only if it went wrong, and not if a violation has cut it short."""
+    is_stopped = run.noticed is not None and run.noticed.stopped
+    walks = [walk for walk in walks_of(run.faults) if not (walk.proven or is_stopped)]
+    return [*walks, *run.ordinary_faults]
+
+
+def _causes(run: RunRecord, evidence: Evidence) -> tuple[str, ...]:
+    """The sentences about the cause, without those that the evidence or the reduction states."""
+    cause = run.ending.cause or Cause()
+    told = [words for words in cause.evidence if clean(words) not in evidence.actor]
+    if not told and (general := sentence_about(cause.id)):
+        told = [general]
+    if small := _small_run(run):
+        sync = small.missing_sync.words if small.missing_sync else ""
+        rest = [words.removeprefix(f"{UNKNOWN} ").removeprefix(small.guess) for words in told]
+        told = [words.strip() for words in rest if words not in ("", sync)]
+    return (*map(clean, told), *_needed_faults(run))
+
+
 def _pick(
     results: tuple[CheckResult, ...], own: Finding | None
 ) -> tuple[CheckResult | None, Anomaly | None, tuple[Anomaly, ...]]:
@@ -546,39 +567,54 @@ def _notes(
     anomaly: Anomaly | None,
     found_causes: tuple[str, ...],
 ) -> tuple[str, ...]:
-    plan, notes = record.plan, list[str]()
-    unread = [f"{words}." for words in (record.ending.adequacy.unread,) if words]
+    """The texts below the headline."""
     match record.ending.outcome:
         case RunOutcome.BROKEN:
-            severity = kind_of(anomaly.kind).severity if anomaly else Severity.OTHER
-            # Which node answered matters for old data. Lost or wrong data is the same on all nodes.
-            # No single one of several transactions is wrong.
-            single = anomaly is not None and not anomaly.transactions
-            if anomaly and single and not (found_causes or plan) and severity >= Severity.OLD:
-                notes += map(clean, circumstances(record, culprit_of(record, anomaly)))
-            if anomaly and anomaly.moments and record.machine_clocks:
-                notes.append(clock_words(record))
-            notes += () if record.ending.focus else strengths(record)
-            if record.noticed is not None:
-                notes.append(noticed_words(record.noticed))
-            is_known = found_causes or (record.ending.cause and record.ending.cause.id)
-            if (
-                anomaly
-                and not (is_known or _small_run(record))
-                and plan
-                and (single or record.faults)
-            ):
-                notes.append(UNCLEAR)
-            if plan and plan.promise:
-                notes.append(clean(f"{plan.spec.target} promises {plan.promise}."))
-            notes += unread
+            notes = list(_violation_notes(record, anomaly, has_cause=bool(found_causes)))
         case RunOutcome.PASSED:
-            more = "One run cannot prove correctness. Try other faults, rates and seeds."
-            notes = [*strengths(record), *_left_out(record), *([more] if plan else [])]
+            notes = [*strengths(record), *_left_out(record)]
+            if record.plan:
+                notes.append("One run cannot prove correctness. Try other faults, rates and seeds.")
         case RunOutcome.INCONCLUSIVE:
-            sentence, reasons = record.ending.sentence, record.ending.adequacy.reasons
-            more = "This run does not show whether the system is correct."
-            notes = [f"Also, {clean(reason)}." for reason in reasons if reason not in sentence]
-            notes += [more] if plan else []
+            ending = record.ending
+            further = [one for one in ending.adequacy.reasons if one not in ending.sentence]
+            notes = [f"Also, {clean(reason)}." for reason in further]
+            if record.plan:
+                notes.append("This run does not show whether the system is correct.")
+        case _:
+            notes = []
     remarks = map(clean, (*findings.doubt_words(record.ending), *short_remarks(record)))
     return (*(it for it in remarks if it not in " ".join(found_causes)), *notes)
+
+
+def _violation_notes(
+    record: RunRecord, anomaly: Anomaly | None, *, has_cause: bool
+) -> Iterator[str]:
+    plan = record.plan
+    if anomaly and not (has_cause or plan) and _may_depend_on_node(anomaly):
+        yield from map(clean, circumstances(record, culprit_of(record, anomaly)))
+    if anomaly and anomaly.moments and record.machine_clocks:
+        yield clock_words(record)
+    if not record.ending.focus:
+        yield from strengths(record)
+    if record.noticed is not None:
+        yield noticed_words(record.noticed)
+    if anomaly and not has_cause and _needs_cause(record, anomaly):
+        yield UNCLEAR
+    if plan and plan.promise:
+        yield clean(f"{plan.spec.target} promises {plan.promise}.")
+    if unread := record.ending.adequacy.unread:
+        yield f"{unread}."
+
+
+def _may_depend_on_node(anomaly: Anomaly) -> bool:
+    """Lost or wrong data is the same on all nodes. Of several transactions, none is the culprit."""
+    return not anomaly.transactions and kind_of(anomaly.kind).severity >= Severity.OLD
+
+
+def _needs_cause(record: RunRecord, anomaly: Anomaly) -> bool:
+    """Whether readers will miss a cause. Without faults, transactions explain themselves."""
+    cause = record.ending.cause or Cause()
+    if record.plan is None or cause.id or _small_run(record):
+        return False
+    return not anomaly.transactions or bool(record.faults)

@@ -60,8 +60,8 @@ def lines(record: RunRecord, *, only_marked: bool = False) -> tuple[str, ...]:
         if item.verdict is Verdict.INVALID
     ]
     isolation = None if only_marked else isolation_of(record)
-    for proof in isolation.proofs[:1] if isolation else ():
-        found += [f"  {it}" for it in proof.lines[1:]]
+    if isolation and isolation.proofs:
+        found += [f"  {line}" for line in isolation.proofs[0].lines[1:]]
     return (*options, *columns(rows, right=2), *found)
 
 

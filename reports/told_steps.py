@@ -75,7 +75,7 @@ def proof_events(report: Report) -> list[tuple[int, str]]:
 
 
 def _proof(report: Report) -> Iterator[tuple[int, str]]:
-    for actor in report.counterexample.actors if report.counterexample and report.drawn else ():
+    for actor in report.drawn_actors:
         mark = "✕ " if actor.culprit else ""
         yield end_of(actor.operation), mark + _call_words(actor.operation, actor.words)
     if write := report.followed:

@@ -7,6 +7,7 @@ from collections import Counter, defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import lru_cache
+from typing import NamedTuple
 
 from harness.core.plan import RunSpec
 from harness.core.results.findings import Finding
@@ -17,7 +18,7 @@ from harness.store.findings import Row, rows
 from harness.store.upgrade.results import was_stored_as
 from harness.suite_results.campaign import Combination, Example, Share, SuiteFailure
 from harness.suite_results.grouping import Bucket, each_id_once, gist, group
-from harness.suite_results.novelty import Tally, Tested, origin
+from harness.suite_results.novelty import Origin, Tally, Tested, origin
 
 RUNS = "from runs r join combinations c on c.number = r.combination"
 _BROKEN = RunOutcome.BROKEN.word
@@ -45,6 +46,16 @@ def tested_of(text: str) -> Tested | None:
     return parse(text.encode(), Tested, "results.sqlite") if text else None
 
 
+class _Rank(NamedTuple):
+    """The best example is the lowest. Its report must state the same cause as the suite."""
+
+    is_not_kept: bool
+    has_other_cause: bool
+    harm: int
+    is_beside: bool
+    at: str
+
+
 @dataclass(frozen=True, slots=True)
 class _Failed:
     """A failed run as an example of one finding. ``spec`` is that of its combination."""
@@ -66,17 +77,19 @@ class _Failed:
         shape = self.shape if row.finding.witness.has_headline else ""
         return replace(self, example=example, kind=row.kind, shape=shape, finding=row.finding)
 
-    def rank(self, cause: str) -> tuple[bool, bool, int, bool, str]:
-        """The best example is lowest. Its report must state the same cause as the suite."""
-        if not (finding := self.finding):
-            return not self.example.folder, False, 0, False, self.at
-        has_other_cause = finding.cause_id != cause
-        return (
-            not self.example.folder,
-            has_other_cause,
-            finding.harm.rank,
-            finding.witness.is_beside,
-            self.at,
+    @property
+    def harm_rank(self) -> int:
+        return self.finding.harm.rank if self.finding else 0
+
+    def rank(self, cause: str) -> _Rank:
+        """How well the run suits as the example of a failure with this cause."""
+        finding = self.finding
+        return _Rank(
+            is_not_kept=not self.example.folder,
+            has_other_cause=finding is not None and finding.cause_id != cause,
+            harm=self.harm_rank,
+            is_beside=finding is not None and finding.witness.is_beside,
+            at=self.at,
         )
 
 
@@ -131,35 +144,47 @@ def failures(
     """Yields the failures of a suite, which has these ``combinations``."""
     query = "select number, tested from suites where number <= ? order by number"
     *earlier, now = (_read(db, *row) for row in db.execute(query, (suite,)).fetchall())
-    ran = {spec for it in earlier for spec in it.conclusive}
     for found in now.failures:
-        runs, finding = found.runs, found.group.finding if found.group else None
-        numbers = {it.combination for it in runs}
-        specs = {it.spec for it in runs}
-        # If old options show the failure too, then new options are not its reason.
-        specs = specs & ran or specs
-        tallies = [it.tally(it.runs_of(found, now.tested), specs) for it in earlier]
-        cause = found.group.cause if found.group else ""
-        ranked = sorted(runs, key=lambda run: run.rank(cause))
-        first, findings = ranked[0], [run.finding for run in runs if run.finding]
-        alike = (run for run in runs if run.rank(cause)[2] == first.rank(cause)[2])
-        shapes = Counter(run.shape for run in alike if run.shape)
-        yield SuiteFailure(
-            system=first.system,
-            word=first.word,
-            cause=cause,
-            symptoms=dict(Counter(one.symptom for one in findings if finding).most_common()),
-            kind=first.kind,
-            shape=max(shapes, key=shapes.__getitem__, default=""),
-            seen=tuple(place for place, it in enumerate(combinations) if it in numbers),
-            share=Share(len(runs), _such_runs(first.word, numbers, combinations)),
-            origin=origin([*tallies, now.tally(runs, specs)]),
-            first=first.example,
-            quickest=min(runs, key=lambda it: (not it.shape, it.found_s)).example,
-            finding=finding,
-            shown=tuple(found.group.shown if found.group else findings[:1]),
-            folders=tuple(run.example.folder for run in ranked if run.example.folder),
-        )
+        yield _failure(found, _origin(found, now, earlier), combinations)
+
+
+def _origin(found: _Found, now: _Suite, earlier: Sequence[_Suite]) -> Origin:
+    """When a failure of the suite ``now`` began."""
+    specs = {run.spec for run in found.runs}
+    # If old options show the failure too, then new options are not its reason.
+    if old_specs := {spec for suite in earlier for spec in suite.conclusive if spec in specs}:
+        specs = old_specs
+    tallies = [suite.tally(suite.runs_of(found, now.tested), specs) for suite in earlier]
+    return origin([*tallies, now.tally(found.runs, specs)])
+
+
+def _failure(found: _Found, began: Origin, combinations: Mapping[int, Combination]) -> SuiteFailure:
+    """Sums up the runs of one failure."""
+    runs = found.runs
+    bucket = found.group
+    cause = bucket.cause if bucket else ""
+    ranked = sorted(runs, key=lambda run: run.rank(cause))
+    first = ranked[0]
+    findings = [run.finding for run in runs if run.finding]
+    symptoms = Counter(finding.symptom for finding in findings)
+    shapes = Counter(run.shape for run in runs if run.shape and run.harm_rank == first.harm_rank)
+    numbers = {run.combination for run in runs}
+    return SuiteFailure(
+        system=first.system,
+        word=first.word,
+        cause=cause,
+        symptoms=dict(symptoms.most_common()) if bucket else {},
+        kind=first.kind,
+        shape=max(shapes, key=shapes.__getitem__, default=""),
+        seen=tuple(place for place, number in enumerate(combinations) if number in numbers),
+        share=Share(len(runs), _such_runs(first.word, numbers, combinations)),
+        origin=began,
+        first=first.example,
+        quickest=min(runs, key=lambda run: (not run.shape, run.found_s)).example,
+        finding=bucket.finding if bucket else None,
+        shown=tuple(bucket.shown if bucket else findings[:1]),
+        folders=tuple(run.example.folder for run in ranked if run.example.folder),
+    )
 
 
 def _such_runs(word: str, failed: set[int], combinations: Mapping[int, Combination]) -> int:
@@ -199,17 +224,26 @@ def _failed_runs(db: sqlite3.Connection, suite: int) -> Iterator[_Failed]:
 
 
 def _grouped(runs: Sequence[_Failed]) -> Iterator[_Found]:
-    """The violations of one system. If a run shows a failure twice, its worst finding counts."""
-    shown = [(gist(run.finding), run.finding, run) for run in runs if run.finding]
+    """Divides the runs of one system that have a violation into failures."""
+    with_gists = [(run, gist(run.finding)) for run in runs if run.finding]
     firsts: dict[object, Finding] = {}
-    for key, finding, _ in shown:
-        firsts.setdefault(key, finding)
-    for failure in each_id_once(group(firsts.values())):
-        gists, worst = {*map(gist, failure.shown)}, dict[tuple[int, int], _Failed]()
-        for run in (run for key, _, run in shown if key in gists):
-            place = run.combination, run.example.spec.seed
-            worst[place] = min(worst.get(place, run), run, key=lambda it: it.rank(failure.cause))
-        yield _Found([*worst.values()], failure)
+    for run, key in with_gists:
+        assert run.finding
+        firsts.setdefault(key, run.finding)
+    for bucket in each_id_once(group(firsts.values())):
+        gists = set(map(gist, bucket.shown))
+        own = [run for run, key in with_gists if key in gists]
+        yield _Found(_each_run_once(own, bucket.cause), bucket)
+
+
+def _each_run_once(runs: Sequence[_Failed], cause: str) -> list[_Failed]:
+    """If a run shows a failure twice, its better example counts."""
+    best: dict[tuple[int, int], _Failed] = {}
+    for run in runs:
+        key = run.combination, run.example.spec.seed
+        if key not in best or run.rank(cause) < best[key].rank(cause):
+            best[key] = run
+    return list(best.values())
 
 
 def _read(db: sqlite3.Connection, suite: int, tested: str) -> _Suite:
@@ -219,7 +253,10 @@ def _read(db: sqlite3.Connection, suite: int, tested: str) -> _Suite:
     )
     for run in _failed_runs(db, suite):
         is_violation = run.word == _BROKEN and run.finding
-        (violations[run.system] if is_violation else others[_name(run)]).append(run)
+        if is_violation:
+            violations[run.system].append(run)
+        else:
+            others[_name(run)].append(run)
     found = [one for runs in violations.values() for one in _grouped(runs)]
     found += map(_Found, others.values())
     conclusive: Counter[RunSpec] = Counter()

@@ -23,8 +23,10 @@ def add_promises(db: sqlite3.Connection, combination: int, run: RunSummary) -> N
         "insert into promises values (?, ?, ?, ?, 1) "
         "on conflict (combination, name, description, word) do update set runs = runs + 1"
     )
+    if not run.checks:
+        return
     has_verdict = run.exit_code in (ExitCode.VALID, ExitCode.VIOLATION)
-    for name, description, word in public(run.checks, redactor_for(run.spec)) if run.checks else ():
+    for name, description, word in public(run.checks, redactor_for(run.spec)):
         result = run.word if word == Verdict.VALID.value and not has_verdict else word
         result = ACCEPTED if word == Verdict.INVALID.value and run.is_accepted else result
         db.execute(query, (combination, name, description, result))

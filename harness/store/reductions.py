@@ -54,13 +54,17 @@ def with_small_runs(
     """The failures with their reduced runs. Those that then have the same id become one."""
     rows = db.execute("select system, id, small_run from reductions where suite = ?", (suite,))
     stored = {(system, name): text for system, name, text in rows}
+    if not stored:
+        return list(found)
     joined: dict[object, SuiteFailure] = {}
     for number, failure in enumerate(found):
         if failure.finding and (text := stored.get((failure.system, failure.finding.id))):
             failure = _reduced(failure, parse(text.encode(), SmallRun, "results.sqlite"))
-        key = (failure.system, failure.finding.id) if stored and failure.finding else number
-        joined[key] = _both(*_comparable(joined[key], failure)) if key in joined else failure
-    return [*joined.values()]
+        key = (failure.system, failure.finding.id) if failure.finding else number
+        if key in joined:
+            failure = _both(*_comparable(joined[key], failure))
+        joined[key] = failure
+    return list(joined.values())
 
 
 def _reduced(failure: SuiteFailure, small: SmallRun) -> SuiteFailure:
@@ -96,9 +100,11 @@ def _rank(failure: SuiteFailure) -> tuple[int, float]:
 
 
 def _both(one: SuiteFailure, other: SuiteFailure) -> SuiteFailure:
-    is_apart = {*one.seen}.isdisjoint(other.seen)
-    tried = sum((one.share.tried, other.share.tried)) if is_apart else 0
-    tried = max(tried, one.share.tried, other.share.tried)
+    """Joins two failures. The runs of a combination that both have count once."""
+    if set(one.seen).isdisjoint(other.seen):
+        tried = one.share.tried + other.share.tried
+    else:
+        tried = max(one.share.tried, other.share.tried)
     return replace(
         min(one, other, key=_rank),
         symptoms=dict((Counter(one.symptoms) + Counter(other.symptoms)).most_common()),

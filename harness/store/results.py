@@ -427,7 +427,11 @@ class Results:
             seconds = {word: wall_s for word, _, wall_s in rows}
             done = self._db.execute(amounts, (number,)).fetchall()
             found[number] = Combination(
-                *(decode(f"combination-{number}", spec), options, planned, counts, seconds),
+                spec=decode(f"combination-{number}", spec),
+                options=options,
+                planned=planned,
+                words=counts,
+                seconds=seconds,
                 faults=sum(len(names.split()) for names, _ in done),
                 operations=sum(operations for _, operations in done),
             )

@@ -47,19 +47,34 @@ def shown_findings(out: Path) -> list[Shown]:
         if number := results.last():
             suite = results.suite(number)
             began = re.sub(r"\W", "", suite.began)[:STAMP]
-            found += [(began, _in_suite(suite, one)) for one in suite.failures if one.finding]
-            for failure in suite.failures:
-                if doubt := failure.doubt:
-                    found.append((began, Shown(system_of(failure.first.spec), doubt, (doubt,))))
-    for folder in [out] if is_run_folder(out) else (run.folder for run in list_runs(out, NEWEST)):
+            found += [(began, shown) for shown in _of_suite(suite)]
+    folders = [out] if is_run_folder(out) else [run.folder for run in list_runs(out, NEWEST)]
+    for folder in folders:
         with suppress(UsageError, OSError):  # A damaged run must not hide the others.
-            how = judgement.ending if (judgement := load_judgement(folder)) else None
-            if how and (how.findings or how.doubts):
-                system = system_of(parse_plan((folder / PLAN).read_bytes(), PLAN).spec)
-                for one in (*how.findings, *map(doubt_as_finding, how.doubts)):
-                    found.append((folder.name[:STAMP], Shown(system, one, (one,))))
+            found += [(folder.name[:STAMP], shown) for shown in _of_run(folder)]
     # The folders of a suite's runs have its time, and the suite stays before them.
     return [shown for _, shown in sorted(found, key=itemgetter(0), reverse=True)]
+
+
+def _of_run(folder: Path) -> list[Shown]:
+    """The findings and the doubts of a stored run."""
+    judgement = load_judgement(folder)
+    if judgement is None:
+        return []
+    findings = [*judgement.ending.findings, *map(doubt_as_finding, judgement.ending.doubts)]
+    if not findings:
+        return []
+    system = system_of(parse_plan((folder / PLAN).read_bytes(), PLAN).spec)
+    return [Shown(system, finding, (finding,)) for finding in findings]
+
+
+def _of_suite(suite: Suite) -> list[Shown]:
+    """The findings of a suite, and then its doubts."""
+    shown = [_in_suite(suite, failure) for failure in suite.failures if failure.finding]
+    for failure in suite.failures:
+        if doubt := failure.doubt:
+            shown.append(Shown(system_of(failure.first.spec), doubt, (doubt,)))
+    return shown
 
 
 def _in_suite(suite: Suite, failure: SuiteFailure) -> Shown:

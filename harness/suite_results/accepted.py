@@ -86,19 +86,40 @@ class AcceptedEntry:
         """Why the entry does not cover a sighting of its finding, as a clause. Empty if it does."""
         if self._is_exceeded_by(finding):
             return f"it was accepted for “{self.harm}”, and now shows “{finding.harm.value}”"
-        if not (is_specific(finding, seen) or (self.symptoms and (self.faults or self.nemeses))):
+        has_scope = self.symptoms and (self.faults or self.nemeses)
+        if not (has_scope or is_specific(finding, seen)):
             return "its entry states no scope, which only a tested repair can replace"
+        return (
+            self._misses_symptom(finding, seen)
+            or self._misses_rule(seen)
+            or self._misses_fault(finding, seen)
+            or self._misses_option(seen)
+        )
+
+    def _misses_symptom(self, finding: Finding, seen: Sighting) -> str:
+        """If both name a tested cause, that decides instead of the symptom."""
         if self.tested_cause and finding.tested_id:
-            if self.tested_cause not in finding.ids:
-                return "it was accepted for another tested cause"
-        elif self.symptoms and not any(stands_for(one, seen) for one in self.symptoms):
+            is_same = self.tested_cause in finding.ids
+            return "" if is_same else "it was accepted for another tested cause"
+        if self.symptoms and not any(stands_for(symptom, seen) for symptom in self.symptoms):
             return f"its scope lacks the symptom “{seen.symptom}”"
-        if self.rules and seen.rule not in ("", *self.rules):
+        return ""
+
+    def _misses_rule(self, seen: Sighting) -> str:
+        if self.rules and seen.rule and seen.rule not in self.rules:
             return f"its scope lacks the rule “{seen.rule}”"
-        # A search has only its own crash, but its test says which other faults can do the same.
-        able = finding.faults if self.id != finding.tested_id and seen.exit_message else ()
-        if self.faults and {*self.faults}.isdisjoint((ANY, *seen.faults, *able)):
+        return ""
+
+    def _misses_fault(self, finding: Finding, seen: Sighting) -> str:
+        faults = {ANY, *seen.faults}
+        if seen.exit_message and self.id != finding.tested_id:
+            # A search has only its own crash, but its test says which other faults can do the same.
+            faults.update(finding.faults)
+        if self.faults and faults.isdisjoint(self.faults):
             return f"its scope needs the fault {' or '.join(self.faults)}"
+        return ""
+
+    def _misses_option(self, seen: Sighting) -> str:
         limits: dict[str, tuple[object, Sequence[object]]] = {
             "nemesis": (seen.nemesis, [*map(_in_order, self.nemeses)]),
             "workload": (seen.workload, self.workloads),

@@ -109,16 +109,22 @@ class Bucket:
 
         If all runs with its cause have some faults in common, only these count.
         """
-        if (finding := self.finding).is_tested:
-            if finding.harm is Harm.NEW_NODE:  # Other runs inject no fault so early.
-                return False
+        finding = self.finding
+        if finding.is_tested and finding.harm is Harm.NEW_NODE:
+            return False  # Other runs inject no fault so early.
+        if finding.is_tested:
             return not finding.faults or not faults.isdisjoint(finding.faults)
-        if self.cause == causes.RACE or is_of_followers(self.shown[0].first):
+        needs_no_fault = self.cause == causes.RACE or is_of_followers(self.shown[0].first)
+        if needs_no_fault:
             return True
-        proven = [_faults(own) for own in self.shown if own.cause_id]
-        if proven and (needed := frozenset.intersection(*proven)):
-            return not needed.isdisjoint(faults)
+        if common := self._common_faults():
+            return not common.isdisjoint(faults)
         return any(not own or own & faults for own in map(_faults, self.shown))
+
+    def _common_faults(self) -> frozenset[str]:
+        """The faults that all runs with a cause have had."""
+        of_each_run = [_faults(own) for own in self.shown if own.cause_id]
+        return frozenset.intersection(*of_each_run) if of_each_run else frozenset()
 
     @property
     def _is_of_files(self) -> bool:

@@ -112,8 +112,15 @@ class _Issue:
 
     def text(self) -> str:
         sections = (
-            *(self._summary, self._system, self._example, self._frequency, self._reproduction),
-            *(self._smallest, self._logs, self._configuration, self._client),
+            self._summary,
+            self._system,
+            self._example,
+            self._frequency,
+            self._reproduction,
+            self._smallest,
+            self._logs,
+            self._configuration,
+            self._client,
         )
         parts = [it for section in sections for it in section() if it]
         parts.append(f"Recognised secrets are replaced by {markdown.code(HIDDEN)}.")
@@ -212,9 +219,8 @@ class _Issue:
         yield self._block(filter(None, sequence.lines(anomaly)))
         if proof:
             yield self._list((*proof.lines, proof.conclusion, *proof.during))
-        words = (
-            "A process is one client. " * bool(example) + "Times count from the start of the load"
-        )
+        words = "A process is one client. " if example else ""
+        words += "Times count from the start of the load"
         if self.record.wall_ns and not self.plan.simulated:
             start = datetime.fromtimestamp(self.record.wall_ns / SECOND, UTC)
             words += f", at {start:%Y-%m-%d %H:%M:%S}.{start.microsecond // 1000:03} UTC"

@@ -20,7 +20,8 @@ def prose(text: str) -> str:
 
 def code(text: str) -> str:
     """Code within a line."""
-    ticks, space = _ticks(text, 1), " " * ("`" in text)
+    ticks = _ticks(text, 1)
+    space = " " if "`" in text else ""
     return f"{ticks}{space}{clean(text)}{space}{ticks}"
 
 

@@ -140,7 +140,8 @@ def to_junit(brief: Brief, failing: Collection[str]) -> str:
             why = suites.why_inconclusive(suite)
             ET.SubElement(whole, "error", type=RunOutcome.INCONCLUSIVE.word, message=why)
     # Otherwise the reached rows, and so the names of the test cases, would depend on the seed.
-    for line in checklist.lines(suite) if suite.checklist.allowed else ():
+    lines = checklist.lines(suite) if suite.checklist.allowed else ()
+    for line in lines:
         case = add_case(root, "harness.checklist", line.id, 0.0)
         if not line.count:
             is_reason = line.is_lacking and suite.conclusive and not suites.has_violation(suite)

@@ -35,7 +35,7 @@ from harness.reports.words import (
     started,
 )
 from harness.suite_results.accepted import entries_for, system_of
-from harness.suite_results.campaign import Combination, Example, Suite, SuiteFailure
+from harness.suite_results.campaign import AcceptedRuns, Combination, Example, Suite, SuiteFailure
 from harness.suite_results.novelty import Novelty, Tested
 
 ENOUGH = 10
@@ -91,7 +91,8 @@ def quotation(failure: SuiteFailure) -> str:
 
 def answers(failure: SuiteFailure) -> Sequence[tuple[str, str]]:
     """For a question about the system's design, each answer with its line of harness.toml."""
-    return failure.doubt.doubt.answers if failure.doubt and failure.doubt.doubt else ()
+    doubts = (finding.doubt for finding in failure.shown if finding.doubt)
+    return next((doubt.answers for doubt in doubts), ())
 
 
 def violations(suite: Suite) -> list[SuiteFailure]:
@@ -386,11 +387,6 @@ def words_of(it: Combination) -> str:
 
 def to_data(suite: Suite, exit_code: int, out: Path | None = None) -> dict[str, object]:
     """The summary for ``--json``. Its paths are relative to ``out``, the folder of the runs."""
-
-    def files(example: Example) -> dict[str, str | None]:
-        names = {"report": REPORT_FILE, "issue": ISSUE_FILE}
-        return {key: (out and file_in(example, out, name)) or None for key, name in names.items()}
-
     return {
         "exit_code": exit_code,
         "began": suite.began,
@@ -400,45 +396,8 @@ def to_data(suite: Suite, exit_code: int, out: Path | None = None) -> dict[str, 
             {"name": str(it), "planned": it.planned, "runs": dict(it.words)}
             for it in suite.combinations
         ],
-        "failures": [
-            {
-                "system": it.system,
-                "finding": it.finding and findings.to_data(it.finding),
-                "doubt": it.doubt and {"id": it.doubt.id, "title": it.doubt.title},
-                "verdict": it.word,
-                "title": clean((it.doubt or it).title or outcome(it.word)),
-                "cause": None if it.doubt else it.cause or None,
-                "symptoms": dict(it.symptoms),
-                "kind": it.kind,
-                "enough": it.shape or None,
-                "reduction": it.reduction and reduction.to_data(it.reduction),
-                "found": it.share.found,
-                "tried": it.share.tried,
-                "since": it.since,
-                "new": it.new,
-                "status": it.origin.novelty.value,
-                "good": _tested_data(it.origin.good),
-                "bad": _tested_data(it.origin.bad),
-                **{
-                    name: {
-                        "seed": one.spec.seed,
-                        "sentence": one.sentence,
-                        "evidence": [*one.evidence],
-                        "run": one.folder or None,
-                        "command": spec_command(one.spec),
-                        **files(one),
-                    }
-                    for name, one in (("first", it.first), ("quickest", it.quickest))
-                },
-            }
-            for it in suite.failures
-        ],
-        "accepted": [
-            findings.to_data(one.finding)
-            | {"found": one.runs, "run": one.first.folder or None}
-            | files(one.first)
-            for one in suite.accepted
-        ],
+        "failures": [_failure_data(failure, out) for failure in suite.failures],
+        "accepted": [_accepted_data(accepted, out) for accepted in suite.accepted],
         "absent": [one.id for one in suite.absent],
         "covered": asdict(suite.covered) if suite.covered else None,
         "checklist": checklist.to_data(suite),
@@ -459,6 +418,60 @@ def to_data(suite: Suite, exit_code: int, out: Path | None = None) -> dict[str, 
             for row in suite.outages
         ],
         "made_twice": [{"seed": it.spec.seed, "why": it.sentence} for it in suite.again],
+    }
+
+
+def _failure_data(failure: SuiteFailure, out: Path | None) -> dict[str, object]:
+    doubt = failure.doubt
+    return {
+        "system": failure.system,
+        "finding": failure.finding and findings.to_data(failure.finding),
+        "doubt": doubt and {"id": doubt.id, "title": doubt.title},
+        "verdict": failure.word,
+        "title": clean((doubt or failure).title or outcome(failure.word)),
+        "cause": None if doubt else failure.cause or None,
+        "symptoms": dict(failure.symptoms),
+        "kind": failure.kind,
+        "enough": failure.shape or None,
+        "reduction": failure.reduction and reduction.to_data(failure.reduction),
+        "found": failure.share.found,
+        "tried": failure.share.tried,
+        "since": failure.since,
+        "new": failure.new,
+        "status": failure.origin.novelty.value,
+        "good": _tested_data(failure.origin.good),
+        "bad": _tested_data(failure.origin.bad),
+        "first": _example_data(failure.first, out),
+        "quickest": _example_data(failure.quickest, out),
+    }
+
+
+def _accepted_data(accepted: AcceptedRuns, out: Path | None) -> dict[str, object]:
+    return {
+        **findings.to_data(accepted.finding),
+        "found": accepted.runs,
+        "run": accepted.first.folder or None,
+        **_files_data(accepted.first, out),
+    }
+
+
+def _example_data(example: Example, out: Path | None) -> dict[str, object]:
+    return {
+        "seed": example.spec.seed,
+        "sentence": example.sentence,
+        "evidence": list(example.evidence),
+        "run": example.folder or None,
+        "command": spec_command(example.spec),
+        **_files_data(example, out),
+    }
+
+
+def _files_data(example: Example, out: Path | None) -> dict[str, str | None]:
+    if out is None:
+        return {"report": None, "issue": None}
+    return {
+        "report": file_in(example, out, REPORT_FILE) or None,
+        "issue": file_in(example, out, ISSUE_FILE) or None,
     }
 
 

@@ -114,8 +114,9 @@ def _of_operations(report: Report, operations: Sequence[Operation]) -> Iterator[
     if example := report.counterexample:
         for actor in example.actors:
             steps[actor.operation.index] = numeral(actor.number or 0), example.sentence(actor)
-    for shown in report.proof.anomaly.transactions if report.proof else ():
-        steps[shown.index] = clean(shown.name), f"The proof needs: {'; '.join(shown.words)}."
+    if report.proof:
+        for shown in report.proof.anomaly.transactions:
+            steps[shown.index] = clean(shown.name), f"The proof needs: {'; '.join(shown.words)}."
     for operation in operations:
         index, node = operation.index, clean(called_node(operation))
         kind, limit = (PROOF, LONG) if index in steps else (OPERATION, SHORT)

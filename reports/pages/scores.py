@@ -11,8 +11,16 @@ from harness.reports.words import spec_command
 from harness.suite_results.campaign import RunSummary, Score, cost_of_finding, time_to_violation
 
 HEADS = (
-    *("#", "bug", "nemesis", "workload", "found (95 %)", "found by", "by clients alone"),
-    *("time in the run", "wait", "seed"),
+    "#",
+    "bug",
+    "nemesis",
+    "workload",
+    "found (95 %)",
+    "found by",
+    "by clients alone",
+    "time in the run",
+    "wait",
+    "seed",
 )
 
 

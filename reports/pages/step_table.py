@@ -62,7 +62,7 @@ class StepTable:
 
 
 def _moments(report: Report) -> Iterator[tuple[int, str]]:
-    for actor in report.counterexample.actors if report.counterexample and report.drawn else ():
+    for actor in report.drawn_actors:
         yield end_of(actor.operation), actor.label
     if write := report.followed:
         for at_ns, copy in write.losses:

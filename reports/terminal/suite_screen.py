@@ -201,8 +201,9 @@ class Summary:
             yield from self._wrapped(f"  {line}", 8)
         if cause := suites.cause(failure):
             yield from self._wrapped(f"  {cause}")
-        for evidence in suites.evidence(failure) if detail is Detail.ALL else ():
-            yield from self._wrapped(f"  {evidence}")
+        if detail is Detail.ALL:
+            for evidence in suites.evidence(failure):
+                yield from self._wrapped(f"  {evidence}")
 
     def _verdict(self) -> Iterator[str]:
         brief = self.brief

@@ -68,7 +68,9 @@ def _words(write: Operation) -> str:
 def _nearest_fault(record: RunRecord, anomaly: Anomaly) -> Cause | None:
     """The first fault that can have hit the work which the calls of a broken rule had started."""
     calls = [made for made in named_by(record, anomaly) if made.index != anomaly.culprit]
-    for fault in sorted(record.faults, key=lambda fault: fault.asked_ns) if calls else ():
+    if not calls:
+        return None
+    for fault in sorted(record.faults, key=lambda fault: fault.asked_ns):
         if fault.began_ns is not None and (fault.ended_ns or FOREVER) >= calls[0].start:
             gap_ns = fault.began_ns - calls[0].start
             when = f"began {show_ms(gap_ns)} after" if gap_ns > 0 else "was in force during"

@@ -32,13 +32,15 @@ from harness.core.verdict import REPEATED, Anomaly, Verdict
 from harness.core.walks import long_name, short_name
 
 TWICE = (findings.SURPLUS, findings.DUPLICATE_ELEMENT, findings.DUPLICATE, findings.DELIVERED_TWICE)
-"""Findings that occur when a request takes effect twice."""
+"""Violations that occur when a request takes effect twice."""
 
 EXPIRED = (
-    *(findings.TWO_HOLDERS, findings.TWO_HOLDERS_OF_ONE_LOCK),
-    *(findings.LOCK_LOST, findings.RELEASE_WITHOUT_LOCK),
+    findings.TWO_HOLDERS,
+    findings.TWO_HOLDERS_OF_ONE_LOCK,
+    findings.LOCK_LOST,
+    findings.RELEASE_WITHOUT_LOCK,
 )
-"""Findings that occur when a lock expires."""
+"""Violations that occur when a lock expires."""
 
 RETRY_NS = 100_000_000
 """Clients hardly ever send a request again after a shorter wait for the answer."""

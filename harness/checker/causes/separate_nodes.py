@@ -29,7 +29,8 @@ _ADVICE = "Check the addresses and ports in each server's list of members."
 
 def separate_nodes(record: RunRecord, anomaly: Anomaly, signs: SetUpSigns) -> Cause | None:
     """Rule: the set-up explains all wrong answers. With weaker evidence, the cause has no id."""
-    groups = signs.groups or [(node,) for node in (record.plan.nodes if record.plan else ())]
+    nodes = record.plan.nodes if record.plan else ()
+    groups = signs.groups or [(node,) for node in nodes]
     failed = [
         result for result in record.results if result.anomalies and result.checker in CHECKERS
     ]

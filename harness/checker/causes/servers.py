@@ -103,8 +103,10 @@ def file_behind_harm(record: RunRecord, anomaly: Anomaly) -> Cause | None:
 
 def logged_error(record: RunRecord, anomaly: Anomaly) -> Cause | None:
     """Rule: the system does not serve, after a fatal error in a log or after a crash."""
+    if anomaly.kind not in STALLS:
+        return None
     found = {}
-    for node, log in record.logs.items() if anomaly.kind in STALLS else ():
+    for node, log in record.logs.items():
         lines = log.splitlines()
         if (place := fatal_line(lines)) is not None:
             found[node] = f"{node} logged “{quoted_at(lines, place)}”."

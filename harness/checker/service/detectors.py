@@ -57,7 +57,9 @@ def _panics(evidence: Evidence) -> Iterator[Doubt]:
     excused.update(one.failed.node for one in events_of(evidence.events, Repair))
     assert evidence.plan
     # The log of a search shows one crash state, whose exits the search has judged.
-    for node in () if evidence.plan.searches_crashes else sorted(evidence.logs.keys() - excused):
+    if evidence.plan.searches_crashes:
+        return
+    for node in sorted(evidence.logs.keys() - excused):
         for line, count in panics(evidence.logs[node]).items():
             if not is_report(line):
                 yield Doubt(

@@ -160,7 +160,9 @@ class Outages:
     def _exceeded(self, outage: Outage, starvation: Starvation) -> str:
         """The option and the value of the limit that an outage exceeds. Empty if there is none."""
         spec = self.plan.spec
-        for since, until, recovers in self._calm_parts(outage) if spec.max_outage_s else ():
+        if not spec.max_outage_s:
+            return ""
+        for since, until, recovers in self._calm_parts(outage):
             limit_s, flag = spec.max_outage_s, "--max-outage"
             # A fault may give a node another role, so ``liveness`` counts the serving nodes.
             if recovers and outage.node:

@@ -47,7 +47,7 @@ class Incident:
 
 @dataclass(frozen=True, slots=True)
 class Diagnosis:
-    """The cause of a finding. :class:`.results.findings.Finding` explains the other fields.
+    """The cause of a finding. :class:`.results.causes.CauseTest` explains ``faults``.
 
     Attributes:
         key: names the repair, and gives the finding its id.
@@ -96,8 +96,11 @@ def listed_crashes(results: Iterable[CheckResult]) -> list[ListedCrash]:
     listed: Any = thaw(next(figures, {}).get("findings", ()))
     return [
         ListedCrash(
-            *(one["cause"], one["sentence"], one["folder"], one.get("symptom", "")),
-            _diagnosis(one["diagnosis"]) if "diagnosis" in one else None,
+            cause=one["cause"],
+            sentence=one["sentence"],
+            folder=one["folder"],
+            symptom=one.get("symptom", ""),
+            diagnosis=_diagnosis(one["diagnosis"]) if "diagnosis" in one else None,
         )
         for one in listed
         if re.fullmatch(r"(findings/\d+)?", one["folder"])

@@ -59,23 +59,37 @@ class Representative:
 
 def separate(record: RunRecord, worst: Representative, context: Context) -> list[Representative]:
     """The most severe violation, each further broken rule, and what these do not imply."""
-    parts, of_logs = _of_rules(record, worst) if record.traces else ([worst], None)
-    others = [
-        _traced(record, anomaly, worst.cause, of_logs, context)
-        if record.traces and worst.cause.id
-        else Representative(anomaly, cause_of(record, anomaly, context))
-        for anomaly in _examined(record)
-        if not any(anomaly is part.anomaly for part in parts)
-    ]
-    # Each violation so far, with the position of the part that stands for it.
-    placed = [*enumerate(parts)]
-    for part in sorted(others, key=lambda part: (gravity(part.anomaly.kind), not part.cause.id)):
-        place = next((at for at, known in enumerate(parts) if _implies(record, known, part)), None)
+    parts = [worst]
+    of_logs = None
+    if record.traces:
+        parts, of_logs = _of_rules(record, worst)
+
+    def with_cause(anomaly: Anomaly) -> Representative:
+        if record.traces and worst.cause.id:
+            return _traced(record, anomaly, worst.cause, of_logs, context)
+        return Representative(anomaly, cause_of(record, anomaly, context))
+
+    taken = {id(part.anomaly) for part in parts}
+    others = [with_cause(anomaly) for anomaly in _examined(record) if id(anomaly) not in taken]
+    others.sort(key=lambda other: (gravity(other.anomaly.kind), not other.cause.id))
+    return _with_unexplained(record, parts, others)
+
+
+def _with_unexplained(
+    record: RunRecord, known: Sequence[Representative], others: Sequence[Representative]
+) -> list[Representative]:
+    """Adds each of the others that no representative implies, with its origin if it has one."""
+    parts = list(known)
+    # Each violation so far, with the position of the representative that stands for it.
+    placed = list(enumerate(parts))
+    for other in others:
+        implying = (at for at, part in enumerate(parts) if _implies(record, part, other))
+        place = next(implying, None)
         if place is None:
-            origins = (at for at, known in placed if _has_led_to(record, known, part))
-            parts.append(replace(part, origin=next(origins, None)))
-            place = len(parts) - 1
-        placed.append((place, part))
+            origins = (at for at, part in placed if _has_led_to(record, part, other))
+            place = len(parts)
+            parts.append(replace(other, origin=next(origins, None)))
+        placed.append((place, other))
     return parts
 
 
@@ -96,11 +110,12 @@ def _examined(record: RunRecord) -> Iterator[Anomaly]:
 def _of_rules(
     record: RunRecord, worst: Representative
 ) -> tuple[list[Representative], Cause | None]:
-    """A part for each mistake in the traces, and the cause that explains wrong logs, if any."""
+    """A violation for each mistake in the traces, and the cause of wrong logs, if any."""
     found = trace_rules().broken_rules(record)
     name = worst.cause.id
-    fitting = [one for one in found if one.cause.id == name]
-    own = next(iter(fitting or [one for one in found if name in one.leads_to]), None)
+    with_cause = [one for one in found if one.cause.id == name]
+    leading_to_cause = [one for one in found if name in one.leads_to]
+    own = next(iter(with_cause + leading_to_cause), None)
     parts = [replace(worst, rule=own.rule if own else "")]
     others = [one for one in found if one is not own]
     for one in others:
@@ -151,9 +166,8 @@ def _has_led_to(record: RunRecord, known: Representative, part: Representative) 
     origin = replace(known.sighting(record), kind=as_compared(record, known.anomaly).kind)
     seen = replace(part.sighting(record), kind=as_compared(record, part.anomaly).kind)
     is_outage = Harm.of(seen.kind) is Harm.NO_SERVICE
-    least = (
-        Likeness.FOLLOWS if origin.cause or not seen.cause or is_outage else Likeness.SAME_FAMILY
-    )
+    has_own_cause = seen.cause and not origin.cause
+    least = Likeness.SAME_FAMILY if has_own_cause and not is_outage else Likeness.FOLLOWS
     if likeness(origin, seen, in_one_run=True) < least:
         return False
     if not (is_of_followers(origin) or _had_faults_for(record, known, part)):

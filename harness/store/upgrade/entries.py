@@ -110,14 +110,13 @@ def _ids(found: Named) -> Iterator[str]:
 
 
 def _keys(found: Named) -> Iterator[str]:
+    """The keys from which earlier releases have made the id of a finding."""
     finding = found.finding
     anomaly = found.anomaly
     diagnosis = found.diagnosis
     seen = finding.first
-    if (
-        seen.rule and finding.likely_cause.variant
-    ):  # An entry of 0.5.0 names no rule, so it would cover both.
-        return
+    if seen.rule and finding.likely_cause.variant:
+        return  # An entry of 0.5.0 names no rule, so it would cover both.
     if seen.exit_message:
         yield exit_key(Sighting.from_symptom(_symptom_in_0_8(anomaly)).detail)
     if diagnosis:
